@@ -94,7 +94,7 @@ fn first_writes_of_a_new_member_may_come_before_the_news_of_it() {
     let mut cx = kv.cx;
     let id = MessageId { origin: a.identity().id, generation: 1, sequence: 1 };
     kv.state.handle_message(&mut cx, id, &message);
-    assert_eq!(holes(&mut b, &mut a, 1), []);
+    assert_eq!(holes(&mut b, &mut a, 1), [0_u64; 0]);
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn what_was_seen_is_taken_over_from_who_holds_the_same_deletions_included() {
     hear(&mut b, &last);
     assert_eq!(holes(&mut b, &mut a, 2), [1]);
     tell_context(&mut a, &mut b);
-    assert_eq!(holes(&mut b, &mut a, 2), []);
+    assert_eq!(holes(&mut b, &mut a, 2), [0_u64; 0]);
     // b does not know of the deletion. Another member may still hold the value, so b must not count these as seen.
     a.kv_mut(now).set(Scope::Shared, b"other", b"1").unwrap();
     a.kv_mut(now).delete(Scope::Shared, b"other").unwrap();
