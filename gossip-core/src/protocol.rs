@@ -51,6 +51,7 @@ pub(crate) struct Cx<'a, P> {
 impl<P: Peer> Cx<'_, P> {
     /// Records the round trip of a datagram that a member answered at once.
     pub(crate) fn answered(&mut self, row: MemberIndex, rtt: Duration) {
+        self.uplink.backlog.note_jitter(self.now.saturating_sub(rtt), self.table.variation());
         self.uplink.answered(self.now, row.number(), rtt, self.table.live().len() <= 2);
     }
 }
@@ -102,6 +103,11 @@ impl<P: Peer> Target<P> {
     /// A datagram of any length that the transport carries.
     pub(crate) fn to(addr: P) -> Self {
         Self { addr, lane: Lane::Datagram, max_len: None, row: None }
+    }
+
+    /// A datagram for a member. It is sealed for that member, even if another one states the same address.
+    pub(crate) fn member(table: &Table<P>, row: MemberIndex) -> Self {
+        Self { row: Some(row), ..Self::to(table.row(row).addr.clone()) }
     }
 
     /// For a large packet that can wait: a frame if both ends have a stream lane, else a datagram. One in four goes as

@@ -18,13 +18,15 @@ pub(super) struct Typical {
     start: RoundTrip,
     /// How much the round trips to one member differ, as the mean over all members.
     variation: Duration,
+    /// Number of samples in that mean, of which the last 16 count.
+    varied: u32,
 }
 
 impl Typical {
     /// Before any measurement, an answer is awaited for the configured timeout.
     pub(super) fn new(probe_timeout: Duration) -> Self {
         let (measured, start) = (RoundTrip::default(), RoundTrip::new(probe_timeout / 3));
-        Self { measured, prompt: measured, start, variation: Duration::ZERO }
+        Self { measured, prompt: measured, start, variation: Duration::ZERO, varied: 0 }
     }
 
     fn sample(&mut self, rtt: Duration) {
@@ -51,12 +53,12 @@ impl<P: Peer> Table<P> {
         };
         *own = own.like(typical);
         own.sample(rtt);
-        let variation = &mut self.typical.variation;
-        *variation = (*variation * 15 + rtt.abs_diff(usual).min(usual)) / 16;
+        let Typical { variation, varied, .. } = &mut self.typical;
+        *varied = (*varied + 1).min(16);
+        *variation = (*variation * (*varied - 1) + rtt.abs_diff(usual).min(usual)) / *varied;
     }
 
     /// How much the round trips to one member differ: the jitter of a typical path.
-    #[allow(dead_code, reason = "not every protocol is built in")]
     pub(crate) fn variation(&self) -> Duration {
         self.typical.variation
     }

@@ -18,6 +18,9 @@ const MEMORY: u64 = 64 << 10;
 /// uplink is, the queue may be longer: 32 kB leave the slowest one by then.
 const ROOM: Duration = Duration::from_millis(300);
 const FIRST_ROOM: Duration = Duration::from_millis(1300);
+/// The queue may be longer by this many times the jitter. Answers cannot tell a shorter one from none, so a fast uplink
+/// would count as a slow one for ever.
+const CLEAR: u32 = 8;
 /// Answers behind fewer bytes do not tell how fast the uplink is, so the queue is not measured.
 const TELLING: u64 = 1000;
 /// Time after which the speed of the uplink is not known any more, and after which a question counts as lost.
@@ -39,6 +42,10 @@ pub(crate) struct Backlog {
     until: Instant,
     /// Since when the queue has not been empty.
     busy: Instant,
+    /// When the last queue that was long enough to measure will have left.
+    long_until: Instant,
+    /// Variation of round trips without such a queue. A queue must not make room for itself.
+    jitter: Duration,
     /// Microseconds by which answers were late, and the bytes that had to leave before them. Both fade.
     late: u64,
     carried: u64,
@@ -69,6 +76,8 @@ impl Backlog {
         Self {
             until: now,
             busy: now,
+            long_until: now,
+            jitter: Duration::ZERO,
             late: SLOWEST * ASSUMED,
             carried: ASSUMED,
             known_until: now,
@@ -78,7 +87,8 @@ impl Backlog {
         }
     }
 
-    fn time_for(&self, bytes: u64) -> Duration {
+    /// Returns how long the uplink takes for a number of bytes.
+    pub(crate) fn time_for(&self, bytes: u64) -> Duration {
         Duration::from_micros(bytes * self.late / self.carried)
     }
 
@@ -88,6 +98,16 @@ impl Backlog {
         }
         self.until = self.leaves_at(now, bytes);
         self.total += bytes as u64;
+        if self.is_long(now) {
+            self.long_until = self.until;
+        }
+    }
+
+    /// Takes in the variation of round trips, after an answer to a packet that was sent then.
+    pub(crate) fn note_jitter(&mut self, sent: Instant, jitter: Duration) {
+        if self.long_until <= sent {
+            self.jitter = jitter;
+        }
     }
 
     /// Returns when a packet that is sent now will have left.
@@ -102,7 +122,8 @@ impl Backlog {
 
     /// Returns when packets that failure detection does not need may be sent.
     pub(crate) fn has_room_at(&self) -> Instant {
-        let room = if self.until <= self.known_until { ROOM } else { FIRST_ROOM };
+        let room =
+            if self.until <= self.known_until { (ROOM + self.jitter * CLEAR).min(FIRST_ROOM) } else { FIRST_ROOM };
         Instant::from_micros(self.until.as_micros().saturating_sub(room.as_micros() as u64))
     }
 
@@ -165,7 +186,9 @@ impl Backlog {
         let most = most.max(GRAIN);
         let time = self.time_for(question.queued).max(least).min(most);
         let ((last, carried), left) = (self.left, question.sent + time);
-        if !self.is_continued(&question) {
+        // If the queue was empty against the estimate, the time since the last question tells the load, not the speed.
+        let was_empty = time.max(self.jitter) <= GRAIN;
+        if was_empty || !self.is_continued(&question) {
             self.measure(now, question.queued, time);
         } else {
             let (bytes, apart, spread) = (question.total - carried, left.since(last), most.saturating_sub(least));
