@@ -173,6 +173,39 @@ fn a_member_that_declares_all_others_down_costs_some_pings() {
 }
 
 #[test]
+fn a_verdict_cannot_change_the_address_or_the_key_of_a_member_that_is_down() {
+    let mut lab = cluster(6);
+    lab.nodes.remove(&6);
+    lab.run(20);
+    let left = record(&lab, 6, Claim::Left);
+    let real = verdict(LIAR, 6, &left);
+    tell(&mut lab, &[(Record { addr: LIAR, ..left }, real), (left, verdict(LIAR, LIAR, &left))]);
+    assert_eq!(status(&lab, 1, 6), Some(Status::Down));
+    tell(&mut lab, &[(left, real)]);
+    assert_eq!(status(&lab, 1, 6), Some(Status::Left));
+}
+
+#[test]
+fn a_member_yields_only_to_a_node_that_has_its_key_pair() {
+    for (generation, has_key) in [(5, false), (6, false), (5, true), (6, true)] {
+        let mut lab = sealed(4, "");
+        let mut other = Node::new(Identity::new(id(3), generation), 0, Config::lan(), [9; 32], lab.now).unwrap();
+        other.set_keyring(lab.now, keyring());
+        if has_key {
+            other.set_key_pair(lab.now, KeyPair::new(&secret(3)), Roster::default()).unwrap();
+            other.join(lab.now, 1).unwrap();
+        } else {
+            // It pings the address of member 3.
+            other.assume(lab.now, [(Identity::new(id(9), 1), 3)].into_iter());
+            other.join(lab.now, 3).unwrap();
+        }
+        lab.nodes.insert(0, other);
+        lab.run(30);
+        assert_eq!(lab.node(3).poll_timeout().is_none(), has_key, "generation {generation}");
+    }
+}
+
+#[test]
 fn members_that_leave_crash_return_and_change_are_believed() {
     let mut lab = cluster(8);
     let now = lab.now;
@@ -280,11 +313,18 @@ fn a_pass_admits_a_member_that_no_list_names() {
     lab.nodes.insert(4, node(4, &admits.admit("", id(4)), lab.now));
     lab.run(10);
     assert!(all_alive(&lab, 4));
+    // A member passes a new statement on without the pass.
+    let next = Record { incarnation: 1, ..record(&lab, 2, Claim::Alive) };
+    let stripped = packet(lab.identity(LIAR), true, |w| {
+        w.section(tag::UPDATES, |w| next.write(w).and_then(|()| w.sign(&statement(2, &next)))).unwrap();
+    });
+    assert_eq!(lab.forge(LIAR, 1, &stripped), Ok(()));
     // The pass of a live member counts again after the file was read again, unless it is denied.
     let now = lab.now;
     for (more, live) in [("", 4), ("deny", 3)] {
         let roster = format!("{roster}\n{more} {}", if more.is_empty() { String::new() } else { id(4).to_string() });
         (1..=3).for_each(|at| lab.node(at).set_roster(now, Roster::parse(&roster).unwrap()));
+        assert_eq!(status(&lab, 1, 2), Some(Status::Alive));
         lab.run(10);
         assert_eq!([1, 2, 3].map(|at| lab.nodes[&at].members().live()), [live; 3]);
     }

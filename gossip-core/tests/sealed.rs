@@ -113,7 +113,7 @@ fn a_restarted_node_takes_nothing_that_was_sent_to_its_former_life() {
 fn forged_and_damaged_packets_get_no_answer() {
     let mut lab = busy(4);
     let (tape, before, mut random) = (lab.heard.clone(), state(&lab), Random(1));
-    for number in 0..50_000_usize {
+    for number in 0..1_000_000_usize {
         let len = 10 + random.number() as usize % 100;
         // Half of them have the header of a real packet.
         let real = &tape[random.number() as usize % tape.len()].2;
@@ -121,7 +121,7 @@ fn forged_and_damaged_packets_get_no_answer() {
         let bytes = [header, random.bytes(len)].concat();
         assert!(lab.forge(STRANGER, 1 + number as u64 % 4, &bytes).is_err());
     }
-    for (from, to, packet) in tape.iter().rev().take(50) {
+    for (from, to, packet) in tape.iter().rev().take(100) {
         for bit in 0..packet.len() * 8 {
             let mut bent = packet.clone();
             bent[bit / 8] ^= 1 << (bit % 8);
@@ -206,4 +206,61 @@ fn a_node_that_restarts_under_an_older_generation_is_back_at_once() {
     assert!(all_alive(&lab) && lab.nodes.values().all(|node| node.members().live() == 4));
     let down = |event: Event<u64>| format!("{event:?}").contains("Down");
     assert!(lab.nodes.values_mut().all(|node| !std::iter::from_fn(|| node.poll_event()).any(down)));
+}
+
+#[test]
+fn a_recorded_question_does_not_make_two_strangers_ask_each_other_for_ever() {
+    let mut lab = sealed(2, 0);
+    let last = lab.heard.iter().rev().find(|(from, ..)| *from == 2).unwrap().2.clone();
+    for at in 1..=2 {
+        let mut node = Node::new(lab.identity(at), at, Config::lan(), [9; 32], lab.now).unwrap();
+        node.set_keyring(lab.now, keyring(&[1]));
+        lab.nodes.insert(at, node);
+    }
+    assert_eq!(lab.forge(2, 1, &last), Err(PacketError::UnknownSender));
+    assert_eq!(lab.settle(), 1);
+}
+
+#[test]
+fn clones_use_a_number_twice_but_no_keystream() {
+    let packets = [0x00, 0xff].map(|byte| {
+        let mut lab = sealed(2, 0);
+        let now = lab.now;
+        lab.heard.clear();
+        lab.node(1).broadcasts_mut(now).send(b"topic", &[byte; 200]).unwrap();
+        lab.settle();
+        lab.heard.remove(0).2
+    });
+    assert!(packets[0].len() > 200 && packets[0][..10] == packets[1][..10], "the same key and nonce");
+    let shown = packets[0].iter().zip(&packets[1]).filter(|(a, b)| *a ^ *b == 0xff).count();
+    assert!(shown < 10, "{shown} bytes show how the two texts differ");
+}
+
+#[test]
+fn one_of_two_nodes_with_the_same_id_and_seed_yields() {
+    for (later, loser) in [(0, 9), (1, 3)] {
+        let mut lab = sealed(4, 0);
+        let me = Identity::new(id(3), lab.identity(3).generation + later);
+        let mut clone = Node::new(me, 9, Config::lan(), [3; 32], lab.now).unwrap();
+        clone.set_keyring(lab.now, keyring(&[1]));
+        clone.join(lab.now, 1).unwrap();
+        lab.nodes.insert(9, clone);
+        lab.run(30);
+        assert_eq!([3, 9].map(|at| lab.node(at).poll_timeout().is_some()), [3, 9].map(|at| at != loser));
+        lab.nodes.remove(&loser);
+        assert!(all_alive(&lab));
+    }
+}
+
+#[test]
+fn a_new_member_joins_at_once_at_the_address_of_one_that_just_crashed() {
+    let mut lab = sealed(4, 0);
+    let mut node = Node::new(Identity::new(id(9), 1), 3, Config::lan(), [9; 32], lab.now).unwrap();
+    node.set_keyring(lab.now, keyring(&[1]));
+    node.join(lab.now, 1).unwrap();
+    lab.nodes.insert(3, node);
+    lab.run(1);
+    assert!(lab.node(1).members().get(id(9)).is_some());
+    lab.run(20);
+    assert!(lab.nodes.values().all(|node| node.members().at(&3).unwrap().id == id(9)));
 }

@@ -140,7 +140,7 @@ impl<P: Peer> Broadcast<P> {
         let wanting: SmallVec<[&P; 12]> = wanting.collect();
         if wanting.is_empty() || tries % 4 == 0 {
             let row = cx.table.pick(cx.rng, 1, |_| true).first().copied()?;
-            return Some(Target::to(cx.table.row(row).addr.clone()));
+            return Some(Target::member(cx.table, row));
         }
         Some(Target::to(wanting[cx.rng.below(wanting.len())].clone()))
     }

@@ -144,7 +144,7 @@ impl<P: Peer> Broadcast<P> {
             Some(_) if self.links.len() == 0 => LinkKind::Plea,
             Some(_) => LinkKind::Request,
         };
-        let to = Target { row: Some(row), ..Target::to(cx.table.row(row).addr.clone()) };
+        let to = Target::member(cx.table, row);
         self.tell_link(cx, to, kind, token);
     }
 

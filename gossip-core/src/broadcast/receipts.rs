@@ -266,5 +266,5 @@ impl Running {
 }
 
 pub(super) fn to_row<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Target<P> {
-    Target { row: Some(row), ..Target::to(cx.table.row(row).addr.clone()) }
+    Target::member(cx.table, row)
 }

@@ -238,7 +238,7 @@ impl<P: Peer> Outbox<P> {
 
 /// Returns where to send a message of this length. `None` if it needs a frame and the member takes none now.
 fn target<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex, len: usize) -> Option<Target<P>> {
-    let target = Target::to(cx.table.row(index).addr.clone());
+    let target = Target::member(cx.table, index);
     if len <= max_len(cx.config, Lane::Datagram) {
         return Some(target);
     }

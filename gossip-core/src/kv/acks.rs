@@ -315,7 +315,7 @@ impl<P: Peer> KvState<P> {
             self.awaiting.pace.0 -= 1;
             // Members that are down are not asked. They may come back.
             if let Some(row) = cx.table.find(id).filter(|row| cx.table.row(*row).status.is_live()) {
-                let to = Target { row: Some(row), ..Target::to(cx.table.row(row).addr.clone()) };
+                let to = Target::member(cx.table, row);
                 self.intents.push(cx.stats, to, Intent::Ask(id));
             }
         }

@@ -121,7 +121,7 @@ impl<P: Peer> KvState<P> {
         let packets = (self.hot.len() / 8).clamp(cx.config.kv.fanout, 16);
         let members = cx.table.pick(cx.rng, packets, |_| true);
         for index in members.iter().cycle().take(packets) {
-            self.intents.push(cx.stats, Target::to(cx.table.row(*index).addr.clone()), Intent::Push);
+            self.intents.push(cx.stats, Target::member(cx.table, *index), Intent::Push);
         }
         self.push_at = Some(cx.now + cx.config.kv.push_interval);
     }

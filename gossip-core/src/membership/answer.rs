@@ -42,6 +42,8 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn handle_question(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(ping) => self.answer_ping(cx, from, ping),
+            // The earlier of two lives sends only such packets. The number shows that its answer is no recording.
+            Section::Ack(probe) if self.namesake_answered(cx, from, probe.number) => (),
             Section::Join(join) => self.handle_join(cx, from, &join),
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
             _ => cx.stats.ignored_sections += 1,

@@ -70,7 +70,7 @@ impl<P: Peer> Membership<P> {
         cx.stats.probes += 1;
         let hundredths = |after: Duration| u16::try_from(after.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, hundredths) };
-        let to = Target::to(cx.table.row(index).addr.clone());
+        let to = Target::member(cx.table, index);
         self.intents.push(cx.stats, to, Intent::Ping { number, promise });
     }
 
@@ -136,7 +136,7 @@ impl<P: Peer> Membership<P> {
         for helper in helpers {
             // A helper far away may need as long for the member as for this node.
             answer = answer.max(self.patience_for_ack(cx, helper));
-            let to = Target::to(cx.table.row(helper).addr.clone());
+            let to = Target::member(cx.table, helper);
             self.intents.push(cx.stats, to, Intent::PingRequest(request));
         }
         // A helper pings twice, and its reply takes time, too.
@@ -153,7 +153,7 @@ impl<P: Peer> Membership<P> {
         }
         let Some(check) = self.checks.get(cx.table, index) else { return };
         let number = check.last_number();
-        let to = Target { lane: Lane::Stream, ..Target::to(cx.table.row(index).addr.clone()) };
+        let to = Target { lane: Lane::Stream, ..Target::member(cx.table, index) };
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
     }
 

@@ -105,7 +105,7 @@ impl<P: Peer> Membership<P> {
             } else if next <= cx.now {
                 let number = cx.rng.u32();
                 for index in cx.table.sample(cx.rng, 1, |_| true) {
-                    let to = Target::to(cx.table.row(index).addr.clone());
+                    let to = Target::member(cx.table, index);
                     self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
                 }
                 self.phase = Phase::HandingOver { until, next: cx.now + cx.config.membership.gossip_interval };

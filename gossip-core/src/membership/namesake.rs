@@ -49,13 +49,15 @@ pub(super) struct Namesakes<P> {
     other: Option<Question<P>>,
     /// When this node last asked about its own id.
     asked: Option<Instant>,
+    /// The node that the last record of this node's id with another address named.
+    rival: Option<Claimant<P>>,
     /// The reported ids, and when each was reported.
     told: VecDeque<(NodeId, Instant)>,
 }
 
 impl<P: Peer> Namesakes<P> {
     pub(super) fn new() -> Self {
-        Self { own: None, other: None, asked: None, told: VecDeque::new() }
+        Self { own: None, other: None, asked: None, rival: None, told: VecDeque::new() }
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -68,6 +70,10 @@ impl<P: Peer> Namesakes<P> {
             question.number == number && question.addr == *from.addr && question.id == from.sender.id
         };
         self.own.take_if(fits).or_else(|| self.other.take_if(fits))
+    }
+
+    fn note_rival(&mut self, record: &Record<P>) {
+        self.rival = Some(Claimant { generation: record.member.generation, addr: record.addr.clone() });
     }
 
     fn was_told(&mut self, now: Instant, id: NodeId) -> bool {
@@ -99,6 +105,7 @@ impl<P: Peer> Membership<P> {
         if !later || record.addr == mine.addr || !self.is_running() {
             return false;
         }
+        self.namesakes.note_rival(record);
         let same = record.member.generation == cx.me.generation;
         if let Some(question) = &mut self.namesakes.own {
             if same {
@@ -173,6 +180,12 @@ impl<P: Peer> Membership<P> {
                     }
                     heard = true;
                 }
+                #[cfg(feature = "identities")]
+                Section::Updates(records) => {
+                    if let Some(record) = records.iter().next().filter(|record| self.is_by_namesake(cx, record)) {
+                        self.namesakes.note_rival(&record);
+                    }
+                }
                 Section::Ack(probe) => heard |= self.namesake_answered(cx, from, probe.number),
                 _ => (),
             }
@@ -201,6 +214,10 @@ impl<P: Peer> Membership<P> {
             let to = Target::to(from.addr.clone());
             self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
         } else if !wins {
+            // Any member can answer under this node's id. Only a signed record shows that the other has its key pair.
+            if self.signing.is_on() && self.namesakes.rival.as_ref() != Some(&theirs) {
+                return true;
+            }
             self.yields(cx);
         } else if held.generation == theirs.generation {
             let mine = cx.table.row(ME).incarnation;

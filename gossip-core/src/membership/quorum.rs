@@ -73,7 +73,7 @@ impl<P: Peer> Membership<P> {
         if case.pings == 0 || (case.pings % 4 == 0 || !brisk) && (soon || !settled) {
             case.spares = case.spares.saturating_add(u8::from(!settled));
             for observer in case.to_tell(&config.suspicion, cx.table).iter().filter(|observer| **observer != ME) {
-                let to = Target::to(cx.table.row(*observer).addr.clone());
+                let to = Target::member(cx.table, *observer);
                 self.intents.push(cx.stats, to, Intent::Suspicion(suspicion));
             }
         }

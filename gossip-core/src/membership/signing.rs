@@ -2,7 +2,7 @@
 //! with the record.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -39,8 +39,8 @@ pub(super) struct Signing(pub(super) Option<Box<Signer>>);
 pub(super) struct Signer {
     pub(super) key: KeyPair,
     roster: Roster,
-    /// Members with a pass that the roster takes.
-    admitted: BTreeSet<NodeId>,
+    /// Passes that the roster takes, and that were checked.
+    admitted: BTreeMap<NodeId, Signature>,
     /// The rest of the section SIGNATURES of the packet that is being handled.
     incoming: Vec<u8>,
     /// The signatures for each row of the member table; `None` for members without a key pair.
@@ -49,10 +49,39 @@ pub(super) struct Signer {
     sender: Option<NodeId>,
     /// Members that sent wrong signatures.
     convicts: VecDeque<Convict>,
-    /// A second, and the number of signatures checked in it, for proved senders last.
-    checks: (u64, [u32; 2]),
+    checks: Checks,
     /// The highest generation under which this node's key pair was heard to speak.
     pub(super) heard: u64,
+}
+
+/// Numbers of signatures checked in a second.
+#[derive(Debug, Default)]
+struct Checks {
+    second: u64,
+    unproved: u32,
+    proved: u32,
+    by_sender: BTreeMap<NodeId, u32>,
+}
+
+impl Checks {
+    /// Counts a check, if this second has room for it. One member can use up half of the room of proved senders.
+    fn take(&mut self, now: Instant, sender: Option<NodeId>) -> bool {
+        let second = now.as_micros() / 1_000_000;
+        if self.second != second {
+            *self = Self { second, ..Self::default() };
+        }
+        let take = |count: &mut u32, most| {
+            let has_room = *count < most;
+            *count += u32::from(has_room);
+            has_room
+        };
+        match sender {
+            Some(id) => {
+                take(self.by_sender.entry(id).or_default(), MAX_CHECKS / 2) && take(&mut self.proved, MAX_CHECKS)
+            }
+            None => take(&mut self.unproved, MAX_CHECKS),
+        }
+    }
 }
 
 /// A member that sent wrong signatures.
@@ -71,8 +100,8 @@ struct Convict {
 #[derive(Clone, Copy, Debug)]
 struct Signed {
     record: Signatures,
-    /// The signature of a claim that is being checked.
-    claimed: Option<Signature>,
+    /// The claim that was checked last, and its signature.
+    claimed: Option<(Claim, Signature)>,
     profile: Option<Signature>,
 }
 
@@ -102,7 +131,9 @@ impl Signing {
 
     /// Writes the signatures of a row's record together with the claim that is being checked.
     pub(super) fn attach_claim(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
-        self.write(packet, || self.row(index).map(|row| Signatures { verdict: row.claimed, ..row.record }))
+        self.write(packet, || {
+            self.row(index).map(|row| Signatures { verdict: row.claimed.map(|(_, verdict)| verdict), ..row.record })
+        })
     }
 
     pub(super) fn public_key(&self, index: MemberIndex) -> Option<&[u8; 32]> {
@@ -144,15 +175,15 @@ impl Signing {
 impl Signer {
     pub(super) fn new(key: KeyPair, roster: Roster) -> Self {
         let (incoming, rows, convicts) = (Vec::new(), Vec::new(), VecDeque::new());
-        let admitted = BTreeSet::new();
-        Self { key, roster, admitted, incoming, rows, sender: None, convicts, checks: (0, [0; 2]), heard: 0 }
+        let (admitted, checks) = (BTreeMap::new(), Checks::default());
+        Self { key, roster, admitted, incoming, rows, sender: None, convicts, checks, heard: 0 }
     }
 
     /// Replaces the roster, and looks at the passes of all members again.
     pub(super) fn set_roster(&mut self, hashes: &ClusterKey, table: &Table<impl Peer>, roster: Roster) {
         let passes = |index: &MemberIndex| {
             let (id, pass) = (table.row(*index).member.id, self.rows.get(index.number())?.as_ref()?.record.pass?);
-            (roster.takes_pass(id, id_of(&pass.by)) && is_pass(hashes, id, &pass)).then_some(id)
+            (roster.takes_pass(id, id_of(&pass.by)) && is_pass(hashes, id, &pass)).then_some((id, pass))
         };
         self.admitted = table.indices().filter_map(|index| passes(&index)).collect();
         self.roster = roster;
@@ -168,33 +199,36 @@ impl Signer {
 
     /// Whether the roster accepts a member, by its line or by a pass that it has shown.
     pub(super) fn accepts(&self, id: NodeId) -> bool {
-        self.roster.admits(id) || self.admitted.contains(&id)
+        self.roster.admits(id) || self.admitted.contains_key(&id)
     }
 
     /// Like [`Self::accepts`], but also looks at a new pass.
     pub(super) fn admits(&mut self, cx: &mut Cx<'_, impl Peer>, id: NodeId, pass: Option<Signature>) -> bool {
-        if self.accepts(id) {
-            return true;
-        }
-        let taken = pass.is_some_and(|pass| {
+        let new = pass.filter(|pass| {
             // Others pass it on without a look at it, so a wrong one convicts nobody.
-            self.roster.takes_pass(id, id_of(&pass.by))
+            self.admitted.get(&id) != Some(pass)
+                && self.roster.takes_pass(id, id_of(&pass.by))
                 && self.may_check(cx.now, cx.stats)
-                && is_pass(cx.hashes, id, &pass)
+                && is_pass(cx.hashes, id, pass)
         });
-        if taken {
-            self.admit(cx.table, cx.config.membership.max_members, id);
+        if let Some(pass) = new {
+            self.admit(cx.table, cx.config.membership.max_members, id, pass);
         }
-        taken
+        self.accepts(id)
+    }
+
+    /// The checked pass of a member. No statement covers the pass beside it, so anybody can leave that out or change it.
+    pub(super) fn pass(&self, id: NodeId) -> Option<Signature> {
+        self.admitted.get(&id).copied()
     }
 
     /// Remembers a member with a pass. Those that are in the table no more are forgotten at twice the number of members
     /// that it holds. They show their passes again if they come back.
-    fn admit(&mut self, table: &Table<impl Peer>, max_members: usize, id: NodeId) {
+    fn admit(&mut self, table: &Table<impl Peer>, max_members: usize, id: NodeId, pass: Signature) {
         if self.admitted.len() / 2 >= max_members {
-            self.admitted.retain(|id| table.find(*id).is_some());
+            self.admitted.retain(|id, _| table.find(*id).is_some());
         }
-        self.admitted.insert(id);
+        self.admitted.insert(id, pass);
     }
 
     /// Begins a packet with this body of the section SIGNATURES.
@@ -217,6 +251,18 @@ impl Signer {
         self.rows.get(index.number()).is_some_and(Option::is_some)
     }
 
+    /// Whether a record is about the statement in a row, unchanged and with the signature that was checked.
+    pub(super) fn knows<P: Peer>(
+        &self,
+        table: &Table<P>,
+        index: MemberIndex,
+        record: &Record<P>,
+        signatures: &Signatures,
+    ) -> bool {
+        let kept = self.rows.get(index.number()).and_then(|row| row.as_ref()?.record.subject);
+        kept == signatures.subject && *record == Record { claim: record.claim, ..table.record(index) }
+    }
+
     /// Keeps the signatures of a record that was entered into the table.
     pub(super) fn keep(&mut self, index: MemberIndex, record: Signatures) {
         if self.rows.len() <= index.number() {
@@ -230,7 +276,7 @@ impl Signer {
     }
 
     /// Keeps the signature of a claim that is about to be checked.
-    pub(super) fn keep_claim(&mut self, index: MemberIndex, claimed: Option<Signature>) {
+    pub(super) fn keep_claim(&mut self, index: MemberIndex, claimed: Option<(Claim, Signature)>) {
         if let Some(Some(row)) = self.rows.get_mut(index.number()) {
             row.claimed = claimed;
         }
@@ -246,7 +292,7 @@ impl Signer {
     /// this node speaks for itself.
     pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, impl Peer>, index: MemberIndex, claim: Claim) -> bool {
         let Some(Some(row)) = self.rows.get_mut(index.number()) else { return false };
-        let given = row.claimed.take().filter(|_| claim != Claim::Down { by: cx.me.id });
+        let given = row.claimed.take().filter(|(signed, _)| *signed == claim).map(|(_, verdict)| verdict);
         let subject = cx.table.record(index);
         row.record.verdict = given.or_else(|| Some(self.key.sign(&verdict(cx.hashes, &Record { claim, ..subject }))));
         given.is_none()
@@ -263,17 +309,11 @@ impl Signer {
 
     /// Whether this second has room for one more check. If so, counts it.
     fn may_check(&mut self, now: Instant, stats: &mut Stats) -> bool {
-        let second = now.as_micros() / 1_000_000;
-        if self.checks.0 != second {
-            self.checks = (second, [0; 2]);
-        }
-        let checks = &mut self.checks.1[usize::from(self.sender.is_some())];
         let ignored = |convict: &Convict| Some(convict.id) == self.sender && now < convict.until;
-        if *checks == MAX_CHECKS || self.convicts.iter().any(ignored) {
+        if self.convicts.iter().any(ignored) || !self.checks.take(now, self.sender) {
             stats.signatures_unchecked += 1;
             return false;
         }
-        *checks += 1;
         stats.signatures_checked += 1;
         true
     }
@@ -384,12 +424,24 @@ mod tests {
         let me = crate::identity::Identity::new(NodeId::from_name("me"), 1);
         let mut rng = crate::random::Rng::new([1; 32]);
         let table = Table::new(ClusterKey::new(""), &mut rng, me, 1_u64, Duration::ZERO);
-        signer.admit(&table, 8, me.id);
+        let pass = signer.key.sign(b"pass");
+        signer.admit(&table, 8, me.id, pass);
         for number in 0..100 {
-            signer.admit(&table, 8, NodeId::from_name(&format!("{number}")));
-            assert!(signer.admitted.contains(&me.id) && signer.admitted.len() <= 16);
+            signer.admit(&table, 8, NodeId::from_name(&format!("{number}")), pass);
+            assert!(signer.admitted.contains_key(&me.id) && signer.admitted.len() <= 16);
         }
-        assert!(signer.admitted.contains(&NodeId::from_name("99")));
+        assert!(signer.admitted.contains_key(&NodeId::from_name("99")));
+    }
+
+    #[test]
+    fn one_member_cannot_use_up_the_checks_of_all() {
+        let mut checks = Checks::default();
+        let mut flood = |second: u64, sender: Option<&str>| {
+            let (now, sender) = (Instant::from_micros(second * 1_000_000), sender.map(NodeId::from_name));
+            (0..10_000).filter(|_| checks.take(now, sender)).count()
+        };
+        assert_eq!([None, Some("a"), Some("b"), Some("c")].map(|sender| flood(0, sender)), [1000, 500, 500, 0]);
+        assert_eq!(flood(1, Some("a")), 500);
     }
 
     #[test]

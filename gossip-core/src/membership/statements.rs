@@ -112,7 +112,13 @@ impl<P: Peer> Membership<P> {
         // A former member without a key pair, which the roster does not accept any more, is a stranger.
         let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
         let stranger = !signer.takes_unsigned() && row.is_some_and(gone);
-        Ok(if stranger { Proof::Question } else { proof })
+        // Any member can name a life of another one that is not in the table, and has no key of a pair here.
+        let unproved = !signer.takes_unsigned() && row.is_some() && proof == Proof::Fresh;
+        Ok(match (stranger, unproved) {
+            (true, _) => Proof::Question,
+            (false, true) => Proof::Shared,
+            (false, false) => proof,
+        })
     }
 
     /// Handles a section of a packet that any member may have made. Questions are answered. Answers count if they show
@@ -134,6 +140,10 @@ impl<P: Peer> Membership<P> {
     pub(super) fn apply_signed(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
         let Some(signer) = &mut self.signing.0 else { return Applied::Known };
         let signatures = signer.next();
+        if record.claim == Claim::Alive && signatures.verdict.is_some() {
+            cx.stats.statements_refused += 1;
+            return Applied::Known;
+        }
         if record.member.id == cx.me.id {
             return self.apply_signed_to_me(cx, record, &signatures);
         }
@@ -147,8 +157,7 @@ impl<P: Peer> Membership<P> {
         if signatures.subject.is_none() && signed.is_none() && signer.takes_unsigned() {
             return self.merge(cx, record, first_hand);
         }
-        let row = signed.map(|index| cx.table.row(index));
-        let heard = row.is_some_and(|row| (row.member, row.incarnation) == (record.member, record.incarnation));
+        let heard = signed.is_some_and(|index| signer.knows(cx.table, index, record, &signatures));
         let by_itself = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
         // A verdict about a known statement needs no second look at the statement.
         if (by_itself || !heard) && !self.is_by_subject(cx, record, &signatures) {
@@ -203,7 +212,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         if let Some(signer) = &mut self.signing.0 {
-            signer.keep_claim(index, signatures.verdict);
+            signer.keep_claim(index, signatures.verdict.map(|verdict| (record.claim, verdict)));
         }
         let author = signatures.verdict.and_then(|verdict| cx.table.find(id_of(&verdict.by))).unwrap_or(ME);
         let Record { claim, member, incarnation, .. } = *record;
@@ -223,6 +232,12 @@ impl<P: Peer> Membership<P> {
         signer.is_right(cx.now, cx.stats, &message, &own)
     }
 
+    /// Whether the next record of the packet is signed by this node's own key pair.
+    pub(super) fn is_by_namesake(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
+        let Some(signatures) = self.signing.0.as_mut().map(|signer| signer.next()) else { return false };
+        record.member.id == cx.me.id && self.is_by_subject(cx, record, &signatures)
+    }
+
     /// Whether a known member signed that the subject of a record is down or gone.
     fn is_by_member(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
         let Some(signer) = &mut self.signing.0 else { return false };
@@ -238,7 +253,7 @@ impl<P: Peer> Membership<P> {
 
     fn keep_signatures(&mut self, cx: &Cx<'_, P>, record: &Record<P>, signatures: Signatures) {
         if let (Some(signer), Some(index)) = (&mut self.signing.0, cx.table.find(record.member.id)) {
-            signer.keep(index, signatures);
+            signer.keep(index, Signatures { pass: signer.pass(record.member.id).or(signatures.pass), ..signatures });
         }
     }
 

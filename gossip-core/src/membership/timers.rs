@@ -80,7 +80,7 @@ impl<P: Peer> Membership<P> {
         let jitter = Duration::from_micros(cx.rng.below(interval.as_micros() as usize / 4) as u64);
         self.reconnect_at = cx.now + (interval - jitter);
         if let Some(index) = cx.table.random_down(cx.rng) {
-            let to = Target::to(cx.table.row(index).addr.clone());
+            let to = Target::member(cx.table, index);
             self.intents.push(cx.stats, to, Intent::Ping { number: cx.rng.u32(), promise: 0 });
         }
         #[cfg(feature = "identities")]
@@ -101,7 +101,7 @@ impl<P: Peer> Membership<P> {
         let updates = self.updates.len() + self.lazy.queue.len() > 0;
         if updates {
             for index in cx.table.pick(cx.rng, cx.config.membership.fanout, |_| true) {
-                self.intents.push(cx.stats, Target::to(cx.table.row(index).addr.clone()), Intent::Gossip);
+                self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Gossip);
             }
         }
         // The packets are not written yet, so only the next call can see whether updates are left.

@@ -321,7 +321,11 @@ impl<P: Peer> Node<P> {
         let max_answer = (!known).then_some(len as u32);
         let source = Source { addr: from, sender: sender.unwrap_or(*cx.me), row, max_answer, lane };
         if sender.is_none() {
-            self.membership.ask_who(cx, &source);
+            // A sealed WHO_ARE_YOU has a short name. Two strangers would ask each other without end.
+            let asks = |section| matches!(section, Section::Membership(crate::wire::membership::Section::WhoAreYou));
+            if !packet.sections::<P>(cx.me.id).any(asks) {
+                self.membership.ask_who(cx, &source);
+            }
             return Err(PacketError::UnknownSender);
         }
         if source.sender == *cx.me {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::cipher::{Bound, HEADER, Name, TAG};
 use super::keyring::{KeyId, Line};
-use super::{Scene, Seal};
+use super::{Scene, Seal, row_of};
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
@@ -153,13 +153,15 @@ impl<P: Peer> Seal<P> {
             }
         };
         let number = self.pairs.next(scene.table, to.as_ref());
+        // A joiner with the name of a member is a clone of it. The numbers of its packets are used up.
+        let original = to.filter(|_| asks == Asks::Joiner).and_then(|to| row_of(scene.table, &to));
         Cover {
             line,
             from,
             to,
             number,
             key: (line != top).then_some(top),
-            seen: None,
+            seen: original.map(|row| self.pairs.of(scene.table, row).received()),
             asks_who,
             is_member: false,
             #[cfg(feature = "identities")]
@@ -169,11 +171,11 @@ impl<P: Peer> Seal<P> {
         }
     }
 
-    /// Whether the last question from this address came from another life of the member there.
+    /// Whether the last question from this address came from another node than the member there.
     fn is_other_life(&mut self, scene: &Scene<'_, P>, row: MemberIndex) -> bool {
         let known = scene.table.row(row).member;
         let name = self.strangers.find(scene.peer).and_then(|stranger| stranger.name);
-        name.is_some_and(|name| name.identity.id == known.id && name.identity != known)
+        name.is_some_and(|name| name.identity != known)
     }
 
     /// Seals a packet in place. Its last 16 bytes are room for the tag.

@@ -175,7 +175,7 @@ impl Own {
 #[derive(Debug, Default)]
 struct Pairs {
     list: Vec<Pair>,
-    /// The last number sent to a node without a row, and at least the last one to any that lost its row.
+    /// The last number sent to a node without a row. New pairs begin after it.
     sent: u64,
 }
 
@@ -186,12 +186,17 @@ impl Pairs {
         if self.list.len() <= at {
             self.list.resize(at + 1, Pair::default());
         }
-        let pair = &mut self.list[at];
-        if pair.peer != short {
-            self.sent = self.sent.max(pair.sent());
-            *pair = Pair::new(short, self.sent);
+        if self.list[at].peer != short {
+            self.begin_after(self.list[at].sent());
+            self.list[at] = Pair::new(short, self.sent);
         }
-        pair
+        &mut self.list[at]
+    }
+
+    /// Lets new pairs begin after a number, as far as their receivers can follow: they expect a high half of 0. Any
+    /// member can raise the numbers of its own pair, and must not silence this node towards others by that.
+    fn begin_after(&mut self, number: u64) {
+        self.sent = self.sent.max(number.min(1 << 30));
     }
 
     /// The number for a packet to this life of a node, or to anybody.
@@ -220,6 +225,8 @@ struct Stranger<P> {
     line: u8,
     /// Whether its last packet was made for this node, and it was asked nothing since.
     fresh: bool,
+    /// When that packet arrived.
+    heard: Instant,
 }
 
 #[derive(Debug)]
@@ -237,8 +244,9 @@ impl<P: Peer> Strangers<P> {
     /// Notes a stranger. `is_member` says whether the one noted before at this address is a member there by now.
     fn note(&mut self, stranger: Stranger<P>, is_member: impl Fn(&Name) -> bool) {
         if let Some(known) = self.find(&stranger.addr) {
-            // A recorded question must not hide the node that is really there.
-            if stranger.fresh || !known.fresh || known.name.as_ref().is_some_and(is_member) {
+            // A recorded question must not hide the node that is really there. A silent one may have been replaced.
+            let is_there = known.fresh && stranger.heard.since(known.heard) < PAUSE;
+            if stranger.fresh || !is_there || known.name.as_ref().is_some_and(is_member) {
                 *known = stranger;
             }
         } else if self.list.len() < MAX_STRANGERS {

@@ -296,6 +296,8 @@ impl<P: Peer> Seal<P> {
             let pair = self.pairs.of(scene.table, row);
             #[cfg(feature = "identities")]
             if scene.membership.is_signed(row) && scene.membership.takes_unsigned() == Some(false) {
+                // The sender has the key of the pair for this life only if a PAIR section follows.
+                pair.agreed = false;
                 if !pair.proved {
                     pair.begin(life, number);
                 }
@@ -339,7 +341,7 @@ impl<P: Peer> Seal<P> {
         }
         let is_member =
             |name: &Name| row_of(scene.table, name).is_some_and(|row| scene.table.is_live_at(row, scene.peer));
-        self.strangers.note(Stranger { addr: scene.peer.clone(), name, line, fresh }, is_member);
+        self.strangers.note(Stranger { addr: scene.peer.clone(), name, line, fresh, heard: scene.now }, is_member);
     }
 
     /// Handles KEY and SEEN, by which members say which packets they can take. Malformed ones are ignored.
@@ -361,9 +363,10 @@ impl<P: Peer> Seal<P> {
                 }
             }
             (tag::SEEN, _) if proof.is_fresh() => {
-                let row = row.filter(|row| table.row(*row).member == from.sender);
-                if let (Some(row), Ok(number)) = (row, body.try_into()) {
-                    self.pairs.of(table, row).skip_to(u64::from_be_bytes(number));
+                let Ok(number) = body.try_into().map(u64::from_be_bytes) else { return };
+                match row.filter(|row| table.row(*row).member == from.sender) {
+                    Some(row) => self.pairs.of(table, row).skip_to(number),
+                    None => self.pairs.begin_after(number),
                 }
             }
             _ => (),

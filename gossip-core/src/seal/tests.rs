@@ -25,7 +25,7 @@ fn the_former_life_of_a_node_counts_for_a_minute() {
 fn the_oldest_stranger_makes_room() {
     let (mut strangers, count) = (Strangers { list: Vec::new(), oldest: 0 }, 2 * MAX_STRANGERS as u64 + 1);
     for addr in 0..count {
-        strangers.note(Stranger { addr, name: None, line: 0, fresh: true }, |_| false);
+        strangers.note(Stranger { addr, name: None, line: 0, fresh: true, heard: at(0) }, |_| false);
     }
     let first = count - MAX_STRANGERS as u64;
     assert_eq!(strangers.list.len(), MAX_STRANGERS);
@@ -38,9 +38,11 @@ fn a_recorded_question_does_not_replace_a_stranger_that_knows_this_node() {
         [(true, false, false, false), (true, true, false, true), (false, false, false, true), (true, false, true, true)]
     {
         let mut strangers = Strangers { list: Vec::new(), oldest: 0 };
-        strangers.note(Stranger { addr: 1_u64, name: Some(name(1)), line: 1, fresh: known }, |_| false);
-        strangers.note(Stranger { addr: 1, name: None, line: 2, fresh: later }, |_| is_member);
+        strangers.note(Stranger { addr: 1_u64, name: Some(name(1)), line: 1, fresh: known, heard: at(0) }, |_| false);
+        strangers.note(Stranger { addr: 1, name: None, line: 2, fresh: later, heard: at(0) }, |_| is_member);
         assert_eq!(strangers.find(&1).map(|stranger| stranger.line == 2), Some(replaces), "{known} {later}");
+        strangers.note(Stranger { addr: 1, name: None, line: 3, fresh: false, heard: at(1) }, |_| false);
+        assert_eq!(strangers.find(&1).map(|stranger| stranger.line), Some(3), "the stranger has fallen silent");
     }
 }
 
@@ -93,4 +95,13 @@ fn a_packet_that_any_member_may_have_made_is_tried_for_both_lives() {
     }));
     assert_eq!(tried, [(2, 5), (1, far + 5)]);
     assert!(pair.try_uncounted(5, lives, |life, _| life == 1));
+}
+
+#[test]
+fn a_new_pair_begins_at_a_number_that_its_receiver_can_tell_by_the_low_half() {
+    let mut pairs = Pairs::default();
+    pairs.begin_after(1000);
+    assert_eq!(pairs.sent, 1000);
+    pairs.begin_after(5 << 32);
+    assert_eq!(Pair::default().whole(pairs.sent as u32).1, pairs.sent);
 }

@@ -216,7 +216,7 @@ impl<P: Peer> Averages<P> {
             if self.is_half || run.partner.is_some() {
                 run.partner = Some((partner, run.partner.map_or(1, |(_, asks)| asks + 1)));
             }
-            let to = Target { row: Some(row), ..Target::to(cx.table.row(row).addr.clone()) };
+            let to = Target::member(cx.table, row);
             self.intents.push(cx.stats, to, Intent::Ask { name: name.clone(), partner });
         }
     }
