@@ -47,6 +47,11 @@ fn identity_stands_its_corpus() {
 }
 
 #[test]
+fn liar_stands_its_corpus() {
+    replay("liar", gossip_fuzz_bodies::liar);
+}
+
+#[test]
 fn node_stands_its_corpus_and_does_the_same_twice() {
     replay("node", |input| assert_eq!(gossip_fuzz_bodies::node(input), gossip_fuzz_bodies::node(input)));
 }

@@ -1,0 +1,41 @@
+//! Fuzz target for signed statements: a cluster with a keyring and key pairs, in which one member lies.
+
+mod cluster;
+mod forge;
+mod lies;
+
+use std::time::Duration;
+
+use self::cluster::{Cluster, HONEST};
+use crate::input::Input;
+
+/// Maximum number of steps of an input.
+const STEPS: usize = 48;
+
+/// Takes the input as a list of lies, and of events in the lives of four honest members. The liar has the keyring, its
+/// own key pair, and all statements that the others have made. It sends from any address, and reads only its own.
+///
+/// # Panics
+/// If an honest member stops, holds a running one down, believes a lie about one, or passes on a wrong signature. Also if
+/// two honest members cannot reach each other after the last lie.
+pub fn liar(bytes: &[u8]) {
+    let mut input = Input(bytes);
+    let mut cluster = Cluster::new();
+    for _ in 0..STEPS {
+        if input.is_empty() {
+            break;
+        }
+        let at = input.below(HONEST);
+        match input.below(16) {
+            0 | 1 => cluster.run(Duration::from_millis(40) * input.byte().into()),
+            2 => cluster.deliver(input.below(16)),
+            3 => cluster.crash(at),
+            4 => cluster.restart(at),
+            5 => cluster.change_profile(at),
+            6 => cluster.reload_roster(at),
+            7 => cluster.start_impostor(lies::life(&cluster, &mut input)),
+            _ => lies::tell(&mut cluster, at, &mut input),
+        }
+    }
+    cluster.finish();
+}
