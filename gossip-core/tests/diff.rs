@@ -178,3 +178,23 @@ fn what_makes_no_sense_is_refused() {
     kv.diff(id(2), SECOND).unwrap();
     assert_eq!(kv.diff(id(2), SECOND), Err(KvError::Comparing));
 }
+
+#[test]
+fn all_siblings_of_a_long_key_are_named() {
+    let mut config = Config::lan();
+    config.kv.sync_interval = Duration::from_secs(600);
+    config.broadcast.enabled = false;
+    let mut cluster = Cluster::joined(3, &config);
+    cluster.cut = |_, _| true;
+    let now = cluster.now;
+    (1..=3).for_each(|at| set(&mut cluster.node(at).kv_mut(now), "k", &[at as u8; 40_000]));
+    cluster.run(1);
+    cluster.cut = |from, to| from == 1 || to == 1;
+    let now = cluster.now;
+    cluster.node(2).kv_mut(now).diff(id(3), SECOND).unwrap();
+    cluster.run(1);
+    cluster.cut = |_, _| false;
+    let diff = compared(&mut cluster, SECOND * 10);
+    let counts: Vec<_> = diff.differences.iter().map(|found| (found.here.len(), found.there.len())).collect();
+    assert_eq!((diff.end, counts), (End::Complete, vec![(1, 2)]));
+}

@@ -14,6 +14,7 @@ use super::diff::Report;
 use super::item::Item;
 use super::join::Joined;
 use super::key::Key;
+use super::parts::sibling;
 use super::pull::patience;
 use super::push::{read_entry, write_entry};
 use super::{KvState, Scope};
@@ -351,7 +352,10 @@ impl<P: Peer> KvState<P> {
             if written { Ok(()) } else { Err(NoSpace) }
         });
         if let Some((key, item, dot)) = too_long.as_ref().and_then(|told| self.known(told)) {
-            _ = self.announce_parts(cx, key, &item, &dot, packet);
+            // Not all siblings may fit, so the first one is drawn.
+            let count = sibling(&item, &dot).map_or(1, |_| item.heads().len());
+            let heads = item.heads().iter().cycle().skip(cx.rng.below(count));
+            _ = heads.take(count).try_for_each(|head| self.announce_parts(cx, key, &item, head, packet));
         }
     }
 

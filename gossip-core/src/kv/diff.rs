@@ -6,13 +6,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::BTreeMap;
+use gossip_collections::{BTreeMap, BTreeSet};
 use gossip_crdt::Dot;
 use gossip_reconcile::{Found, Session, Slot, Want, Way};
 
 use super::compare::{Intent, MAX_STATES, Part, Running};
 use super::item::Item;
 use super::key::Key;
+use super::parts::sibling;
 use super::pull::{patience, spread};
 use super::report::{Cost, Diff, DiffId, Difference, End};
 use super::store::Store;
@@ -39,6 +40,8 @@ pub(super) struct Report {
     /// Keys to send once all entries of the other member are here. Earlier, it would merge them before it answers.
     ours: Vec<Slot>,
     is_sent: bool,
+    /// Writes by which the other member announced long keys. It announces their siblings one by one.
+    announced: BTreeSet<Dot<Identity>>,
     round: Round,
     way: Option<Way>,
     /// Whether there are more differences than were noted.
@@ -91,6 +94,7 @@ impl Report {
             differences: BTreeMap::new(),
             ours: Vec::new(),
             is_sent: false,
+            announced: BTreeSet::new(),
             round: Round::new(1),
             way: None,
             is_cut: false,
@@ -135,6 +139,17 @@ impl Report {
             return None;
         }
         Some(self.differences.entry(key.clone()).or_default())
+    }
+
+    /// Completes the writes that the other member has of long keys with siblings.
+    fn add_siblings(&mut self, store: &Store) {
+        for dot in self.announced.iter() {
+            let found = store.find(&dot.into()).filter(|(_, item)| sibling(item, dot).is_some());
+            let Some(noted) = found.and_then(|(key, _)| self.differences.get_mut(key)) else { continue };
+            if let Err(at) = noted.there.binary_search_by_key(dot, |version| version.dot()) {
+                noted.there.insert(at, dot.into());
+            }
+        }
     }
 
     fn finish(self, now: Instant, end: End) -> Diff {
@@ -194,7 +209,7 @@ impl<P: Peer> KvState<P> {
         if let Some(running) = over {
             let has_found = running.report.as_ref().is_some_and(|report| report.round.number > 1);
             let end = if has_found || running.session.is_done() { End::Partial } else { End::NoAnswer };
-            end_diff(cx, running, end);
+            end_diff(cx, &self.store, running, end);
         }
         let Some((with, report)) = self.comparison.asked_for.take_if(|_| self.comparison.running.is_none()) else {
             return;
@@ -254,11 +269,19 @@ impl<P: Peer> KvState<P> {
         report.round.named += usize::from(is_new);
     }
 
+    /// Notes that the other member announced a long key by this write.
+    pub(super) fn note_announced(&mut self, from: &P, dot: Dot<Identity>) {
+        if let Some(report) = self.comparison.report(from).filter(|report| report.announced.len() < MAX_STATES) {
+            report.announced.insert(dot);
+        }
+    }
+
     /// When all differing keys are known, sends the other member what it lacks. The comparison ends a little later.
     pub(super) fn end_diff_if_named(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
-        if report.is_sent || !report.round.is_naming || !report.round.has_all_names() {
+        let fetches = self.fetching.wants(|dot| report.announced.contains(dot));
+        if fetches || report.is_sent || !report.round.is_naming || !report.round.has_all_names() {
             return;
         }
         report.is_sent = true;
@@ -284,7 +307,7 @@ impl<P: Peer> KvState<P> {
             let end = if report.is_sent { End::Complete } else { End::Partial };
             self.send_ours(cx);
             if let Some(running) = self.comparison.running.take() {
-                end_diff(cx, running, end);
+                end_diff(cx, &self.store, running, end);
             }
             return;
         }
@@ -302,8 +325,9 @@ impl<P: Peer> KvState<P> {
     }
 }
 
-fn end_diff<P: Peer>(cx: &mut Cx<'_, P>, running: Running<P>, end: End) {
-    let Some(report) = running.report else { return };
+fn end_diff<P: Peer>(cx: &mut Cx<'_, P>, store: &Store, running: Running<P>, end: End) {
+    let Some(mut report) = running.report else { return };
+    report.add_siblings(store);
     let end = if report.is_cut && end == End::Complete { End::Partial } else { end };
     let diff = report.finish(cx.now, end);
     cx.events.push(Event::Compared(Arc::new(diff)));

@@ -140,6 +140,12 @@ impl<P> Fetching<P> {
         self.open.iter().any(|open| open.is_stalled() && open.wanted.with == *with)
     }
 
+    /// Whether a key is still to be fetched that such a write names.
+    #[cfg(feature = "reports")]
+    pub(super) fn wants(&self, is_it: impl Fn(&Dot<Identity>) -> bool) -> bool {
+        self.open.iter().map(|open| &open.wanted).chain(self.waiting.iter()).any(|wanted| is_it(&wanted.dot))
+    }
+
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.open.iter().filter_map(Open::due).min()
     }
@@ -162,6 +168,7 @@ impl<P: Peer> KvState<P> {
         if !part.bytes.is_empty() {
             return self.take_part(cx, from, wanted, &part);
         }
+        self.note_announced(from.addr, dot);
         let is_same = |other: &Wanted<P>| other.dot == dot || (other.total, other.sum) == (part.total, part.sum);
         let waits = self.fetching.waiting.iter().position(is_same);
         if let Some(open) = self.fetching.open.iter_mut().find(|open| is_same(&open.wanted)) {
@@ -187,7 +194,7 @@ impl<P: Peer> KvState<P> {
             return self.context.contains(&wanted.dot);
         }
         let found = self.store.find(&Version::from(&wanted.dot));
-        found.is_some_and(|(key, item)| cx.hashes.body(&encode(key, &item)) == wanted.sum)
+        found.is_some_and(|(key, item)| cx.hashes.body(&encode(key, &item, &wanted.dot)) == wanted.sum)
     }
 
     fn take_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, of: Wanted<P>, part: &Part<'_>) {

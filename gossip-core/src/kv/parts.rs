@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use gossip_collections::{SmallVec, VecDeque};
-use gossip_crdt::Dot;
+use gossip_crdt::{Codec as _, Dot};
 
 use super::item::{Item, expires_in};
 use super::key::Key;
@@ -18,6 +18,8 @@ use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Number of bytes in each part but the last. Two parts fit into a packet of 1 200 bytes, one into the smallest packet.
 pub(super) const PART: usize = 400;
+/// Size of a key in bytes above which its siblings are sent one by one. Shorter keys take one round trip.
+const LONG: usize = 32 * PART;
 /// Maximum number of encodings that are kept.
 const MAX_ENCODED: usize = 8;
 
@@ -35,6 +37,8 @@ pub(super) struct Serving<P> {
 
 #[derive(Debug)]
 struct Encoded {
+    /// The write by which the key was requested.
+    dot: Dot<Identity>,
     /// Heads of the key when it was encoded. The next encoding has what a repair changes under equal heads.
     heads: SmallVec<[Dot<Identity>; 1]>,
     bytes: Vec<u8>,
@@ -58,7 +62,7 @@ impl<P: Peer> KvState<P> {
         dot: &Dot<Identity>,
         packet: &mut Writer<'_>,
     ) -> Result<(), NoSpace> {
-        let bytes = encode(key, item);
+        let bytes = encode(key, item, dot);
         let expires = expires_in(item.expires, cx.now);
         let (total, sum) = (bytes.len(), cx.hashes.body(&bytes));
         let part = Part { expires, total, sum, ..nothing(dot.writer, dot.counter) };
@@ -138,18 +142,18 @@ impl<P: Peer> KvState<P> {
 
     /// Returns the index of the encoding of the key that shows a write, or none if no key does.
     fn encoded(&mut self, cx: &Cx<'_, P>, version: &Version) -> Option<usize> {
-        let heads = self.store.heads(version)?;
+        let (dot, heads) = (version.dot(), self.store.heads(version)?);
         let encoded = &mut self.serving.encoded;
-        if let Some(at) = encoded.iter().position(|encoded| *encoded.heads == *heads) {
+        if let Some(at) = encoded.iter().position(|encoded| encoded.dot == dot && *encoded.heads == *heads) {
             return Some(at);
         }
         let (key, item) = self.store.find(version)?;
-        let bytes = encode(key, &item);
+        let bytes = encode(key, &item, &dot);
         if encoded.len() == MAX_ENCODED {
             encoded.pop_front();
         }
         let (heads, sum) = (SmallVec::from_slice(item.heads()), cx.hashes.body(&bytes));
-        encoded.push_back(Encoded { heads, bytes, sum, expires: item.expires });
+        encoded.push_back(Encoded { dot, heads, bytes, sum, expires: item.expires });
         Some(encoded.len() - 1)
     }
 }
@@ -166,10 +170,15 @@ fn nothing(writer: Identity, counter: u64) -> Part<'static> {
     Part { writer, counter, expires: None, total: 0, sum: 0, number: 0, bytes: &[] }
 }
 
+/// Returns one sibling of a long key. So a member fetches only those that it lacks, however many the key has.
+pub(super) fn sibling(item: &Item, head: &Dot<Identity>) -> Option<Item> {
+    (item.size() > LONG).then(|| item.alone(head)).flatten()
+}
+
 /// Encodes a key as in a snapshot, but without its remaining lifetime, which would differ from part to part.
-pub(super) fn encode(key: &Key, item: &Item) -> Vec<u8> {
+pub(super) fn encode(key: &Key, item: &Item, named: &Dot<Identity>) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let mut item = item.clone();
+    let mut item = sibling(item, named).unwrap_or_else(|| item.clone());
     item.expires = None;
     put_item(&mut bytes, Instant::ZERO, key, &item);
     bytes

@@ -1,5 +1,6 @@
 //! Replaces `acks` and `diff` if the feature `reports` is off. Nothing is awaited and nothing is recorded.
 
+use gossip_crdt::Dot;
 use gossip_reconcile::Found;
 
 use super::compare::{Part, Running};
@@ -7,7 +8,7 @@ use super::item::Item;
 use super::key::Key;
 use super::store::Store;
 use super::{KvState, Version};
-use crate::identity::NodeId;
+use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
 use crate::time::Instant;
@@ -45,6 +46,8 @@ impl<P: Peer> KvState<P> {
     pub(super) fn note_received(&mut self, _: &P, _: usize) {}
 
     pub(super) fn note_theirs(&mut self, _: &Cx<'_, P>, _: &P, _: &Key, _: &Item) {}
+
+    pub(super) fn note_announced(&mut self, _: &P, _: Dot<Identity>) {}
 
     pub(super) fn end_diff_if_named(&mut self, _: &mut Cx<'_, P>) {}
 

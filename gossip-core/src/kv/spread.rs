@@ -24,6 +24,8 @@ const LIFE: Duration = Duration::from_secs(5);
 /// Lifetime of a message in parts. Slow links take that long, and members exchange the parts at less cost than
 /// anti-entropy sends them. It ends so that outdated values do not pile up if writes exceed the capacity of the links.
 const LIFE_IN_PARTS: Duration = Duration::from_secs(30);
+/// Lifetime of any message in typical round trips, if that is longer.
+const ROUND_TRIPS: u32 = 16;
 /// Bytes of a datagram that are kept free for the headers around a message.
 const HEAD: usize = 128;
 /// Maximum length of a message. A message that fits no datagram goes in parts.
@@ -60,9 +62,10 @@ pub(super) fn is_by_message(config: &Config) -> bool {
 }
 
 /// Returns the options for sending a message of this length.
-fn options(len: usize, config: &Config) -> SendOptions<'static> {
-    let fits = len <= config.transport.datagram_mtu.saturating_sub(HEAD);
-    SendOptions::new().expires(if fits { LIFE } else { LIFE_IN_PARTS })
+fn options<P: Peer>(cx: &Cx<'_, P>, len: usize) -> SendOptions<'static> {
+    let fits = len <= cx.config.transport.datagram_mtu.saturating_sub(HEAD);
+    let least = if fits { LIFE } else { LIFE_IN_PARTS };
+    SendOptions::new().expires(least.max(cx.table.typical_round_trip() * ROUND_TRIPS))
 }
 
 impl<P: Peer> KvState<P> {
@@ -77,7 +80,7 @@ impl<P: Peer> KvState<P> {
         }
         for _ in 0..AT_ONCE {
             let Some((payload, through)) = self.next_message(cx) else { return };
-            if broadcast.publish(cx, &options(payload.len(), cx.config), TOPIC, &payload).is_err() {
+            if broadcast.publish(cx, &options(cx, payload.len()), TOPIC, &payload).is_err() {
                 break;
             }
             self.mark_broadcast(through);

@@ -1,0 +1,41 @@
+//! Long values reach all members at the speed of the network, and at a cost that follows what a member lacks.
+
+use gossip_sim::{Scenario, Value, run};
+
+/// Returns the highest value of each metric in three runs.
+fn worst<const N: usize>(text: &str, metrics: [&str; N]) -> [f64; N] {
+    let scenario = Scenario::parse(text, "long").unwrap_or_else(|error| panic!("{error}"));
+    let runs = [1, 2, 3].map(|seed| run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}")));
+    metrics.map(|name| runs.iter().map(|run| run.metrics[name].map_or(f64::MAX, Value::as_f64)).fold(0.0, f64::max))
+}
+
+#[test]
+fn jitter_does_not_make_a_fast_uplink_count_as_slow() {
+    let text = r#"
+        name = "jitter"
+        nodes = 16
+        duration = "120s"
+        preset = "wan"
+        network = { latency = { uniform = ["50ms", "350ms"] }, jitter = "90ms" }
+        event = [{ at = "45s", kv = { on = "random", op = "set", keys = 160, values = 5000, times = 1 } }]
+    "#;
+    let [seconds] = worst(text, ["kv.converged_s"]);
+    assert!(seconds < 20.0, "{seconds} s");
+}
+
+#[test]
+fn a_key_that_all_wrote_during_an_outage_heals_at_the_cost_of_its_siblings() {
+    let text = r#"
+        name = "siblings"
+        nodes = 12
+        duration = "150s"
+        network = { latency = { fixed = "20ms" } }
+        event = [
+            { at = "20s", loss = 1.0 },
+            { at = "21s", kv = { on = "all", op = "set", keys = 1, values = 60000, times = 1 } },
+            { at = "60s", loss = 0.0 },
+        ]
+    "#;
+    let [diverged, bytes] = worst(text, ["kv.diverged", "kv.sync_bytes_per_node"]);
+    assert!(diverged == 0.0 && bytes < 1.5 * 11.0 * 60_000.0, "{diverged} keys differ after {bytes} bytes");
+}
