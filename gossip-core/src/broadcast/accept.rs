@@ -17,6 +17,8 @@ use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 
 /// Time after which a missing message is given up, if no member around has it.
 const GONE: Duration = Duration::from_secs(30);
+/// Number of members from which two more copies of a message are at most 2 % of all.
+const MANY_MEMBERS: usize = 100;
 
 /// The source of a message: the sender's address, the link, and whether the message was pushed rather than pulled.
 pub(super) struct Arrival<'a, P> {
@@ -72,6 +74,9 @@ impl<P: Peer> Broadcast<P> {
                 self.offer(cx, placed.place, have);
             } else {
                 self.push(cx, class, placed.place, have);
+                if came.is_none() {
+                    self.send_to_root(cx, placed.place);
+                }
             }
             self.announce_later(cx);
         } else if !settled {
@@ -81,6 +86,22 @@ impl<P: Peer> Broadcast<P> {
             self.watch(cx, id, placed.place);
         }
         Some(placed.place)
+    }
+
+    /// Sends an own message straight to the root, too, as PIM-SM does (RFC 7761 §3.1). That saves the hops up the tree
+    /// for two more copies in all. Nobody repeats this copy, because the tree brings the message anyway.
+    fn send_to_root(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace) {
+        let is_calm = !self.tree.load.is_high() && !self.flights.is_busy(cx.now);
+        // Parts and topics follow the links of the tree.
+        let is_plain = !self.topics.active && self.log.history.get(place).is_some_and(|one| !one.is_in_parts());
+        let pays = cx.table.live().len() >= MANY_MEMBERS && is_calm && is_plain;
+        if let Some(root) = self.tree.far_root(cx.table, &self.links).filter(|_| pays) {
+            self.intents.push(
+                cx.stats,
+                Target::member(cx.table, root),
+                Intent::Messages(SmallVec::from_slice(&[place])),
+            );
+        }
     }
 
     /// Sends a message to a few random members, because this node has no neighbours.
@@ -93,7 +114,7 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let other = |index| Some(index) != origin && from.is_none_or(|from| cx.table.row(index).addr != *from);
         for index in cx.table.pick(cx.rng, cx.config.broadcast.fanout, other) {
-            let to = Target::to(cx.table.row(index).addr.clone());
+            let to = Target::member(cx.table, index);
             self.log.history.push_one(place, false);
             self.intents.push(cx.stats, to, Intent::Messages(SmallVec::from_slice(&[place])));
         }

@@ -19,12 +19,12 @@ use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;
 use crate::wire::{List, tag};
 
-/// Delay of announcements under load, when messages wait in queues for longer than they travel.
+/// Minimum delay of announcements under load, when messages wait in queues for longer than they travel.
 const LOADED_DELAY: Duration = Duration::from_secs(3);
 /// Maximum number of recent messages that a new neighbour is asked about, and the same under load.
 const MAX_RECENT: usize = 64;
 const MAX_RECENT_LOADED: usize = 512;
-/// Time that a message may be in transit under load.
+/// Minimum time that a message may be in transit under load.
 const LOADED_WAY: Duration = Duration::from_secs(1);
 /// Maximum number of announced messages that are awaited, in total and by first announcer.
 pub(super) const MAX_MISSING: usize = 1024;
@@ -152,7 +152,11 @@ impl<P: Peer> Broadcast<P> {
     /// Returns the minimum age of announced messages. Under load messages wait at the nodes that relay them, and a
     /// message that comes anyway should not be grafted.
     fn announced_after(&self, cx: &Cx<'_, P>) -> Duration {
-        if self.tree.load.is_high() { LOADED_DELAY } else { cx.table.typical_round_trip() / 2 }
+        if self.tree.load.is_high() {
+            LOADED_DELAY.max(timing::reach(cx.table))
+        } else {
+            cx.table.typical_round_trip() / 2
+        }
     }
 
     /// Announces messages that are old enough to neighbours that are not known to have them.
@@ -200,7 +204,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Asks a new child about messages in transit, which it may have missed here and at its former parent.
     pub(super) fn ask_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
-        let age = if self.tree.load.is_high() { LOADED_WAY } else { timing::reach(cx.table) };
+        let age = timing::reach(cx.table).max(if self.tree.load.is_high() { LOADED_WAY } else { Duration::ZERO });
         self.note_recent(cx, slot, age, tag::ASK);
     }
 

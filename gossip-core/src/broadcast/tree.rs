@@ -22,7 +22,7 @@ use super::slots::{LinkSlot, MAX_LINKS, Slots};
 use super::spacing::Spacing;
 use super::upkeep::LOST;
 use super::{Broadcast, Intent};
-use crate::membership::Table;
+use crate::membership::{MemberIndex, Table};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::Instant;
@@ -98,7 +98,9 @@ fn is_ahead(a: u16, b: u16) -> bool {
 
 /// Returns the length of a link. A link between zones counts twice, because its traffic is often paid for.
 fn length<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
-    let way = u32::try_from(link.way.shortest.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP);
+    // Jitter delays a message at each hop, so it counts as in a timeout (RFC 6298 §2).
+    let round_trip = link.way.shortest + table.variation() * 4;
+    let way = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP);
     if table.is_abroad(link.row) { way * 2 } else { way }
 }
 
@@ -145,6 +147,13 @@ impl Tree {
             route.distance = None;
         }
         self.dirty = true;
+    }
+
+    /// Returns the root, unless it is this node or its parent.
+    pub(super) fn far_root<P: Peer>(&self, table: &Table<P>, links: &Links<P>) -> Option<MemberIndex> {
+        let route = self.route?;
+        let parent = links.get(route.parent?)?.row;
+        table.find_live_short(route.root).filter(|root| *root != parent)
     }
 
     pub(super) fn has_parent(&self) -> bool {

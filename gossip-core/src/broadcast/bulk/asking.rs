@@ -5,10 +5,10 @@ use gossip_collections::SmallVec;
 use super::bits::Bits;
 use super::body::{Body, Completion};
 use super::partners::{Asked, Partner, PartnerSlot};
-use super::pushed::is_pushed;
+use super::pushed::{alone, is_pushed};
 use super::telling::{INTEREST, MAX_WANTED};
 use super::waits::MAX_DOUBLINGS;
-use super::{ALL, ALONE, Bulk, STALL, USELESS};
+use super::{ALL, Bulk, STALL, USELESS};
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -229,7 +229,7 @@ impl<P: Peer> Bulk<P> {
             body.asked.remove(number);
             cx.stats.bulk_parts += 1;
             if cx.now < body.ask_at {
-                body.ask_at = cx.now + cx.table.typical_patience() * ALONE;
+                body.ask_at = cx.now + alone(cx);
             }
             let completion = body.put(cx.now, cx.hashes, number, bytes);
             self.took(cx, slot, short, number, completion);

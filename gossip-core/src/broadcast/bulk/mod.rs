@@ -49,8 +49,6 @@ const SHORTEST_TICK: Duration = Duration::from_millis(10);
 const USELESS: u32 = 32;
 /// Time without any part after which a payload has stalled, in typical waits for an answer.
 const STALL: u32 = 16;
-/// Time without any part after which not only the pushing neighbour is asked, in typical waits for an answer.
-const ALONE: u32 = 4;
 /// Maximum number of received parts that are remembered until partners are informed.
 const MAX_NEWS: usize = 8192;
 /// Stands for all parts in the news.

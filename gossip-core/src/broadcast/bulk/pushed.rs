@@ -5,10 +5,10 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::Bulk;
 use super::bits::Bits;
 use super::body::Body;
 use super::partners::{Asked, MAX_SERVED, PartnerSlot};
-use super::{ALONE, Bulk};
 use crate::broadcast::estimate::Path;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -39,6 +39,13 @@ pub(super) struct Early {
 /// Whether the parts of a payload follow its manifest.
 pub(super) fn is_pushed(manifest: &Manifest) -> bool {
     manifest.parts() <= MAX_PARTS && manifest.len <= MAX_BYTES.max(2 * u32::from(manifest.part))
+}
+
+/// Returns the time without any part after which not only the pushing neighbour is asked: four waits for an answer.
+/// The neighbour sends about four copies of each part, over an uplink that may be as slow as that of this node.
+pub(super) fn alone<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+    let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
+    (cx.table.typical_patience() + copies) * 4
 }
 
 impl<P: Peer> Bulk<P> {
@@ -85,7 +92,7 @@ impl<P: Peer> Bulk<P> {
         let (Some(body), Some(partner)) = (self.bodies.get_mut(short), self.partners.get_mut(slot)) else { return };
         partner.path = Some(path);
         let parts = body.parts();
-        body.ask_at = cx.now + cx.table.typical_patience() * ALONE;
+        body.ask_at = cx.now + alone(cx);
         *body.held_by_mut(slot) = Some(Bits::full(parts));
         for part in 0..parts {
             body.asked.insert(part);
