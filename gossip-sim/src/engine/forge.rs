@@ -45,7 +45,7 @@ impl World<'_> {
                 continue;
             };
             for peer in self.randoms[event].choose(others, PEERS) {
-                self.stage.transmit(forger, peer as u64, Lane::Datagram, &packet)?;
+                self.stage.transmit(forger, peer as u64, Lane::Datagram, &packet, &packet)?;
             }
         }
         Ok(())

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_core::{Config, Identity, Instant, Keyring, Lane, Node, NodeId};
+use gossip_core::{Config, Identity, Instant, Lane, Node, NodeId};
 
 use super::clock::Clock;
 use super::inbox::Inbox;
+use super::keys::Keys;
 use super::process::{Process, last_changes, live_writes};
 use super::stage::Stage;
 use crate::scenario::Spec;
@@ -28,8 +29,7 @@ pub(super) struct Host {
     buffer: Vec<u8>,
     /// Topics that its processes subscribe to. `None` for all topics.
     topics: Option<BTreeSet<Vec<u8>>>,
-    /// Lines of the keyring of its processes: numbers of keys, and 0 for `unsealed`.
-    keyring: Vec<u8>,
+    keys: Keys,
 }
 
 /// Parameters of a new process.
@@ -44,19 +44,13 @@ pub(super) struct Start<'a> {
     pub(super) seed: [u8; 32],
 }
 
-/// The keyring with these lines.
-fn keyring(lines: &[u8]) -> Result<Keyring, String> {
-    let line = |number: &u8| if *number == 0 { "unsealed\n".to_owned() } else { Keyring::line(&[*number; 32]) + "\n" };
-    Keyring::parse(&lines.iter().map(line).collect::<String>()).map_err(|error| error.to_string())
-}
-
 impl Host {
     pub(super) fn new(number: usize, spec: &Spec) -> Self {
         let config = &spec.config;
         Self {
             number,
             inbox: Inbox::new(spec.receive_buffer, spec.processing),
-            keyring: spec.keyring.clone(),
+            keys: Keys(spec.keyring.clone()),
             buffer: vec![0; config.transport.stream.unwrap_or(0).max(config.transport.datagram_mtu)],
             ..Self::default()
         }
@@ -67,8 +61,8 @@ impl Host {
         self.halted = false;
         let me = Identity::new(stage.id(number), start.generation);
         let mut node = Node::new(me, number as u64, config.clone(), start.seed, now).map_err(|e| e.to_string())?;
-        if !self.keyring.is_empty() {
-            node.set_keyring(now, keyring(&self.keyring)?);
+        if !self.keys.0.is_empty() {
+            node.set_keyring(now, self.keys.keyring()?);
         }
         node.handle_wall_clock(now, self.clock.wall(stage.wall_clock()));
         if let Some(snapshot) = start.snapshot {
@@ -120,8 +114,8 @@ impl Host {
 
     /// Replaces the keyring of this and all later processes.
     pub(super) fn set_keyring(&mut self, stage: &mut Stage, lines: &[u8]) -> Result<(), String> {
-        lines.clone_into(&mut self.keyring);
-        let keyring = keyring(lines)?;
+        self.keys = Keys(lines.to_vec());
+        let keyring = self.keys.keyring()?;
         self.command(stage, |node, now| node.set_keyring(now, keyring));
         self.drain(stage)
     }
@@ -298,7 +292,12 @@ impl Host {
         for lane in [Lane::Datagram, Lane::Stream] {
             while let Some(transmit) = process.node.poll_transmit(now, lane, &mut self.buffer) {
                 let packet = self.buffer.get(..transmit.len).ok_or("wrote beyond its buffer")?;
-                stage.transmit(self.number, transmit.to, lane, packet)?;
+                let open = |cluster| {
+                    let to = process.node.members().at(&transmit.to)?;
+                    self.keys.open(cluster, lane, Identity::new(to.id, to.generation), packet)
+                };
+                let plain = stage.reads_packets().filter(|_| !self.keys.0.is_empty()).and_then(open);
+                stage.transmit(self.number, transmit.to, lane, packet, plain.as_deref().unwrap_or(packet))?;
             }
         }
         if process.left {

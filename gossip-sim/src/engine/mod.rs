@@ -10,6 +10,7 @@ mod forge;
 mod host;
 mod inbox;
 mod inspect;
+mod keys;
 pub(crate) mod latency;
 mod ledger;
 mod links;

@@ -200,11 +200,19 @@ impl Stage {
         }
     }
 
-    /// Hands a packet from a node to the network.
-    pub(super) fn transmit(&mut self, from: usize, to: u64, lane: Lane, packet: &[u8]) -> Result<(), String> {
+    /// Hands a packet from a node to the network. `plain` is the packet without its seal.
+    pub(super) fn transmit(
+        &mut self,
+        from: usize,
+        to: u64,
+        lane: Lane,
+        packet: &[u8],
+        plain: &[u8],
+    ) -> Result<(), String> {
         self.flood.count(self.now)?;
-        let kv = if self.plan.kv { inspect::kv_bytes(packet) } else { 0 };
-        let broadcast = if self.plan.broadcast { self.observe_broadcast(from, to, packet) } else { 0 };
+        let kv = if self.plan.kv { inspect::kv_bytes(plain) } else { 0 };
+        let broadcast = if self.plan.broadcast { self.observe_broadcast(from, to, plain) } else { 0 };
+        let broadcast = if broadcast == plain.len() { packet.len() } else { broadcast };
         self.observe(&Observation::Sent { node: from, bytes: packet.len(), of: Parts { kv, broadcast } });
         let Some(to) = usize::try_from(to).ok().filter(|to| *to < self.ids.len()) else { return Ok(()) };
         if self.has_newcomer() {
@@ -222,12 +230,17 @@ impl Stage {
                 bytes[bit / 8] ^= 1 << (bit % 8);
             }
             let (at, rank) = match &self.rounds {
-                Some(rounds) => rounds.arrival(inspect::is_content(packet)),
+                Some(rounds) => rounds.arrival(inspect::is_content(plain)),
                 None => (delivery.at, self.rank(true)),
             };
             self.queue.push(at, rank, Due::Packet { from, to, bytes, leg: delivery.leg, lane });
         }
         Ok(())
+    }
+
+    /// Returns the key of the cluster's hashes, if a metric needs the contents of packets.
+    pub(super) fn reads_packets(&self) -> Option<&ClusterKey> {
+        (self.plan.kv || self.plan.broadcast).then_some(&self.cluster)
     }
 
     /// Reports the messages in a packet. Returns how many of its bytes belong to broadcast.
