@@ -1,5 +1,6 @@
 //! Removes conditions from a network, as long as a finding stays reproducible.
 
+use super::conditions::Event;
 use super::{Conditions, Examination, examine};
 
 /// Maximum number of runs for shrinking.
@@ -51,7 +52,11 @@ impl Examination {
 fn smaller(of: &Conditions, mut step: usize) -> Option<Conditions> {
     let mut smaller = of.clone();
     if step < smaller.events.len() {
-        smaller.events.remove(step);
+        // An outage is two events. Without its end it would be another finding.
+        let is_loss = |event: &Event| event.what.starts_with("loss");
+        if is_loss(&smaller.events.remove(step)) {
+            smaller.events.retain(|event| !is_loss(event));
+        }
         return Some(smaller);
     }
     step -= smaller.events.len();
@@ -104,6 +109,8 @@ mod tests {
             assert!(steps.len() >= drawn.conditions() && steps.len() <= drawn.conditions() + 3);
             for smaller in steps {
                 assert!(smaller != drawn, "{smaller}");
+                let losses = smaller.events.iter().filter(|event| event.what.starts_with("loss")).count();
+                assert_eq!(losses % 2, 0, "each outage ends: {smaller}");
             }
         }
     }
