@@ -194,7 +194,20 @@ fn problems(node: &Node<SocketAddr>) -> Vec<Problem> {
             "delete keys, or raise kv.max_entries in the configuration of every member",
         ));
     }
+    let others = members.iter().filter(|member| member.id != me && member.status.is_live());
+    let round_trips = others.filter_map(|member| members.rtt(me, member.id)).collect();
+    problems.extend(slow_paths(round_trips, node.config().membership.probe_timeout));
     problems
+}
+
+/// Warns if most members answer later than the configuration expects.
+fn slow_paths(mut round_trips: Vec<Duration>, probe_timeout: Duration) -> Option<Problem> {
+    round_trips.sort_unstable();
+    let usual = round_trips.get(round_trips.len().checked_sub(1)? / 2).filter(|usual| **usual > probe_timeout)?;
+    Some(Problem::warning(
+        format!("crashes are detected later than configured, since round trips take {} ms", millis(*usual)),
+        "`gossip rtt` shows them; if that is normal here, use the preset `wan` or raise membership.probe_timeout",
+    ))
 }
 
 fn millis(time: Duration) -> u64 {
@@ -215,4 +228,19 @@ fn listed(names: impl Iterator<Item = String>) -> String {
         names[MAX_NAMED] = "and others".into();
     }
     names.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_slow_if_most_take_longer_than_the_probe_timeout() {
+        let warning = |millis: &[u64]| {
+            let round_trips = millis.iter().copied().map(Duration::from_millis).collect();
+            slow_paths(round_trips, Duration::from_millis(400)).map(|problem| problem.message)
+        };
+        assert_eq!([&[][..], &[400], &[900, 10]].map(warning), [None, None, None]);
+        assert!(warning(&[900, 10, 500]).unwrap().ends_with("500 ms"));
+    }
 }
