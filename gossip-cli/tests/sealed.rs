@@ -5,6 +5,11 @@ mod support;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use gossip_core::{KeyPair, Keyring};
+use rustix::process::Signal;
+use serde_json::json;
+use support::client::Client;
+use support::relay::Relay;
 use support::{Agent, Site, gossip};
 
 /// Creates a keyring, and returns its line.
@@ -50,7 +55,7 @@ fn a_running_cluster_begins_to_seal_and_changes_its_key() {
     for lines in [&[&one[..]][..], &[&two, &one], &[&two]] {
         for (name, agent) in names.iter().zip(&agents) {
             keyring(&site, &format!("{name}.key"), lines);
-            agent.signal(rustix::process::Signal::HUP);
+            agent.signal(Signal::HUP);
         }
         let step = if lines.len() == 1 { "nothing to do" } else { "remove the lines below it" };
         agents.iter().for_each(|agent| wait_for_step(agent, step));
@@ -65,6 +70,92 @@ fn a_running_cluster_begins_to_seal_and_changes_its_key() {
 }
 
 #[test]
+fn eight_agents_change_keys_in_any_order_under_load_and_loss() {
+    let (site, relay) = (Site::new(), Relay::lossy(8, 0.05));
+    site.file("gossip.toml", "preset = \"lan\"\n");
+    let (one, two) = (key(&site, "one"), key(&site, "two"));
+    let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let start = |(at, name)| relay.start_one(&site, at, name, &["--keyring", &keyring(&site, name, &[&one])]);
+    let mut agents: Vec<_> = names.into_iter().enumerate().map(start).collect();
+    agents.iter().for_each(|agent| agent.wait_for_alive(&names));
+    let mut clients = names.map(|name| Client::new(&site.path(&format!("{name}.sock"))).unwrap());
+    let mut written = 0;
+    let mut write = || {
+        for client in &mut clients {
+            written += 1;
+            let body = json!({ "key": format!("k{written}"), "value": "v" }).to_string();
+            assert_eq!(client.send("PUT", "/v1/key", &body).unwrap().0, 200);
+        }
+    };
+    // To the second key, and back.
+    for lines in [&[&two[..], &one][..], &[&two], &[&one, &two], &[&one]] {
+        fastrand::shuffle(&mut agents);
+        println!("order: {:?}", agents.iter().map(|agent| &agent.name).collect::<Vec<_>>());
+        for agent in &agents {
+            keyring(&site, &agent.name, lines);
+            agent.signal(Signal::HUP);
+            (0..10).for_each(|_| write());
+        }
+        let step = if lines.len() == 1 { "nothing to do" } else { "remove the lines below it" };
+        agents.iter().for_each(|agent| wait_for_step(agent, step));
+    }
+    for agent in &agents {
+        agent.poll("all writes", |agent| (agent.run(&["export"]).json().as_object()?.len() == written).then_some(()));
+        assert!(!agent.log().contains("is down"), "{}", agent.log());
+    }
+}
+
+/// Returns the contents of all files in a folder and below it.
+fn contents(path: &std::path::Path) -> Vec<Vec<u8>> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flat_map(|entry| contents(&entry.unwrap().path())).collect(),
+        Err(_) => vec![fs::read(path).unwrap()],
+    }
+}
+
+#[test]
+fn no_log_file_or_answer_shows_a_secret() {
+    let site = Site::new();
+    let secrets: [[u8; 32]; 3] = [11, 23, 37].map(|step| std::array::from_fn(|at| (step * (at + 9)) as u8));
+    let lines = [Keyring::line(&secrets[0]), KeyPair::line(&secrets[1]), KeyPair::line(&secrets[2])];
+    let ring = keyring(&site, "ring", &[&lines[0]]);
+    let start = |name: &str, line: &str, more: &[&str]| {
+        let (identity, data) = (keyring(&site, &format!("{name}.id"), &[line]), site.arg(name));
+        let files = ["--keyring", &ring, "--identity", &identity, "--data-dir", &data];
+        site.start(name, &[&files[..], &["--log", "trace", "--http", "127.0.0.1:0"], more].concat())
+    };
+    let mut a = start("a", &lines[1], &["--on-query", "env=env"]);
+    let b = start("b", &lines[2], &["--join", a.addr()]);
+    a.wait_for_alive(&["a", "b"]);
+    let mut texts = Vec::new();
+    for command in ["set --own k v", "info", "status", "members", "keyring", "export --all", "query env"] {
+        let args: Vec<_> = command.split(' ').collect();
+        texts.extend([a.run(&args), a.run(&[&["--json"], &args[..]].concat())].map(|ended| format!("{ended:?}")));
+    }
+    texts.extend(["/", "/metrics", "/v1/config"].map(|path| a.http_get(path).body));
+    // Mistakes: a damaged line, and a file given for another one.
+    let damaged = keyring(&site, "damaged", &[&lines[0][1..]]);
+    for option in ["--keyring", "--identity"] {
+        texts.push(site.agent_that_fails("c", &[option, &damaged]).stderr);
+    }
+    texts.push(site.agent_that_fails("c", &["--identity", &site.arg("a.id"), "--members", &ring]).stderr);
+    a.run(&["leave"]).ok();
+    assert_eq!(a.ended(), 0);
+    texts.extend([a.log(), b.log(), a.ready.to_string()]);
+    let files = contents(&site.path("a"));
+    let forms = secrets.iter().zip(&lines).flat_map(|(secret, line)| {
+        let (in_file, hex) = (line.rsplit(' ').next().unwrap(), secret.map(|byte| format!("{byte:02x}")).concat());
+        [secret, in_file.as_bytes(), hex.as_bytes(), format!("{secret:?}").as_bytes()].map(|form| form[..16].to_vec())
+    });
+    let forms: Vec<_> = forms.collect();
+    let shows = |bytes: &[u8]| forms.iter().any(|form| bytes.windows(16).any(|part| part == form));
+    assert!(shows(&fs::read(&ring).unwrap()), "the search finds a key where there is one");
+    for bytes in texts.into_iter().map(String::into_bytes).chain(files) {
+        assert!(!shows(&bytes), "{}", String::from_utf8_lossy(&bytes));
+    }
+}
+
+#[test]
 fn an_agent_with_another_key_stays_outside_and_both_logs_say_why() {
     let site = Site::new();
     for name in ["one", "two"] {
@@ -75,6 +166,7 @@ fn an_agent_with_another_key_stays_outside_and_both_logs_say_why() {
     inside.poll("a warning", |agent| agent.log().contains("all members need the same keyring").then_some(()));
     outside.poll("a warning", |agent| agent.log().contains("--keyring runs there").then_some(()));
     assert_eq!(inside.ask(&["members"])["members"].as_array().unwrap().len(), 1);
+    assert_eq!(outside.run(&["join", inside.addr()]).code, 1);
 }
 
 #[test]
