@@ -49,7 +49,7 @@ impl Cost {
 
     /// `receptions` is the number of live nodes when a measured message was sent, summed over these messages.
     pub(super) fn finish(&self, end: Instant, cluster: &Cluster, receptions: usize, results: &mut Results) {
-        let upkeep = self.idle.map(|idle| self.idle_bytes as f64 / (secs(idle, end) * cluster.live() as f64));
+        let upkeep = self.idle.map(|idle| self.idle_bytes as f64 / (secs(idle, end) * cluster.live().max(1) as f64));
         if let Some(upkeep) = upkeep {
             results.real("broadcast.upkeep_bytes_per_node_s", Some(upkeep));
         }
