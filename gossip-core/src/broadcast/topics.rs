@@ -207,8 +207,11 @@ impl<P: Peer> Broadcast<P> {
         let own = self.log.history.id(place).is_some_and(|id| id.origin == cx.me.id);
         if self.enqueue(cx, slot, class, place) {
             // The first acknowledgement of an own message should come soon.
-            let wait = if own { Duration::ZERO } else { NAMES };
-            self.flights.collect(slot, cx.now + wait);
+            if own {
+                self.flush(cx, slot);
+            } else {
+                self.flights.collect(slot, cx.now + NAMES);
+            }
         }
     }
 
