@@ -185,8 +185,11 @@ impl<P: Peer> Broadcast<P> {
         let unwanted = |message: &Message| Some(key.topic(message.topic())).filter(|topic| !wanted.contains(*topic));
         let leave_out = |message: &Message| if *wanted == Interests::All { None } else { unwanted(message) };
         let mut passage = flights.passage(cx.now, slot, due, cx.uplink.backlog.bytes(cx.now));
+        let before = packet.len();
         link.outbox.write(cx.now, &self.log.history, packet, cx.stats, &leave_out, &mut passage);
-        if link.outbox.has_messages() || link.outbox.has_notes() {
+        // If not even one id fits into the caller's buffer, the next packet would have no more room.
+        let goes_on = if link.outbox.has_notes() { packet.len() > before } else { link.outbox.has_messages() };
+        if goes_on {
             self.flush(cx, slot);
         }
     }

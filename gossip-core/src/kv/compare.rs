@@ -318,8 +318,10 @@ impl<P: Peer> KvState<P> {
                 }
             }
             Intent::States { mut told, wants_answer } => {
+                let before = told.len();
                 self.write_states(cx, &mut told, wants_answer, packet);
-                if !told.is_empty() {
+                // If not even the section fits into the caller's buffer, the next packet would have no more room.
+                if (1..before).contains(&told.len()) {
                     self.send(cx, to.addr.clone(), Intent::States { told, wants_answer });
                 }
             }
