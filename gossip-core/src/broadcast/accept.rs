@@ -7,6 +7,7 @@ use gossip_collections::SmallVec;
 use super::log::{Accepted, Incoming, Keeping};
 use super::message::{Held, MessagePlace};
 use super::slots::{LinkSlot, Slots};
+use super::tree::MANY_MEMBERS;
 use super::{Broadcast, Intent, MessageId, timing};
 use crate::config::BroadcastMode;
 use crate::event::Event;
@@ -17,8 +18,6 @@ use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 
 /// Time after which a missing message is given up, if no member around has it.
 const GONE: Duration = Duration::from_secs(30);
-/// Number of members from which two more copies of a message are at most 2 % of all.
-const MANY_MEMBERS: usize = 100;
 
 /// The source of a message: the sender's address, the link, and whether the message was pushed rather than pulled.
 pub(super) struct Arrival<'a, P> {

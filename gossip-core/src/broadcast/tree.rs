@@ -44,6 +44,8 @@ const LEAP: u16 = 1 << 14;
 const FORGET: Duration = Duration::from_secs(20);
 /// Cost of a hop besides its length, in units of the distance.
 const HOP: u32 = 4;
+/// Number of members from which it pays to save hops. Two more copies of a message are then at most 2 % of all.
+pub(super) const MANY_MEMBERS: usize = 100;
 /// Unit of distances, in microseconds.
 pub(super) const UNIT: u128 = 64;
 
@@ -98,8 +100,10 @@ fn is_ahead(a: u16, b: u16) -> bool {
 
 /// Returns the length of a link. A link between zones counts twice, because its traffic is often paid for.
 fn length<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
-    // Jitter delays a message at each hop, so it counts as in a timeout (RFC 6298 §2).
-    let round_trip = link.way.shortest + table.variation() * 4;
+    // Jitter delays a message at each hop, so it counts as in a timeout (RFC 6298 §2). A small cluster has few hops to
+    // save, and each change of a parent delays messages.
+    let jitter = if table.live().len() >= MANY_MEMBERS { table.variation() } else { Duration::ZERO };
+    let round_trip = link.way.shortest + jitter * 4;
     let way = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP);
     if table.is_abroad(link.row) { way * 2 } else { way }
 }
