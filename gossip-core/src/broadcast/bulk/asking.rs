@@ -1,7 +1,5 @@
 //! Fetches payloads: chooses the members to ask, the parts to ask for, and how many at a time.
 
-use core::time::Duration;
-
 use gossip_collections::SmallVec;
 
 use super::bits::Bits;
@@ -10,7 +8,6 @@ use super::partners::{Asked, Partner, PartnerSlot};
 use super::pushed::{alone, is_pushed};
 use super::telling::{INTEREST, MAX_WANTED};
 use super::waits::MAX_DOUBLINGS;
-use super::waits::turn;
 use super::{ALL, Bulk, STALL, USELESS};
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -306,7 +303,7 @@ impl<P: Peer> Bulk<P> {
             // The neighbour that pushes a payload may have to wait for the part, which says nothing about the path.
             let of = self.bodies.get(short);
             let pushed = of.is_some_and(|body| cx.now < body.ask_at);
-            let wait = partner.wait(cx.table, pushed) + if pushed { Duration::ZERO } else { turn(cx) };
+            let wait = partner.wait(cx.table, pushed);
             let ask = |(body, part)| {
                 let again = of.is_some_and(|body| body.lost.contains(part));
                 Asked { body, part, at: cx.now, wait, overtaken: None, pushed, again }

@@ -9,7 +9,6 @@ use super::Bulk;
 use super::bits::Bits;
 use super::body::Body;
 use super::partners::{Asked, MAX_SERVED, PartnerSlot};
-use super::waits::turn;
 use crate::broadcast::estimate::Path;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -42,9 +41,11 @@ pub(super) fn is_pushed(manifest: &Manifest) -> bool {
     manifest.parts() <= MAX_PARTS && manifest.len <= MAX_BYTES.max(2 * u32::from(manifest.part))
 }
 
-/// Returns the time without any part after which not only the pushing neighbour is asked: four waits for one.
+/// Returns the time without any part after which not only the pushing neighbour is asked: four waits for an answer.
+/// The neighbour sends about four copies of each part, over an uplink that may be as slow as that of this node.
 pub(super) fn alone<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    (cx.table.typical_patience() + turn(cx)) * 4
+    let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
+    (cx.table.typical_patience() + copies) * 4
 }
 
 impl<P: Peer> Bulk<P> {

@@ -76,12 +76,6 @@ impl Lenience {
     }
 }
 
-/// Returns how long a part may wait for its turn at the sender. A member serves about four others, over an uplink that
-/// may be as slow as that of this node.
-pub(super) fn turn<P>(cx: &Cx<'_, P>) -> Duration {
-    cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64)
-}
-
 impl Asked {
     /// Returns when the part counts as lost. Parts come in the order of the requests, except for jitter, so an
     /// overtaken part is lost soon. The wait for any other begins anew with each arrival.
