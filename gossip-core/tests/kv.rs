@@ -9,7 +9,7 @@ use gossip_core::Config;
 use gossip_core::kv::{Content, Pen};
 use gossip_core::kv::{KvError, Scope, Version, Writes};
 
-use crate::cluster::{Cluster, id};
+use crate::cluster::{Cluster, id, is_lost};
 
 const SHARED: Scope = Scope::Shared;
 
@@ -275,8 +275,17 @@ fn a_limit_that_was_lowered_loses_nothing_of_a_snapshot() {
 
 #[test]
 fn a_member_that_leaves_hands_over_what_it_wrote_just_before() {
+    hand_over(Duration::ZERO, |packet| packet % 4 == 0);
+    // The moment decides which packets are lost.
+    for moment in 0..30 {
+        hand_over(Duration::from_millis(moment * 370), |packet| is_lost(packet, 250));
+    }
+}
+
+fn hand_over(after: Duration, lost: fn(u64) -> bool) {
     let mut cluster = Cluster::joined(3, &Config::lan());
-    cluster.lost = |packet| packet % 4 == 0;
+    cluster.run_for(after);
+    cluster.lost = lost;
     let now = cluster.now;
     for number in 0..300 {
         cluster.node(2).kv_mut(now).set(SHARED, format!("k{number}").as_bytes(), &[1; 300]).unwrap();

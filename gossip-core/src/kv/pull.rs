@@ -6,12 +6,14 @@
 
 use core::time::Duration;
 
+use gossip_crdt::Dot;
+
 use super::{Intent, KvState};
 use crate::identity::Identity;
 use crate::path::RoundTrip;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
+use crate::time::{Instant, earliest};
 
 /// Maximum number of times that the interval doubles while requests bring nothing.
 pub(super) const MAX_DOUBLINGS: u32 = 2;
@@ -48,7 +50,7 @@ enum Why {
     Gap(Identity),
     /// The last page showed no difference, but did not list all writers.
     Page,
-    /// The answer to the last page said that there is more.
+    /// The answer to the last page said that there is more, or packets of it were lost.
     More,
     /// The last answer brought many new writes. Other members may have more of them, or lack them.
     News,
@@ -74,6 +76,16 @@ struct Open<P> {
     after: Option<Identity>,
     /// Number of further pages that the request may have.
     pages: u8,
+    owed: Option<Owed>,
+}
+
+/// The writes that the asked member is known to hold. If they do not come, a packet was lost.
+#[derive(Clone, Copy, Debug)]
+enum Owed {
+    /// The last answer said that there is more.
+    Answer,
+    /// A part of the answer came without the part before it, which ends with this write.
+    Part(Dot<Identity>),
 }
 
 /// The open request and the next one.
@@ -95,6 +107,8 @@ pub(super) struct Pull<P> {
     after: Option<Identity>,
     /// Whether the keys under `kv.priority` were requested, or need not be.
     met: bool,
+    /// Whether this node is leaving. Its requests show the others what they lack, so none waits for its turn.
+    is_leaving: bool,
 }
 
 impl<P: Peer> Pull<P> {
@@ -109,16 +123,23 @@ impl<P: Peer> Pull<P> {
             pages: 1,
             after: None,
             met: false,
+            is_leaving: false,
         }
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.next.as_ref().map(|next| next.at)
+        let owed = self.open.as_ref().filter(|open| open.owed.is_some());
+        earliest([self.next.as_ref().map(|next| next.at), owed.map(|open| open.until)])
     }
 
     /// Whether the last few requests brought nothing.
     pub(super) fn is_idle(&self) -> bool {
         self.idle == MAX_DOUBLINGS
+    }
+
+    /// Returns the least time between two requests that differing fingerprints cause.
+    fn pace(&self, cx: &Cx<'_, P>) -> Duration {
+        if self.is_leaving { Duration::ZERO } else { cx.config.kv.sync_interval }
     }
 
     /// Ends the open request. Returns whether it brought anything.
@@ -137,6 +158,11 @@ impl<P: Peer> Pull<P> {
 }
 
 impl<P: Peer> KvState<P> {
+    /// Begins to hand over this node's writes before it leaves.
+    pub(crate) fn leave(&mut self) {
+        (self.pull.is_leaving, self.pull.next) = (true, None);
+    }
+
     /// Plans a request because a member's fingerprint differs. The missing writes are usually on their way, so the
     /// request waits a little. The wait is random, so that not both ends ask.
     pub(super) fn mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
@@ -171,7 +197,7 @@ impl<P: Peer> KvState<P> {
     }
 
     fn pull_later(&mut self, cx: &mut Cx<'_, P>, with: &P, why: Why) {
-        let jitter = cx.rng.below(cx.config.kv.sync_interval.as_micros() as usize / 2 + 1);
+        let jitter = cx.rng.below(self.pull.pace(cx).as_micros() as usize / 2 + 1);
         let at = cx.now + Duration::from_micros(jitter as u64);
         self.pull.next = Some(Next { with: with.clone(), at, why });
     }
@@ -182,7 +208,22 @@ impl<P: Peer> KvState<P> {
         usual.max(patience(cx, with)) * (1 << self.pull.unheard)
     }
 
+    /// Plans the open request again if packets of it were lost. Otherwise each loss would stall a long transfer until the
+    /// next probe.
+    fn repeat_if_lost(&mut self, now: Instant) {
+        let Some(open) = self.pull.open.as_mut().filter(|open| open.until <= now) else { return };
+        let is_lost = open.owed.take().is_some_and(|owed| match owed {
+            Owed::Answer => !open.is_heard && self.pull.unheard < MAX_BACKOFF,
+            Owed::Part(write) => !self.context.contains(&write),
+        });
+        if is_lost {
+            self.pull.after = open.after;
+            self.pull.next = Some(Next { with: open.with.clone(), at: now, why: Why::More });
+        }
+    }
+
     pub(super) fn pull_if_due(&mut self, cx: &mut Cx<'_, P>) {
+        self.repeat_if_lost(cx.now);
         let Some(Next { with, why, .. }) = self.pull.next.take_if(|next| next.at <= cx.now) else { return };
         let later = |at| Some(Next { with: with.clone(), at, why });
         if let Some(open) = self.pull.open.as_ref().filter(|open| open.until > cx.now) {
@@ -190,7 +231,7 @@ impl<P: Peer> KvState<P> {
             return;
         }
         let had_news = self.pull.close();
-        let pace = cx.config.kv.sync_interval;
+        let pace = self.pull.pace(cx);
         let wait = match why {
             Why::Summary => pace * (1 << self.pull.idle),
             Why::Gap(writer) if self.context.has_gap(writer) => pace,
@@ -207,14 +248,14 @@ impl<P: Peer> KvState<P> {
         }
         cx.stats.kv_syncs += 1;
         let span = Span { after: self.pull.after.take(), through: None };
-        self.ask(cx, with, span, false);
+        self.ask(cx, with, span, false, (why == Why::More).then_some(Owed::Answer));
     }
 
-    fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool) {
+    fn ask(&mut self, cx: &mut Cx<'_, P>, with: P, span: Span, reply: bool, owed: Option<Owed>) {
         let until = cx.now + self.patience(cx, &with);
         self.pull.last = cx.now;
         let (with_it, pages) = (with.clone(), self.pull.pages - 1);
-        self.pull.open = Some(Open { with: with_it, until, is_heard: false, news: 0, after: span.after, pages });
+        self.pull.open = Some(Open { with: with_it, until, is_heard: false, news: 0, after: span.after, pages, owed });
         self.send_context(cx, with, span, reply);
     }
 
@@ -253,11 +294,19 @@ impl<P: Peer> KvState<P> {
         }
         _ = self.pull.close();
         self.pull.next = None;
-        self.ask(cx, from.addr.clone(), span, true);
+        self.ask(cx, from.addr.clone(), span, true, None);
     }
 
-    /// Notes a part of an answer. `more`: the sender has more to send. `is_torn`: earlier parts are still missing.
-    pub(super) fn note_part(&mut self, cx: &mut Cx<'_, P>, from: &P, is_new: bool, more: bool, is_torn: bool) {
+    /// Notes a part of an answer. `more`: the sender has more to send. `torn`: the write before the part, if it
+    /// is still missing.
+    pub(super) fn note_part(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &P,
+        is_new: bool,
+        more: bool,
+        torn: Option<Dot<Identity>>,
+    ) {
         let late = cx.now + spread(cx, from);
         let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) else { return };
         if !core::mem::replace(&mut open.is_heard, true) && self.pull.unheard == 0 {
@@ -265,13 +314,14 @@ impl<P: Peer> KvState<P> {
         }
         if is_new {
             (open.news, open.until) = (open.news + 1, late);
+            open.owed = torn.map(Owed::Part).or(open.owed);
         }
         if open.news == MUCH_NEWS && self.pull.next.is_none() {
             let other = cx.table.pick(cx.rng, 1, |_| true).first().map(|row| cx.table.row(*row).addr.clone());
             self.pull.next = other.map(|with| Next { with, at: late, why: Why::News });
         }
         if more && open.news > 0 {
-            open.until = if is_torn { cx.now + late.since(cx.now) / 4 } else { cx.now };
+            open.until = if torn.is_some() { cx.now + late.since(cx.now) / 4 } else { cx.now };
             self.pull.after = open.after;
             self.pull.next = Some(Next { with: from.clone(), at: open.until, why: Why::More });
         }

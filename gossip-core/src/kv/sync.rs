@@ -294,8 +294,8 @@ impl<P: Peer> KvState<P> {
             self.mismatch(cx, from.addr);
         }
         let is_new = self.context.fingerprint() != before;
-        let is_torn = delta.after > 0 && !self.context.contains(&Dot::new(writer, delta.after));
-        self.note_part(cx, from.addr, is_new, delta.more, is_torn);
+        let torn = Some(Dot::new(writer, delta.after)).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
+        self.note_part(cx, from.addr, is_new, delta.more, torn);
     }
 
     /// Takes in writes. Returns whether some build on writes that are missing here.

@@ -37,6 +37,8 @@ impl<P: Peer> Node<P> {
     /// [`crate::Event::Left`] reports the end, within `membership.leave_timeout`. Keep driving the node until then; it
     /// takes no commands meanwhile.
     pub fn leave(&mut self, now: Instant) {
+        #[cfg(feature = "kv")]
+        self.kv.leave();
         self.membership.leave(&mut self.shared.cx(now));
     }
 
