@@ -110,6 +110,20 @@ fn a_restarted_node_takes_nothing_that_was_sent_to_its_former_life() {
 }
 
 #[test]
+fn a_node_that_restarts_without_a_contact_is_found_before_it_is_held_down() {
+    for seed in 0..5 {
+        let mut lab = sealed(8, seed);
+        lab.run(10);
+        let me = Identity::new(id(3), lab.identity(3).generation + 1);
+        let mut node = Node::new(me, 3, Config::lan(), [33; 32], lab.now).unwrap();
+        node.set_keyring(lab.now, keyring(&[1]));
+        lab.nodes.insert(3, node);
+        lab.run(4);
+        assert!(all_alive(&lab) && lab.node(3).members().live() == 8, "seed {seed}: {:?}", state(&lab));
+    }
+}
+
+#[test]
 fn forged_and_damaged_packets_get_no_answer() {
     let mut lab = busy(4);
     let (tape, before, mut random) = (lab.heard.clone(), state(&lab), Random(1));

@@ -67,6 +67,10 @@ impl<P: Peer> Membership<P> {
     pub(super) fn ping(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         let number = check.ping(cx.now);
+        #[cfg(feature = "sealed")]
+        if check.claim.is_none() && check.stage != Stage::Direct {
+            self.intents.push(cx.stats, Target::member(cx.table, index), Intent::PingAnyLife(number));
+        }
         cx.stats.probes += 1;
         let hundredths = |after: Duration| u16::try_from(after.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, hundredths) };
@@ -121,6 +125,8 @@ impl<P: Peer> Membership<P> {
     }
 
     pub(super) fn ask_helpers(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        let Some(check) = self.checks.get_mut(cx.table, index) else { return };
+        check.stage = Stage::Indirect;
         self.ping(cx, index, None);
         self.ping_by_stream(cx, index);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
@@ -128,7 +134,6 @@ impl<P: Peer> Membership<P> {
         let count = cx.config.membership.indirect_probes;
         let table = &cx.table;
         let helpers = table.sample(cx.rng, count, |at| at != index && table.row(at).status == Status::Alive);
-        check.stage = Stage::Indirect;
         check.helpers.number = request.number;
         check.helpers.times += 1;
         check.helpers.missing = helpers.len() as u8;

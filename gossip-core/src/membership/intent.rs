@@ -24,6 +24,10 @@ pub(crate) enum Intent {
     PathProbe(u32),
     /// A ping to an address where a second node may use this node's id, or another member's.
     AskNamesake(u32),
+    /// A sealed ping for whichever life of a silent member is at its address. After a restart the member cannot open the
+    /// other pings. A node without a keyring does not send it.
+    #[cfg(feature = "sealed")]
+    PingAnyLife(u32),
     PingRequest(PingRequest),
     PingReply(PingReply),
     Suspicion(Suspicion),
@@ -61,6 +65,8 @@ impl Urgency for Intent {
             | Self::AskNamesake(_)
             | Self::PathProbe(_)
             | Self::WhoAreYou => 0,
+            #[cfg(feature = "sealed")]
+            Self::PingAnyLife(_) => 1,
             Self::Gossip
             | Self::Notices(_)
             | Self::RecordRequest(_)

@@ -335,6 +335,8 @@ impl<P: Peer> Protocol<P> for Membership<P> {
                 self.write_cluster_rarely(number, &to.addr, packet);
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise })
             }
+            #[cfg(feature = "sealed")]
+            Intent::PingAnyLife(number) => Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 }),
             Intent::PathProbe(number) => {
                 let ping = Ping { probe: Probe { number, fingerprint }, promise: 0 };
                 _ = packet.section(tag::PING, |w| ping.write(w));

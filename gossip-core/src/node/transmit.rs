@@ -40,7 +40,7 @@ impl Purpose {
         use membership::Intent;
         match self {
             Self::Membership(Intent::WhoAreYou) => Asks::Who,
-            Self::Membership(Intent::Ping { .. } | Intent::AskNamesake(_)) => Asks::Anybody,
+            Self::Membership(Intent::Ping { .. } | Intent::AskNamesake(_) | Intent::PingAnyLife(_)) => Asks::Anybody,
             Self::Membership(Intent::Join { cookie: 0 }) => Asks::Contact,
             Self::Membership(Intent::Cookie(_) | Intent::Welcome { .. }) => Asks::Joiner,
             Self::Membership(
@@ -153,7 +153,11 @@ impl<P: Peer> Node<P> {
         let limit = buf.len().min(self.longest(to));
         let cx = &mut self.shared.cx(now);
         let at_hand = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
-        let row = at_hand.or_else(|| cx.table.find_addr(&to.addr));
+        let row = match purpose {
+            #[cfg(feature = "sealed")]
+            Purpose::Membership(membership::Intent::PingAnyLife(_)) => self.seal.as_ref().map(|_| None)?,
+            _ => at_hand.or_else(|| cx.table.find_addr(&to.addr)),
+        };
         // `WhoAreYou` gives the full name, or two nodes that do not know each other would ask each other without end.
         let asks_who = matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou));
         let known = !asks_who && row.is_some_and(|row| cx.table.row(row).knows_me());
