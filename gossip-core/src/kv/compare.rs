@@ -21,7 +21,7 @@ use super::{KvState, Scope};
 use crate::identity::Identity;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
+use crate::time::{Instant, earliest};
 use crate::wire::kv::States;
 use crate::wire::{NoSpace, Writer, tag};
 
@@ -113,7 +113,12 @@ impl<P> Default for Comparison<P> {
 impl<P: Peer> Comparison<P> {
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let running = self.running.as_ref()?;
-        Some(running.deadline().map_or(running.due, |deadline| deadline.min(running.due)))
+        earliest([
+            Some(running.due),
+            running.deadline(),
+            #[cfg(feature = "reports")]
+            self.asked_for.as_ref().map(|(_, report)| report.deadline),
+        ])
     }
 
     /// Returns the report on the running comparison with a member.

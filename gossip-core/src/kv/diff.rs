@@ -35,7 +35,7 @@ pub(super) struct Report {
     id: DiffId,
     with: NodeId,
     begun: Instant,
-    deadline: Instant,
+    pub(super) deadline: Instant,
     differences: BTreeMap<Key, Noted>,
     /// Keys to send once all entries of the other member are here. Earlier, it would merge them before it answers.
     ours: Vec<Slot>,
@@ -210,6 +210,9 @@ impl<P: Peer> KvState<P> {
             let has_found = running.report.as_ref().is_some_and(|report| report.round.number > 1);
             let end = if has_found || running.session.is_done() { End::Partial } else { End::NoAnswer };
             end_diff(cx, &self.store, running, end);
+        }
+        if let Some((_, report)) = self.comparison.asked_for.take_if(|(_, report)| report.deadline <= cx.now) {
+            cx.events.push(Event::Compared(Arc::new(report.finish(cx.now, End::NoAnswer))));
         }
         let Some((with, report)) = self.comparison.asked_for.take_if(|_| self.comparison.running.is_none()) else {
             return;
