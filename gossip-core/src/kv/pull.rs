@@ -268,7 +268,10 @@ impl<P: Peer> KvState<P> {
     /// Handles a page that was cut after the writer `last`. The next page follows at once if the request may have more
     /// pages. Otherwise it follows later, if this page shows no difference.
     pub(super) fn note_cut(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
+        let until = cx.now + self.patience(cx, &to.addr);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
+            // The page may have waited for the uplink.
+            open.until = open.until.max(until);
             if let Some(left) = open.pages.checked_sub(1) {
                 open.pages = left;
                 let span = Span { after: Some(last), through: None };
