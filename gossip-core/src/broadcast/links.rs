@@ -10,6 +10,7 @@ use super::load::Burden;
 use super::outbox::Outbox;
 use super::slots::{LinkSlot, MAX_LINKS, Slots};
 use super::spacing::Spacing;
+use super::tries::Tries;
 use crate::identity::Identity;
 use crate::membership::MemberIndex;
 use crate::time::Instant;
@@ -27,15 +28,6 @@ pub(super) enum Choice {
     Random,
 }
 
-/// An open question whether a link still exists.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Check {
-    pub(super) token: u16,
-    pub(super) tries: u8,
-    pub(super) sent: Instant,
-    pub(super) due: Instant,
-}
-
 /// A link to a neighbour.
 #[derive(Debug)]
 pub(super) struct Link<P> {
@@ -50,7 +42,8 @@ pub(super) struct Link<P> {
     pub(super) heard: Instant,
     /// When the path was last measured by a short packet.
     pub(super) measured: Instant,
-    pub(super) check: Option<Check>,
+    /// The open question whether the link still exists.
+    pub(super) check: Option<Tries>,
     /// Last advert of the neighbour, and when it came.
     pub(super) advert: Option<Advert>,
     pub(super) advert_at: Instant,

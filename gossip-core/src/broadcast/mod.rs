@@ -43,6 +43,7 @@ mod spacing;
 mod timing;
 mod topics;
 mod tree;
+mod tries;
 mod upkeep;
 mod uplink;
 mod window;
@@ -143,6 +144,8 @@ impl Urgency for Intent {
 #[derive(Debug)]
 pub(crate) struct Broadcast<P> {
     intents: Intents<P, Intent>,
+    /// Questions and answers about links, which leave before the other intents.
+    link_intents: Intents<P, Intent>,
     log: Log,
     /// Highest number of messages of one class that ever waited for one neighbour.
     outbox_peak: usize,
@@ -186,6 +189,7 @@ impl<P: Peer> Broadcast<P> {
     pub(crate) fn new(rng: &mut Rng, now: Instant, config: &BroadcastConfig) -> Self {
         Self {
             intents: Intents::new(MAX_INTENTS),
+            link_intents: Intents::new(MAX_INTENTS),
             log: Log::new(rng),
             outbox_peak: 0,
             links: Links::new(),
@@ -350,7 +354,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
     }
 
     fn has_intents(&self) -> bool {
-        !self.intents.is_empty() || self.bulk.has_intents()
+        !self.intents.is_empty() || !self.link_intents.is_empty() || self.bulk.has_intents()
     }
 
     fn write(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {

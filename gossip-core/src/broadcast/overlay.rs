@@ -6,10 +6,12 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::estimate::PathEstimate;
-use super::links::{Check, Choice, Link};
+use super::links::{Choice, Link};
 use super::slots::{LinkSlot, MAX_LINKS};
+use super::tries::Tries;
 use super::{Broadcast, Intent};
 use crate::identity::Identity;
+use crate::lane::Lane;
 use crate::membership::{MemberIndex, Table};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
@@ -37,14 +39,11 @@ pub(super) struct Candidate {
 /// An open question to a member that is no neighbour.
 #[derive(Clone, Debug)]
 pub(super) struct Question {
-    pub(super) token: u16,
     pub(super) row: MemberIndex,
     pub(super) member: Identity,
     /// Reason to ask for a link, or `None` if the question only measures the path.
     pub(super) wanted: Option<Choice>,
-    pub(super) sent: Instant,
-    pub(super) due: Instant,
-    pub(super) tries: u8,
+    tries: Tries,
 }
 
 /// Returns how long to wait for an answer from a member that is no neighbour. The member may never have been measured,
@@ -99,9 +98,11 @@ impl Overlay {
         self.candidates.truncate(MAX_CANDIDATES);
     }
 
-    fn answered(&mut self, token: u16, row: MemberIndex) -> Option<Question> {
-        let at = self.questions.iter().position(|question| question.token == token && question.row == row)?;
-        Some(self.questions.swap_remove(at))
+    /// Takes out the question that a member has answered, and returns it with its round trip.
+    fn answered(&mut self, now: Instant, token: u16, row: MemberIndex) -> Option<(Question, Duration)> {
+        let mut asked = self.questions.iter().enumerate().filter(|(_, question)| question.row == row);
+        let (at, rtt) = asked.find_map(|(at, question)| Some((at, question.tries.round_trip(now, token)?)))?;
+        Some((self.questions.swap_remove(at), rtt))
     }
 
     /// Returns the factor by which questions are delayed. It doubles with every 8 unanswered tries, up to 32.
@@ -117,7 +118,7 @@ impl Overlay {
     pub(super) fn poll_timeout(&self) -> Instant {
         self.questions
             .iter()
-            .map(|question| question.due)
+            .map(|question| question.tries.due)
             .min()
             .map_or(self.next_upkeep, |due| due.min(self.next_upkeep))
     }
@@ -125,16 +126,20 @@ impl Overlay {
 
 impl<P: Peer> Broadcast<P> {
     pub(super) fn tell_link(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, kind: LinkKind, token: u16) {
-        self.intents.push(cx.stats, to, Intent::Link(LinkSection { kind, token }));
+        self.link_intents.push(cx.stats, to, Intent::Link(LinkSection { kind, token }));
+    }
+
+    /// Takes a question or an answer about a link. It must not wait in this node, or the link would seem long or lost.
+    pub(crate) fn poll_urgent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
+        self.link_intents.pop(lane)
     }
 
     /// Asks a member for a link, or measures the path to it if `wanted` is `None`.
     pub(super) fn ask_member(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, wanted: Option<Choice>) {
         let token = cx.rng.u32() as u16;
         let member = cx.table.row(row).member;
-        let patience = patience(cx.table, row);
-        let question = Question { token, row, member, wanted, sent: cx.now, due: cx.now + patience, tries: 1 };
-        self.overlay.questions.push(question);
+        let tries = Tries::new(cx.now, token, patience(cx.table, row));
+        self.overlay.questions.push(Question { row, member, wanted, tries });
         self.send_question(cx, row, token, wanted);
     }
 
@@ -152,19 +157,17 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn repeat_questions(&mut self, cx: &mut Cx<'_, P>) {
         let mut at = 0;
         while let Some(question) = self.overlay.questions.get_mut(at) {
-            if question.due > cx.now {
+            if question.tries.due > cx.now {
                 at += 1;
                 continue;
             }
-            let (row, token, wanted) = (question.row, question.token, question.wanted);
+            let (row, wanted) = (question.row, question.wanted);
             self.overlay.unanswered = self.overlay.unanswered.saturating_add(1);
             // A node without neighbours asks other members instead.
             let tries = if self.links.len() == 0 { 1 } else { 3 };
-            let stays = cx.table.is_member(row, question.member) && question.tries < tries;
+            let stays = cx.table.is_member(row, question.member) && question.tries.count < tries;
             if stays && wanted.is_some() {
-                question.tries += 1;
-                question.sent = cx.now;
-                question.due = cx.now + patience(cx.table, row) * (1 << question.tries.min(4));
+                let token = question.tries.repeat(cx.now, patience(cx.table, row) * (2 << question.tries.count));
                 self.send_question(cx, row, token, wanted);
                 at += 1;
             } else {
@@ -247,27 +250,26 @@ impl<P: Peer> Broadcast<P> {
         let slot = self.links.find(row);
         if let Some(link) = slot.and_then(|slot| self.links.get_mut(slot)) {
             link.heard = cx.now;
-            if let Some(check) = link.check.take_if(|check| check.token == token) {
-                // The answer does not show which try it belongs to.
+            if let Some((check, rtt)) = link.check.and_then(|check| Some((check, check.round_trip(cx.now, token)?))) {
+                link.check = None;
                 cx.table.has_answered(row);
-                if check.tries > 1 {
+                if check.count > 1 {
                     self.overlay.late_answer = Some(cx.now);
                 }
-                if check.tries == 1 || link.way.is_guessed() {
-                    link.way.sample(cx.now.since(check.sent));
+                if check.count == 1 || link.way.is_guessed() {
+                    link.way.sample(rtt);
                     link.measured = cx.now;
                     self.tree.dirty = true;
                 }
             }
         }
-        let Some(question) = self.overlay.answered(token, row) else {
+        let Some((question, rtt)) = self.overlay.answered(cx.now, token, row) else {
             // The question was given up before this late answer, so an accepted link is no longer wanted.
             return (kind == LinkKind::Accept && slot.is_none()).then_some(LinkKind::Drop);
         };
         cx.table.has_answered(row);
         self.overlay.unanswered = 0;
-        let rtt = cx.now.since(question.sent);
-        if question.tries == 1 && slot.is_none() {
+        if question.tries.count == 1 && slot.is_none() {
             self.overlay.measured += 1;
             self.overlay.measure(row, from.sender, rtt);
         }
@@ -345,7 +347,7 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn check(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.check.is_none()) else { return };
         let token = cx.rng.u32() as u16;
-        link.check = Some(Check { token, tries: 1, sent: cx.now, due: cx.now + link.way.timeout() });
+        link.check = Some(Tries::new(cx.now, token, link.way.timeout()));
         let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
         self.tell_link(cx, to, LinkKind::Check, token);
     }
@@ -367,18 +369,16 @@ impl<P: Peer> Broadcast<P> {
             let Some(link) = self.links.get_mut(slot) else { continue };
             let timeout = link.way.timeout();
             let Some(check) = link.check.as_mut().filter(|check| check.due <= cx.now) else { continue };
-            if link.heard > check.sent && !link.way.is_guessed() {
+            if link.heard > check.last && !link.way.is_guessed() {
                 link.check = None;
                 continue;
             }
-            if u32::from(check.tries) >= enough {
+            if u32::from(check.count) >= enough {
                 self.lose_link(cx, slot);
                 continue;
             }
-            check.tries += 1;
-            check.sent = cx.now;
-            check.due = cx.now + timeout;
-            let (token, to) = (check.token, Target { row: Some(link.row), ..Target::to(link.addr.clone()) });
+            let token = check.repeat(cx.now, timeout);
+            let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
             self.tell_link(cx, to, LinkKind::Check, token);
         }
     }

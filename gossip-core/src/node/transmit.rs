@@ -80,7 +80,9 @@ impl<P: Peer> Node<P> {
             let Some(len) = len else { continue };
             self.shared.stats.pauses += u64::from(self.shared.pacing.spend(len));
             self.shared.uplink.sent(self.shared.now, lane, len);
-            if can_wait && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
+            // Probes alone may seem to fill the uplink. Without a measurement everything else would wait for them.
+            let matters = can_wait || self.is_uplink_full();
+            if matters && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
                 self.membership.measure_queue(&mut self.shared.cx(now), &target);
             }
             self.shared.stats.packets_sent += 1;
@@ -88,6 +90,12 @@ impl<P: Peer> Node<P> {
             self.shared.stats.bytes_sent += len as u64;
             return Some(Transmit { to: target.addr, len });
         }
+    }
+
+    /// Whether only urgent packets may leave. A member that leaves has little time to hand over its writes, and no need of
+    /// probes.
+    fn is_uplink_full(&self) -> bool {
+        self.membership.takes_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
     }
 
     /// Takes the most urgent intent of all protocols.
@@ -99,10 +107,12 @@ impl<P: Peer> Node<P> {
             // The rest of the budget is kept for failure detection.
             return None;
         }
-        // Everything else waits here, not in front of the next probe in the queue of the uplink. A member that leaves has
-        // little time to hand over its writes, and no need of probes.
-        let stays = self.membership.takes_commands();
-        if stays && lane == Lane::Datagram && self.shared.now < self.shared.uplink.backlog.has_room_at() {
+        #[cfg(feature = "broadcast")]
+        if let Some((to, intent)) = self.broadcast.poll_urgent(lane) {
+            return Some((to, Purpose::Broadcast(intent)));
+        }
+        // Everything else waits here, not in front of the next probe in the queue of the uplink.
+        if lane == Lane::Datagram && self.is_uplink_full() {
             return None;
         }
         if let Some((to, intent)) = self.membership.poll_intent(lane) {
@@ -201,7 +211,7 @@ impl<P: Peer> Node<P> {
         self.write_purpose(now, to, purpose, &mut packet);
         // Frames carry no gossip: it should go to many members, a little to each. If sending has to wait, probes carry
         // none either, so that they do not delay the next ones.
-        let alone = self.shared.pacing.is_short();
+        let alone = self.shared.pacing.is_short() || self.is_uplink_full();
         let spare = to.max_len.is_none() && to.lane == Lane::Datagram && !alone;
         let Shared { table, now: at, .. } = &self.shared;
         match row.filter(|_| spare) {
