@@ -74,7 +74,9 @@ impl<P: Peer> Membership<P> {
         let to = last.filter(|row| row.status.is_live()).map_or(&to.addr, |row| &row.addr).clone();
         let patience = patience(cx, cx.table.find_addr(&to));
         if let Some(number) = cx.uplink.backlog.ask(cx.now, patience, cx.rng) {
-            self.intents.push(cx.stats, Target::to(to), Intent::Ping { number, promise: 0 });
+            // A packet of limited length carries no gossip, which would go to the same member each time.
+            let to = Target { max_len: Some(super::SHORT as u32), ..Target::to(to) };
+            self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
         }
     }
 

@@ -16,6 +16,8 @@ use crate::wire::{Item as _, NoSpace, Writer, tag};
 /// Number of full transmissions of an update. After that notices announce it, unless a member failed, left or came
 /// back.
 const EAGER: u8 = 1;
+/// Number of queued updates above which notices also announce that a member came back, as after a partition.
+const FEW: usize = 8;
 
 impl<P: Peer> Membership<P> {
     /// Publishes a new statement of this node under its next incarnation.
@@ -58,7 +60,7 @@ impl<P: Peer> Membership<P> {
         let full = (live.ilog2() + 3).min(u32::from(MAX_TRANSMISSIONS) - 1) as u8;
         let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
         // The correction of a false verdict has to reach all members, too.
-        let corrects = cx.table.notes(index).lenience().was_refuted(cx.now);
+        let corrects = cx.table.notes(index).lenience().was_refuted(cx.now) && self.updates.len() <= FEW;
         let urgent = claimed || corrects || !cx.table.row(index).status.is_live();
         if urgent { full } else { EAGER }
     }
