@@ -64,6 +64,17 @@ impl Flight {
     }
 }
 
+/// The timer for an acknowledgement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Due {
+    pub(super) at: Instant,
+    pub(super) place: MessagePlace,
+    pub(super) slot: LinkSlot,
+    /// Number of bytes that had to leave before the message. Their time is added when the timer expires, because
+    /// answers may tell the speed of the uplink until then.
+    pub(super) behind: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct Flights {
     /// In the order of their places, without gaps.
@@ -72,7 +83,7 @@ pub(super) struct Flights {
     /// Links for which acknowledgements are collected, and when these are sent.
     pub(super) collecting: Slots,
     pub(super) collected_at: Option<Instant>,
-    pub(super) due: BinaryHeap<Reverse<(Instant, MessagePlace, LinkSlot)>>,
+    pub(super) due: BinaryHeap<Reverse<Due>>,
     pub(super) window: Window,
     pub(super) repeats: Repeats,
     /// Time for which a message counts as recent, and its acknowledgements are awaited.
@@ -177,6 +188,11 @@ impl Flights {
         self.window.acknowledged(now, place, slot, flight.weight, times)
     }
 
+    /// Starts the timer for an acknowledgement.
+    pub(super) fn expect(&mut self, at: Instant, place: MessagePlace, slot: LinkSlot) {
+        self.due.push(Reverse(Due { at, place, slot, behind: 0 }));
+    }
+
     /// Stops waiting for an acknowledgement.
     pub(super) fn give_up(&mut self, place: MessagePlace, slot: LinkSlot) {
         let Some(flight) = self.get_mut(place).filter(|flight| flight.on_way.contains(slot)) else { return };
@@ -214,12 +230,13 @@ impl Flights {
             }
             flight.tries[usize::from(slot)] = 0;
             flight.grafts[usize::from(slot)] = 0;
+            flight.written[usize::from(slot)] = 0;
         }
         self.window.forget(slot);
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.due.peek().map(|Reverse((due, ..))| *due), self.collected_at])
+        earliest([self.due.peek().map(|Reverse(due)| due.at), self.collected_at])
     }
 }
 
@@ -256,7 +273,8 @@ impl Passage for ToLink<'_> {
         let Some(flight) = self.flights.get_mut(place) else { return };
         flight.queued.remove(slot);
         let written = &mut flight.written[usize::from(slot)];
-        if *written == 0 {
+        let is_first = *written == 0;
+        if is_first {
             *written = u16::try_from(now.since(flight.since).as_millis() + 1).unwrap_or(0);
         }
         if now > flight.since {
@@ -267,10 +285,14 @@ impl Passage for ToLink<'_> {
         let (weight, counted) = (flight.weight, flight.on_way.contains(slot));
         flight.on_way.insert(slot);
         if !counted {
-            self.flights.window.wrote(now, place, slot, weight, self.queued);
+            self.flights.window.wrote(slot, weight);
+            // The answer to an earlier copy would give a round trip near zero (Karn and Partridge, SIGCOMM 1987).
+            if is_first {
+                self.flights.window.time(now, place, slot, self.queued + u64::from(weight));
+            }
         }
         if overdue {
-            self.flights.due.push(Reverse((self.due, place, slot)));
+            self.flights.expect(self.due, place, slot);
         }
     }
 }
@@ -296,6 +318,17 @@ mod tests {
         flights.get_mut(0).expect("a flight").have.insert(2);
         assert!(!flights.passage(NOW, 2, NOW, 0).is_needed(0));
         assert!(flights.passage(NOW, 3, NOW, 0).is_needed(0));
+    }
+
+    #[test]
+    fn only_the_first_copy_measures_a_round_trip() {
+        let mut flights = flying(1);
+        flights.passage(NOW, 1, NOW, 0).written(0);
+        flights.passage(NOW, 2, NOW, 0).written(0);
+        flights.give_up(0, 2);
+        flights.passage(NOW + WAY, 2, NOW, 0).written(0);
+        let took = [1, 2].map(|slot| flights.land(NOW + WAY, 0, slot, (WAY, Duration::ZERO)).map(|one| one.took));
+        assert_eq!(took, [Some(WAY), None]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use super::estimate::Path;
+use super::flights::Due;
 use super::message::MessagePlace;
 use super::slots::{LinkSlot, MAX_LINKS, Slots};
 use super::window::Measured;
@@ -108,8 +109,8 @@ impl<P: Peer> Broadcast<P> {
         if !waits {
             // The uplink first carries what is queued. Before the first answer, that may include all copies.
             let copies = if is_measured { 0 } else { flight.pending.len() * self.log.history.bytes_of(place) };
-            let due = due + cx.uplink.backlog.leaves_at(cx.now, copies).since(cx.now);
-            self.flights.due.push(Reverse((due, place, slot)));
+            let behind = cx.uplink.backlog.bytes(cx.now) + copies as u64;
+            self.flights.due.push(Reverse(Due { at: due, place, slot, behind }));
         }
         true
     }
@@ -253,12 +254,17 @@ impl<P: Peer> Broadcast<P> {
 
     /// Looks after messages that were not acknowledged in time.
     pub(super) fn repeat_pushes(&mut self, cx: &mut Cx<'_, P>) {
-        while let Some(Reverse((due, place, slot))) = self.flights.due.peek().copied() {
-            if due > cx.now {
+        while let Some(Reverse(Due { at, place, slot, behind })) = self.flights.due.peek().copied() {
+            if at > cx.now {
                 break;
             }
             self.flights.due.pop();
-            self.repeat_push(cx, place, slot);
+            let at = at + cx.uplink.backlog.wait_behind(behind);
+            if at > cx.now && self.flights.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
+                self.flights.expect(at, place, slot);
+            } else {
+                self.repeat_push(cx, place, slot);
+            }
         }
         self.flush_waiting(cx);
     }
@@ -276,7 +282,7 @@ impl<P: Peer> Broadcast<P> {
         let is_first = tries == 1 && !flight.late.contains(slot);
         if is_first && since + timeout > cx.now {
             // The timeout has grown meanwhile: the path has changed, or has a queue.
-            self.flights.due.push(Reverse((since + timeout, place, slot)));
+            self.flights.expect(since + timeout, place, slot);
             return;
         }
         if tries >= TRIES {
@@ -300,7 +306,7 @@ impl<P: Peer> Broadcast<P> {
             self.links.get(slot).into_iter().for_each(|link| cx.table.doubt_path(link.row));
         }
         self.flights.get_mut(place).into_iter().for_each(|flight| flight.tries[usize::from(slot)] += 1);
-        self.flights.due.push(Reverse((cx.now + timeout * (1 << (tries - 1)), place, slot)));
+        self.flights.expect(cx.now + timeout * (1 << (tries - 1)), place, slot);
         self.note(cx, slot, tag::ASK, short);
         if is_silent {
             self.check(cx, slot);

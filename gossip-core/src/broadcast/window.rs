@@ -96,12 +96,15 @@ impl Window {
         if self.on_way < self.limit { core::mem::take(&mut self.waiting) } else { Slots::default() }
     }
 
-    pub(super) fn wrote(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, bytes: u32, queued: u64) {
+    pub(super) fn wrote(&mut self, slot: LinkSlot, bytes: u32) {
         self.on_way += bytes;
         self.most = self.most.max(self.on_way);
-        let way = &mut self.ways[usize::from(slot)];
-        way.on_way += bytes;
-        way.timed = way.timed.or(Some((place, now, queued + u64::from(bytes))));
+        self.ways[usize::from(slot)].on_way += bytes;
+    }
+
+    /// Times the round trip of a message, unless another one is timed. `queued` bytes have to leave, its own included.
+    pub(super) fn time(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, queued: u64) {
+        self.ways[usize::from(slot)].timed.get_or_insert((place, now, queued));
     }
 
     fn left(&mut self, slot: LinkSlot, bytes: u32) {
@@ -185,7 +188,8 @@ mod tests {
             for slot in 0..ways.len() as LinkSlot {
                 while window.has_room(slot) && place < (now + 1) * 20 {
                     place += 1;
-                    window.wrote(Instant::from_micros(now * 1000), place, slot, 300, 0);
+                    window.wrote(slot, 300);
+                    window.time(Instant::from_micros(now * 1000), place, slot, 0);
                     free = free.max(now * 1000) + 300_000 / rate;
                     let way = ways[usize::from(slot)];
                     acks.insert((free + way.as_micros() as u64, place, slot, IDLE));
@@ -223,7 +227,8 @@ mod tests {
             let mut window = Window::new();
             for place in 1..100 {
                 let sent = Instant::from_micros(place * 50_000);
-                window.wrote(sent, place, 0, LEAST, 0);
+                window.wrote(0, LEAST);
+                window.time(sent, place, 0, 0);
                 let took = if place == 1 { IDLE } else { IDLE + late };
                 window.acknowledged(sent + took, place, 0, LEAST, (IDLE, usual));
             }
@@ -238,11 +243,13 @@ mod tests {
         let now = Instant::from_micros(1);
         let mut places = 1..10_000;
         while window.has_room(7) {
-            window.wrote(now, places.next().expect("a limit"), 7, 300, 0);
+            window.wrote(7, 300);
+            window.time(now, places.next().expect("a limit"), 7, 0);
         }
         assert!(window.has_room(1));
         places.for_each(|place| {
-            window.wrote(now, place, 1, 300, 0);
+            window.wrote(1, 300);
+            window.time(now, place, 1, 0);
             window.acknowledged(now + IDLE, place, 1, 300, (IDLE, Duration::ZERO));
         });
         assert!(window.has_room(1));

@@ -115,6 +115,12 @@ impl Backlog {
         (self.until.max(now) + self.time_for(bytes as u64)).min(now + LONGEST)
     }
 
+    /// Returns how long a packet waits behind a number of bytes.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn wait_behind(&self, bytes: u64) -> Duration {
+        self.time_for(bytes).min(LONGEST)
+    }
+
     /// Returns the number of bytes that have not left.
     pub(crate) fn bytes(&self, now: Instant) -> u64 {
         (self.until.since(now).as_micros() as u64 * self.carried / self.late.max(1)).min(MOST)
@@ -203,6 +209,11 @@ impl Backlog {
     pub(crate) fn measure(&mut self, now: Instant, bytes: u64, late: Duration) {
         let bytes = bytes.clamp(1, MOST);
         let (most, queued) = (SLOWEST * bytes, self.bytes(now));
+        if (late + self.jitter) * FASTER < self.time_for(bytes) {
+            // A queue cannot make an answer early. So this one disproves the estimate, and earlier ones count less.
+            let counted = self.carried.min(bytes * u64::from(FASTER));
+            (self.late, self.carried) = (self.late * counted / self.carried, counted);
+        }
         let late = late.max(self.time_for(bytes) / FASTER);
         (self.late, self.carried) = (self.late + (late.as_micros() as u64).min(most), self.carried + bytes);
         if self.carried > MEMORY {
@@ -283,6 +294,14 @@ mod tests {
             let (sent, longest) = fill(speed);
             assert!(sent > speed * 8 && longest < 1000, "{sent} at {speed}, queue of {longest} ms");
         }
+    }
+
+    #[test]
+    fn a_few_early_answers_outweigh_many_late_ones() {
+        let (mut backlog, now) = (Backlog::new(Instant::ZERO), Instant::ZERO);
+        (0..100).for_each(|_| backlog.measure(now, 1000, Duration::from_millis(30)));
+        (0..20).for_each(|_| backlog.measure(now, 300, Duration::ZERO));
+        assert!(backlog.time_for(1000) < Duration::from_millis(3), "{backlog:?}");
     }
 
     #[test]

@@ -206,10 +206,9 @@ impl Uplink {
         };
         let rtt = now.since(question.sent);
         let waited = self.backlog.waited(now, question, rtt.saturating_sub(longest), rtt.saturating_sub(shortest));
-        let path = rtt.saturating_sub(waited);
         self.sounding = match same {
-            Some(same) => Some(Sounding { path: same.path.min(path), ..same }),
-            None => peer.map(|peer| Sounding { peer, path, since: now }),
+            Some(same) => Some(Sounding { path: same.path.min(rtt), ..same }),
+            None => peer.map(|peer| Sounding { peer, path: rtt.saturating_sub(waited), since: now }),
         };
         true
     }
