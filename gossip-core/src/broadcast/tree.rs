@@ -385,6 +385,11 @@ impl<P: Peer> Broadcast<P> {
     fn tell_neighbours(&mut self, cx: &mut Cx<'_, P>, route: Route) {
         let hurry = self.tree.hurry;
         self.tree.tell_at = None;
+        // The former parent must go on pushing until the new one may be told.
+        let adoption_at = route
+            .parent
+            .and_then(|slot| self.links.get(slot))
+            .and_then(|link| link.adverts.wait(cx.now).filter(|_| !link.told.is_some_and(|told| told.parent)));
         for (slot, link) in self.links.iter_mut() {
             let parent = route.parent == Some(slot);
             let advert = Advert {
@@ -399,7 +404,8 @@ impl<P: Peer> Broadcast<P> {
             if link.told.is_some_and(|told| !is_news(told, advert)) {
                 continue;
             }
-            if let Some(at) = link.adverts.wait(cx.now) {
+            let pushes = link.advert.is_some_and(|advert| advert.child);
+            if let Some(at) = link.adverts.wait(cx.now).or(adoption_at.filter(|_| pushes)) {
                 self.tree.tell_at = Some(self.tree.tell_at.map_or(at, |first| first.min(at)));
                 continue;
             }
