@@ -39,3 +39,16 @@ fn a_key_that_all_wrote_during_an_outage_heals_at_the_cost_of_its_siblings() {
     let [diverged, bytes] = worst(text, ["kv.diverged", "kv.sync_bytes_per_node"]);
     assert!(diverged == 0.0 && bytes < 1.5 * 11.0 * 60_000.0, "{diverged} keys differ after {bytes} bytes");
 }
+
+#[test]
+fn parts_that_wait_in_slow_uplinks_are_seldom_requested_twice() {
+    let text = r#"
+        name = "slow"
+        nodes = 9
+        duration = "80s"
+        network = { latency = { fixed = "3ms" }, rate = "500kbit/s" }
+        event = [{ at = "40s", broadcast = { from = "random", times = 3, every = "8s", bytes = 50000 } }]
+    "#;
+    let [missed, copies] = worst(text, ["broadcast.missed", "broadcast.payloads_per_node"]);
+    assert!(missed == 0.0 && copies < 1.3, "{missed} missed, {copies} copies");
+}

@@ -221,6 +221,8 @@ impl<P: Peer> Bulk<P> {
             cx.stats.bulk_again += 1;
             if pushed {
                 self.lenience.was_hasty();
+            } else if body.lost.contains(number) {
+                self.slack.was_hasty(cx.table.patience(partner.row));
             }
         } else if !body.may_ask(slot) {
             // A spoiled payload is taken from one partner alone.
@@ -228,6 +230,7 @@ impl<P: Peer> Bulk<P> {
         } else {
             body.asked.remove(number);
             cx.stats.bulk_parts += 1;
+            self.slack.was_needed();
             if cx.now < body.ask_at {
                 body.ask_at = cx.now + alone(cx);
             }

@@ -27,7 +27,7 @@ use self::bodies::Bodies;
 use self::body::Body;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
-use self::waits::{Jitter, Lenience};
+use self::waits::{Jitter, Lenience, Slack};
 use self::window::Window;
 use super::estimate::Path;
 use super::message::Message;
@@ -89,6 +89,7 @@ pub(super) struct Bulk<P> {
     lost_at: Option<Instant>,
     jitter: Jitter,
     lenience: Lenience,
+    slack: Slack,
     /// Parts that overtook their manifest.
     early: Vec<Early>,
     /// Messages whose payload is complete and that are to be delivered.
@@ -108,6 +109,7 @@ impl<P: Peer> Bulk<P> {
             lost_at: None,
             jitter: Jitter::default(),
             lenience: Lenience::default(),
+            slack: Slack::default(),
             early: Vec::new(),
             complete: Vec::new(),
         }

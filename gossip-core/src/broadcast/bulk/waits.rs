@@ -76,11 +76,31 @@ impl Lenience {
     }
 }
 
+/// The least wait for a requested part, however short the path is. Partners behind slow links serve many members by
+/// turns, and a part that was requested twice measures nothing. So each needless request raises the wait for all partners.
+#[derive(Debug, Default)]
+pub(super) struct Slack(Duration);
+
+impl Slack {
+    const MOST: Duration = Duration::from_secs(1);
+    /// Each part that was needed takes this share off the wait.
+    const FORGIVEN: u32 = 32;
+
+    pub(super) fn was_hasty(&mut self, patience: Duration) {
+        self.0 = (self.0 * 2 + patience).min(patience * (1 << MAX_DOUBLINGS)).min(Self::MOST);
+    }
+
+    pub(super) fn was_needed(&mut self) {
+        self.0 -= self.0 / Self::FORGIVEN;
+    }
+}
+
 impl Asked {
     /// Returns when the part counts as lost. Parts come in the order of the requests, except for jitter, so an
     /// overtaken part is lost soon. The wait for any other begins anew with each arrival.
-    fn lost_at(&self, flowed: Instant, disorder: Duration) -> Instant {
-        self.overtaken.map_or(self.at.max(flowed) + self.wait, |at| at + disorder)
+    fn lost_at(&self, flowed: Instant, disorder: Duration, slack: &Slack) -> Instant {
+        let wait = if self.pushed { self.wait } else { self.wait.max(slack.0) };
+        self.overtaken.map_or(self.at.max(flowed) + wait, |at| at + disorder)
     }
 }
 
@@ -94,7 +114,7 @@ impl<P: Peer> Bulk<P> {
     /// Returns when the oldest part that was requested from a partner counts as lost.
     fn next_loss(&self, cx: &Cx<'_, P>, partner: &Partner<P>) -> Option<Instant> {
         let disorder = self.disorder(cx, partner);
-        partner.asked.front().map(|asked| asked.lost_at(partner.flowed, disorder))
+        partner.asked.front().map(|asked| asked.lost_at(partner.flowed, disorder, &self.slack))
     }
 
     /// Updates the time at which the next part counts as lost. Call this after parts were requested or came.
