@@ -29,6 +29,7 @@ mod membership;
 mod modes;
 mod monitor;
 mod namesake;
+mod narrow;
 mod ordered;
 mod overlay_hostile;
 mod own_keys;

@@ -56,7 +56,7 @@ impl<P: Peer> Membership<P> {
         } else if cx.uplink.measured(cx.now, probe.number, from.row.map(MemberIndex::number), usual(cx, from.row)) {
             // It told how long the queue of the uplink is.
         } else if self.path_answered(probe.number) {
-            // The path carries packets of full length.
+            // It told which packets the path carries.
         } else if let Some((asker, number)) = self.indirect.answered(probe.number, from.sender) {
             let reply = PingReply { number, answered: true };
             self.intents.push(cx.stats, Target::to(asker), Intent::PingReply(reply));

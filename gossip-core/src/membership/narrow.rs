@@ -1,6 +1,7 @@
 //! Paths that do not carry datagrams of the usual length, such as a tunnel within a tunnel. The operating system may
 //! report this, or the datagrams may vanish. If long packets to a member stay unacknowledged, a ping of full length
-//! probes the path (packetization layer path MTU discovery, RFC 8899, with two lengths).
+//! probes the path (packetization layer path MTU discovery, RFC 8899, with two lengths). A short ping goes with
+//! each probe, so that an outage is not taken for a narrow path.
 
 use core::time::Duration;
 
@@ -20,8 +21,6 @@ pub(crate) const SHORT: usize = 508;
 const LIFE: Duration = Duration::from_secs(600);
 /// Maximum number of paths remembered. At the limit the oldest one is forgotten.
 const MAX: usize = 256;
-/// Number of lost probes that show that a path does not carry them (RFC 8899, section 5.1.2: MAX_PROBES).
-const PROBES: u8 = 3;
 
 /// Known narrow paths, and the probe of another one.
 #[derive(Debug)]
@@ -35,8 +34,12 @@ pub(super) struct Narrow<P> {
 #[derive(Debug)]
 struct Probe<P> {
     to: P,
+    /// Number of the long pings. The short ones have the next numbers.
     number: u32,
-    sent: u8,
+    sent: u32,
+    /// Number of short pings that were answered, and the try of the last one.
+    passed: u32,
+    last_passed: u32,
     due: Instant,
 }
 
@@ -90,27 +93,39 @@ impl<P: Peer> Membership<P> {
         if let Some(row) = doubted.filter(|_| self.narrow.probe.is_none()) {
             let to = cx.table.row(row).addr.clone();
             if !self.narrow.contains(cx.now, &to) {
-                self.narrow.probe = Some(Probe { to, number: cx.rng.u32(), sent: 0, due: cx.now });
+                self.narrow.probe =
+                    Some(Probe { to, number: cx.rng.u32(), sent: 0, passed: 0, last_passed: 0, due: cx.now });
             }
         }
         let Some(probe) = self.narrow.probe.as_mut().filter(|probe| probe.due <= cx.now) else { return };
-        if probe.sent < PROBES {
+        // Three probes suffice where nothing else is lost (RFC 8899, section 5.1.2: MAX_PROBES).
+        let enough = cx.table.loss.unlikely() - 1;
+        let goes_on = probe.passed < enough && probe.sent < 2 * enough;
+        if let Some(row) = cx.table.find_addr(&probe.to).filter(|_| goes_on) {
             probe.sent += 1;
-            probe.due = cx.now + cx.config.membership.probe_timeout;
+            probe.due = cx.now + cx.table.patience(row).max(cx.config.membership.probe_timeout);
             let (to, number) = (Target::to(probe.to.clone()), probe.number);
-            self.intents.push(cx.stats, to, Intent::PathProbe(number));
+            self.intents.push(cx.stats, to.clone(), Intent::PathProbe(number));
+            let short = Intent::Ping { number: number.wrapping_add(probe.sent), promise: 0 };
+            self.intents.push(cx.stats, Target { max_len: Some(SHORT as u32), ..to }, short);
             return;
         }
-        let Some(probe) = self.narrow.probe.take() else { return };
-        // If the member went down meanwhile, the length was not the reason.
-        if cx.table.find_addr(&probe.to).is_some() {
+        if let Some(probe) = self.narrow.probe.take().filter(|probe| probe.passed >= enough) {
             self.too_large(cx, &probe.to, cx.config.transport.datagram_mtu);
         }
     }
 
-    /// Handles the answer to a ping. Returns whether the ping was one of full length.
+    /// Handles the answer to a ping. Returns whether the ping probed a path.
     pub(super) fn path_answered(&mut self, number: u32) -> bool {
-        self.narrow.probe.take_if(|probe| probe.number == number).is_some()
+        let Some(probe) = &mut self.narrow.probe else { return false };
+        match number.wrapping_sub(probe.number) {
+            0 => self.narrow.probe = None,
+            at if probe.last_passed < at && at <= probe.sent => {
+                (probe.passed, probe.last_passed) = (probe.passed + 1, at)
+            }
+            _ => return false,
+        }
+        true
     }
 
     /// Pads a ping to the full length.

@@ -19,6 +19,8 @@ pub struct Cluster {
     pub cut_datagrams: fn(u64, u64) -> bool,
     /// Whether the packet with this number is lost.
     pub lost: fn(u64) -> bool,
+    /// Longer datagrams are lost.
+    pub mtu: usize,
     /// Nodes that do not run. Packets to them wait in their sockets.
     pub paused: BTreeSet<u64>,
     /// The copies of the datagram with this number that arrive, each with its delay in milliseconds.
@@ -68,6 +70,7 @@ impl Cluster {
             cut: |_, _| false,
             cut_datagrams: |_, _| false,
             lost: |_| false,
+            mtu: usize::MAX,
             paused: BTreeSet::new(),
             copies: |_| &[0],
             lost_frame: |_| false,
@@ -144,7 +147,8 @@ impl Cluster {
                 self.sent += 1;
                 *self.sent_to.entry(to).or_default() += 1;
                 *self.bytes.entry((*at, to)).or_default() += len as u64;
-                if !(self.cut)(*at, to) && !(self.cut_datagrams)(*at, to) && !(self.lost)(self.sent) {
+                if !(self.cut)(*at, to) && !(self.cut_datagrams)(*at, to) && !(self.lost)(self.sent) && len <= self.mtu
+                {
                     for late in (self.copies)(self.sent) {
                         let when = self.now + LATENCY + Duration::from_millis(*late);
                         self.carried += 1;
