@@ -209,7 +209,7 @@ impl Backlog {
     pub(crate) fn measure(&mut self, now: Instant, bytes: u64, late: Duration) {
         let bytes = bytes.clamp(1, MOST);
         let (most, queued) = (SLOWEST * bytes, self.bytes(now));
-        if (late + self.jitter) * FASTER < self.time_for(bytes) {
+        if late.saturating_add(self.jitter) < self.time_for(bytes) / FASTER {
             // A queue cannot make an answer early. So this one disproves the estimate, and earlier ones count less.
             let counted = self.carried.min(bytes * u64::from(FASTER));
             (self.late, self.carried) = (self.late * counted / self.carried, counted);
