@@ -121,7 +121,7 @@ impl<P: Peer> Membership<P> {
         match number.wrapping_sub(probe.number) {
             0 => self.narrow.probe = None,
             at if probe.last_passed < at && at <= probe.sent => {
-                (probe.passed, probe.last_passed) = (probe.passed + 1, at)
+                (probe.passed, probe.last_passed) = (probe.passed + 1, at);
             }
             _ => return false,
         }
