@@ -71,8 +71,14 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn measure_queue(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>) {
         let last = cx.uplink.sounding.filter(|_| !cx.uplink.backlog.is_asking());
         let last = last.and_then(|last| cx.table.get(MemberIndex(last.peer as u32)));
+        let is_limited = to.max_len.is_some();
         let to = last.filter(|row| row.status.is_live()).map_or(&to.addr, |row| &row.addr).clone();
-        let patience = patience(cx, cx.table.find_addr(&to));
+        let row = cx.table.find_addr(&to);
+        if is_limited && row.is_none() {
+            // A stranger gets one answer and nothing else, because its address may be forged.
+            return;
+        }
+        let patience = patience(cx, row);
         if let Some(number) = cx.uplink.backlog.ask(cx.now, patience, cx.rng) {
             // A packet of limited length carries no gossip, which would go to the same member each time.
             let to = Target { max_len: Some(super::SHORT as u32), ..Target::to(to) };
