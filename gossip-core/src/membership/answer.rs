@@ -81,7 +81,8 @@ impl<P: Peer> Membership<P> {
         let patience = patience(cx, row);
         if let Some(number) = cx.uplink.backlog.ask(cx.now, patience, cx.rng) {
             // A packet of limited length carries no gossip, which would go to the same member each time.
-            let to = Target { max_len: Some(super::SHORT as u32), ..Target::to(to) };
+            // A member that leaves needs each ping to show which writes the others lack.
+            let to = Target { max_len: self.takes_commands().then_some(super::SHORT as u32), ..Target::to(to) };
             self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
         }
     }
