@@ -46,7 +46,9 @@ pub(crate) struct MonitorState {
     ahead: VecDeque<(Instant, u64)>,
     /// When this node last had all writes that another member had.
     level: Instant,
+    /// The silent members, as of this revision of the member table.
     silent: BTreeMap<NodeId, Silent>,
+    revision: u64,
     reports: Reports,
     /// Whether a report came after the last check.
     has_news: bool,
@@ -73,6 +75,7 @@ impl MonitorState {
             ahead: VecDeque::new(),
             level: now,
             silent: BTreeMap::new(),
+            revision: 0,
             reports: Reports::default(),
             has_news: false,
             budget: Budget::new(now),
@@ -188,8 +191,22 @@ impl MonitorState {
         }
     }
 
-    /// Notes which members are silent. Reports those that lack writes, and their return.
+    /// Reports the silent members that lack writes.
     fn check_silent<P: Peer>(&mut self, cx: &Cx<'_, P>) {
+        if core::mem::replace(&mut self.revision, cx.table.revision()) != self.revision {
+            self.find_silent(cx);
+        }
+        for (id, silent) in &mut self.silent {
+            if silent.lacks.is_none() && silent.seen < self.seen.1 {
+                silent.lacks = self.reports.lacks_since(*id).or(Some(cx.now));
+                let lag = Lag { writes: self.seen.1 - silent.seen, bytes: 0, time: Duration::ZERO };
+                self.reports.update(cx, *id, Some(lag), false);
+            }
+        }
+    }
+
+    /// Notes which members are silent, and reports those that have returned.
+    fn find_silent<P: Peer>(&mut self, cx: &Cx<'_, P>) {
         let is_silent = |status| matches!(status, Status::Suspect | Status::Down);
         let reports = &mut self.reports;
         self.silent.retain(|id, _| {
@@ -200,13 +217,7 @@ impl MonitorState {
             stays
         });
         for row in cx.table.rows().filter(|row| is_silent(row.status)) {
-            let new = || Silent { seen: self.former[0], lacks: None };
-            let silent = self.silent.entry(row.member.id).or_insert_with(new);
-            if silent.lacks.is_none() && silent.seen < self.seen.1 {
-                silent.lacks = self.reports.lacks_since(row.member.id).or(Some(cx.now));
-                let lag = Lag { writes: self.seen.1 - silent.seen, bytes: 0, time: Duration::ZERO };
-                self.reports.update(cx, row.member.id, Some(lag), false);
-            }
+            self.silent.entry(row.member.id).or_insert_with(|| Silent { seen: self.former[0], lacks: None });
         }
     }
 
