@@ -22,6 +22,22 @@ fn all_join_through_one_contact_and_hear_of_it() {
 }
 
 #[test]
+fn a_joiner_whose_welcome_was_lost_is_let_in_again_although_it_has_answered_pings() {
+    for moment in 0..10 {
+        let mut cluster = Cluster::empty();
+        (1..=2).for_each(|at| cluster.start(at, 1, Config::wan()));
+        cluster.run_for(Duration::from_millis(moment * 230));
+        let now = cluster.now;
+        cluster.node(2).join(now, 1).unwrap();
+        cluster.until(1, "1 has let 2 in", |cluster| cluster.status(2, 1).is_some());
+        cluster.cut = |from, _| from == 1;
+        cluster.run_for(Duration::from_millis(3500));
+        cluster.cut = |_, _| false;
+        cluster.until(6, "2 knows 1", |cluster| cluster.status(1, 2).is_some());
+    }
+}
+
+#[test]
 fn members_that_are_assumed_know_each_other_at_once_say_nothing_of_it_and_notice_who_is_not_there() {
     let mut cluster = Cluster::empty();
     (1..=12).for_each(|at| cluster.start(at, 1, Config::lan()));

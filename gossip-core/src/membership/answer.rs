@@ -101,6 +101,8 @@ impl<P: Peer> Membership<P> {
         if !self.is_running() || join.record.member != from.sender || join.record.claim != Claim::Alive {
             return;
         }
+        // The joiner may have answered pings without knowing this node. It could not read an answer with a short name.
+        self.handle_who_are_you(cx, from);
         if !self.cookies.proves(cx.now, from.addr, from.sender.id, join.cookie) {
             let cookie = self.cookies.make(cx.now, from.addr, from.sender.id);
             self.intents.push(cx.stats, Target::answer(from), Intent::Cookie(cookie));
