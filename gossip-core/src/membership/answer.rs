@@ -87,6 +87,13 @@ impl<P: Peer> Membership<P> {
         }
     }
 
+    /// Measures the queue of the uplink while no packet leaves whose receiver could be asked.
+    pub(crate) fn measure_queue_again(&mut self, cx: &mut Cx<'_, P>) {
+        if let Some(row) = cx.table.sample(cx.rng, 1, |_| true).first() {
+            self.measure_queue(cx, &Target::member(cx.table, *row));
+        }
+    }
+
     /// Writes the answer to a ping. `place` adds this node's network coordinate.
     pub(super) fn write_ack(&self, probe: Probe, place: bool, packet: &mut Writer<'_>) {
         let written = packet.section(tag::ACK, |w| probe.write(w));

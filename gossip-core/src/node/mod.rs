@@ -197,7 +197,7 @@ impl<P: Peer> Node<P> {
                 events: Events::new(config.max_events),
                 stats: Stats::default(),
                 pacing: Pacing::new(now, config.max_bytes_per_second),
-                uplink: Uplink::new(now),
+                uplink: Uplink::new(now, config.membership.suspicion.patience),
                 handed_over: true,
                 ids: Vec::new(),
                 config,
@@ -481,13 +481,7 @@ impl<P: Peer> Node<P> {
     /// The next time to call [`Node::handle_timeout`], or [`Node::poll_transmit`] if packets wait for
     /// `max_bytes_per_second`. Read it again after any call that takes `&mut self`.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let waits = self.membership.has_intents();
-        #[cfg(feature = "direct")]
-        let waits = waits || self.direct.has_intents();
-        #[cfg(feature = "broadcast")]
-        let waits = waits || self.broadcast.has_intents();
-        #[cfg(feature = "kv")]
-        let waits = waits || self.kv.has_intents() || self.averages.has_intents();
+        let waits = self.has_intents();
         earliest([
             self.membership.poll_timeout(),
             #[cfg(feature = "direct")]
@@ -507,6 +501,7 @@ impl<P: Peer> Node<P> {
             if waits { self.shared.pacing.poll_timeout(self.membership.has_urgent()) } else { None },
             // If there is room already, the next poll sends it.
             Some(self.shared.uplink.backlog.has_room_at()).filter(|at| waits && *at > self.shared.now),
+            self.next_question().filter(|at| *at > self.shared.now),
         ])
     }
 }

@@ -72,6 +72,9 @@ impl<P: Peer> Node<P> {
             if !self.shared.pacing.allows(self.shared.now) {
                 return None;
             }
+            if lane == Lane::Datagram && self.next_question().is_some_and(|at| at <= self.shared.now) {
+                self.membership.measure_queue_again(&mut self.shared.cx(now));
+            }
             let (target, purpose) = self.poll_purpose(lane)?;
             let can_wait = !matches!(&purpose, Purpose::Membership(intent) if intent.rank() == 0);
             let mut ids = core::mem::take(&mut self.shared.ids);
@@ -96,6 +99,26 @@ impl<P: Peer> Node<P> {
     /// probes.
     fn is_uplink_full(&self) -> bool {
         self.membership.takes_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
+    }
+
+    /// Returns when to measure the queue of the uplink again, if packets wait for it. A wrong estimate would hold them
+    /// back until its end, so the node keeps asking, as TCP probes a closed window (RFC 9293 §3.8.6.1).
+    pub(super) fn next_question(&self) -> Option<Instant> {
+        (self.is_uplink_full() && self.has_intents()).then(|| self.shared.uplink.backlog.ask_at())
+    }
+
+    /// Whether any protocol has a packet to send.
+    pub(super) fn has_intents(&self) -> bool {
+        [
+            self.membership.has_intents(),
+            #[cfg(feature = "direct")]
+            self.direct.has_intents(),
+            #[cfg(feature = "broadcast")]
+            self.broadcast.has_intents(),
+            #[cfg(feature = "kv")]
+            (self.kv.has_intents() || self.averages.has_intents()),
+        ]
+        .contains(&true)
     }
 
     /// Takes the most urgent intent of all protocols.

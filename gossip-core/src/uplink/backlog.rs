@@ -18,6 +18,8 @@ const MEMORY: u64 = 64 << 10;
 /// uplink is, the queue may be longer: 32 kB leave the slowest one by then.
 const ROOM: Duration = Duration::from_millis(300);
 const FIRST_ROOM: Duration = Duration::from_millis(1300);
+/// Both limits are lower if members have little patience with a silent one, but not for less patience than this.
+const LEAST_PATIENCE: Duration = Duration::from_secs(1);
 /// The queue may be longer by this many times the jitter. Answers cannot tell a shorter one from none, so a fast uplink
 /// would count as a slow one for ever.
 const CLEAR: u32 = 8;
@@ -57,6 +59,10 @@ pub(crate) struct Backlog {
     left: (Instant, u64),
     /// The questions that measure the queue, the oldest first.
     questions: SmallVec<[Question; MAX_QUESTIONS]>,
+    /// Earliest time of the next question.
+    ask_at: Instant,
+    /// The silence after which others declare this node down.
+    patience: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,10 +75,19 @@ pub(super) struct Question {
     total: u64,
     /// Since when the queue had not been empty.
     busy: Instant,
+    /// When the answer to a later packet came. The question had left the uplink by then.
+    overtaken: Option<Instant>,
+}
+
+impl Question {
+    /// Returns when the question counts as lost, if an answer takes `patience` without a queue.
+    fn lost_at(&self, patience: Duration) -> Instant {
+        self.overtaken.map_or(self.sent + FORGOTTEN, |at| at + patience)
+    }
 }
 
 impl Backlog {
-    pub(crate) fn new(now: Instant) -> Self {
+    pub(crate) fn new(now: Instant, patience: Duration) -> Self {
         Self {
             until: now,
             busy: now,
@@ -84,6 +99,8 @@ impl Backlog {
             total: 0,
             left: (now, 0),
             questions: SmallVec::new(),
+            ask_at: now,
+            patience: patience.max(LEAST_PATIENCE),
         }
     }
 
@@ -128,9 +145,18 @@ impl Backlog {
 
     /// Returns when packets that failure detection does not need may be sent.
     pub(crate) fn has_room_at(&self) -> Instant {
-        let room =
-            if self.until <= self.known_until { (ROOM + self.jitter * CLEAR).min(FIRST_ROOM) } else { FIRST_ROOM };
-        Instant::from_micros(self.until.as_micros().saturating_sub(room.as_micros() as u64))
+        self.until.saturating_sub(self.room(self.until))
+    }
+
+    /// Returns how long the queue may be at a moment. A ping and its answer may each wait that long.
+    pub(crate) fn room(&self, at: Instant) -> Duration {
+        let room = if at <= self.known_until { ROOM.min(self.patience / 8) } else { self.patience * 8 / 15 };
+        (room + self.jitter * CLEAR).min(FIRST_ROOM)
+    }
+
+    /// Returns the earliest time of the next question.
+    pub(crate) fn ask_at(&self) -> Instant {
+        self.ask_at
     }
 
     /// Whether the queue is long enough to measure it.
@@ -146,13 +172,12 @@ impl Backlog {
     /// Returns the number of a question that should now measure the queue, if any. Without a queue, the answer takes
     /// `patience` at most.
     pub(crate) fn ask(&mut self, now: Instant, patience: Duration, rng: &mut Rng) -> Option<u32> {
-        self.questions.retain(|question| now < question.sent + FORGOTTEN);
-        let wait = patience * (1 << self.questions.len()) / 2;
-        let waits = self.questions.last().is_some_and(|last| now < last.sent + wait);
-        if waits || self.questions.len() == MAX_QUESTIONS {
+        self.questions.retain(|question| now < question.lost_at(patience));
+        self.plan_question(patience);
+        if now < self.ask_at {
             return None;
         }
-        if self.questions.len() == MAX_QUESTIONS - 1 {
+        if self.questions.len() == MAX_QUESTIONS - 1 && self.questions[0].overtaken.is_none() {
             // Nobody answers: the first question still waits in the queue, or all were lost.
             let first = self.questions[0];
             self.waited(now, first, now.since(first.sent).saturating_sub(patience).min(LONGEST), LONGEST);
@@ -164,8 +189,27 @@ impl Backlog {
             queued: self.bytes(now),
             total: self.total,
             busy: self.busy,
+            overtaken: None,
         });
+        self.plan_question(patience);
         Some(number)
+    }
+
+    /// Sets the time of the next question. The wait doubles with each one that has no answer.
+    fn plan_question(&mut self, patience: Duration) {
+        self.ask_at = match self.questions.as_slice() {
+            [] => Instant::ZERO,
+            open @ [first, ..] if open.len() == MAX_QUESTIONS => first.lost_at(patience),
+            open @ [.., last] => last.sent + patience * (1 << open.len()) / 2,
+        };
+    }
+
+    /// Takes in an answer to any packet that was sent then. Earlier questions do not wait in the queue any more.
+    pub(super) fn passed(&mut self, now: Instant, sent: Instant) {
+        for question in self.questions.iter_mut().filter(|question| question.sent < sent) {
+            question.overtaken.get_or_insert(now);
+            self.ask_at = Instant::ZERO;
+        }
     }
 
     /// Takes out the question with this number. Those before it count as lost.
@@ -173,6 +217,7 @@ impl Backlog {
         let at = self.questions.iter().position(|question| question.number == number)?;
         let question = self.questions[at];
         self.questions.drain(..=at);
+        self.ask_at = Instant::ZERO;
         Some(question)
     }
 
@@ -234,10 +279,12 @@ mod tests {
 
     use super::*;
 
+    const PATIENCE: Duration = Duration::from_millis(2500);
+
     /// Sends packets of 600 bytes over an uplink, three at a time, and measures the answers. Returns how long the node
     /// thinks that the uplink takes for the next one.
     fn learn(bytes_per_second: u64, rounds: u64) -> Duration {
-        let mut backlog = Backlog::new(Instant::ZERO);
+        let mut backlog = Backlog::new(Instant::ZERO, PATIENCE);
         for now in (1..=rounds).map(|second| Instant::from_micros(second * 1_000_000)) {
             for place in 1..=3 {
                 let queued = backlog.bytes(now) + 600;
@@ -252,7 +299,7 @@ mod tests {
 
     #[test]
     fn neither_empty_messages_nor_hours_without_an_answer_upset_it() {
-        let (mut backlog, now) = (Backlog::new(Instant::ZERO), Instant::from_micros(1_000_000));
+        let (mut backlog, now) = (Backlog::new(Instant::ZERO, PATIENCE), Instant::from_micros(1_000_000));
         (0..100).for_each(|_| backlog.measure(now, 0, Duration::ZERO));
         (0..100).for_each(|_| backlog.measure(now, u64::MAX, Duration::MAX));
         (0..1_000_000).for_each(|_| backlog.sent(now, 1 << 16));
@@ -264,7 +311,7 @@ mod tests {
     /// Sends as much as there is room for, over an uplink with this speed, for ten seconds. Returns the bytes sent, and
     /// the longest queue in milliseconds after the first second.
     fn fill(bytes_per_second: u64) -> (u64, u64) {
-        let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO), Rng::new([5; 32]));
+        let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, PATIENCE), Rng::new([5; 32]));
         let (mut free, mut sent, mut longest, mut answers) = (0, 0, 0, Vec::new());
         for micros in (0..10_000_000).step_by(1000) {
             let now = Instant::from_micros(micros);
@@ -297,8 +344,36 @@ mod tests {
     }
 
     #[test]
+    fn lost_questions_are_no_queue_if_later_packets_were_answered() {
+        let time_after_losses = |is_answered| {
+            let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, PATIENCE), Rng::new([5; 32]));
+            (0..100).for_each(|_| backlog.measure(Instant::ZERO, 30_000, Duration::ZERO));
+            for now in (1..=6).map(|second| Instant::ZERO + Duration::from_secs(second)) {
+                backlog.sent(now, 30_000);
+                let is_asked = backlog.ask(now, Duration::from_millis(20), &mut rng).is_some();
+                if is_answered {
+                    assert!(is_asked, "lost questions make room");
+                    backlog.passed(now + GRAIN * 2, now + GRAIN);
+                }
+            }
+            backlog.time_for(30_000)
+        };
+        assert!(time_after_losses(true) < GRAIN);
+        assert!(time_after_losses(false) > ROOM);
+    }
+
+    #[test]
+    fn the_queue_is_shorter_where_members_have_little_patience() {
+        let rooms = |millis| {
+            let backlog = Backlog::new(Instant::ZERO, Duration::from_millis(millis));
+            [Instant::ZERO, Instant::ZERO + FORGOTTEN].map(|at| backlog.room(at).as_millis())
+        };
+        assert_eq!([10, 1000, 2500, 60_000].map(rooms), [[125, 533], [125, 533], [300, 1300], [300, 1300]]);
+    }
+
+    #[test]
     fn a_few_early_answers_outweigh_many_late_ones() {
-        let (mut backlog, now) = (Backlog::new(Instant::ZERO), Instant::ZERO);
+        let (mut backlog, now) = (Backlog::new(Instant::ZERO, PATIENCE), Instant::ZERO);
         (0..100).for_each(|_| backlog.measure(now, 1000, Duration::from_millis(30)));
         (0..20).for_each(|_| backlog.measure(now, 300, Duration::ZERO));
         assert!(backlog.time_for(1000) < Duration::from_millis(3), "{backlog:?}");

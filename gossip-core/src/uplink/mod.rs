@@ -111,7 +111,8 @@ pub(crate) struct Uplink {
 }
 
 impl Uplink {
-    pub(crate) fn new(now: Instant) -> Self {
+    /// Creates the state of an idle uplink. Other members declare this one down after a silence of `patience`.
+    pub(crate) fn new(now: Instant, patience: Duration) -> Self {
         Self {
             peers: [None; PEERS],
             answers: 0,
@@ -126,7 +127,7 @@ impl Uplink {
             newest: 0,
             total: 0,
             limit: None,
-            backlog: Backlog::new(now),
+            backlog: Backlog::new(now, patience),
             sounding: None,
         }
     }
@@ -154,6 +155,7 @@ impl Uplink {
     /// Adds the round trip of a packet that a peer answered at once. `alone` says that there is no other peer.
     pub(crate) fn answered(&mut self, now: Instant, peer: usize, rtt: Duration, alone: bool) {
         let without_queue = self.backlog.was_empty(now.saturating_sub(rtt));
+        self.backlog.passed(now, now.saturating_sub(rtt));
         let Some(place) = self.peers.iter().position(|idle| idle.is_some_and(|idle| idle.peer == peer)) else {
             // The idle path of this peer is not known yet. Replace the peer that has been silent for longest.
             let oldest = self.peers.iter_mut().min_by_key(|idle| idle.map(|idle| idle.heard));
@@ -227,6 +229,11 @@ impl Uplink {
         self.queue = Some(queue);
         // The queue was never empty between the two packets, so the uplink carried this much between their arrivals.
         let measured = self.rate(before.sent, queue.sent, took);
+        if self.limit.is_none() && measured < LEAST / 2 {
+            // No uplink is so slow. The delay is jitter, or a queue of others.
+            self.queue = None;
+            return self.relax(now, queue.delay);
+        }
         let new = Limit { bytes_per_second: 0, since: now, carried: measured, believed: measured, first: None };
         let mut limit = self.limit.unwrap_or(new);
         limit.carried = limit.carried / 4 * 3 + measured / 4;
@@ -261,8 +268,12 @@ impl Uplink {
         if time < SPAN {
             return;
         }
-        // Raise it slowly near the rate at which the queue formed the last time.
-        let part = if allowed < limit.carried * 7 / 8 { 16 } else { 64 };
+        // Raise it slowly near the rate at which the queue formed the last time, and fast beyond it.
+        let part = match allowed * 8 / limit.carried.max(1) {
+            ..7 => 16,
+            7..9 => 64,
+            _ => 8,
+        };
         (limit.since, limit.bytes_per_second, limit.first) = (now, allowed + allowed / part, None);
         let sent = self.total - self.sent_until(since);
         if u128::from(sent) * 2_000_000 < u128::from(allowed) * time.as_micros() {
@@ -298,6 +309,8 @@ mod tests {
     use super::*;
     use crate::random::Rng;
 
+    const PATIENCE: Duration = Duration::from_millis(2500);
+
     /// A node that sends packets of 500 bytes to four peers over an uplink, for a minute.
     struct Trial {
         /// Bytes per second that the node wants to send, and that the uplink carries.
@@ -319,7 +332,7 @@ mod tests {
     }
 
     fn run(trial: &Trial, rng: &mut Rng) -> Outcome {
-        let (mut uplink, mut answers) = (Uplink::new(Instant::ZERO), BTreeSet::<(u64, u64, usize)>::new());
+        let (mut uplink, mut answers) = (Uplink::new(Instant::ZERO, PATIENCE), BTreeSet::<(u64, u64, usize)>::new());
         let (mut free, mut tokens) = (0_u64, 0_u64);
         let mut outcome = Outcome { mean: 0, longest: 0, sent: 0, limited: 0 };
         for millis in 0..60_000_u64 {
@@ -372,6 +385,30 @@ mod tests {
     }
 
     #[test]
+    fn late_answers_to_a_node_that_hardly_sends_set_no_limit() {
+        let mut uplink = Uplink::new(Instant::ZERO, PATIENCE);
+        for tenth in 0..600_u64 {
+            let now = Instant::from_micros(tenth * 100_000);
+            uplink.sent(now, Lane::Datagram, 100);
+            uplink.answered(now, tenth as usize % 2, Duration::from_millis(if tenth < 100 { 50 } else { 450 }), false);
+            assert_eq!(uplink.limit(now), None, "after {tenth} tenths of a second");
+        }
+    }
+
+    #[test]
+    fn a_limit_far_above_the_rate_that_caused_it_rises_fast() {
+        let mut uplink = Uplink::new(Instant::ZERO, PATIENCE);
+        let since = Instant::ZERO;
+        uplink.limit = Some(Limit { bytes_per_second: 9000, since, carried: 9000, believed: 9000, first: None });
+        for span in 1..=40 {
+            let now = since + SPAN * span;
+            uplink.sent(now, Lane::Stream, 1 << 20);
+            uplink.relax(now, Duration::ZERO);
+        }
+        assert!(uplink.limit.is_some_and(|limit| limit.bytes_per_second > 200_000), "{:?}", uplink.limit);
+    }
+
+    #[test]
     fn a_queue_that_is_not_of_this_node_does_not_hold_it_up_for_long() {
         let mut rng = Rng::new([14; 32]);
         for _ in 0..20 {
@@ -385,7 +422,7 @@ mod tests {
     #[test]
     fn a_limit_that_nothing_confirms_ends() {
         let judged = Instant::from_micros(1_000_000);
-        let mut uplink = Uplink::new(judged);
+        let mut uplink = Uplink::new(judged, PATIENCE);
         uplink.limit =
             Some(Limit { bytes_per_second: 9000, since: judged, carried: 12_000, believed: 12_000, first: None });
         assert_eq!(uplink.limit(judged + UNCONFIRMED), Some(9000));
@@ -394,7 +431,7 @@ mod tests {
 
     #[test]
     fn answers_of_one_peer_show_how_slow_the_uplink_is_although_its_path_is_not_known() {
-        let (mut uplink, mut rng, mut longest) = (Uplink::new(Instant::ZERO), Rng::new([14; 32]), 0);
+        let (mut uplink, mut rng, mut longest) = (Uplink::new(Instant::ZERO, PATIENCE), Rng::new([14; 32]), 0);
         let (mut free, mut answers) = (0_u64, BTreeSet::new());
         for millis in 0..10_000_u64 {
             let now = Instant::from_micros(millis * 1000);
