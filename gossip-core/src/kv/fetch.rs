@@ -169,6 +169,8 @@ impl<P: Peer> KvState<P> {
             return self.take_part(cx, from, wanted, &part);
         }
         self.note_announced(from.addr, dot);
+        // The key has changed, and may no longer have the requested parts. Nobody would ever answer, so begin again.
+        self.fetching.open.retain(|open| !(open.is_stalled() && open.wanted.dot == dot && open.wanted.sum != part.sum));
         let is_same = |other: &Wanted<P>| other.dot == dot || (other.total, other.sum) == (part.total, part.sum);
         let waits = self.fetching.waiting.iter().position(is_same);
         if let Some(open) = self.fetching.open.iter_mut().find(|open| is_same(&open.wanted)) {

@@ -21,8 +21,8 @@ pub(super) const MAX_DOUBLINGS: u32 = 2;
 const MAX_PAGES: u8 = 8;
 /// Maximum number of times that the wait for an answer doubles.
 const MAX_BACKOFF: u32 = 2;
-/// Number of new ranges in an answer after which another member is asked next, because many writes are under way.
-const MUCH_NEWS: u32 = 8;
+/// Number of new ranges in an answer after which another member is asked next, because it may lack or hold more.
+const MUCH_NEWS: u32 = 2;
 /// Size in bytes above which a context counts as large. It fits no datagram.
 const LARGE: usize = 1536;
 
@@ -70,6 +70,8 @@ struct Open<P> {
     /// When the answer has ended, or counts as lost.
     until: Instant,
     is_heard: bool,
+    /// Whether the member is known to hold writes that are missing here. Otherwise it may have nothing to say.
+    is_promising: bool,
     /// Number of ranges in the answer that held anything new.
     news: u32,
     /// The writer after which the first page began.
@@ -96,7 +98,7 @@ pub(super) struct Pull<P> {
     /// When the last request was sent.
     last: Instant,
     /// Time from a request to its answer, including delays at the other member and in queues on the way.
-    answers: RoundTrip,
+    pub(super) answers: RoundTrip,
     /// Number of requests in a row that brought nothing, up to [`MAX_DOUBLINGS`].
     pub(super) idle: u32,
     /// Number of requests in a row that had no answer, up to [`MAX_BACKOFF`].
@@ -255,7 +257,9 @@ impl<P: Peer> KvState<P> {
         let until = cx.now + self.patience(cx, &with);
         self.pull.last = cx.now;
         let (with_it, pages) = (with.clone(), self.pull.pages - 1);
-        self.pull.open = Some(Open { with: with_it, until, is_heard: false, news: 0, after: span.after, pages, owed });
+        let (after, is_promising) = (span.after, reply || owed.is_some());
+        self.pull.open =
+            Some(Open { with: with_it, until, is_heard: false, is_promising, news: 0, after, pages, owed });
         self.send_context(cx, with, span, reply);
     }
 
@@ -292,7 +296,11 @@ impl<P: Peer> KvState<P> {
     /// Requests the writes that another member's page shows to be missing here, unless an answer is awaited. `span`
     /// covers the writers of these writes.
     pub(super) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
-        if self.pull.open.as_ref().is_some_and(|open| open.until > cx.now) {
+        // After an overload the wait takes seconds. A request that was only a guess must not block this one so long.
+        let may_come = |open: &Open<P>| {
+            open.is_heard || open.is_promising || cx.now < self.pull.last + patience(cx, &open.with) * 2
+        };
+        if self.pull.open.as_ref().is_some_and(|open| open.until > cx.now && may_come(open)) {
             return self.mismatch(cx, from.addr);
         }
         _ = self.pull.close();

@@ -372,3 +372,45 @@ fn announced_keys_of_a_member_that_crashed_hold_up_no_others() {
     }
     assert_eq!(asked, [63, 64, 65], "as many as go at once");
 }
+
+#[test]
+fn a_stalled_fetch_begins_again_if_its_key_has_become_shorter() {
+    let mut node = node("a");
+    let writer = Identity::new(NodeId::from_name("b"), 1);
+    let from = Source { addr: &2, sender: writer, row: None, max_answer: Some(0), lane: Lane::Datagram };
+    let mut masks = Vec::new();
+    for (second, total) in [(0, 4000), (1, 4000), (3, 800)] {
+        let mut kv = node.kv_mut(Instant::from_micros(second * 1_000_000));
+        kv.state.fetch_if_due(&mut kv.cx);
+        let part = Part { expires: None, writer, counter: 1, total, sum: total as u64, number: 0, bytes: &[] };
+        kv.state.handle_part(&mut kv.cx, &from, part);
+        kv.state.fetch_more(&mut kv.cx, |_, _| false);
+        while let Some((_, Intent::Fetch(fetch))) = kv.state.intents.pop(Lane::Datagram) {
+            masks.push(fetch.mask.count_ones());
+        }
+    }
+    assert_eq!(masks, [10, 10, 10, 2], "parts in each request");
+}
+
+#[test]
+fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_be_missing() {
+    let writer = Identity::new(NodeId::from_name("b"), 1);
+    let from = Source { addr: &3, sender: writer, row: None, max_answer: None, lane: Lane::Datagram };
+    for (is_guess, asked) in [(true, &[2, 3][..]), (false, &[2])] {
+        let mut node = node("a");
+        let mut kv = node.kv_mut(Instant::from_micros(10_000_000));
+        // Answers took seconds during an overload.
+        kv.state.pull.answers.sample(core::time::Duration::from_secs(3));
+        if is_guess {
+            kv.state.leave();
+            kv.state.mismatch(&mut kv.cx, &2);
+            kv.state.pull_if_due(&mut kv.cx);
+        } else {
+            kv.state.pull_from(&mut kv.cx, &Source { addr: &2, ..from }, Span::default());
+        }
+        let mut kv = node.kv_mut(Instant::from_micros(12_000_000));
+        kv.state.pull_from(&mut kv.cx, &from, Span::default());
+        let sent = core::iter::from_fn(|| kv.state.intents.pop(Lane::Datagram)).map(|(to, _)| to.addr);
+        assert_eq!(sent.collect::<Vec<_>>(), asked);
+    }
+}
