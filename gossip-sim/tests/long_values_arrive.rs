@@ -52,3 +52,68 @@ fn parts_that_wait_in_slow_uplinks_are_seldom_requested_twice() {
     let [missed, copies] = worst(text, ["broadcast.missed", "broadcast.payloads_per_node"]);
     assert!(missed == 0.0 && copies < 1.3, "{missed} missed, {copies} copies");
 }
+
+#[test]
+fn links_are_not_given_up_while_their_answers_wait_behind_parts() {
+    let text = r#"
+        name = "links"
+        nodes = 32
+        duration = "60s"
+        network = { latency = { per_pair = ["310us", "532us"] }, rate = "500kbit/s" }
+        event = [{ at = "30s", broadcast = { from = "random", times = 12, every = "1500ms", bytes = 6000 } }]
+    "#;
+    let [copies] = worst(text, ["broadcast.payloads_per_node"]);
+    assert!(copies < 1.25, "{copies} copies");
+}
+
+#[test]
+fn a_fast_uplink_does_not_wait_for_a_wrong_estimate_to_end() {
+    let text = r#"
+        name = "fast"
+        nodes = 33
+        duration = "50s"
+        network = { latency = { sites = [6], between = [["3ms", "6ms"], ["100us", "400us"]] } }
+        event = [{ at = "30s", broadcast = { from = "random", times = 1, bytes = 150000 } }]
+    "#;
+    let [millis] = worst(text, ["broadcast.t99_ms"]);
+    assert!(millis < 90.0, "{millis} ms");
+}
+
+#[test]
+fn random_loss_does_not_slow_long_payloads_down_like_a_full_queue() {
+    let text = r#"
+        name = "lossy"
+        nodes = 3
+        duration = "70s"
+        network = { latency = { fixed = "60ms" }, loss = 0.17 }
+        event = [{ at = "30s", broadcast = { from = "random", times = 20, every = "600ms", bytes = 100000 } }]
+    "#;
+    let [millis] = worst(text, ["broadcast.t99_ms"]);
+    assert!(millis < 4000.0, "{millis} ms");
+}
+
+#[test]
+fn a_member_whose_uplink_is_full_of_parts_gives_children_away() {
+    let text = r#"
+        name = "hub"
+        nodes = 9
+        duration = "70s"
+        network = { latency = { per_pair = ["250us", "600us"] }, rate = "700kbit/s" }
+        event = [{ at = "30s", broadcast = { from = "random", times = 60, every = "250ms", bytes = 4000 } }]
+    "#;
+    let [millis] = worst(text, ["broadcast.t99_ms"]);
+    assert!(millis < 700.0, "{millis} ms");
+}
+
+#[test]
+fn parts_that_a_neighbour_fails_to_push_are_soon_taken_from_others() {
+    let text = r#"
+        name = "pushed"
+        nodes = 8
+        duration = "110s"
+        network = { latency = { fixed = "175ms" }, loss = 0.17, reorder = "180ms" }
+        event = [{ at = "30s", broadcast = { from = "random", times = 150, every = "60ms", bytes = 3700 } }]
+    "#;
+    let [millis] = worst(text, ["broadcast.t100_max_ms"]);
+    assert!(millis < 30_000.0, "{millis} ms");
+}

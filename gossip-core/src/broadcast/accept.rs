@@ -39,8 +39,9 @@ impl<P: Peer> Broadcast<P> {
         let short = cx.hashes.short(id.origin());
         let own = id.origin == cx.me.id;
         let keeping = Keeping::new(cx);
-        // While fingerprints agree, no member around has what is missing here.
-        let patience = if self.differed.is_none() { GONE } else { timing::kept_for(cx) };
+        // If all fingerprints agree for a while, no member around has what is missing here.
+        let agrees = self.differed.is_none() && cx.now >= self.compared + GONE;
+        let patience = if agrees { GONE } else { timing::kept_for(cx) };
         let known = own || cx.table.find(id.origin).is_some();
         let coming = Incoming { known, origin: short, age, patience };
         let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &coming, held)?;
@@ -63,7 +64,8 @@ impl<P: Peer> Broadcast<P> {
         self.lazy.came(cx.now, named, came.and_then(|came| came.slot));
         came.filter(|_| !own).into_iter().for_each(|came| self.fetch_if_wanted(cx, placed.place, came));
         let pulled = came.is_some_and(|came| !came.pushed);
-        let settled = pulled && Duration::from_millis(100) * u32::from(age) >= timing::settled_after(cx);
+        let time = Duration::from_millis(100) * u32::from(age);
+        let settled = pulled && time >= timing::settled_after(cx);
         self.flights.get_mut(placed.place).into_iter().for_each(|flight| flight.settled = settled);
         if cx.config.broadcast.mode != BroadcastMode::Tree {
             self.keep_spreading(cx, placed.place, age);
@@ -71,6 +73,8 @@ impl<P: Peer> Broadcast<P> {
             if settled {
                 // The neighbours had time to get it. Most have it, unless a partition has just ended.
                 self.offer(cx, placed.place, have);
+                // Neighbours that did not even announce it may be gone.
+                self.check_silent(cx, time);
             } else {
                 self.push(cx, class, placed.place, have);
                 if came.is_none() {

@@ -78,9 +78,16 @@ impl Load {
         self.count = self.count.saturating_add(1);
         self.begun = self.begun.saturating_add(u16::from(begins_here));
         let is_much = self.spans >= SPANS || (is_behind && self.count >= MANY) || self.uplink.is_tight(neighbours);
-        if !is_much {
-            return false;
-        }
+        is_much && self.prolong(now)
+    }
+
+    /// Notes that the uplink is full. Returns whether a load begins, which it does if there are branches to give away.
+    pub(super) fn note_full(&mut self, now: Instant, branches: usize) -> bool {
+        branches > COPIES + 1 && self.prolong(now)
+    }
+
+    /// Makes the load last for a while from now. Returns whether it begins.
+    fn prolong(&mut self, now: Instant) -> bool {
         let begins = self.until.replace(now + RELIEF).is_none();
         if begins {
             (self.shift_at, self.wait) = (Some(now + SEEN_BY_ALL), SOONEST);

@@ -354,8 +354,13 @@ impl<P: Peer> Broadcast<P> {
 
     /// Checks every link that was silent for longer than its timeout, because something is wrong with the network.
     pub(super) fn check_all(&mut self, cx: &mut Cx<'_, P>) {
+        self.check_silent(cx, Duration::ZERO);
+    }
+
+    /// Checks every link that was silent for longer than its timeout and than `time`.
+    pub(super) fn check_silent(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
         for slot in self.links.all().iter() {
-            if self.links.get(slot).is_some_and(|link| cx.now.since(link.heard) > link.way.timeout()) {
+            if self.links.get(slot).is_some_and(|link| cx.now.since(link.heard) > link.way.timeout().max(time)) {
                 self.check(cx, slot);
             }
         }
@@ -365,6 +370,8 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn repeat_checks(&mut self, cx: &mut Cx<'_, P>) {
         let lossy = self.overlay.late_answer.is_some_and(|at| cx.now < at + LOSSY);
         let enough = cx.table.loss.unlikely() + if lossy { MORE_TRIES } else { 0 };
+        // Answers may wait behind parts in the uplinks. A new link would only add copies to these queues.
+        let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
         for slot in self.links.all().iter() {
             let Some(link) = self.links.get_mut(slot) else { continue };
             let timeout = link.way.timeout();
@@ -377,7 +384,8 @@ impl<P: Peer> Broadcast<P> {
                 self.lose_link(cx, slot);
                 continue;
             }
-            let token = check.repeat(cx.now, timeout);
+            let is_last = u32::from(check.count) + 1 >= enough;
+            let token = check.repeat(cx.now, if is_last { timeout + queue } else { timeout });
             let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
             self.tell_link(cx, to, LinkKind::Check, token);
         }

@@ -11,6 +11,10 @@ use crate::wire::bulk::Section;
 impl<P: Peer> Broadcast<P> {
     /// Handles a section about payloads in parts.
     pub(crate) fn handle_bulk(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_>) {
+        let row = from.row.filter(|row| cx.table.is_live_at(*row, from.addr));
+        if let Some(link) = row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot)) {
+            link.heard = cx.now;
+        }
         self.bulk.handle(cx, from, section);
         self.report_complete(cx);
     }

@@ -36,6 +36,10 @@ impl<P: Peer> Broadcast<P> {
         let (begins_here, is_late) = (have == Slots::default(), self.flights.window.is_late());
         self.tree.dirty |= self.tree.load.count(cx.now, begins_here, is_late, self.links.len());
         let branches = self.tree.branches(&self.links);
+        // A manifest is one short message, however many parts follow it. So only the uplink shows their load.
+        if self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now) {
+            self.tree.dirty |= self.tree.load.note_full(cx.now, branches.len());
+        }
         let mut to = branches;
         if class == Class::Urgent {
             to = to.and(self.shortest_besides(branches));

@@ -154,6 +154,12 @@ impl Backlog {
         (room + self.jitter * CLEAR).min(FIRST_ROOM)
     }
 
+    /// Whether the queue takes three quarters of its room.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn is_nearly_full(&self, now: Instant) -> bool {
+        self.until.since(now) >= self.room(now) * 3 / 4
+    }
+
     /// Returns the earliest time of the next question.
     pub(crate) fn ask_at(&self) -> Instant {
         self.ask_at

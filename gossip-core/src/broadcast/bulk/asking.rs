@@ -174,6 +174,10 @@ impl<P: Peer> Bulk<P> {
         }
         partner.heard = cx.now;
         partner.unanswered = 0;
+        if partner.asked.is_empty() {
+            // The partner answers, and no parts for this node wait there.
+            partner.doublings = partner.doublings.min(1);
+        }
         partner.ask_at = cx.now + cx.table.typical_patience() * ANSWERED;
         let held = held.get_or_insert_with(|| Bits::new(parts));
         have.ranges().for_each(|range| held.insert_range(range.start..range.end.min(parts)));

@@ -129,6 +129,11 @@ impl<P: Peer> Bulk<P> {
         arriving.any(|body| is_this(body) && cx.now < body.touched + stalled)
     }
 
+    /// Whether parts were exchanged in the last seconds.
+    pub(super) fn is_busy(&self) -> bool {
+        self.partners.iter().next().is_some()
+    }
+
     /// Makes room for a payload by dropping unused ones, the oldest first. Returns whether there is room.
     pub(super) fn make_room(&mut self, cx: &mut Cx<'_, P>, len: usize) -> bool {
         let max = cx.config.broadcast.bulk_bytes;

@@ -88,7 +88,8 @@ impl<P: Peer> Bulk<P> {
         self.engage(cx, from);
         let Some(slot) = self.partners.find(from) else { return };
         let disorder = self.partners.get(slot).map_or(Duration::ZERO, |partner| self.disorder(cx, partner));
-        let wait = self.lenience.wait(disorder, path.patience);
+        // Other members must not be asked in vain, because the parts are still expected from the neighbour.
+        let wait = self.lenience.wait(disorder, path.patience).min(alone(cx));
         let (Some(body), Some(partner)) = (self.bodies.get_mut(short), self.partners.get_mut(slot)) else { return };
         partner.path = Some(path);
         let parts = body.parts();

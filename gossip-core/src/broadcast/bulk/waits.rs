@@ -131,8 +131,9 @@ impl<P: Peer> Bulk<P> {
         for slot in &slots {
             while self.release_lost(cx, *slot) {}
         }
-        // The order is random, so that a silent partner does not get the same requests again and again.
+        // Partners that lost requests come last. Their waits are long, and would hold back parts that others have.
         cx.rng.shuffle(&mut slots);
+        slots.sort_unstable_by_key(|slot| self.partners.get(*slot).map(|partner| partner.doublings));
         slots.iter().for_each(|slot| self.ask_more(cx, *slot, true));
     }
 

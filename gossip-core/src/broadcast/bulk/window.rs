@@ -1,5 +1,5 @@
 //! The congestion window of a partner: how many parts may be requested from it at a time. A queue of a few milliseconds
-//! (LEDBAT, RFC 6817) does not hold up urgent packets. Loss counts only if more than a quarter of the parts is lost.
+//! (LEDBAT, RFC 6817) does not hold up urgent packets. Loss counts only beside a queue, or if it is very high.
 
 use core::time::Duration;
 
@@ -31,6 +31,8 @@ pub(super) struct Window {
     last: i32,
     /// Whether the window doubles each round trip, until a queue shows.
     slow_start: bool,
+    /// Whether the last part showed a queue.
+    has_queue: bool,
     /// The first delay, from which the others are counted, because clocks differ.
     reference: Option<u16>,
     /// The shortest delay of this period and of the one before.
@@ -64,6 +66,7 @@ impl Window {
             jitter: variation * 4,
             last: 0,
             slow_start: true,
+            has_queue: false,
             reference: None,
             base: [i32::MAX; 2],
             base_since: now,
@@ -101,7 +104,8 @@ impl Window {
         self.last = delay;
         let late = if self.jitter > TARGET / 2 { self.recent[0].min(self.recent[1]) } else { delay };
         let queue = late - self.base[0].min(self.base[1]);
-        if self.slow_start && queue < self.target / 2 {
+        self.has_queue = queue >= self.target / 2;
+        if self.slow_start && !self.has_queue {
             self.size = (self.size + PIECES).min(MOST);
             return;
         }
@@ -127,8 +131,8 @@ impl Window {
         if self.came + self.lost < LOT {
             return;
         }
-        if self.lost > LOT / 4 {
-            // So much loss means that a queue overflows somewhere.
+        if self.lost > if self.has_queue { LOT / 4 } else { LOT / 2 } {
+            // A queue overflows. It may be too short to show as delay.
             self.slow_start = false;
             self.cut = now;
             self.size = (self.size / 2).max(LEAST);
@@ -182,17 +186,18 @@ mod tests {
     }
 
     #[test]
-    fn a_little_loss_does_not_count_and_much_of_it_does() {
-        for (one_in, shrinks) in [(10, false), (3, true)] {
+    fn loss_counts_if_it_is_high_beside_a_queue_or_very_high() {
+        for (tenths, queue, shrinks) in [(1, 6000, false), (4, 0, false), (4, 6000, true), (6, 0, true)] {
             let mut window = Window::new(Instant::ZERO, Duration::ZERO);
-            for at in 0..300 {
-                let now = Instant::from_micros(1000 * at + 100_000);
-                match at % one_in {
-                    0 => window.lost(now),
-                    _ => window.came(now, stamp(Instant::from_micros(1000 * at)), RTT),
+            for at in 0..400 {
+                let now = Instant::from_micros(1000 * at + if at < 100 { 100_000 } else { 100_000 + queue });
+                if at >= 100 && at % 10 < tenths {
+                    window.lost(now);
+                } else {
+                    window.came(now, stamp(Instant::from_micros(1000 * at)), RTT);
                 }
             }
-            assert_eq!(window.parts() < 16, shrinks, "{one_in}: {}", window.parts());
+            assert_eq!(window.parts() < 16, shrinks, "{tenths} tenths, {queue} µs: {}", window.parts());
         }
     }
 }
