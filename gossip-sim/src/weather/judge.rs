@@ -176,7 +176,7 @@ impl Judge<'_> {
         // A probe, its answer, and piggybacked data.
         let probes = 1.0 / self.spec.config.membership.probe_interval.as_secs_f64();
         // Each interval, down members are contacted in case they are back.
-        let down = self.any(|action| matches!(action, Action::Crash(_) | Action::Partition(_)));
+        let down = self.any(|action| matches!(action, Action::Crash(_) | Action::Churn(_) | Action::Partition(_)));
         let contacts = if down { 1.0 / self.spec.config.membership.reconnect_interval.as_secs_f64() } else { 0.0 };
         // Nodes that start later fetch the messages that the others keep, slowly.
         let steady = Plan::new(self.spec).steady.iter().map(|(from, to)| to.since(*from).as_secs_f64()).sum::<f64>();
