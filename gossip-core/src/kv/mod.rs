@@ -120,7 +120,12 @@ pub(crate) enum Intent {
     Parts,
 }
 
-impl Urgency for Intent {}
+impl Urgency for Intent {
+    /// Pushes come last. A member that passes on many entries would otherwise hardly catch up itself.
+    fn rank(&self) -> usize {
+        usize::from(matches!(self, Self::Push))
+    }
+}
 
 /// State of one replica of the map.
 #[derive(Debug)]

@@ -84,7 +84,7 @@ struct Open<P> {
 /// The writes that the asked member is known to hold. If they do not come, a packet was lost.
 #[derive(Clone, Copy, Debug)]
 enum Owed {
-    /// The last answer said that there is more.
+    /// The last answer said that there is more, or a page of the member showed them.
     Answer,
     /// A part of the answer came without the part before it, which ends with this write.
     Part(Dot<Identity>),
@@ -305,7 +305,9 @@ impl<P: Peer> KvState<P> {
         }
         _ = self.pull.close();
         self.pull.next = None;
-        self.ask(cx, from.addr.clone(), span, true, None);
+        // A lost request is repeated, unless answers wait in queues. Then it is more likely late.
+        let is_prompt = self.pull.answers.smoothed().is_none_or(|usual| usual <= patience(cx, from.addr));
+        self.ask(cx, from.addr.clone(), span, true, is_prompt.then_some(Owed::Answer));
     }
 
     /// Notes a part of an answer. `more`: the sender has more to send. `torn`: the write before the part, if it
