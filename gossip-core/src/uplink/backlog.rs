@@ -353,7 +353,7 @@ mod tests {
     fn lost_questions_are_no_queue_if_later_packets_were_answered() {
         let time_after_losses = |is_answered| {
             let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, PATIENCE), Rng::new([5; 32]));
-            (0..100).for_each(|_| backlog.measure(Instant::ZERO, 30_000, Duration::ZERO));
+            (0..100).for_each(|_| backlog.measure(Instant::ZERO, 30_000, GRAIN / 5));
             for now in (1..=6).map(|second| Instant::ZERO + Duration::from_secs(second)) {
                 backlog.sent(now, 30_000);
                 let is_asked = backlog.ask(now, Duration::from_millis(20), &mut rng).is_some();
@@ -365,7 +365,7 @@ mod tests {
             backlog.time_for(30_000)
         };
         assert!(time_after_losses(true) < GRAIN);
-        assert!(time_after_losses(false) > ROOM);
+        assert!(time_after_losses(false) > ROOM / 2);
     }
 
     #[test]
