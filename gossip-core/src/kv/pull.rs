@@ -39,6 +39,10 @@ impl Span {
         let before = first.generation.checked_sub(1).map(|generation| Identity { generation, ..first });
         Self { after: before, through: Some(last) }
     }
+
+    pub(super) fn contains(&self, writer: Identity) -> bool {
+        self.after.is_none_or(|after| writer > after) && self.through.is_none_or(|through| writer <= through)
+    }
 }
 
 /// The reason for a request.

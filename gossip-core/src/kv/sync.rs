@@ -95,6 +95,7 @@ impl<P: Peer> KvState<P> {
         }
         let mut theirs = page.writers.iter().peekable();
         let end = if page.cut { page.writers.iter().last().map(|seen| seen.writer) } else { None };
+        self.withdraw_answers(from.addr, Span { after: page.after, through: end });
         let mut ranges: SmallVec<[Range; 2]> = SmallVec::new();
         let size = |runs: &[(u64, u64)]| runs.iter().fold(0_u64, |sum, run| sum.saturating_add(run.1 - run.0 + 1));
         // The number of writes that are missing here, and the first and last of their writers.
@@ -153,6 +154,17 @@ impl<P: Peer> KvState<P> {
         if let Some((first, last)) = lacks.filter(|_| !page.reply) {
             self.pull_from(cx, from, Span::of(first, last));
         }
+    }
+
+    /// Drops the queued ranges of these writers for a member, because its new page shows what it still lacks.
+    fn withdraw_answers(&mut self, member: &P, span: Span) {
+        self.intents.retain(|to, intent| match intent {
+            Intent::Delta(delta) if to.addr == *member => {
+                delta.ranges.retain(|(writer, ..)| !span.contains(*writer));
+                !delta.ranges.is_empty()
+            }
+            _ => true,
+        });
     }
 
     /// Chooses the lane of an answer. Many versions go as frames. If the member still lacks the first version of the

@@ -14,7 +14,7 @@ use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::protocol::{Source, Target};
 use crate::time::Instant;
-use crate::wire::kv::{Entry, Part, Previous, Section, State};
+use crate::wire::kv::{ContextPage, Entry, Part, Previous, Section, State};
 use crate::wire::{self, ClusterKey, Packet, Writer, tag};
 use crate::{Config, Node};
 
@@ -413,4 +413,29 @@ fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_
         let sent = core::iter::from_fn(|| kv.state.intents.pop(Lane::Datagram)).map(|(to, _)| to.addr);
         assert_eq!(sent.collect::<Vec<_>>(), asked);
     }
+}
+
+#[test]
+fn a_page_replaces_the_queued_answer_to_the_same_page_of_the_same_member() {
+    let (mut a, mut b) = (node("a"), node("b"));
+    add(&mut a, b"set", b"x");
+    let mut kv = a.kv_mut(Instant::ZERO);
+    let (sender, writer) = (b.identity(), kv.state.writer(*kv.cx.me));
+    // The last page lists only the writers after `a`.
+    for (addr, after) in [(2, None), (3, None), (2, None), (3, Some(writer))] {
+        let bytes = packet(&mut b, |_, _, packet| {
+            let written =
+                packet.section(tag::KV_CONTEXT, |w| ContextPage::write_range(w, (0, 0), after, true).map(drop));
+            written.unwrap();
+        });
+        let packet = Packet::decode::<u64>(&ClusterKey::new(""), &bytes).unwrap();
+        for section in packet.sections::<u64>(sender.id) {
+            let wire::Section::Kv(Section::Context(page)) = section else { panic!("no page") };
+            let from = Source { addr: &addr, sender, row: None, max_answer: None, lane: Lane::Datagram };
+            kv.state.handle_context(&mut kv.cx, &from, page);
+        }
+    }
+    let queued = core::iter::from_fn(|| kv.state.intents.pop(Lane::Datagram));
+    let answered = queued.filter(|(_, intent)| matches!(intent, Intent::Delta(_))).map(|(to, _)| to.addr);
+    assert_eq!(answered.collect::<Vec<_>>(), [3, 2]);
 }
