@@ -41,3 +41,21 @@ fn members_that_pass_a_long_payload_on_are_not_held_down() {
     "#;
     assert_eq!(killed(text, 5), 0.0);
 }
+
+#[test]
+fn members_with_little_patience_wait_longer_while_answers_are_late() {
+    let text = r#"
+        name = "impatient"
+        nodes = 32
+        duration = "30s"
+        preset = "local"
+        network = { latency = { per_pair = ["10ms", "90ms"] }, rate = "500kbit/s" }
+        join = { warm = true }
+        event = [
+            { at = "10s", broadcast = { from = "random", times = 50, every = "150ms", bytes = 24 } },
+            { at = "20s", broadcast = { from = "random", times = 350, every = "0s", bytes = 400 } },
+        ]
+    "#;
+    let killed = killed(text, 15);
+    assert!(killed <= 3.0, "{killed}");
+}

@@ -72,7 +72,7 @@ pub struct SuspicionConfig {
     /// after a refutation and again after a second one; each refutation is forgotten after ten minutes. Where answers
     /// take longer than `probe_timeout`, the difference is added, so failures are detected later there. If more than
     /// half of all pings stay unanswered, the time grows up to threefold. The number of pings that must go unanswered
-    /// grows with the square of the loss.
+    /// grows with the square of the loss. A time below 2.5 s grows up to that while any answers wait in queues.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub patience: Duration,
     /// Number of observers of each member: 1 to 8, default 5. They expect its pings, and confirm its silence.

@@ -97,6 +97,9 @@ impl Default for Config {
 
 impl Config {
     /// Preset for members on one machine: round trips well below a millisecond, hardly any loss.
+    ///
+    /// Use [`Config::lan`] for uplinks below 2 Mbit/s. A sudden load can fill them for longer than this preset waits, so
+    /// a live member may be declared down for a moment.
     pub fn local() -> Self {
         Self {
             membership: MembershipConfig {

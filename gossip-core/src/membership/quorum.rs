@@ -24,11 +24,11 @@ use crate::wire::membership::{Claim, Suspicion};
 const BRISK_PINGS: u8 = 24;
 
 impl<P: Peer> Membership<P> {
-    /// How long the member may be silent: as configured, adapted to refutations, loss, and the time its answers take.
+    /// How long the member may be silent: as configured, adapted to refutations, queues, loss and its round trip.
     pub(super) fn patience(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
         let config = &cx.config.membership;
-        cx.table.loss.stretch(cx.table.notes(index).lenience().patience(cx.now, &config.suspicion))
-            + self.slowness(cx, index)
+        let patience = cx.table.notes(index).lenience().patience(cx.now, &config.suspicion);
+        cx.table.loss.stretch(patience.max(cx.uplink.least_patience(cx.now))) + self.slowness(cx, index)
     }
 
     /// How much longer than `probe_timeout` an answer of the member may take.

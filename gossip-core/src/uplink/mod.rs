@@ -29,6 +29,12 @@ const PEERS: usize = 16;
 /// Number of moments for which the bytes sent until then are remembered, and the time between two of them.
 const MOMENTS: usize = 64;
 const MOMENT: Duration = Duration::from_millis(250);
+/// A member may be silent for this many times the longest recent delay of an answer, up to [`MOST_PATIENCE`].
+const SILENCE: u32 = 8;
+/// Members that keep their queues short are heard within this time, even behind the slowest uplink.
+const MOST_PATIENCE: Duration = Duration::from_millis(2500);
+/// Time for which a delay counts as recent.
+const RECENT: Duration = Duration::from_secs(5);
 
 /// The shortest round trips of one peer, in the current period and in the one before.
 #[derive(Clone, Copy, Debug)]
@@ -99,6 +105,8 @@ pub(crate) struct Uplink {
     usual: Duration,
     /// The mean delay of an answer on top of the queue.
     pub(crate) jitter: Duration,
+    /// The longest recent delay of an answer, and until when it counts.
+    longest: (Duration, Instant),
     /// The queue at the last judgement, if there was one.
     queue: Option<Queue>,
     /// Total bytes sent up to certain moments, the newest at `newest`.
@@ -122,6 +130,7 @@ impl Uplink {
             judged: now,
             usual: Duration::ZERO,
             jitter: Duration::ZERO,
+            longest: (Duration::ZERO, now),
             queue: None,
             sent: [(now, 0); MOMENTS],
             newest: 0,
@@ -137,6 +146,18 @@ impl Uplink {
         let queue = self.queue.map_or(Duration::ZERO, |queue| queue.delay);
         self.limit.take_if(|_| now > self.judged + UNCONFIRMED + queue * 2);
         self.limit.map(|limit| limit.bytes_per_second)
+    }
+
+    /// Returns the silence that queues may explain. Late answers show queues, and other members may have longer ones.
+    pub(crate) fn least_patience(&self, now: Instant) -> Duration {
+        let (delay, until) = self.longest;
+        if now < until { delay.saturating_mul(SILENCE).min(MOST_PATIENCE) } else { Duration::ZERO }
+    }
+
+    fn note_delay(&mut self, now: Instant, delay: Duration) {
+        if delay >= self.longest.0 || now >= self.longest.1 {
+            self.longest = (delay, now + RECENT);
+        }
     }
 
     /// Counts a packet that was sent. Frames do not count as a queue: they may wait in a connection whose other end does
@@ -167,6 +188,7 @@ impl Uplink {
         let Some(idle) = &mut self.peers[place] else { return };
         let delay = idle.delay(now, rtt);
         idle.without_queue |= without_queue;
+        self.note_delay(now, delay);
         if self.answers < u8::MAX {
             (self.answers, self.delays) = (self.answers + 1, self.delays + delay);
         }
@@ -208,6 +230,7 @@ impl Uplink {
         };
         let rtt = now.since(question.sent);
         let waited = self.backlog.waited(now, question, rtt.saturating_sub(longest), rtt.saturating_sub(shortest));
+        self.note_delay(now, rtt.saturating_sub(longest));
         self.sounding = match same {
             Some(same) => Some(Sounding { path: same.path.min(rtt), ..same }),
             None => peer.map(|peer| Sounding { peer, path: rtt.saturating_sub(waited), since: now }),
@@ -448,5 +471,17 @@ mod tests {
             longest = if millis > 5000 { longest.max(free.saturating_sub(millis)) } else { 0 };
         }
         assert!((200..400).contains(&longest), "{longest} ms");
+    }
+
+    #[test]
+    fn a_late_answer_raises_the_patience_for_a_while() {
+        let (mut uplink, at) =
+            (Uplink::new(Instant::ZERO, PATIENCE), |second: u64| Instant::from_micros(second * 1_000_000));
+        let patience = [(1, 30), (2, 30), (3, 230), (4, 40), (5, 930), (10, 40)].map(|(second, millis)| {
+            uplink.answered(at(second), 0, Duration::from_millis(millis), false);
+            uplink.least_patience(at(second)).as_millis()
+        });
+        assert_eq!(patience, [0, 0, 1600, 1600, 2500, 80]);
+        assert_eq!(uplink.least_patience(at(15)), Duration::ZERO);
     }
 }
