@@ -303,6 +303,9 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("log of {}:\n{}", self.name, self.log());
+        }
         // The process may have ended by itself.
         let _ = self.child.kill();
         let _ = self.child.wait();
