@@ -255,7 +255,7 @@ impl<P, I: Urgency> Intents<P, I> {
     #[cfg(feature = "kv")]
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Target<P>, &mut I) -> bool) {
         self.datagrams.iter_mut().for_each(|queue| queue.retain_mut(|(to, intent)| keep(to, intent)));
-        self.waiting = self.datagrams.iter().map(VecDeque::len).sum();
+        self.waiting = self.datagrams.iter().map(|queue| queue.len()).sum();
     }
 
     /// The peak and the limit of the intents queued for datagrams.
