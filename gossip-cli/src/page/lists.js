@@ -68,7 +68,7 @@ function memberRow(member, origin, choose) {
  * @param {Member[]} members
  */
 function listDifferences(members) {
-  const lacking = members.filter((member) => member.lag && live(member));
+  const lacking = members.filter((member) => member.lag?.status === "alive");
   const rows = lacking.flatMap((member) =>
     (member.keys ?? []).map(({ key, here, there }) => {
       const difference = !there.length ? "missing there" : !here.length ? "missing here" : "other version";

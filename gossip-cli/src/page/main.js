@@ -44,9 +44,9 @@ async function sample() {
   }
 }
 
-/** Compares the keys with the live members that lack writes, one after the other. */
+/** Compares the keys with the members that lack writes, one after the other. A suspect member would not answer. */
 async function compareNext() {
-  const lacking = state.members.filter((member) => !member.local && member.lag && live(member));
+  const lacking = state.members.filter((member) => !member.local && member.lag?.status === "alive");
   state.turn += 1;
   const next = lacking[state.turn % lacking.length];
   if (next) next.keys = (await ask("/v1/diff", { member: next.id, limit: "50", timeout_ms: "2000" })).keys;

@@ -5,7 +5,7 @@
  * A member as the agent sees it.
  * @typedef {{
  *   id: string, name: string, status: string, addr: string, zone: string, local: boolean, neighbour?: boolean,
- *   tags: Record<string, string>, rtt?: number, lag?: {writes: number, lag_ms: number},
+ *   tags: Record<string, string>, rtt?: number, lag?: {status: string, writes: number, lag_ms: number},
  *   keys?: {key: string, here: string[], there: string[]}[]
  * }} Member
  */
