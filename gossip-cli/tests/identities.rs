@@ -57,7 +57,7 @@ fn a_running_cluster_gets_key_pairs_and_denies_a_member() {
 
 #[test]
 fn a_pass_lets_a_member_in_that_no_file_names() {
-    let site = Site::new();
+    let site = Site::unlabelled();
     gossip(&["keygen", &site.arg("ring")]).ok();
     let admission = key_pair(&site, "admission");
     let (ring, members) = (site.arg("ring"), site.file("members", format!("admit {admission}\n")));

@@ -86,7 +86,7 @@ fn all_agree(agents: &[Agent], count: u32) {
 #[test]
 #[ignore = "needs a binary of the released version: run .ci/mixed"]
 fn agents_of_two_versions_share_keys_messages_and_members_through_crashes() {
-    let site = Site::new();
+    let site = Site::unlabelled();
     let mut agents: Vec<Agent> = Vec::new();
     for name in NAMES {
         let contact = agents.last().map(|agent| agent.addr().to_string());
@@ -129,7 +129,7 @@ fn keyring(site: &Site, lines: &[&str]) -> String {
 #[test]
 #[ignore = "needs a binary of the released version: run .ci/mixed"]
 fn agents_with_keys_accept_released_ones_until_the_lines_for_them_are_removed() {
-    let site = Site::new();
+    let site = Site::unlabelled();
     gossip(&["keygen", &site.arg("key")]).ok();
     let key = fs::read_to_string(site.path("key")).unwrap();
     let (ring, members) = (keyring(&site, &[&key, "unsealed\n"]), site.file("members", "unsigned\n"));

@@ -69,7 +69,7 @@ fn http_begins_moves_and_ends_without_a_restart() {
 
 #[test]
 fn what_needs_a_restart_is_named_and_stays() {
-    let site = Site::new();
+    let site = Site::unlabelled();
     let agent = site.start("a", &[]);
     let told = reload(&site, &agent, "cluster = \"other\"\n[kv]\nfanout = 7\n");
     assert_eq!(told, json!({ "event": "reload", "changed": [], "needs_restart": ["cluster", "kv.fanout"] }));
@@ -92,7 +92,7 @@ fn a_wrong_file_or_one_that_cannot_be_had_changes_nothing() {
 
 #[test]
 fn a_check_says_what_a_file_would_change_and_how() {
-    let site = Site::new();
+    let site = Site::unlabelled();
     let agent = site.start("a", &["--tag", "zone=x"]);
     let text = format!("{BASE}[agent]\nlog = \"debug\"\ntags = {{ zone = \"y\" }}\n[kv]\nfanout = 7\n");
     let file = site.file("new.toml", text);

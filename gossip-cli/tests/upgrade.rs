@@ -60,7 +60,7 @@ fn a_released_data_folder_opens_with_every_key() {
     let versions = fs::read_dir(fixtures()).unwrap().map(|version| version.unwrap().path());
     for fixture in versions.flat_map(|version| ["killed", "stopped"].map(|end| version.join(end))) {
         println!("{}", fixture.display());
-        let site = Site::new();
+        let site = Site::unlabelled();
         tar(&["--no-same-owner", "-xzf"], &fixture.with_extension("tar.gz"), site.folder.path());
         let before = serde_json::from_slice(&fs::read(fixture.with_extension("json")).unwrap()).unwrap();
         let agent = start(&site);
@@ -111,7 +111,7 @@ fn write() {
     let folder = fixtures().join(env!("CARGO_PKG_VERSION"));
     fs::create_dir_all(&folder).unwrap();
     for end in ["killed", "stopped"] {
-        let site = Site::new();
+        let site = Site::unlabelled();
         let (a, b) = (start(&site), site.start("b", &[]));
         let id = b.ready["id"].as_str().unwrap().to_string();
         a.run(&["set", "siblings", "of a"]).ok();

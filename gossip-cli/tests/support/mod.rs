@@ -99,13 +99,21 @@ fn command(args: &[&str]) -> Command {
 /// Folder for sockets, configuration and logs of the agents of one test.
 pub(crate) struct Site {
     pub(crate) folder: TempDir,
+    /// Label of the cluster. It keeps out the agents of other tests, which may get the port of a killed member.
+    label: Option<String>,
 }
 
 impl Site {
     pub(crate) fn new() -> Self {
+        let site = Self::unlabelled();
+        Self { label: site.folder.path().file_name().map(|name| name.display().to_string()), ..site }
+    }
+
+    /// Returns a site whose agents start without `--cluster`.
+    pub(crate) fn unlabelled() -> Self {
         let folder = tempfile::tempdir().expect("a temporary folder");
         std::fs::write(folder.path().join("gossip.toml"), "preset = \"local\"\n").expect("the folder is writable");
-        Self { folder }
+        Self { folder, label: None }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -130,6 +138,9 @@ impl Site {
         let mut args: Vec<String> = fixed.iter().chain(more).map(ToString::to_string).collect();
         if !more.contains(&"--bind") {
             args.extend(["--bind".into(), "127.0.0.1:0".into()]);
+        }
+        if let Some(label) = self.label.as_ref().filter(|_| !more.contains(&"--cluster")) {
+            args.extend(["--cluster".into(), label.clone()]);
         }
         args
     }
