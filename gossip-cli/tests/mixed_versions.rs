@@ -144,9 +144,13 @@ fn agents_with_keys_accept_released_ones_until_the_lines_for_them_are_removed() 
     all_agree(&agents, 4);
     all_hear_all(&agents, "first");
 
+    let (new, old): (Vec<Agent>, Vec<Agent>) = agents.into_iter().partition(|agent| agent.name.starts_with("new"));
+    // The line `unsigned` has to stay until all members with a key pair are shown as signed.
+    for (agent, other) in [(&new[0], &new[1]), (&new[1], &new[0])] {
+        agent.poll("the signature", |agent| (agent.sees(&other.name)?["signed"] == true).then_some(()));
+    }
     keyring(&site, &[&key]);
     site.file("members", "");
-    let (new, old): (Vec<Agent>, Vec<Agent>) = agents.into_iter().partition(|agent| agent.name.starts_with("new"));
     new.iter().for_each(|agent| agent.signal(Signal::HUP));
     let is_out = |agent: &Agent, other: &Agent| agent.status_of(&other.name).is_none_or(|status| status != "alive");
     for (new, old) in new.iter().flat_map(|new| old.iter().map(move |old| (new, old))) {

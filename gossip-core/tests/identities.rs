@@ -370,6 +370,63 @@ fn a_member_is_signed_even_if_others_pass_its_record_on_without_signatures() {
     assert!(all_alive(&lab, 6) && (2..=6).all(|at| (2..=6).all(|of| lab.nodes[&at].is_signed(id(of)))));
 }
 
+/// Node 1 has no key pair. Node 3 has just learned node 2 from it, so without a signature.
+fn changing_over() -> Lab {
+    let me = Identity::new(NodeId::from_name("n1"), 5);
+    let nodes = [(1, Node::new(me, 1, Config::lan(), [1; 32], Instant::ZERO).unwrap())].into();
+    let mut lab = Lab { now: Instant::ZERO, nodes, outside: Vec::new(), heard: Vec::new() };
+    for at in [2, 3] {
+        lab.run(5);
+        let mut next = node(at, 5, "unsigned", lab.now);
+        next.set_keyring(lab.now, Keyring::parse(&format!("{}\nunsealed", Keyring::line(&[1; 32]))).unwrap());
+        lab.nodes.insert(at, next);
+        while status(&lab, at, 2).is_none() || status(&lab, 2, at).is_none() {
+            lab.step();
+        }
+    }
+    lab
+}
+
+/// Removes the lines `unsealed` and `unsigned` at node 3, and some seconds later at node 2.
+fn end_change_over(lab: &mut Lab, pause: u64) {
+    lab.nodes.remove(&1);
+    for at in [3, 2] {
+        let now = lab.now;
+        lab.node(at).set_keyring(now, keyring());
+        lab.node(at).set_roster(now, Roster::default());
+        assert!(at == 2 || status(lab, 3, 2) == Some(Status::Left));
+        lab.run(pause);
+    }
+}
+
+#[test]
+fn a_member_that_was_put_out_before_its_signature_arrived_comes_back() {
+    for pause in [0, 2] {
+        let mut lab = changing_over();
+        let record = record(&lab, 3, Claim::Alive);
+        let signed = packet(lab.identity(1), true, |w| {
+            w.section(tag::UPDATES, |w| record.write(w).and_then(|()| w.sign(&statement(3, &record)))).unwrap();
+        });
+        lab.forge(1, 2, &signed).unwrap();
+        assert!(lab.nodes[&2].is_signed(id(3)));
+        end_change_over(&mut lab, pause);
+        lab.run(10);
+        assert!(all_alive(&lab, 2), "{pause} s apart");
+    }
+}
+
+#[test]
+fn members_that_have_put_each_other_out_can_join_again() {
+    let mut lab = changing_over();
+    end_change_over(&mut lab, 0);
+    assert_eq!(status(&lab, 2, 3), Some(Status::Left));
+    lab.run(10);
+    let now = lab.now;
+    lab.node(3).join(now, 2).unwrap();
+    lab.run(10);
+    assert!(all_alive(&lab, 2));
+}
+
 fn keyring() -> Keyring {
     Keyring::parse(&Keyring::line(&[1; 32])).unwrap()
 }

@@ -109,22 +109,22 @@ impl<P: Peer> Membership<P> {
                 return if signer.takes_passes(sender.id) { Ok(Proof::Shared) } else { Err(PacketError::Denied) };
             }
         }
-        // A former member without a key pair, which the roster does not accept any more, is a stranger.
+        // A member that was put out for want of a signature may still show one.
         let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
-        let stranger = !signer.takes_unsigned() && row.is_some_and(gone);
+        let put_out = !signer.takes_unsigned() && row.is_some_and(gone);
         // Any member can name a life of another one that is not in the table, and has no key of a pair here.
         let unproved = !signer.takes_unsigned() && row.is_some() && proof == Proof::Fresh;
-        Ok(match (stranger, unproved) {
-            (true, _) => Proof::Question,
-            (false, true) => Proof::Shared,
-            (false, false) => proof,
-        })
+        Ok(if put_out && proof != Proof::Question || unproved { Proof::Shared } else { proof })
     }
 
     /// Handles a section of a packet that any member may have made. Questions are answered. Answers count if they show
     /// that the question arrived, and records and profiles by their signatures.
     pub(crate) fn handle_unproved(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
+            Section::Ping(_) => {
+                self.ask_for_signature(cx, from);
+                self.handle_question(cx, from, section);
+            }
             Section::Ack(probe) => self.handle_ack(cx, from, probe),
             Section::PingReply(reply) => self.handle_ping_reply(cx, from, reply),
             Section::Cookie(cookie) => self.handle_cookie(cx, from, cookie),
@@ -133,6 +133,17 @@ impl<P: Peer> Membership<P> {
             Section::TablePage(page) => self.handle_page(cx, from, &page),
             Section::Profile(profile) => self.handle_profile(cx, profile),
             section => self.handle_question(cx, from, section),
+        }
+    }
+
+    /// Joins a member that was put out for want of a signature, at most once in `join_timeout`. The answer has its
+    /// signature, if it has a key pair.
+    fn ask_for_signature(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
+        let (Some(signer), Some(row)) = (&self.signing.0, from.row) else { return };
+        let lacks = !signer.has(row) && signer.accepts(from.sender.id) && cx.table.row(row).addr == *from.addr;
+        if lacks && self.is_running() && !self.joining.is_contact(from.addr) {
+            let config = &cx.config.membership;
+            self.joining.add_quietly(cx.now, config.join_retry * 2 / 3, config, from.addr);
         }
     }
 
