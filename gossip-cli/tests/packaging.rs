@@ -45,7 +45,7 @@ fn every_command_has_a_manual_page() {
 
 #[test]
 fn the_unit_starts_the_agent_again_until_it_runs_and_lets_documented_handlers_read_proc() {
-    let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/gossip-agent.service");
+    let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/gossip-agent.service");
     let unit = fs::read_to_string(unit).unwrap();
     let has = |line: &str| unit.lines().any(|other| other == line);
     assert!(has("StartLimitIntervalSec=0") && has("Restart=on-failure") && has("RestartPreventExitStatus=2 5"));
