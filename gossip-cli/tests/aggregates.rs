@@ -1,9 +1,7 @@
 //! Aggregates over real processes agree with a plain computation, and `gossip status` names what is wrong.
 
-mod support;
-
 use rustix::process::Signal;
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 

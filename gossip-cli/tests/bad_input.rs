@@ -1,11 +1,10 @@
 //! Bad input leads to a clear error and the right exit code, and changes nothing.
 
-mod support;
-
+use crate::support;
 use std::net::UdpSocket;
 use std::time::Instant;
 
-use support::{Site, gossip};
+use crate::support::{Site, gossip};
 
 #[test]
 fn an_unknown_configuration_key_is_refused_by_file_line_and_key() {

@@ -1,14 +1,12 @@
 //! Catalogue of realistic size on eight agents: imported on one of them, then edited on three at the same time.
 //!
-//! `GOSSIP_CATALOGUE=file cargo test -p gossip-cli --test catalogue -- --nocapture` uses the catalogue in `file`, an
+//! `GOSSIP_CATALOGUE=file cargo test -p gossip-cli --test cli catalogue -- --nocapture` uses the catalogue in `file`, an
 //! array of objects with a `name`, and shows the measurements.
-
-mod support;
 
 use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value, json};
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 /// Indexes of the agents that edit.

@@ -1,9 +1,7 @@
 //! Writes that require a certain state of their key, and keys that expire.
 
-mod support;
-
 use serde_json::json;
-use support::Site;
+use crate::support::Site;
 
 #[test]
 fn a_write_that_expects_something_else_is_code_7_and_changes_nothing() {

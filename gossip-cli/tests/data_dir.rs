@@ -1,11 +1,9 @@
 //! Data that survives the end of a process, and the handling of damaged files.
 
-mod support;
-
 use std::fs;
 
 use serde_json::Value;
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 fn start(site: &Site) -> Agent {
     site.start("a", &["--data-dir", &site.arg("data")])

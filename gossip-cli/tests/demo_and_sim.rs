@@ -1,8 +1,6 @@
 //! The demonstration and the simulator as commands.
 
-mod support;
-
-use support::{Site, gossip};
+use crate::support::{Site, gossip};
 
 const TINY: &str = "name = \"tiny\"\nnodes = 3\nduration = \"20s\"\npreset = \"lan\"\n\
                     [network]\nlatency = { fixed = \"10ms\" }\n[join]\nvia = [\"n0\"]\nevery = \"10ms\"\n";

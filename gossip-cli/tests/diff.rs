@@ -1,9 +1,7 @@
 //! `gossip diff` shows which keys differ between two agents, and the cost of finding them.
 
-mod support;
-
 use serde_json::{Value, json};
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 /// Starts two agents that wrote keys in earlier runs, before they met, and that compare them only on request.
 fn apart(site: &Site) -> (Agent, Agent) {

@@ -1,9 +1,7 @@
 //! Commands `send` and `inbox`, between agents.
 
-mod support;
-
 use serde_json::Value;
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 fn three(site: &Site) -> [Agent; 3] {
     let a = site.start("a", &[]);

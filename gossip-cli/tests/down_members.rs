@@ -1,8 +1,6 @@
 //! Members that are down: an operator sees the reason, and marks those that will not come back.
 
-mod support;
-
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 /// Starts agents with these names, which all see each other alive.
 fn joined(site: &Site, names: &[&str]) -> Vec<Agent> {

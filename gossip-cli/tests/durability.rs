@@ -1,10 +1,8 @@
 //! Answered writes survive every end of the process, and an agent copes with a full disk.
 //!
-//! `GOSSIP_KILLS=200 cargo test -p gossip-cli --test durability` runs the long form of the kill test. It prints its
+//! `GOSSIP_KILLS=200 cargo test -p gossip-cli --test cli durability` runs the long form of the kill test. It prints its
 //! seed, and `GOSSIP_SEED` repeats it. `GOSSIP_WRITES=20000` measures answered writes for longer. Both need `--
 //! --nocapture`.
-
-mod support;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -14,8 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use support::client::{Client, request};
-use support::{Agent, PATIENCE, Site, number};
+use crate::support::client::{Client, request};
+use crate::support::{Agent, PATIENCE, Site, number};
 
 /// Number of clients that write at a time.
 const WRITERS: usize = 4;

@@ -1,11 +1,9 @@
 //! Events of an agent, for readers and for the handlers that it runs.
 
-mod support;
-
 use std::fs::File;
 use std::io::Write as _;
 
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 #[test]
 fn a_stream_of_one_kind_shows_nothing_else() {

@@ -1,8 +1,7 @@
 //! Behaviour that scripts rely on: exit codes, JSON on request, help.
 
-mod support;
-
-use support::{Site, gossip};
+use crate::support;
+use crate::support::{Site, gossip};
 
 #[test]
 fn bad_usage_is_code_2() {

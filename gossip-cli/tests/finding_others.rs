@@ -1,10 +1,8 @@
 //! Contacts as they occur in practice: names that resolve late or to several addresses, beside contacts that are gone.
 
-mod support;
-
 use std::process::Command;
 
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 /// Returns true if the test may mount files of its own, which define the names that it invents.
 fn has_namespaces() -> bool {

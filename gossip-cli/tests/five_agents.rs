@@ -1,9 +1,8 @@
 //! Five agents as processes: they find each other, share a catalogue, and notice members that die or leave.
 
-mod support;
-
+use crate::support;
 use rustix::process::Signal;
-use support::{Agent, Site, catalogue, expected_export};
+use crate::support::{Agent, Site, catalogue, expected_export};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 

@@ -1,12 +1,10 @@
 //! API on a TCP port: the same as on the socket, but closed to web pages and, unless allowed, to other machines.
 
-mod support;
-
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use serde_json::json;
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 fn start(site: &Site) -> Agent {
     site.start("a", &["--http", "127.0.0.1:0"])

@@ -1,12 +1,10 @@
 //! Agents with key pairs: from the first start, through a running change-over, and after a `deny`.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use rustix::process::Signal;
-use support::{Agent, Site, gossip};
+use crate::support::{Agent, Site, gossip};
 
 /// Creates a key pair, and returns its id.
 fn key_pair(site: &Site, name: &str) -> String {

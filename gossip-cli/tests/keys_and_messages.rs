@@ -1,8 +1,7 @@
 //! Commands for keys and messages, on two agents.
 
-mod support;
-
-use support::{Agent, Site};
+use crate::support;
+use crate::support::{Agent, Site};
 
 fn two(site: &Site) -> (Agent, Agent) {
     let first = site.start("a", &[]);

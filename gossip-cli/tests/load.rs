@@ -1,11 +1,9 @@
 //! Load test in which one of five agents takes all writes. It measures throughput, processor time, memory and the time
 //! until all agents agree, and prints the counters of dropped data.
 //!
-//! `GOSSIP_LOAD_RATE=10000 GOSSIP_LOAD_SECONDS=60 cargo test --release -p gossip-cli --test load -- --nocapture
+//! `GOSSIP_LOAD_RATE=10000 GOSSIP_LOAD_SECONDS=60 cargo test --release -p gossip-cli --test cli load -- --nocapture
 //! --test-threads 1` runs the long form, which also limits the time until all agents agree.
 #![cfg(target_os = "linux")]
-
-mod support;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,8 +11,8 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use support::client::{Client, request};
-use support::{Agent, PATIENCE, Site, number};
+use crate::support::client::{Client, request};
+use crate::support::{Agent, PATIENCE, Site, number};
 
 /// Number of agents. The first one takes all writes.
 const AGENTS: usize = 5;

@@ -1,8 +1,6 @@
 //! Nodes of `gossip maelstrom` on a network that delays and cuts links. The histories are checked by the rules of
 //! Maelstrom's documentation: <https://github.com/jepsen-io/maelstrom/blob/main/doc/workloads.md>.
 
-mod support;
-
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -11,7 +9,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use support::{PATIENCE, gossip_with_input};
+use crate::support::{PATIENCE, gossip_with_input};
 
 /// An operation of a client.
 struct Operation {

@@ -1,12 +1,11 @@
 //! `gossip mcp`, as an AI agent uses it: one JSON-RPC message a line.
 
-mod support;
-
+use crate::support;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use serde_json::{Value, json};
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 struct Session {
     process: Child,

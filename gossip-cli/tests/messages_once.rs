@@ -1,8 +1,6 @@
 //! Messages are delivered once, even across a restart, and the history is delivered on request.
 
-mod support;
-
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 /// Returns the payloads that a new subscriber of this agent gets, up to `last`.
 fn payloads(agent: &Agent, args: &[&str], last: &str) -> Vec<String> {

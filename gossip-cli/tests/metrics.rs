@@ -1,11 +1,9 @@
 //! `/metrics`, read by a parser of the Prometheus format.
 
-mod support;
-
 use std::collections::BTreeMap;
 
 use prometheus_parse::{Sample, Scrape, Value};
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 fn scrape(agent: &Agent) -> (String, Vec<Sample>) {
     let answer = agent.http_get("/metrics");

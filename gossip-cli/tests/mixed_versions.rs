@@ -1,14 +1,12 @@
 //! Agents of the released version and of this one form one cluster.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use support::{Agent, Lines, Site, gossip};
+use crate::support::{Agent, Lines, Site, gossip};
 
 const NAMES: [&str; 4] = ["old-1", "new-1", "old-2", "new-2"];
 

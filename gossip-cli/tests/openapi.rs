@@ -1,9 +1,7 @@
 //! Answers of the agent match its OpenAPI document.
 
-mod support;
-
 use serde_json::{Value, json};
-use support::{Site, gossip};
+use crate::support::{Site, gossip};
 
 /// Checks an answer against the schema that the document has for a success of this operation.
 #[track_caller]

@@ -1,11 +1,9 @@
 //! Completions and manual pages can be made for every shell and command, and the systemd unit is as documented.
 
-mod support;
-
 use std::fs;
 use std::path::Path;
 
-use support::{Site, gossip};
+use crate::support::{Site, gossip};
 
 /// Returns all commands below `parent`, which is empty or ends with a space, as their help lists them.
 fn commands(parent: &str) -> Vec<String> {

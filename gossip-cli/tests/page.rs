@@ -1,13 +1,11 @@
 //! The page of the agent, in a real browser. Without Chromium and its driver only the answer itself is tested.
 
-mod support;
-
 use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::{Value, json};
-use support::{Agent, PATIENCE, Site};
+use crate::support::{Agent, PATIENCE, Site};
 use tempfile::TempDir;
 
 /// Flags that keep the browser from any contact but the page.

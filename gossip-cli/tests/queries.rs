@@ -1,9 +1,7 @@
 //! Command `query`, and the handlers that answer it.
 
-mod support;
-
 use serde_json::Value;
-use support::{Agent, Ended, Site};
+use crate::support::{Agent, Ended, Site};
 
 /// Returns the JSON lines that a query has printed.
 fn lines(ended: &Ended) -> Vec<Value> {

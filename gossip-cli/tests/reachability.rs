@@ -1,10 +1,8 @@
 //! `gossip reachability` finds the links between members that do not work.
 
-mod support;
-
 use serde_json::{Value, json};
-use support::relay::Relay;
-use support::{Agent, Site};
+use crate::support::relay::Relay;
+use crate::support::{Agent, Site};
 
 /// Runs `gossip reachability`, and returns its answer and its exit code.
 fn found(agent: &Agent, timeout: &str) -> (Value, i32) {

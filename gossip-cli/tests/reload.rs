@@ -1,9 +1,7 @@
 //! SIGHUP and `config check`: what a changed file changes, and what it does not.
 
-mod support;
-
 use serde_json::{Value, json};
-use support::{Agent, Site, gossip};
+use crate::support::{Agent, Site, gossip};
 
 const BASE: &str = "preset = \"local\"\n";
 

@@ -1,16 +1,14 @@
 //! Agents with a keyring: sealed from the start, with a new key, and with a wrong one.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use gossip_core::{KeyPair, Keyring};
 use rustix::process::Signal;
 use serde_json::json;
-use support::client::Client;
-use support::relay::Relay;
-use support::{Agent, Site, gossip};
+use crate::support::client::Client;
+use crate::support::relay::Relay;
+use crate::support::{Agent, Site, gossip};
 
 /// Creates a keyring, and returns its line.
 fn key(site: &Site, name: &str) -> String {

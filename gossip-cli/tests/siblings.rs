@@ -1,8 +1,6 @@
 //! Values that members wrote at the same time.
 
-mod support;
-
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 /// Starts two members that wrote `k` before they met.
 fn apart(site: &Site) -> (Agent, Agent) {

@@ -1,10 +1,8 @@
 //! Link that cannot carry datagrams of the usual length.
 
-mod support;
-
 use std::process::Command;
 
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 /// Starts an agent in the network namespace of process `of`, whose loopback device carries 1100 bytes at a time.
 fn start(site: &Site, name: &str, of: &str, more: &[&str]) -> Agent {

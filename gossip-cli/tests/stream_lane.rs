@@ -1,11 +1,10 @@
 //! Agents with and without a stream lane.
 
-mod support;
-
+use crate::support;
 use std::net::{TcpListener, TcpStream};
 
 use serde_json::json;
-use support::Site;
+use crate::support::Site;
 
 #[test]
 fn an_agent_without_a_stream_lane_opens_no_tcp_port_and_gets_everything() {

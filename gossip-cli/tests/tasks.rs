@@ -1,12 +1,10 @@
 //! Tasks between real agents: submitted, run by a command, and done although agents are killed.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use support::{Agent, Site, gossip, number};
+use crate::support::{Agent, Site, gossip, number};
 
 /// Starts agents that know each other.
 fn start(site: &Site, names: &[&str]) -> Vec<Agent> {

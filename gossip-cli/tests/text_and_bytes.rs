@@ -1,9 +1,7 @@
 //! Text stays text, and bytes stay bytes: in the map, in files, in lists.
 
-mod support;
-
 use serde_json::{Value, json};
-use support::{Agent, Site, gossip};
+use crate::support::{Agent, Site, gossip};
 
 /// Exports all keys, deletes them, and imports them again. Returns the export.
 #[track_caller]

@@ -1,8 +1,6 @@
 //! `gossip top` without a terminal. Its screen is tested beside its code.
 
-mod support;
-
-use support::{Site, gossip};
+use crate::support::{Site, gossip};
 
 #[test]
 fn without_a_terminal_it_prints_one_look() {

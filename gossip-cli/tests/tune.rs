@@ -1,8 +1,6 @@
 //! `gossip tune` proposes a configuration that the agent accepts, or says how near it came.
 
-mod support;
-
-use support::{Site, gossip};
+use crate::support::{Site, gossip};
 
 const NETWORK: [&str; 7] = ["tune", "--nodes", "12", "--loss", "0.02", "--seeds", "1"];
 

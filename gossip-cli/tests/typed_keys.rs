@@ -1,9 +1,7 @@
 //! Commands for counters, sets, maps and other types.
 
-mod support;
-
 use serde_json::{Value, json};
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 fn two(site: &Site) -> (Agent, Agent) {
     let first = site.start("a", &[]);

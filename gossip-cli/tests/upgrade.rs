@@ -1,17 +1,15 @@
 //! Data folders of released versions open without a loss.
 //!
 //! `upgrade/VERSION/` has two data folders of agents of that version, one killed and one stopped, and the keys that
-//! each agent listed before. `cargo test -p gossip-cli --test upgrade -- --ignored` writes the folders of a new
+//! each agent listed before. `cargo test -p gossip-cli --test cli upgrade -- --ignored` writes the folders of a new
 //! release.
-
-mod support;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
-use support::{Agent, Site};
+use crate::support::{Agent, Site};
 
 fn fixtures() -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "tests", "upgrade"].iter().collect()

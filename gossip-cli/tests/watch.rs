@@ -1,12 +1,10 @@
 //! `watch` and `list --watch` print every change in order, from now on or after a revision, and report missed changes.
 
-mod support;
-
 use std::collections::BTreeMap;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use support::{Lines, Site};
+use crate::support::{Lines, Site};
 
 /// Returns the next line with a change, or with the number of changes that were missed.
 #[track_caller]

@@ -7,7 +7,7 @@ use libp2p::swarm::SwarmEvent;
 use libp2p::{Multiaddr, Swarm};
 use libp2p_swarm_test::SwarmExt as _;
 
-use crate::support::{Cluster, Running, cluster, config, live, until, until_counted, within};
+use super::support::{Cluster, Running, cluster, config, live, until, until_counted, within};
 
 #[tokio::test]
 async fn a_contact_is_joined_by_an_address_without_a_peer_id() {

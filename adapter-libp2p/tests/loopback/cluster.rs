@@ -3,7 +3,7 @@
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Status};
 
-use crate::support::{Cluster, Running, cluster, config, live, until, within};
+use super::support::{Cluster, Running, cluster, config, live, until, within};
 
 fn keys(cluster: &Cluster) -> usize {
     cluster.with(|node, _| node.kv().len())

@@ -7,7 +7,7 @@ use libp2p::swarm::{NetworkBehaviour, Swarm};
 use libp2p::{PeerId, SwarmBuilder, identify, kad, noise, tcp, yamux};
 use libp2p_swarm_test::SwarmExt as _;
 
-use crate::support::{config, listen_at, live, until};
+use super::support::{config, listen_at, live, until};
 
 #[derive(NetworkBehaviour)]
 struct Composed {

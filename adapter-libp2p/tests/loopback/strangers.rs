@@ -8,7 +8,7 @@ use gossip_core::{Clock, Identity, Lane, Node, NodeId};
 use libp2p::{PeerId, Stream, StreamProtocol};
 use libp2p_stream as stream;
 
-use crate::support::{Running, live, swarm, until, until_counted, within};
+use super::support::{Running, live, swarm, until, until_counted, within};
 
 const DATAGRAM: StreamProtocol = StreamProtocol::new("/gossip-core/1/datagram");
 const STREAM: StreamProtocol = StreamProtocol::new("/gossip-core/1/stream");

@@ -4,7 +4,7 @@ use gossip_adapter_tokio_udp::bind;
 use gossip_core::kv::{KvError, Scope};
 use gossip_core::{Event, MemberChange, Status};
 
-use crate::support::{any_port, changes_until, cluster, id, join, live, options, start, status, until, within};
+use super::support::{any_port, changes_until, cluster, id, join, live, options, start, status, until, within};
 
 #[tokio::test]
 async fn three_nodes_join_through_one_and_know_each_other() {

@@ -8,7 +8,7 @@ use gossip_adapter_tokio_udp::bind;
 use gossip_core::Status;
 use gossip_core::kv::Scope;
 
-use crate::support::{join, live, options, status, until, until_counted};
+use super::support::{join, live, options, status, until, until_counted};
 
 /// Set for the process that runs inside the namespace.
 const INSIDE: &str = "GOSSIP_TEST_NAMESPACE";
@@ -30,12 +30,13 @@ fn an_address_that_goes_away_and_comes_back_needs_no_restart() {
         eprintln!("skipped: no network namespace to be had");
         return;
     }
-    let test = "interface::an_address_that_goes_away_and_comes_back_needs_no_restart";
+    let test = "loopback::interface::an_address_that_goes_away_and_comes_back_needs_no_restart";
     let this = env::current_exe().unwrap();
     let output =
         Command::new("unshare").arg("-rn").arg(this).args(["--exact", test, "--nocapture"]).env(INSIDE, "1").output();
     let output = output.unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "no test has the name {test}");
 }
 
 async fn goes_away_and_comes_back() {

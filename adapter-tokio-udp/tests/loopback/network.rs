@@ -4,7 +4,7 @@ use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 
 use gossip_adapter_tokio_udp::{JoinFailure, bind};
 
-use crate::support::{any_port, cluster, join, live, options, start, until, until_counted, with_keys, within};
+use super::support::{any_port, cluster, join, live, options, start, until, until_counted, with_keys, within};
 
 #[tokio::test]
 async fn random_bytes_are_dropped_and_counted() {

@@ -5,7 +5,7 @@ use std::io;
 
 use gossip_adapter_tokio_udp::{BindError, bind};
 
-use crate::support::{any_port, options, start};
+use super::support::{any_port, options, start};
 
 #[tokio::test]
 async fn a_port_in_use_is_named() {

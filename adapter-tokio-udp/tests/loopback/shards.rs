@@ -2,7 +2,7 @@
 
 use gossip_adapter_tokio_udp::{BindError, bind};
 
-use crate::support::{any_port, join, live, options, start, until};
+use super::support::{any_port, join, live, options, start, until};
 
 #[tokio::test]
 async fn peers_are_heard_by_whichever_socket_takes_what_they_send() {

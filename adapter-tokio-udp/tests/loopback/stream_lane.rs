@@ -8,7 +8,7 @@ use gossip_adapter_tokio_udp::{BindError, TransportStats, UdpNode, bind};
 use gossip_core::Config;
 use gossip_handle::frame::{Preamble, encode};
 
-use crate::support::{any_port, cluster, id, join, live, options, start, until, until_counted, with_keys, within};
+use super::support::{any_port, cluster, id, join, live, options, start, until, until_counted, with_keys, within};
 
 async fn until_keys(node: &UdpNode, keys: usize) {
     let held = |cluster: &crate::support::Cluster| cluster.with(|node, _| node.kv().len());

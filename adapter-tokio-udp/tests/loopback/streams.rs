@@ -4,7 +4,7 @@ use gossip_adapter_tokio_udp::bind;
 use gossip_core::Event;
 use gossip_core::kv::Scope;
 
-use crate::support::{any_port, options};
+use super::support::{any_port, options};
 
 #[tokio::test]
 async fn a_slow_subscriber_gets_lagged_in_place_of_what_it_missed() {

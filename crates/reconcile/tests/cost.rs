@@ -2,9 +2,7 @@
 
 #![cfg(feature = "fast")]
 
-mod common;
-
-use common::{CLEAN, Key, Network, Outcome, Random, Set, compare, index};
+use crate::common::{CLEAN, Key, Network, Outcome, Random, Set, compare, index};
 use gossip_reconcile::{Index, Session};
 
 /// Two sets of `n` keys of 16 bytes. `differ` of the keys, one in `every`, are newer on one side or the other.

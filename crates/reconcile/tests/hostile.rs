@@ -1,8 +1,6 @@
 //! Invalid messages must not cause panics or unbounded growth.
 
-mod common;
-
-use common::{Random, Set, index};
+use crate::common::{Random, Set, index};
 use gossip_reconcile::{Session, Want};
 
 fn set(random: &mut Random, items: usize) -> Set {

@@ -1,10 +1,8 @@
 //! An index behaves like an ordered set under any sequence of changes.
 
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::Random;
+use crate::common::Random;
 use gossip_reconcile::{HashKey, Index, KeyRange};
 use proptest::prelude::*;
 

@@ -1,8 +1,6 @@
 //! A comparison finds exactly the differences, for any sets and any loss, repetition or delay of messages.
 
-mod common;
-
-use common::{CLEAN, Key, Network, Random, Set, compare, difference, index, index_with};
+use crate::common::{CLEAN, Key, Network, Random, Set, compare, difference, index, index_with};
 use gossip_reconcile::Index;
 use proptest::prelude::*;
 

@@ -1,9 +1,7 @@
 //! Simulated clusters that lose members, packets and links while tasks run.
 
-mod world;
-
 use gossip_tasks::{News, Outcome, State, Task};
-use world::{MS, S, World, skill};
+use crate::world::{MS, S, World, skill};
 
 /// The environment variable `SEEDS` asks for more of them.
 fn number_of_seeds(otherwise: u64) -> u64 {

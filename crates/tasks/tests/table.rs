@@ -1,14 +1,12 @@
 //! Prints the figures in `docs/tasks.md`:
-//! `cargo test --release -p gossip-tasks --test table -- --ignored --nocapture`.
+//! `cargo test --release -p gossip-tasks --test tasks table -- --ignored --nocapture`.
 //! `SEEDS=3` and `MEMBERS=16` make it faster, `ONLY=partition` prints the lines that contain this word.
-
-mod world;
 
 use std::time::Duration;
 
 use gossip_core::Instant;
 use gossip_tasks::{Outcome, Task};
-use world::{Job, MS, S, World, skill};
+use crate::world::{Job, MS, S, World, skill};
 
 /// A figure in a row: its name and its value.
 type Figures = Vec<(&'static str, f64)>;

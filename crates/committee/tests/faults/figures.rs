@@ -1,8 +1,8 @@
-//! The cost of a decision. `cargo test -p gossip-committee --test faults figures -- --nocapture` prints the figures.
+//! The cost of a decision. `cargo test -p gossip-committee --test committee figures -- --nocapture` prints the figures.
 
 use std::time::Duration;
 
-use crate::cluster::Cluster;
+use super::cluster::Cluster;
 
 /// Number of decisions of each figure.
 const DECISIONS: usize = 100;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gossip_core::NodeId;
 
-use crate::cluster::Cluster;
+use super::cluster::Cluster;
 
 /// Faults besides crashes, splits, broken links and losses.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,4 +1,4 @@
-//! Committees under faults. `COMMITTEE_SEEDS=1000 cargo test --release -p gossip-committee --test faults` runs a thousand
+//! Committees under faults. `COMMITTEE_SEEDS=1000 cargo test --release -p gossip-committee --test committee faults` runs a thousand
 //! seeds of each test; by default there are a few.
 
 mod cluster;

@@ -1,0 +1,16 @@
+//! The integration tests of this crate. They share one program, which builds faster than one for each file.
+
+mod a_run_repeats;
+mod a_scenario_is_read_strictly;
+mod ablation;
+mod aggregates;
+mod counters_and_sets;
+mod every_row_keeps_its_floor;
+mod every_scenario_runs_shortened;
+mod faults_are_what_they_say;
+mod kv_storms;
+mod long_values_arrive;
+mod no_setting_makes_data_wrong;
+mod nodes_live_through_the_scenario;
+mod slow_uplinks_keep_members_alive;
+mod time_goes_in_rounds;

@@ -1,0 +1,46 @@
+//! The integration tests of this crate. They share one program, which builds faster than one for each file.
+
+mod support;
+
+mod acknowledged;
+mod aggregates;
+mod bad_input;
+mod catalogue;
+mod committee;
+mod conditional_writes;
+mod data_dir;
+mod demo_and_sim;
+mod diff;
+mod direct_messages;
+mod down_members;
+mod durability;
+mod events_and_handlers;
+mod exit_codes;
+mod finding_others;
+mod five_agents;
+mod http;
+mod identities;
+mod keys_and_messages;
+mod load;
+mod maelstrom;
+mod mcp;
+mod messages_once;
+mod metrics;
+mod mixed_versions;
+mod openapi;
+mod packaging;
+mod page;
+mod queries;
+mod reachability;
+mod reload;
+mod sealed;
+mod siblings;
+mod small_packets;
+mod stream_lane;
+mod tasks;
+mod text_and_bytes;
+mod top;
+mod tune;
+mod typed_keys;
+mod upgrade;
+mod watch;
