@@ -3,7 +3,7 @@
 //! processor time.
 //!
 //! ```text
-//! cargo run --release -p gossip-adapter-libp2p --example beside_gossipsub [SECONDS [PER_SECOND]]
+//! cargo run --release -p gossip-adapter-libp2p --features all-protocols --example beside_gossipsub [SECONDS [PER_SECOND]]
 //! ```
 //!
 //! Two settings favour gossipsub: its messages are not signed, and its nodes get eight contacts each instead of one.

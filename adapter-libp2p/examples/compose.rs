@@ -1,8 +1,9 @@
-//! One swarm with gossip, Kademlia and identify, over TCP, Noise and Yamux and over QUIC.
+//! One swarm with gossip, Kademlia and identify, over TCP, Noise and Yamux. The feature `all-protocols`
+//! adds QUIC.
 //!
 //! ```text
 //! compose                             # prints the addresses where it listens
-//! compose /ip4/127.0.0.1/udp/PORT/quic-v1
+//! compose /ip4/127.0.0.1/tcp/PORT
 //! ```
 //!
 //! Members found by gossip become Kademlia peers once identify reports that they speak it. Gossip can dial the peers
@@ -36,14 +37,17 @@ impl Composed {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let mut swarm = SwarmBuilder::with_new_identity()
-        .with_tokio()
-        .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)?
-        .with_quic()
-        .with_behaviour(Composed::new)?
-        .build();
+    let builder = SwarmBuilder::with_new_identity().with_tokio().with_tcp(
+        tcp::Config::default().nodelay(true),
+        noise::Config::new,
+        yamux::Config::default,
+    )?;
+    #[cfg(feature = "all-protocols")]
+    let builder = builder.with_quic();
+    let mut swarm = builder.with_behaviour(Composed::new)?.build();
     swarm.behaviour_mut().kad.set_mode(Some(kad::Mode::Server));
     swarm.listen_on("/ip4/0.0.0.0/tcp/0".parse()?)?;
+    #[cfg(feature = "all-protocols")]
     swarm.listen_on("/ip4/0.0.0.0/udp/0/quic-v1".parse()?)?;
     for contact in std::env::args().skip(1) {
         swarm.behaviour_mut().gossip.join(contact.parse()?)?;

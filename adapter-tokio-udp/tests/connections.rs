@@ -16,7 +16,7 @@ use gossip_handle::frame::Preamble;
 use socket2::{Domain, Socket, Type};
 
 const LIMIT: Duration = Duration::from_secs(300);
-/// Number of connections held open at a time, which stays below the usual limit of open files.
+/// Number of connections held open at a time.
 const HELD: usize = 400;
 const KEYS: usize = 1500;
 
@@ -40,8 +40,21 @@ fn connect(to: SocketAddr, from: Ipv4Addr) -> Option<TcpStream> {
     Some(socket.into())
 }
 
+/// Raises the limit of open files, which this test shares with all others of the program.
+#[cfg(unix)]
+fn allow_more_open_files() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let limit = getrlimit(Resource::Nofile);
+    let wanted = limit.maximum.map_or(4096, |most| most.min(4096));
+    if limit.current.is_some_and(|current| current < wanted) {
+        setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit }).expect("the hard limit allows it");
+    }
+}
+
 /// Opens `count` connections to `target`. Some come from the address of the members and claim to be `member`.
 fn flood(target: SocketAddr, member: SocketAddr, count: usize, opened: &AtomicUsize) {
+    #[cfg(unix)]
+    allow_more_open_files();
     let mut held = VecDeque::new();
     // A linear congruential generator with a fixed seed, for the same connections in each run.
     let mut state = 1_u32;

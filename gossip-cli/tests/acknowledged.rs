@@ -1,8 +1,8 @@
 //! `set --wait` and `delete --wait` are answered when other members have the write, and list those with and without it.
 
+use crate::support::{Agent, Ended, Site};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use crate::support::{Agent, Ended, Site};
 
 /// Starts agents `a` to `e`, which know each other, and which wait a minute before they hold a silent member down.
 fn five(site: &Site, more: &[&str]) -> Vec<Agent> {

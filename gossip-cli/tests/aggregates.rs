@@ -1,7 +1,7 @@
 //! Aggregates over real processes agree with a plain computation, and `gossip status` names what is wrong.
 
-use rustix::process::Signal;
 use crate::support::{Agent, Site};
+use rustix::process::Signal;
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 

@@ -5,8 +5,8 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Map, Value, json};
 use crate::support::{Agent, Site};
+use serde_json::{Map, Value, json};
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 /// Indexes of the agents that edit.

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use crate::support::{Agent, PATIENCE, Site, gossip, number};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use crate::support::{Agent, PATIENCE, Site, gossip, number};
 
 /// Starts an agent that keeps its data, so that it can go on after its end.
 fn start(site: &Site, name: &str, contact: Option<&Agent>) -> Agent {

@@ -1,7 +1,7 @@
 //! Writes that require a certain state of their key, and keys that expire.
 
-use serde_json::json;
 use crate::support::Site;
+use serde_json::json;
 
 #[test]
 fn a_write_that_expects_something_else_is_code_7_and_changes_nothing() {

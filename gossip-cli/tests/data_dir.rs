@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use serde_json::Value;
 use crate::support::{Agent, Site};
+use serde_json::Value;
 
 fn start(site: &Site) -> Agent {
     site.start("a", &["--data-dir", &site.arg("data")])

@@ -1,7 +1,7 @@
 //! `gossip diff` shows which keys differ between two agents, and the cost of finding them.
 
-use serde_json::{Value, json};
 use crate::support::{Agent, Site};
+use serde_json::{Value, json};
 
 /// Starts two agents that wrote keys in earlier runs, before they met, and that compare them only on request.
 fn apart(site: &Site) -> (Agent, Agent) {

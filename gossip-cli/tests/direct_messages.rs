@@ -1,7 +1,7 @@
 //! Commands `send` and `inbox`, between agents.
 
-use serde_json::Value;
 use crate::support::{Agent, Site};
+use serde_json::Value;
 
 fn three(site: &Site) -> [Agent; 3] {
     let a = site.start("a", &[]);

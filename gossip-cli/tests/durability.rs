@@ -11,9 +11,9 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
 use crate::support::client::{Client, request};
 use crate::support::{Agent, PATIENCE, Site, number};
+use serde_json::{Value, json};
 
 /// Number of clients that write at a time.
 const WRITERS: usize = 4;

@@ -1,8 +1,8 @@
 //! Five agents as processes: they find each other, share a catalogue, and notice members that die or leave.
 
 use crate::support;
-use rustix::process::Signal;
 use crate::support::{Agent, Site, catalogue, expected_export};
+use rustix::process::Signal;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 

@@ -3,8 +3,8 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use serde_json::json;
 use crate::support::{Agent, Site};
+use serde_json::json;
 
 fn start(site: &Site) -> Agent {
     site.start("a", &["--http", "127.0.0.1:0"])

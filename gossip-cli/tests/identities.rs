@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use rustix::process::Signal;
 use crate::support::{Agent, Site, gossip};
+use rustix::process::Signal;
 
 /// Creates a key pair, and returns its id.
 fn key_pair(site: &Site, name: &str) -> String {

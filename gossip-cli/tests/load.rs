@@ -10,9 +10,9 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use crate::support::client::{Client, request};
 use crate::support::{Agent, PATIENCE, Site, number};
+use serde_json::Value;
 
 /// Number of agents. The first one takes all writes.
 const AGENTS: usize = 5;

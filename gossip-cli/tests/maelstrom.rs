@@ -8,8 +8,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
 use crate::support::{PATIENCE, gossip_with_input};
+use serde_json::{Value, json};
 
 /// An operation of a client.
 struct Operation {

@@ -4,8 +4,8 @@ use crate::support;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use serde_json::{Value, json};
 use crate::support::{Agent, Site};
+use serde_json::{Value, json};
 
 struct Session {
     process: Child,

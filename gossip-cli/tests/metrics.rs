@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use prometheus_parse::{Sample, Scrape, Value};
 use crate::support::{Agent, Site};
+use prometheus_parse::{Sample, Scrape, Value};
 
 fn scrape(agent: &Agent) -> (String, Vec<Sample>) {
     let answer = agent.http_get("/metrics");

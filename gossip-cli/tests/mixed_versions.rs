@@ -4,9 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
+use crate::support::{Agent, Lines, Site, gossip};
 use rustix::process::Signal;
 use serde_json::Value;
-use crate::support::{Agent, Lines, Site, gossip};
 
 const NAMES: [&str; 4] = ["old-1", "new-1", "old-2", "new-2"];
 

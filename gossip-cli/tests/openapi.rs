@@ -1,19 +1,8 @@
 //! Answers of the agent match its OpenAPI document.
 
-use serde_json::{Value, json};
+use crate::support::schema::{fits, fits_at};
 use crate::support::{Site, gossip};
-
-/// Checks an answer against the schema that the document has for a success of this operation.
-#[track_caller]
-fn fits(document: &Value, method: &str, path: &str, kind: &str, answer: &Value) {
-    let escape = |text: &str| text.replace('~', "~0").replace('/', "~1");
-    let place = format!("#/paths/{}/{method}/responses/200/content/{}/schema", escape(path), escape(kind));
-    let mut schema = document.clone();
-    schema["$ref"] = place.into();
-    let validator = jsonschema::draft202012::new(&schema).unwrap();
-    let problems: Vec<String> = validator.iter_errors(answer).map(|error| error.to_string()).collect();
-    assert!(problems.is_empty(), "{method} {path}: {problems:?} in {answer}");
-}
+use serde_json::{Value, json};
 
 #[test]
 fn every_answer_fits_its_schema() {
@@ -171,11 +160,10 @@ fn every_line_of_an_inbox_and_of_a_query_fits_its_schema() {
 fn a_refusal_fits_its_schema() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
-    let mut schema = agent.http_get("/openapi.json").json();
-    schema["$ref"] = "#/components/schemas/Error".into();
-    let validator = jsonschema::draft202012::new(&schema).unwrap();
+    let document = agent.http_get("/openapi.json").json();
     for target in ["/v1/key?key=none", "/v1/key", "/v1/none", "/v1/members?status=dead"] {
         let answer = agent.http_get(target);
-        assert!(answer.status >= 400 && validator.is_valid(&answer.json()), "{target}: {answer:?}");
+        assert!(answer.status >= 400, "{target}: {answer:?}");
+        fits_at(&document, "/components/schemas/Error", &answer.json());
     }
 }

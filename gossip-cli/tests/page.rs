@@ -4,8 +4,8 @@ use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use serde_json::{Value, json};
 use crate::support::{Agent, PATIENCE, Site};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// Flags that keep the browser from any contact but the page.

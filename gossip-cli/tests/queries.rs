@@ -1,7 +1,7 @@
 //! Command `query`, and the handlers that answer it.
 
-use serde_json::Value;
 use crate::support::{Agent, Ended, Site};
+use serde_json::Value;
 
 /// Returns the JSON lines that a query has printed.
 fn lines(ended: &Ended) -> Vec<Value> {

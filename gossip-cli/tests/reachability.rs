@@ -1,8 +1,8 @@
 //! `gossip reachability` finds the links between members that do not work.
 
-use serde_json::{Value, json};
 use crate::support::relay::Relay;
 use crate::support::{Agent, Site};
+use serde_json::{Value, json};
 
 /// Runs `gossip reachability`, and returns its answer and its exit code.
 fn found(agent: &Agent, timeout: &str) -> (Value, i32) {

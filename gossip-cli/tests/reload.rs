@@ -1,7 +1,7 @@
 //! SIGHUP and `config check`: what a changed file changes, and what it does not.
 
-use serde_json::{Value, json};
 use crate::support::{Agent, Site, gossip};
+use serde_json::{Value, json};
 
 const BASE: &str = "preset = \"local\"\n";
 

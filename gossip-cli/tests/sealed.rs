@@ -3,12 +3,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use gossip_core::{KeyPair, Keyring};
-use rustix::process::Signal;
-use serde_json::json;
 use crate::support::client::Client;
 use crate::support::relay::Relay;
 use crate::support::{Agent, Site, gossip};
+use gossip_core::{KeyPair, Keyring};
+use rustix::process::Signal;
+use serde_json::json;
 
 /// Creates a keyring, and returns its line.
 fn key(site: &Site, name: &str) -> String {

@@ -3,8 +3,8 @@
 use crate::support;
 use std::net::{TcpListener, TcpStream};
 
-use serde_json::json;
 use crate::support::Site;
+use serde_json::json;
 
 #[test]
 fn an_agent_without_a_stream_lane_opens_no_tcp_port_and_gets_everything() {

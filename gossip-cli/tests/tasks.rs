@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use crate::support::schema::fits;
 use crate::support::{Agent, Site, gossip, number};
+use serde_json::{Value, json};
 
 /// Starts agents that know each other.
 fn start(site: &Site, names: &[&str]) -> Vec<Agent> {
@@ -96,19 +97,11 @@ fn answers_fit_the_openapi_document() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
     let document = agent.http_get("/openapi.json").json();
-    let fits = |method: &str, path: &str, kind: &str, answer: &Value| {
-        let place = format!("#/paths/{}/{method}/responses/200/content/{kind}/schema", path.replace('/', "~1"));
-        let mut schema = document.clone();
-        schema["$ref"] = place.into();
-        let problems = jsonschema::draft202012::new(&schema).unwrap();
-        let problems: Vec<String> = problems.iter_errors(answer).map(|error| error.to_string()).collect();
-        assert!(problems.is_empty(), "{method} {path}: {problems:?} in {answer}");
-    };
     let worker = agent.stream(&["work", "--can", "fail", "--", "sh", "-c", "echo no ink; exit 1"]);
     let call = |method: &str, path: &str, query: &str, body: Value| {
         let answer = agent.http_json(&method.to_uppercase(), &format!("{path}{query}"), &body);
         assert_eq!(answer.status, 200, "{method} {path}: {answer:?}");
-        fits(method, path, "application~1json", &answer.json());
+        fits(&document, method, path, "application/json", &answer.json());
         answer.json()
     };
     let task = json!({ "can": "fail", "data": "x", "retries": 0, "best": true });

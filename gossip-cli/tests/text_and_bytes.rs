@@ -1,7 +1,7 @@
 //! Text stays text, and bytes stay bytes: in the map, in files, in lists.
 
-use serde_json::{Value, json};
 use crate::support::{Agent, Site, gossip};
+use serde_json::{Value, json};
 
 /// Exports all keys, deletes them, and imports them again. Returns the export.
 #[track_caller]

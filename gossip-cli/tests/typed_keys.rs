@@ -1,7 +1,7 @@
 //! Commands for counters, sets, maps and other types.
 
-use serde_json::{Value, json};
 use crate::support::{Agent, Site};
+use serde_json::{Value, json};
 
 fn two(site: &Site) -> (Agent, Agent) {
     let first = site.start("a", &[]);

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::support::{Lines, Site};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use crate::support::{Lines, Site};
 
 /// Returns the next line with a change, or with the number of changes that were missed.
 #[track_caller]

@@ -17,11 +17,13 @@ struct Composed {
 }
 
 fn swarm() -> Swarm<Composed> {
-    SwarmBuilder::with_new_identity()
+    let builder = SwarmBuilder::with_new_identity()
         .with_tokio()
         .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)
-        .unwrap()
-        .with_quic()
+        .unwrap();
+    #[cfg(feature = "all-protocols")]
+    let builder = builder.with_quic();
+    builder
         .with_behaviour(|key| {
             let me = PeerId::from(key.public());
             Composed {
@@ -36,11 +38,21 @@ fn swarm() -> Swarm<Composed> {
 }
 
 #[tokio::test]
+async fn nodes_beside_kademlia_and_identify_find_each_other_over_tcp() {
+    find_each_other("/ip4/127.0.0.1/tcp/0").await;
+}
+
+#[cfg(feature = "all-protocols")]
+#[tokio::test]
 async fn nodes_beside_kademlia_and_identify_find_each_other_over_quic() {
+    find_each_other("/ip4/127.0.0.1/udp/0/quic-v1").await;
+}
+
+async fn find_each_other(address: &str) {
     let mut swarms = [swarm(), swarm(), swarm()];
-    let contact = listen_at(&mut swarms[0], "/ip4/127.0.0.1/udp/0/quic-v1").await;
+    let contact = listen_at(&mut swarms[0], address).await;
     for joining in &mut swarms[1..] {
-        listen_at(joining, "/ip4/127.0.0.1/udp/0/quic-v1").await;
+        listen_at(joining, address).await;
         joining.behaviour_mut().gossip.join(contact.clone()).unwrap();
     }
     let handles = swarms.each_ref().map(|swarm| swarm.behaviour().gossip.handle().clone());

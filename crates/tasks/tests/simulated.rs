@@ -1,7 +1,7 @@
 //! Simulated clusters that lose members, packets and links while tasks run.
 
-use gossip_tasks::{News, Outcome, State, Task};
 use crate::world::{MS, S, World, skill};
+use gossip_tasks::{News, Outcome, State, Task};
 
 /// The environment variable `SEEDS` asks for more of them.
 fn number_of_seeds(otherwise: u64) -> u64 {

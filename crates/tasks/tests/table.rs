@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
+use crate::world::{Job, MS, S, World, skill};
 use gossip_core::Instant;
 use gossip_tasks::{Outcome, Task};
-use crate::world::{Job, MS, S, World, skill};
 
 /// A figure in a row: its name and its value.
 type Figures = Vec<(&'static str, f64)>;

@@ -1,9 +1,9 @@
 //! Runs the real binary: agents as processes, and commands against them. Tests wait for events, not for fixed times.
-#![allow(dead_code, reason = "each test file uses its part")]
 
 pub(crate) mod client;
 mod http;
 pub(crate) mod relay;
+pub(crate) mod schema;
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -404,7 +404,7 @@ impl Drop for TextLines {
 pub(crate) fn catalogue() -> PathBuf {
     match std::env::var_os("GOSSIP_CATALOGUE") {
         Some(file) => file.into(),
-        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("data/catalogue.json"),
+        None => Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/cli-common/data/catalogue.json"),
     }
 }
 
