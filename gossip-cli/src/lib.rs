@@ -5,36 +5,27 @@
 
 mod agent;
 mod args;
-mod catalogue;
-mod change;
 mod client;
 mod config;
-mod demo;
-mod digits;
-mod entries;
 mod event_kind;
-mod exit;
 mod identity;
 mod keyring;
 mod maelstrom;
-mod output;
-mod profile;
 mod reference;
 mod secret;
 mod sim;
 mod socket;
-mod task;
-mod textfile;
 mod top;
 mod tune;
 
-use std::pin::Pin;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
+use gossip_cli_common::{catalogue, change, digits, entries, exit, output, profile, task, textfile};
 
 use args::{Cli, Command, ConfigCommand};
 use exit::{Code, Failure};
+use task::block_on;
 
 #[doc(hidden)]
 pub use agent::config_in_effect;
@@ -66,7 +57,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Keygen { identity: true, file } => identity::generate(&file, cli.json),
         Command::Keygen { identity: false, file } => keyring::generate(&file, cli.json),
         Command::Admit { cluster, file, id } => identity::admit(&file, &cluster, id, cli.json),
-        Command::Demo(demo) => block_on(demo::run(demo, cli.json)),
+        Command::Demo(demo) => block_on(gossip_demo::run(demo, cli.json)),
         Command::Sim(command) => sim::run(command, cli.json),
         Command::Top(args) => block_on(top::run(args, cli.socket, cli.json)),
         Command::Tune(args) => tune::run(&args, cli.json),
@@ -96,19 +87,6 @@ fn in_words(text: &str) -> Failure {
     let tips: Vec<&str> = tips.into_iter().map(|tip| tip.trim_start_matches("tip: ")).collect();
     let failure = Failure::input(said.join(" "));
     if tips.is_empty() { failure.hint("`gossip help COMMAND` shows the usage") } else { failure.hint(tips.join("; ")) }
-}
-
-fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    // Boxed, so that tokio's code is compiled once for each result type, not once for each future.
-    let work: Pin<Box<dyn Future<Output = _>>> = Box::pin(work);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::failed(format!("cannot start the runtime: {error}")))?;
-    let result = runtime.block_on(work);
-    // A name look-up cannot be cancelled, and must not delay the exit if the name server does not answer.
-    runtime.shutdown_background();
-    result
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 mod agent;
 mod client;
 mod committee;
-mod demo;
 mod direct;
 mod duration;
 mod keys;
@@ -20,6 +19,7 @@ use std::path::PathBuf;
 use clap::builder::Resettable;
 use clap::{Parser, Subcommand};
 use gossip_core::NodeId;
+use gossip_demo::DemoArgs;
 
 pub(crate) use agent::{AgentArgs, LogLevel};
 pub(crate) use client::{
@@ -27,7 +27,6 @@ pub(crate) use client::{
     SubscribeArgs,
 };
 pub(crate) use committee::{Ballot, CommitteeArgs, ElectArgs, LockArgs, ProposeArgs, VoteArgs};
-pub(crate) use demo::DemoArgs;
 pub(crate) use direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
 pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,

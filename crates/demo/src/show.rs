@@ -5,29 +5,29 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use super::checks::Progress;
-use super::report::PhaseReport;
+use crate::checks::Progress;
+use crate::report::PhaseReport;
 
-pub(super) struct Show {
+pub(crate) struct Show {
     /// All bars and the bar of the current phase; `None` if standard error is not a terminal.
     bars: Option<(MultiProgress, ProgressBar)>,
 }
 
 impl Show {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let terminal = io::stderr().is_terminal();
         let bars = || (MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(15)), ProgressBar::hidden());
         Self { bars: terminal.then(bars) }
     }
 
-    pub(super) fn begin(&mut self, name: &'static str) {
+    pub(crate) fn begin(&mut self, name: &'static str) {
         if let Some((all, current)) = &mut self.bars {
             *current = all.add(ProgressBar::new(1).with_style(style()).with_prefix(name));
             current.enable_steady_tick(Duration::from_millis(100));
         }
     }
 
-    pub(super) fn progress(&self, progress: &Progress) {
+    pub(crate) fn progress(&self, progress: &Progress) {
         if let Some((_, current)) = &self.bars {
             current.set_length(progress.total as u64);
             current.set_position(progress.done as u64);
@@ -35,7 +35,7 @@ impl Show {
         }
     }
 
-    pub(super) fn end(&self, phase: &PhaseReport) {
+    pub(crate) fn end(&self, phase: &PhaseReport) {
         match &self.bars {
             Some((_, current)) if phase.complete() => current.finish_with_message("done"),
             Some((_, current)) => current.abandon(),

@@ -8,18 +8,18 @@ use serde::Serialize;
 use crate::exit::Failure;
 
 /// Prints one line.
-pub(crate) fn line(text: &str) -> Result<(), Failure> {
+pub fn line(text: &str) -> Result<(), Failure> {
     bytes(format!("{text}\n").as_bytes())
 }
 
 /// Prints a value as JSON on one line.
-pub(crate) fn json(value: &impl Serialize) -> Result<(), Failure> {
+pub fn json(value: &impl Serialize) -> Result<(), Failure> {
     let text = serde_json::to_string(value).map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))?;
     line(&text)
 }
 
 /// Prints bytes as they are. If the reader went away (`gossip list | head`), the program ends without an error message.
-pub(crate) fn bytes(bytes: &[u8]) -> Result<(), Failure> {
+pub fn bytes(bytes: &[u8]) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         Ok(()) => Ok(()),
@@ -30,31 +30,31 @@ pub(crate) fn bytes(bytes: &[u8]) -> Result<(), Failure> {
 
 /// Buffer for many small pieces of standard output. Without a final [`Self::flush`] the last pieces are lost.
 #[derive(Debug, Default)]
-pub(crate) struct Buffered(Vec<u8>);
+pub struct Buffered(Vec<u8>);
 
 impl Buffered {
-    pub(crate) fn write(&mut self, text: &str) -> Result<(), Failure> {
+    pub fn write(&mut self, text: &str) -> Result<(), Failure> {
         self.0.extend_from_slice(text.as_bytes());
         if self.0.len() < 1 << 16 { Ok(()) } else { self.flush() }
     }
 
-    pub(crate) fn flush(&mut self) -> Result<(), Failure> {
+    pub fn flush(&mut self) -> Result<(), Failure> {
         bytes(&std::mem::take(&mut self.0))
     }
 }
 
 /// Prints a warning on standard error. Ignores errors, such as a closed standard error.
-pub(crate) fn warn(text: &str) {
+pub fn warn(text: &str) {
     let _ = writeln!(io::stderr(), "warning: {text}");
 }
 
 /// Prints additional information on standard error. Ignores errors, such as a closed standard error.
-pub(crate) fn note(text: &str) {
+pub fn note(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 
 /// Prints rows under their column names, aligned, without lines. Columns named in `numbers` are right-aligned.
-pub(crate) fn table(header: &[&str], numbers: &[&str], rows: &[Vec<String>]) -> Result<(), Failure> {
+pub fn table(header: &[&str], numbers: &[&str], rows: &[Vec<String>]) -> Result<(), Failure> {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(header.to_vec());
     for row in rows {
@@ -72,12 +72,12 @@ pub(crate) fn table(header: &[&str], numbers: &[&str], rows: &[Vec<String>]) -> 
 /// Escapes backslashes, control characters and invisible characters, such as direction marks. The result is one line,
 /// and different texts look different. Names, keys and values come from other machines and must not control the
 /// terminal.
-pub(crate) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     escaped(text, |c| c == '\\', |out, c| out.extend(c.escape_debug()))
 }
 
 /// Like [`printable`], for bytes. Those that are not UTF-8 text become `\xff` and the like.
-pub(crate) fn printable_bytes(bytes: &[u8]) -> String {
+pub fn printable_bytes(bytes: &[u8]) -> String {
     bytes.utf8_chunks().fold(String::with_capacity(bytes.len()), |mut out, chunk| {
         out.push_str(&printable(chunk.valid()));
         chunk.invalid().iter().for_each(|byte| out.push_str(&format!("\\x{byte:02x}")));
@@ -86,7 +86,7 @@ pub(crate) fn printable_bytes(bytes: &[u8]) -> String {
 }
 
 /// Escapes control characters and invisible characters in JSON, in the way of JSON.
-pub(crate) fn printable_json(json: &str) -> String {
+pub fn printable_json(json: &str) -> String {
     escaped(
         json,
         |_| false,

@@ -8,19 +8,19 @@ use crate::exit::Failure;
 
 /// Writes a file piece by piece.
 #[derive(Debug, Default)]
-pub(crate) struct Writer {
+pub struct Writer {
     begun: bool,
 }
 
 impl Writer {
     /// Returns the text of the next entry. The caller must pass the keys in order.
-    pub(crate) fn entry(&mut self, key: &str, value: &Stored) -> Result<String, Failure> {
+    pub fn entry(&mut self, key: &str, value: &Stored) -> Result<String, Failure> {
         let before = if std::mem::replace(&mut self.begun, true) { ",\n  " } else { "{\n  " };
         Ok(format!("{before}{}: {}", quoted(key)?, exported(value)?))
     }
 
     /// Returns the text after the last entry.
-    pub(crate) fn end(self) -> &'static str {
+    pub fn end(self) -> &'static str {
         if self.begun { "\n}\n" } else { "{}\n" }
     }
 }

@@ -2,39 +2,39 @@
 
 use serde_json::{Value, json};
 
-use crate::exit::Failure;
-use crate::output;
+use gossip_cli_common::exit::Failure;
+use gossip_cli_common::output;
 
 /// Report on the phases so far.
 #[derive(Debug)]
-pub(super) struct Report {
+pub(crate) struct Report {
     nodes: usize,
     entries: usize,
     entry_bytes: usize,
-    pub(super) phases: Vec<PhaseReport>,
+    pub(crate) phases: Vec<PhaseReport>,
 }
 
 /// Result of one phase.
 #[derive(Debug)]
-pub(super) struct PhaseReport {
-    pub(super) name: &'static str,
-    pub(super) seconds: f64,
+pub(crate) struct PhaseReport {
+    pub(crate) name: &'static str,
+    pub(crate) seconds: f64,
     /// UDP payload that all members sent during the phase, in bytes.
-    pub(super) bytes: u64,
-    pub(super) done: usize,
-    pub(super) total: usize,
-    pub(super) missing: Vec<String>,
+    pub(crate) bytes: u64,
+    pub(crate) done: usize,
+    pub(crate) total: usize,
+    pub(crate) missing: Vec<String>,
 }
 
 /// Number of phases in a complete run.
 const PHASES: usize = 6;
 
 impl Report {
-    pub(super) fn new(nodes: usize, entries: usize, entry_bytes: usize) -> Self {
+    pub(crate) fn new(nodes: usize, entries: usize, entry_bytes: usize) -> Self {
         Self { nodes, entries, entry_bytes, phases: Vec::new() }
     }
 
-    pub(super) fn print(&self, json: bool) -> Result<(), Failure> {
+    pub(crate) fn print(&self, json: bool) -> Result<(), Failure> {
         if json {
             return output::json(&self.to_json());
         }
@@ -78,7 +78,7 @@ impl Report {
 }
 
 impl PhaseReport {
-    pub(super) fn complete(&self) -> bool {
+    pub(crate) fn complete(&self) -> bool {
         self.done == self.total
     }
 
@@ -100,7 +100,7 @@ fn rounded(seconds: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::*;
 
     fn phase(done: usize) -> PhaseReport {
         PhaseReport { name: "join", seconds: 1.23456, bytes: 640, done, total: 4, missing: Vec::new() }

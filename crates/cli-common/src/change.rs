@@ -12,16 +12,16 @@ use crate::digits;
 
 /// Name of the only field of the object in which an export wraps a value that plain JSON could not restore. The field
 /// holds one [`Change`] or an array of them.
-pub(crate) const MARK: &str = "$gossip";
+pub const MARK: &str = "$gossip";
 /// Maximum amount that one member can count up or down in a counter.
-pub(crate) const MAX_COUNT: i128 = u64::MAX as i128;
+pub const MAX_COUNT: i128 = u64::MAX as i128;
 /// Name of the field that holds bytes which are not UTF-8 text, as hexadecimal digits.
 const HEX: &str = "value_hex";
 
 /// Change of a typed value. The agent shows values in the same form, so its output can be written again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(remote = "Self", tag = "type", content = "value", rename_all = "kebab-case", deny_unknown_fields)]
-pub(crate) enum Change {
+pub enum Change {
     /// Sets the value.
     Register(Bytes),
     /// Adds to a counter; a negative amount counts down.
@@ -74,7 +74,7 @@ impl<'de> Deserialize<'de> for Change {
 
 /// Bytes that are usually text: a string in JSON, or an object with hexadecimal digits if they are not UTF-8.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Bytes(Vec<u8>);
+pub struct Bytes(Vec<u8>);
 
 impl Bytes {
     fn text(&self) -> Option<&str> {
@@ -155,7 +155,7 @@ mod count {
 /// Elements to add, or elements to add and to remove.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum Edit {
+pub enum Edit {
     Add(Vec<Bytes>),
     Both(Both),
 }
@@ -163,15 +163,15 @@ pub(crate) enum Edit {
 /// Elements to add and to remove.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Both {
-    pub(crate) add: Vec<Bytes>,
-    pub(crate) remove: Vec<Bytes>,
+pub struct Both {
+    pub add: Vec<Bytes>,
+    pub remove: Vec<Bytes>,
 }
 
 /// Value that an import writes under a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum Stored {
+pub enum Stored {
     Text(String),
     /// Typed values: usually one, or several if members used the key with different types at the same time.
     Typed(Vec<Change>),
@@ -179,7 +179,7 @@ pub(crate) enum Stored {
 
 impl Change {
     /// Returns the name of the type.
-    pub(crate) const fn name(&self) -> &'static str {
+    pub const fn name(&self) -> &'static str {
         match self {
             Self::Register(_) => "register",
             Self::Counter(_) => "counter",
@@ -195,12 +195,12 @@ impl Change {
     }
 
     /// Wraps a change in maps, so that it applies to the field at `path`. Without a change it removes the field.
-    pub(crate) fn of_field(change: Option<Self>, path: &[String]) -> Option<Self> {
+    pub fn of_field(change: Option<Self>, path: &[String]) -> Option<Self> {
         path.iter().rev().fold(change, |change, field| Some(Self::Map(BTreeMap::from([(field.clone(), change)]))))
     }
 
     /// Checks that one member can make this change.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), String> {
         match self {
             Self::Counter(amount) if amount.abs() > MAX_COUNT => {
                 Err(format!("the amount {amount} is too large: a member can count at most {MAX_COUNT} up or down"))
@@ -211,7 +211,7 @@ impl Change {
     }
 
     /// Returns true if the change only removes something, so that it needs an existing value.
-    pub(crate) fn only_removes(&self) -> bool {
+    pub fn only_removes(&self) -> bool {
         match self {
             Self::Set(edit) | Self::StrictSet(edit) => edit.added().is_empty(),
             Self::Map(fields) => fields.values().all(|field| field.as_ref().is_none_or(Self::only_removes)),
@@ -233,14 +233,14 @@ impl Change {
 }
 
 impl Edit {
-    pub(crate) fn added(&self) -> &[Bytes] {
+    pub fn added(&self) -> &[Bytes] {
         match self {
             Self::Add(add) => add,
             Self::Both(both) => &both.add,
         }
     }
 
-    pub(crate) fn removed(&self) -> &[Bytes] {
+    pub fn removed(&self) -> &[Bytes] {
         match self {
             Self::Add(_) => &[],
             Self::Both(both) => &both.remove,
@@ -250,7 +250,7 @@ impl Edit {
 
 impl Stored {
     /// Returns the changes that write this value.
-    pub(crate) fn into_changes(self) -> Vec<Change> {
+    pub fn into_changes(self) -> Vec<Change> {
         match self {
             Self::Text(text) => vec![Change::Register(text.into())],
             Self::Typed(changes) => changes,
@@ -258,7 +258,7 @@ impl Stored {
     }
 
     /// Returns the length in bytes: exact for text, an estimate for typed values.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         match self {
             Self::Text(text) => text.len(),
             Self::Typed(changes) => changes.iter().map(Change::len).sum(),

@@ -2,14 +2,14 @@
 
 use serde_json::{Map, Value};
 
-pub(crate) fn write(bytes: &[u8]) -> String {
+pub fn write(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digit = |value: u8| char::from(DIGITS[usize::from(value)]);
     bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
 
 /// Decodes pairs of hexadecimal digits. Returns `None` for any other text.
-pub(crate) fn read(digits: &str) -> Option<Vec<u8>> {
+pub fn read(digits: &str) -> Option<Vec<u8>> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16);
     let (pairs, rest) = digits.as_bytes().as_chunks::<2>();
     let byte = |[high, low]: &[u8; 2]| Some((digit(high)? << 4 | digit(low)?) as u8);
@@ -17,7 +17,7 @@ pub(crate) fn read(digits: &str) -> Option<Vec<u8>> {
 }
 
 /// Adds bytes to an object: as text under `name` or, if they are not UTF-8, as hexadecimal digits under `name_hex`.
-pub(crate) fn put_text(object: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
+pub fn put_text(object: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
     match str::from_utf8(bytes) {
         Ok(text) => object.insert(name.to_string(), text.into()),
         Err(_) => object.insert(format!("{name}_hex"), write(bytes).into()),

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::exit::Failure;
 
 /// Reads and decodes a text file.
-pub(crate) fn read(file: &Path) -> Result<String, Failure> {
+pub fn read(file: &Path) -> Result<String, Failure> {
     let name = file.display().to_string();
     let bytes = std::fs::read(file).map_err(|error| unreadable(file, &error))?;
     decode(bytes, &name)
@@ -24,7 +24,7 @@ fn unreadable(file: &Path, error: &io::Error) -> Failure {
 }
 
 /// Decodes text and removes its byte-order mark. Error messages begin with `name`.
-pub(crate) fn decode(bytes: Vec<u8>, name: &str) -> Result<String, Failure> {
+pub fn decode(bytes: Vec<u8>, name: &str) -> Result<String, Failure> {
     // JSON and TOML begin with an ASCII character, so the zero bytes around it show the encoding (RFC 4627, 3).
     let (encoding, units) = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, rest @ ..] => ("UTF-32", wide(rest, u32::from_le_bytes)),

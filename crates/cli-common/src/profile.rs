@@ -14,9 +14,9 @@ const VERSION: u8 = 1;
 
 /// Name and tags of a member, visible to all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Profile {
-    pub(crate) name: String,
-    pub(crate) tags: BTreeMap<String, String>,
+pub struct Profile {
+    pub name: String,
+    pub tags: BTreeMap<String, String>,
 }
 
 /// Metadata format: compact JSON with one-letter fields, readable and small enough for a few hundred bytes of tags.
@@ -30,7 +30,7 @@ struct Encoded {
 
 impl Profile {
     /// Checks a name and tags from the user.
-    pub(crate) fn new(name: &str, tags: BTreeMap<String, String>) -> Result<Self, Failure> {
+    pub fn new(name: &str, tags: BTreeMap<String, String>) -> Result<Self, Failure> {
         check_name(name)?;
         // Such a key could not be written as KEY=VALUE, so no command could select members by it.
         if let Some(key) = tags.keys().find(|key| key.is_empty() || key.contains('=')) {
@@ -41,7 +41,7 @@ impl Profile {
     }
 
     /// Encodes name and tags as metadata of at most `max` bytes.
-    pub(crate) fn encode(&self, max: usize) -> Result<Vec<u8>, Failure> {
+    pub fn encode(&self, max: usize) -> Result<Vec<u8>, Failure> {
         let encoded = Encoded { v: VERSION, n: self.name.clone(), t: self.tags.clone() };
         let bytes = serde_json::to_vec(&encoded)
             .map_err(|error| Failure::failed(format!("cannot write name and tags: {error}")))?;
@@ -56,7 +56,7 @@ impl Profile {
     }
 
     /// Decodes a member's metadata. If it is not from this program, the name is the first eight digits of the id.
-    pub(crate) fn decode(id: NodeId, metadata: &[u8]) -> Self {
+    pub fn decode(id: NodeId, metadata: &[u8]) -> Self {
         let known = serde_json::from_slice::<Encoded>(metadata).ok();
         match known.filter(|encoded| encoded.v == VERSION && check_name(&encoded.n).is_ok()) {
             Some(encoded) => Self { name: encoded.n, tags: encoded.t },
@@ -66,7 +66,7 @@ impl Profile {
 }
 
 /// Refuses names that do not fit in a key such as `@name/key`, in a table or in a shell command.
-pub(crate) fn check_name(name: &str) -> Result<(), Failure> {
+pub fn check_name(name: &str) -> Result<(), Failure> {
     let allowed = |c: char| c.is_alphanumeric() || "._-".contains(c);
     let problem = if name.is_empty() {
         "is empty".to_string()
@@ -82,7 +82,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Failure> {
 }
 
 /// Parses tags that are written as `KEY=VALUE`.
-pub(crate) fn parse_tags(list: &[String]) -> Result<BTreeMap<String, String>, Failure> {
+pub fn parse_tags(list: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     let mut tags = BTreeMap::new();
     for tag in list {
         let (key, value) = parse_tag(tag)?;
@@ -94,13 +94,13 @@ pub(crate) fn parse_tags(list: &[String]) -> Result<BTreeMap<String, String>, Fa
 }
 
 /// Splits `NAME=VALUE`. With a space before the equals sign, as in TOML, spaces after it are dropped, too.
-pub(crate) fn split_assignment(text: &str) -> Option<(&str, &str)> {
+pub fn split_assignment(text: &str) -> Option<(&str, &str)> {
     let (name, value) = text.split_once('=')?;
     let spaced = name.ends_with(char::is_whitespace);
     Some((name.trim(), if spaced { value.trim_start() } else { value }))
 }
 
-pub(crate) fn parse_tag(tag: &str) -> Result<(String, String), Failure> {
+pub fn parse_tag(tag: &str) -> Result<(String, String), Failure> {
     match split_assignment(tag) {
         Some((key, value)) if !key.is_empty() => Ok((key.to_string(), value.to_string())),
         _ => Err(Failure::input(format!("`{tag}` is not a tag")).hint("write KEY=VALUE, such as --tag role=web")),

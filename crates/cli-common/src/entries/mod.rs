@@ -8,8 +8,8 @@ mod json;
 mod read;
 mod write;
 
-pub(crate) use read::{Entry, parse};
-pub(crate) use write::Writer;
+pub use read::{Entry, parse};
+pub use write::Writer;
 
 #[cfg(test)]
 mod tests {

@@ -1,20 +1,22 @@
 //! `gossip demo`: runs a whole cluster in one process and shows its phases live. Each member has its own UDP socket on
 //! the loopback device.
 
+mod args;
 mod checks;
 mod fleet;
 mod phases;
 mod report;
 mod show;
 
-use crate::args::DemoArgs;
-use crate::catalogue;
-use crate::exit::Failure;
+use gossip_cli_common::catalogue;
+use gossip_cli_common::exit::Failure;
+
+pub use args::DemoArgs;
 use phases::Demo;
 use show::Show;
 
 /// Runs all phases and prints a report. Fails at the first phase that does not finish in time.
-pub(crate) async fn run(args: DemoArgs, json: bool) -> Result<(), Failure> {
+pub async fn run(args: DemoArgs, json: bool) -> Result<(), Failure> {
     let catalogue = match &args.data {
         Some(file) => catalogue::load(file)?,
         None => catalogue::sample()?,

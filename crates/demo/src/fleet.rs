@@ -10,16 +10,16 @@ use gossip_core::{Config, Event, Identity, NodeId};
 use gossip_handle::Handle;
 use tokio::sync::watch;
 
-use crate::exit::Failure;
-use crate::profile::Profile;
-use crate::task;
+use gossip_cli_common::exit::Failure;
+use gossip_cli_common::profile::Profile;
+use gossip_cli_common::task;
 
 /// All members, running or not.
-pub(super) struct Fleet {
-    pub(super) members: Vec<Member>,
+pub(crate) struct Fleet {
+    pub(crate) members: Vec<Member>,
     config: Config,
     /// Incremented with every event of any member, so that phases can wait for changes.
-    pub(super) changed: watch::Receiver<u64>,
+    pub(crate) changed: watch::Receiver<u64>,
     change: watch::Sender<u64>,
     delivered: Arc<Mutex<HashSet<(usize, MessageId)>>>,
     /// Bytes that members sent before they were killed.
@@ -27,22 +27,22 @@ pub(super) struct Fleet {
 }
 
 /// Member of the demonstration. Without a node it is stopped.
-pub(super) struct Member {
-    pub(super) name: String,
-    pub(super) identity: Identity,
+pub(crate) struct Member {
+    pub(crate) name: String,
+    pub(crate) identity: Identity,
     node: Option<UdpNode>,
 }
 
 impl Member {
     /// Returns the handle of the member's node if it runs.
-    pub(super) fn handle(&self) -> Option<&Handle<SocketAddr>> {
+    pub(crate) fn handle(&self) -> Option<&Handle<SocketAddr>> {
         self.node.as_ref().map(UdpNode::handle)
     }
 }
 
 impl Fleet {
     /// Starts `count` members that do not know each other.
-    pub(super) async fn start(count: usize) -> Result<Self, Failure> {
+    pub(crate) async fn start(count: usize) -> Result<Self, Failure> {
         let (change, changed) = watch::channel(0);
         // A separate cluster label keeps the demonstration apart from other clusters on this machine.
         let config = Config { cluster: format!("demo-{}", std::process::id()), ..Config::local() };
@@ -60,7 +60,7 @@ impl Fleet {
     }
 
     /// Kills a member: its socket closes, and other members are not informed.
-    pub(super) async fn kill(&mut self, index: usize) {
+    pub(crate) async fn kill(&mut self, index: usize) {
         if let Some(node) = self.members[index].node.take() {
             self.past_bytes += node.handle().stats().bytes_sent;
             node.abort().await;
@@ -68,13 +68,13 @@ impl Fleet {
     }
 
     /// Restarts a killed member with empty state and under its next generation.
-    pub(super) async fn revive(&mut self, index: usize) -> Result<(), Failure> {
+    pub(crate) async fn revive(&mut self, index: usize) -> Result<(), Failure> {
         self.members[index].identity.generation += 1;
         self.launch(index).await
     }
 
     /// Makes a member join through another one.
-    pub(super) fn join(&self, index: usize, through: usize) -> Result<(), Failure> {
+    pub(crate) fn join(&self, index: usize, through: usize) -> Result<(), Failure> {
         let contact = self.members[through].node.as_ref().map(UdpNode::local_addr);
         let (Some(contact), Some(handle)) = (contact, self.members[index].handle()) else {
             return Err(Failure::failed(format!("{} is not running", self.members[index].name)));
@@ -86,16 +86,16 @@ impl Fleet {
     }
 
     /// Returns the running members with their indexes.
-    pub(super) fn running(&self) -> impl Iterator<Item = (usize, &Member, &Handle<SocketAddr>)> {
+    pub(crate) fn running(&self) -> impl Iterator<Item = (usize, &Member, &Handle<SocketAddr>)> {
         self.members.iter().enumerate().filter_map(|(index, member)| Some((index, member, member.handle()?)))
     }
 
-    pub(super) fn has_delivered(&self, index: usize, message: MessageId) -> bool {
+    pub(crate) fn has_delivered(&self, index: usize, message: MessageId) -> bool {
         self.delivered.lock().unwrap_or_else(PoisonError::into_inner).contains(&(index, message))
     }
 
     /// Returns the UDP payload that all members have sent so far, in bytes.
-    pub(super) fn bytes_sent(&self) -> u64 {
+    pub(crate) fn bytes_sent(&self) -> u64 {
         self.past_bytes + self.running().map(|(_, _, handle)| handle.stats().bytes_sent).sum::<u64>()
     }
 

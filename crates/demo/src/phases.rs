@@ -5,15 +5,15 @@ use std::time::Duration;
 use gossip_core::kv::Scope;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::checks::{self, Holdings, Progress};
-use super::fleet::Fleet;
-use super::report::{PhaseReport, Report};
-use super::show::Show;
-use crate::catalogue::Entry;
-use crate::exit::Failure;
+use crate::checks::{self, Holdings, Progress};
+use crate::fleet::Fleet;
+use crate::report::{PhaseReport, Report};
+use crate::show::Show;
+use gossip_cli_common::catalogue::Entry;
+use gossip_cli_common::exit::Failure;
 
 /// Number of entries that are deleted again.
-pub(super) const DELETED: usize = 10;
+pub(crate) const DELETED: usize = 10;
 /// Number of members that are killed.
 const KILLED: usize = 3;
 /// Delay between an event and the next check of the members, because events come in bursts.
@@ -21,11 +21,11 @@ const SETTLE: Duration = Duration::from_millis(10);
 /// Number of members that the time limits below are made for. Larger clusters get more time.
 const REFERENCE_NODES: usize = 32;
 
-pub(super) struct Demo {
+pub(crate) struct Demo {
     fleet: Fleet,
     catalogue: Vec<Entry>,
     show: Show,
-    pub(super) report: Report,
+    pub(crate) report: Report,
 }
 
 /// Phase that has begun.
@@ -37,14 +37,14 @@ struct Begun {
 }
 
 impl Demo {
-    pub(super) async fn start(nodes: usize, catalogue: Vec<Entry>, show: Show) -> Result<Self, Failure> {
+    pub(crate) async fn start(nodes: usize, catalogue: Vec<Entry>, show: Show) -> Result<Self, Failure> {
         let bytes = catalogue.iter().map(|(key, value)| key.len() + value.len()).sum();
         let report = Report::new(nodes, catalogue.len(), bytes);
         Ok(Self { fleet: Fleet::start(nodes).await?, catalogue, show, report })
     }
 
     /// Runs all phases. Their time limits for 32 members add up to 60 seconds.
-    pub(super) async fn run(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self) -> Result<(), Failure> {
         self.join().await?;
         self.import().await?;
         self.broadcast().await?;
@@ -190,7 +190,7 @@ fn named(missing: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::*;
 
     #[test]
     fn a_long_list_of_what_is_missing_is_cut() {

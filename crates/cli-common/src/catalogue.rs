@@ -9,19 +9,19 @@ use crate::exit::Failure;
 use crate::{entries, textfile};
 
 /// Key and the text stored under it.
-pub(crate) type Entry = (String, String);
+pub type Entry = (String, String);
 
 const SAMPLE: &str = include_str!("../data/catalogue.json");
 /// Field that holds the key of an entry, in a catalogue written as an array or as JSON Lines.
 const NAME: &str = "name";
 
 /// Returns the built-in sample: services of an invented company.
-pub(crate) fn sample() -> Result<Vec<Entry>, Failure> {
+pub fn sample() -> Result<Vec<Entry>, Failure> {
     texts(entries::parse(SAMPLE, Some(NAME), "built-in sample")?)
 }
 
 /// Reads a catalogue from a file: objects with a `name` in an array or in JSON Lines, or one object.
-pub(crate) fn load(file: &Path) -> Result<Vec<Entry>, Failure> {
+pub fn load(file: &Path) -> Result<Vec<Entry>, Failure> {
     let text = textfile::read(file)?;
     let mut values = serde_json::Deserializer::from_str(&text).into_iter::<IgnoredAny>();
     let key = (text.trim_start().starts_with('[') || values.nth(1).is_some()).then_some(NAME);

@@ -13,14 +13,14 @@ use crate::change::{Change, Stored};
 use crate::exit::Failure;
 
 /// Key and the value stored under it.
-pub(crate) type Entry = (String, Stored);
+pub type Entry = (String, Stored);
 
 const WANTED: &str =
     "the file must be JSON: an object, an array of objects or JSON Lines; convert CSV, YAML or TOML first";
 
 /// Parses entries. Without `key` the text is a JSON object whose fields are the keys. With `key` it holds objects, in
 /// an array or in JSON Lines, and their field of that name holds the key. Error messages begin with `file`.
-pub(crate) fn parse(text: &str, key: Option<&str>, file: &str) -> Result<Vec<Entry>, Failure> {
+pub fn parse(text: &str, key: Option<&str>, file: &str) -> Result<Vec<Entry>, Failure> {
     let document = Document { text, file };
     let found = match key {
         Some(key) => document.elements(key)?,

@@ -1,3 +1,5 @@
+//! Options of the demonstration.
+
 use std::path::PathBuf;
 
 use clap::Args;
@@ -10,13 +12,14 @@ Examples:
 
 Every phase has a time limit. Exit code 0 means that all phases finished in time on all members.";
 
+/// Run a whole cluster in one process: join, share a catalogue, broadcast, crash, return
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct DemoArgs {
+pub struct DemoArgs {
     /// Number of members, each with its own UDP socket
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u16).range(5..=512))]
-    pub(crate) nodes: u16,
+    pub nodes: u16,
     /// Catalogue to share: a JSON array of objects with a `name`, or one JSON object. Default: a built-in sample
     #[arg(long, value_name = "FILE")]
-    pub(crate) data: Option<PathBuf>,
+    pub data: Option<PathBuf>,
 }

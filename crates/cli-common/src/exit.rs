@@ -8,7 +8,7 @@ use serde_json::json;
 
 /// Exit codes. Scripts rely on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Code {
+pub enum Code {
     /// Not a failure: the reader of the output went away, as in `gossip list | head`.
     Done = 0,
     /// The command is valid, but could not be carried out.
@@ -31,12 +31,12 @@ pub(crate) enum Code {
 
 impl Code {
     /// Returns the code as a number, as in the agent's answers.
-    pub(crate) const fn number(self) -> u8 {
+    pub const fn number(self) -> u8 {
         self as u8
     }
 
     /// Converts a number from [`Code::number`] back. Other numbers become [`Code::Failed`].
-    pub(crate) const fn from_number(number: u64) -> Self {
+    pub const fn from_number(number: u64) -> Self {
         match number {
             2 => Self::Input,
             3 => Self::NoAgent,
@@ -52,63 +52,63 @@ impl Code {
 
 /// Error that ends a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
-    pub(crate) code: Code,
-    pub(crate) message: String,
-    pub(crate) hint: Option<String>,
+pub struct Failure {
+    pub code: Code,
+    pub message: String,
+    pub hint: Option<String>,
 }
 
 impl Failure {
-    pub(crate) fn failed(message: impl Display) -> Self {
+    pub fn failed(message: impl Display) -> Self {
         Self { code: Code::Failed, message: message.to_string(), hint: None }
     }
 
-    pub(crate) fn input(message: impl Display) -> Self {
+    pub fn input(message: impl Display) -> Self {
         Self { code: Code::Input, message: message.to_string(), hint: None }
     }
 
-    pub(crate) fn no_agent(message: impl Display) -> Self {
+    pub fn no_agent(message: impl Display) -> Self {
         Self { code: Code::NoAgent, message: message.to_string(), hint: None }
     }
 
-    pub(crate) fn unacknowledged(message: impl Display) -> Self {
+    pub fn unacknowledged(message: impl Display) -> Self {
         Self { code: Code::Unacknowledged, message: message.to_string(), hint: None }
     }
 
-    pub(crate) fn namesake(message: impl Display) -> Self {
+    pub fn namesake(message: impl Display) -> Self {
         Self { code: Code::Namesake, message: message.to_string(), hint: None }
     }
 
-    pub(crate) fn busy(message: impl Display) -> Self {
+    pub fn busy(message: impl Display) -> Self {
         Self { code: Code::Busy, message: message.to_string(), hint: None }
     }
 
-    pub(crate) fn changed(message: impl Display) -> Self {
+    pub fn changed(message: impl Display) -> Self {
         Self { code: Code::Changed, message: message.to_string(), hint: None }
     }
 
-    pub(crate) fn differs(message: impl Display) -> Self {
+    pub fn differs(message: impl Display) -> Self {
         Self { code: Code::Differs, message: message.to_string(), hint: None }
     }
 
     /// Ends the command without an error message, because the reader of the output went away.
-    pub(crate) fn reader_gone() -> Self {
+    pub fn reader_gone() -> Self {
         Self { code: Code::Done, message: "nobody reads the output".into(), hint: None }
     }
 
     /// Adds a hint about what the user can do.
-    pub(crate) fn hint(self, hint: impl Display) -> Self {
+    pub fn hint(self, hint: impl Display) -> Self {
         Self { hint: Some(hint.to_string()), ..self }
     }
 
     /// Puts `prefix`, such as a file name, in front of the message.
-    pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
+    pub fn prefixed(mut self, prefix: &str) -> Self {
         self.message.insert_str(0, prefix);
         self
     }
 
     /// Prints the failure on standard error, as one JSON object if `json` is set.
-    pub(crate) fn report(&self, json: bool) -> ExitCode {
+    pub fn report(&self, json: bool) -> ExitCode {
         if self.code == Code::Done {
             return ExitCode::SUCCESS;
         }

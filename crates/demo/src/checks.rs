@@ -4,19 +4,19 @@ use gossip_core::broadcast::MessageId;
 use gossip_core::kv::Scope;
 use gossip_core::{NodeId, Status};
 
-use super::fleet::Fleet;
-use crate::catalogue::Entry;
+use crate::fleet::Fleet;
+use gossip_cli_common::catalogue::Entry;
 
 /// Number of conditions that hold, out of `total`. `missing` describes the others in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Progress {
-    pub(super) done: usize,
-    pub(super) total: usize,
-    pub(super) missing: Vec<String>,
+pub(crate) struct Progress {
+    pub(crate) done: usize,
+    pub(crate) total: usize,
+    pub(crate) missing: Vec<String>,
 }
 
 impl Progress {
-    pub(super) fn complete(&self) -> bool {
+    pub(crate) fn complete(&self) -> bool {
         self.done == self.total
     }
 
@@ -29,7 +29,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn and(mut self, other: Self) -> Self {
+    pub(crate) fn and(mut self, other: Self) -> Self {
         self.done += other.done;
         self.total += other.total;
         self.missing.extend(other.missing);
@@ -38,7 +38,7 @@ impl Progress {
 }
 
 /// Checks that every running member sees every running member alive, in its current generation.
-pub(super) fn all_alive(fleet: &Fleet) -> Progress {
+pub(crate) fn all_alive(fleet: &Fleet) -> Progress {
     let identities: Vec<_> = fleet.running().map(|(_, member, _)| member.identity).collect();
     let mut progress = Progress::default();
     for (_, member, handle) in fleet.running() {
@@ -56,7 +56,7 @@ pub(super) fn all_alive(fleet: &Fleet) -> Progress {
 }
 
 /// Checks that every running member sees the killed members down.
-pub(super) fn all_down(fleet: &Fleet, victims: &[usize]) -> Progress {
+pub(crate) fn all_down(fleet: &Fleet, victims: &[usize]) -> Progress {
     let mut progress = Progress::default();
     for (_, member, handle) in fleet.running() {
         let seen = handle.with(|node, _| {
@@ -73,7 +73,7 @@ pub(super) fn all_down(fleet: &Fleet, victims: &[usize]) -> Progress {
 }
 
 /// Checks that every running member except the sender has delivered the message.
-pub(super) fn all_delivered(fleet: &Fleet, sender: usize, message: MessageId) -> Progress {
+pub(crate) fn all_delivered(fleet: &Fleet, sender: usize, message: MessageId) -> Progress {
     let mut progress = Progress::default();
     for (index, member, _) in fleet.running().filter(|(index, ..)| *index != sender) {
         progress.add(&member.name, usize::from(fleet.has_delivered(index, message)), 1, "messages");
@@ -82,7 +82,7 @@ pub(super) fn all_delivered(fleet: &Fleet, sender: usize, message: MessageId) ->
 }
 
 /// Checks that no running member holds any of these keys.
-pub(super) fn all_gone(fleet: &Fleet, entries: &[Entry]) -> Progress {
+pub(crate) fn all_gone(fleet: &Fleet, entries: &[Entry]) -> Progress {
     let mut progress = Progress::default();
     for (_, member, handle) in fleet.running() {
         let gone = handle.with(|node, _| {
@@ -96,7 +96,7 @@ pub(super) fn all_gone(fleet: &Fleet, entries: &[Entry]) -> Progress {
 
 /// Counts the entries that each member holds, and counts again only after the member's map has changed.
 #[derive(Default)]
-pub(super) struct Holdings {
+pub(crate) struct Holdings {
     counted: Vec<Option<Count>>,
 }
 
@@ -109,7 +109,7 @@ struct Count {
 
 impl Holdings {
     /// Checks that every running member holds all of these entries.
-    pub(super) fn all_held(&mut self, fleet: &Fleet, entries: &[Entry]) -> Progress {
+    pub(crate) fn all_held(&mut self, fleet: &Fleet, entries: &[Entry]) -> Progress {
         self.counted.resize(fleet.members.len(), None);
         let mut progress = Progress::default();
         for (index, member, handle) in fleet.running() {
@@ -138,7 +138,7 @@ fn held(handle: &gossip_handle::Handle<std::net::SocketAddr>, entries: &[Entry])
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::*;
 
     #[test]
     fn progress_names_who_misses_what() {

@@ -1,0 +1,22 @@
+//! Code that the `gossip` binary shares with its demonstration: exit codes, output, input files, names and tags.
+//!
+//! This is not a public interface, so all of it is hidden. It may change in any version.
+
+#[doc(hidden)]
+pub mod catalogue;
+#[doc(hidden)]
+pub mod change;
+#[doc(hidden)]
+pub mod digits;
+#[doc(hidden)]
+pub mod entries;
+#[doc(hidden)]
+pub mod exit;
+#[doc(hidden)]
+pub mod output;
+#[doc(hidden)]
+pub mod profile;
+#[doc(hidden)]
+pub mod task;
+#[doc(hidden)]
+pub mod textfile;
