@@ -13,6 +13,11 @@ pub trait Layer<P: Peer> {
     /// Port of this layer's direct messages, below [`crate::wire::direct::PORTS`].
     fn port(&self) -> u8;
 
+    /// Whether direct messages to this port are for this layer. A layer that is made of others has several ports.
+    fn uses_port(&self, port: u8) -> bool {
+        port == self.port()
+    }
+
     /// Handles an event of the node. Returns true if the event was for this layer alone: a direct message to its port, or
     /// the outcome of one that it sent.
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool;

@@ -54,6 +54,7 @@ mod path;
 pub mod peer;
 mod protocol;
 mod random;
+pub mod reserved;
 #[cfg(feature = "sealed")]
 mod seal;
 mod snapshot;

@@ -71,8 +71,8 @@ impl<L: ?Sized> Slot<L> {
 
 type AnyLayer<P> = dyn Layer<P> + Send;
 
-/// The protocols above a node, at most one for each port.
-pub(crate) struct Layers<P: Peer>(Vec<(u8, Arc<Slot<AnyLayer<P>>>)>);
+/// The protocols above a node, each with its ports. A port has at most one protocol.
+pub(crate) struct Layers<P: Peer>(Vec<(Vec<u8>, Arc<Slot<AnyLayer<P>>>)>);
 
 impl<P: Peer> Default for Layers<P> {
     fn default() -> Self {
@@ -81,11 +81,10 @@ impl<P: Peer> Default for Layers<P> {
 }
 
 impl<P: Peer> Layers<P> {
-    pub(crate) fn add<L: Layer<P> + Send + 'static>(&mut self, layer: L) -> Arc<Slot<L>> {
-        let port = layer.port();
+    pub(crate) fn add<L: Layer<P> + Send + 'static>(&mut self, ports: Vec<u8>, layer: L) -> Arc<Slot<L>> {
         let slot = Slot { reader: AtomicWaker::new(), closed: AtomicBool::new(false), layer: Mutex::new(layer) };
         let slot = Arc::new(slot);
-        self.0.push((port, Arc::clone(&slot) as _));
+        self.0.push((ports, Arc::clone(&slot) as _));
         slot
     }
 
@@ -94,12 +93,12 @@ impl<P: Peer> Layers<P> {
     }
 
     pub(crate) fn has(&self, port: u8) -> bool {
-        self.0.iter().any(|(used, _)| *used == port)
+        self.0.iter().any(|(used, _)| used.contains(&port))
     }
 
     /// Lets the node accept messages to the protocols' ports.
     pub(crate) fn open_ports(&self, node: &mut Node<P>) {
-        self.0.iter().for_each(|(port, _)| node.set_inbox_room(*port, usize::MAX));
+        self.0.iter().flat_map(|(ports, _)| ports).for_each(|port| node.set_inbox_room(*port, usize::MAX));
     }
 
     /// Hands an event to the protocols, until one says that it was for it alone.

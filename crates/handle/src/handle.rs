@@ -274,10 +274,10 @@ impl<P: Peer> Handle<P> {
 
     /// Runs a protocol above the node, for as long as the node runs. None if its port is in use or does not exist.
     pub fn attach<L: Layer<P> + Send + 'static>(&self, layer: L) -> Option<Attached<P, L>> {
-        let port = layer.port();
+        let ports: Vec<u8> = (0..=u8::MAX).filter(|port| layer.uses_port(*port)).collect();
         let layer = self.run(|state, _| {
-            let free = port < PORTS && !state.layers.has(port) && !state.inboxes.is_open(port);
-            free.then(|| state.layers.add(layer))
+            let is_free = |&port: &u8| port < PORTS && !state.layers.has(port) && !state.inboxes.is_open(port);
+            ports.iter().all(is_free).then(|| state.layers.add(ports, layer))
         });
         Some(Attached::new(self.clone(), layer?))
     }

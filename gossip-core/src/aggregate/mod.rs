@@ -49,7 +49,7 @@ use crate::node::Node;
 use crate::peer::Peer;
 
 /// Prefix of the keys that hold contributions.
-const PREFIX: &str = "aggregate/";
+const PREFIX: &str = crate::reserved::key::AGGREGATES;
 
 /// The contributions under one name.
 #[derive(Clone, Debug, PartialEq)]

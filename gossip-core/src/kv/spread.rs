@@ -18,7 +18,7 @@ use crate::wire::kv::Section;
 use crate::wire::{self, Packet, Writer};
 
 /// Topic of these messages. Topics of applications never begin with a zero byte.
-pub(crate) const TOPIC: &[u8] = b"\0kv";
+pub(crate) const TOPIC: &[u8] = crate::reserved::topic::KV;
 /// Lifetime of a message. Members that miss it find its writes by anti-entropy.
 const LIFE: Duration = Duration::from_secs(5);
 /// Lifetime of a message in parts. Slow links take that long, and members exchange the parts at less cost than

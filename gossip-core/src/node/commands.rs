@@ -198,8 +198,13 @@ impl<P: Peer> Node<P> {
     /// The current Unix time in milliseconds, extrapolated from the last reading.
     #[cfg(feature = "kv")]
     pub(crate) fn unix_ms(&self) -> u64 {
+        self.wall_clock(self.shared.now)
+    }
+
+    /// The Unix time in milliseconds at `now`, extrapolated from the last call of [`Node::handle_wall_clock`].
+    pub fn wall_clock(&self, now: Instant) -> u64 {
         let (at, unix_ms) = self.shared.wall;
-        unix_ms.saturating_add(u64::try_from(self.shared.now.since(at).as_millis()).unwrap_or(u64::MAX))
+        unix_ms.saturating_add(u64::try_from(now.since(at).as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Read access to direct messages.
