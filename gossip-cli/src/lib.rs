@@ -11,6 +11,7 @@ mod event_kind;
 mod identity;
 mod keyring;
 mod maelstrom;
+mod profile;
 mod reference;
 mod secret;
 mod sim;
@@ -21,7 +22,7 @@ mod tune;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
-use gossip_cli_common::{catalogue, change, digits, entries, exit, output, profile, task, textfile};
+use gossip_cli_common::{catalogue, change, digits, entries, exit, output, task, textfile};
 
 use args::{Cli, Command, ConfigCommand};
 use exit::{Code, Failure};

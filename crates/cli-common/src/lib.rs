@@ -1,4 +1,4 @@
-//! Code that the `gossip` binary shares with its demonstration: exit codes, output, input files, names and tags.
+//! Code that the `gossip` binary shares with its demonstration: exit codes, output, and input files.
 //!
 //! This is not a public interface, so all of it is hidden. It may change in any version.
 
@@ -14,8 +14,6 @@ pub mod entries;
 pub mod exit;
 #[doc(hidden)]
 pub mod output;
-#[doc(hidden)]
-pub mod profile;
 #[doc(hidden)]
 pub mod task;
 #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! Members of the demonstration, and the messages that they have delivered.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,7 +11,6 @@ use gossip_handle::Handle;
 use tokio::sync::watch;
 
 use gossip_cli_common::exit::Failure;
-use gossip_cli_common::profile::Profile;
 use gossip_cli_common::task;
 
 /// All members, running or not.
@@ -101,7 +100,7 @@ impl Fleet {
 
     async fn launch(&mut self, index: usize) -> Result<(), Failure> {
         let member = &mut self.members[index];
-        let metadata = Profile::new(&member.name, BTreeMap::new())?.encode(self.config.membership.max_metadata)?;
+        let metadata = member.name.clone().into_bytes();
         let options = Options::new(member.identity, self.config.clone());
         let failed = |error: &dyn std::fmt::Display| Failure::failed(format!("cannot start {}: {error}", member.name));
         let node = gossip_adapter_tokio_udp::bind((Ipv4Addr::LOCALHOST, 0).into(), options)

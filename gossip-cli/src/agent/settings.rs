@@ -10,7 +10,7 @@ use super::hooks::{Hooks, Limits, QueryRule, Rule};
 use crate::args::AgentArgs;
 use crate::config::{self, File};
 use crate::exit::Failure;
-use crate::profile::{Profile, parse_tags};
+use crate::profile::{self, Profile, parse_tags};
 
 /// All settings of an agent, checked.
 #[derive(Clone, Debug)]
@@ -53,8 +53,8 @@ impl Settings {
 
     /// Encodes the member's metadata: `name` and the tags.
     pub(super) fn metadata(&self, name: &str) -> Result<Vec<u8>, Failure> {
-        let profile = Profile::new(name, self.file.agent.tags.clone())?;
-        profile.encode(self.file.node.membership.max_metadata)
+        let profile = Profile::new(name, self.file.agent.tags.clone()).map_err(profile::refused)?;
+        profile.encode(self.file.node.membership.max_metadata).map_err(profile::refused)
     }
 
     /// The answer of `/v1/config`.

@@ -1,11 +1,10 @@
-//! Name and tags of a member, which this program keeps in the member's metadata.
+//! Name and tags of a member, as they are kept in the member's metadata.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-use gossip_core::NodeId;
+use gossip_core::{Members, NodeId, Peer};
 use serde::{Deserialize, Serialize};
-
-use crate::exit::Failure;
 
 /// Maximum length of a name, in bytes.
 const MAX_NAME: usize = 64;
@@ -15,9 +14,28 @@ const VERSION: u8 = 1;
 /// Name and tags of a member, visible to all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Profile {
+    /// Up to 64 bytes of letters, digits, `.`, `_` and `-`.
     pub name: String,
+    /// Keys and values by which members are selected.
     pub tags: BTreeMap<String, String>,
 }
+
+/// Why a name or tags cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProfileError {
+    /// The problem.
+    pub message: String,
+    /// The way to mend it.
+    pub hint: &'static str,
+}
+
+impl fmt::Display for ProfileError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for ProfileError {}
 
 /// Metadata format: compact JSON with one-letter fields, readable and small enough for a few hundred bytes of tags.
 #[derive(Deserialize, Serialize)]
@@ -30,32 +48,41 @@ struct Encoded {
 
 impl Profile {
     /// Checks a name and tags from the user.
-    pub fn new(name: &str, tags: BTreeMap<String, String>) -> Result<Self, Failure> {
+    ///
+    /// # Errors
+    /// If the name or the key of a tag is invalid.
+    pub fn new(name: &str, tags: BTreeMap<String, String>) -> Result<Self, ProfileError> {
         check_name(name)?;
         // Such a key could not be written as KEY=VALUE, so no command could select members by it.
         if let Some(key) = tags.keys().find(|key| key.is_empty() || key.contains('=')) {
-            return Err(Failure::input(format!("`{key}` cannot be the key of a tag"))
-                .hint("a key must not be empty or contain `=`"));
+            let message = format!("`{key}` cannot be the key of a tag");
+            return Err(ProfileError { message, hint: "a key must not be empty or contain `=`" });
         }
         Ok(Self { name: name.to_string(), tags })
     }
 
     /// Encodes name and tags as metadata of at most `max` bytes.
-    pub fn encode(&self, max: usize) -> Result<Vec<u8>, Failure> {
+    ///
+    /// # Errors
+    /// If they are longer.
+    pub fn encode(&self, max: usize) -> Result<Vec<u8>, ProfileError> {
         let encoded = Encoded { v: VERSION, n: self.name.clone(), t: self.tags.clone() };
-        let bytes = serde_json::to_vec(&encoded)
-            .map_err(|error| Failure::failed(format!("cannot write name and tags: {error}")))?;
+        let bytes = serde_json::to_vec(&encoded).expect("a map with texts as keys is JSON");
         if bytes.len() > max {
             let message =
                 format!("name and tags take {} bytes, but a member's metadata can have at most {max}", bytes.len());
-            return Err(
-                Failure::input(message).hint("use fewer or shorter tags, and store the rest with `gossip set --own`")
-            );
+            let hint = "use fewer or shorter tags, and store the rest with `gossip set --own`";
+            return Err(ProfileError { message, hint });
         }
         Ok(bytes)
     }
 
-    /// Decodes a member's metadata. If it is not from this program, the name is the first eight digits of the id.
+    /// Returns name and tags of a member. An unknown member is named by its id.
+    pub fn of<P: Peer>(members: &Members<'_, P>, id: NodeId) -> Self {
+        Self::decode(id, members.get(id).map_or(&[], |member| member.metadata))
+    }
+
+    /// Decodes a member's metadata. If it has another format, the name is the first eight digits of the id.
     pub fn decode(id: NodeId, metadata: &[u8]) -> Self {
         let known = serde_json::from_slice::<Encoded>(metadata).ok();
         match known.filter(|encoded| encoded.v == VERSION && check_name(&encoded.n).is_ok()) {
@@ -66,7 +93,7 @@ impl Profile {
 }
 
 /// Refuses names that do not fit in a key such as `@name/key`, in a table or in a shell command.
-pub fn check_name(name: &str) -> Result<(), Failure> {
+fn check_name(name: &str) -> Result<(), ProfileError> {
     let allowed = |c: char| c.is_alphanumeric() || "._-".contains(c);
     let problem = if name.is_empty() {
         "is empty".to_string()
@@ -77,51 +104,27 @@ pub fn check_name(name: &str) -> Result<(), Failure> {
     } else {
         return Ok(());
     };
-    Err(Failure::input(format!("the name `{}` {problem}", name.escape_debug()))
-        .hint("a name may contain letters, digits, `.`, `_` and `-`"))
-}
-
-/// Parses tags that are written as `KEY=VALUE`.
-pub fn parse_tags(list: &[String]) -> Result<BTreeMap<String, String>, Failure> {
-    let mut tags = BTreeMap::new();
-    for tag in list {
-        let (key, value) = parse_tag(tag)?;
-        if tags.insert(key.clone(), value).is_some() {
-            return Err(Failure::input(format!("the tag `{key}` is given twice")));
-        }
-    }
-    Ok(tags)
-}
-
-/// Splits `NAME=VALUE`. With a space before the equals sign, as in TOML, spaces after it are dropped, too.
-pub fn split_assignment(text: &str) -> Option<(&str, &str)> {
-    let (name, value) = text.split_once('=')?;
-    let spaced = name.ends_with(char::is_whitespace);
-    Some((name.trim(), if spaced { value.trim_start() } else { value }))
-}
-
-pub fn parse_tag(tag: &str) -> Result<(String, String), Failure> {
-    match split_assignment(tag) {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_string(), value.to_string())),
-        _ => Err(Failure::input(format!("`{tag}` is not a tag")).hint("write KEY=VALUE, such as --tag role=web")),
-    }
+    let message = format!("the name `{}` {problem}", name.escape_debug());
+    Err(ProfileError { message, hint: "a name may contain letters, digits, `.`, `_` and `-`" })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn tags(list: &[&str]) -> Result<BTreeMap<String, String>, Failure> {
-        parse_tags(&list.iter().map(ToString::to_string).collect::<Vec<_>>())
+    #[test]
+    fn name_and_tags_survive_the_metadata() {
+        let tags = [("role", "web"), ("zone", "ä=b"), ("empty", "")].map(|(key, value)| (key.into(), value.into()));
+        let profile = Profile::new("web-1", tags.into()).unwrap();
+        let bytes = profile.encode(512).unwrap();
+        assert_eq!(Profile::decode(NodeId::from_name("web-1"), &bytes), profile);
     }
 
     #[test]
-    fn name_and_tags_survive_the_metadata() {
-        let written = tags(&["role = web", "zone=ä=b", "empty=", "padded= x"]).unwrap();
-        assert_eq!((written["role"].as_str(), written["padded"].as_str()), ("web", " x"));
-        let profile = Profile::new("web-1", written).unwrap();
-        let bytes = profile.encode(512).unwrap();
-        assert_eq!(Profile::decode(NodeId::from_name("web-1"), &bytes), profile);
+    fn a_key_that_cannot_be_selected_is_refused() {
+        for bad in ["", "a=b"] {
+            assert!(Profile::new("n", [(bad.to_string(), String::new())].into()).is_err(), "{bad:?}");
+        }
     }
 
     #[test]
@@ -129,16 +132,6 @@ mod tests {
         let many = (0..60).map(|i| (format!("key-{i}"), "value".to_string())).collect();
         let failure = Profile::new("web-1", many).unwrap().encode(512).unwrap_err();
         assert!(failure.message.contains("at most 512"), "{}", failure.message);
-    }
-
-    #[test]
-    fn a_tag_without_a_key_or_given_twice_is_refused() {
-        for bad in [&["role"][..], &["=x"], &["a=1", "a=2"]] {
-            assert!(tags(bad).is_err(), "{bad:?}");
-        }
-        for bad in ["", "a=b"] {
-            assert!(Profile::new("n", [(bad.to_string(), String::new())].into()).is_err(), "{bad:?}");
-        }
     }
 
     #[test]

@@ -1,0 +1,5 @@
+//! A whole member of a cluster as one state machine without I/O.
+
+mod profile;
+
+pub use profile::{Profile, ProfileError};
