@@ -138,7 +138,7 @@ fn held(handle: &gossip_handle::Handle<std::net::SocketAddr>, entries: &[Entry])
 
 #[cfg(test)]
 mod tests {
-    use crate::*;
+    use super::*;
 
     #[test]
     fn progress_names_who_misses_what() {

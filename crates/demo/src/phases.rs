@@ -190,7 +190,7 @@ fn named(missing: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::*;
+    use super::*;
 
     #[test]
     fn a_long_list_of_what_is_missing_is_cut() {

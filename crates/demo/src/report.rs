@@ -100,7 +100,7 @@ fn rounded(seconds: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use crate::*;
+    use super::*;
 
     fn phase(done: usize) -> PhaseReport {
         PhaseReport { name: "join", seconds: 1.23456, bytes: 640, done, total: 4, missing: Vec::new() }
