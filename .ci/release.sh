@@ -1,9 +1,17 @@
 # shellcheck shell=bash
-# The last release, for the scripts that compare with it. A new release changes this line, empties the list `left_out`
-# in `released`, and adds its data as described in `gossip-core/tests/upgrade.rs` and `gossip-cli/tests/upgrade.rs`.
-released=fb338c9
+# The releases, for the scripts that compare with them. CONTRIBUTING.md explains how to add one.
+declare -A commits=([0.1.0]=fb338c9 [0.1.1]=83565ed)
 
-if ! git cat-file -e "$released^{commit}" 2>/dev/null; then
-    printf 'error: the released commit %s is not in this clone\n hint: git fetch --unshallow\n' "$released" >&2
-    exit 1
-fi
+# Prints the commit of a released version.
+commit_of() {
+    local commit=${commits[$1]-}
+    if [ -z "$commit" ]; then
+        printf 'error: %s is no release\n hint: there are %s\n' "$1" "${!commits[*]}" >&2
+        return 2
+    fi
+    if ! git cat-file -e "$commit^{commit}" 2> /dev/null; then
+        printf 'error: the released commit %s is not in this clone\n hint: git fetch --unshallow\n' "$commit" >&2
+        return 1
+    fi
+    printf '%s\n' "$commit"
+}
