@@ -69,6 +69,6 @@ pub(crate) fn create(path: &Path, kind: Kind, line: fn(&[u8; 32]) -> String) -> 
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let mut file = file.map_err(|error| failed(&error).hint(kind.kept()))?;
     let written = file.write_all(line.as_bytes()).and_then(|()| file.write_all(b"\n")).and_then(|()| file.sync_all());
-    written.map_err(|error| failed(&error))?;
+    written.and_then(|()| gossip_store::atomic::sync_name(path)).map_err(|error| failed(&error))?;
     Ok(line)
 }

@@ -9,11 +9,11 @@ use gossip_committee::registry::{Command, Registry, Reply};
 use gossip_committee::{Answer, Faults, Mode, Refused};
 use gossip_core::{Instant, KeyPair, Members, Node, NodeId, Peer};
 use gossip_handle::Handle;
+use gossip_store::Log;
 use tokio::sync::{oneshot, watch};
 
 use crate::claims::Claims;
 use crate::error::Error;
-use crate::log::Log;
 use crate::worker::{Layer, Shared, run};
 
 /// A member's part in the cluster's committee. Cheap to clone. It runs as long as the node, even if all clones are dropped.
@@ -38,12 +38,14 @@ impl<P: Peer> CommitteeHandle<P> {
     /// others have given it back.
     ///
     /// # Errors
-    /// [`Error::InUse`]: the node has a committee already.
+    /// [`Error::InUse`]: the node has a committee already. [`Error::Stopped`]: the log cannot be read.
     pub fn start(handle: &Handle<P>, folder: Option<&Path>) -> Result<Self, Error> {
-        let log = Log::new(folder);
-        let found = log.read();
+        let opened = folder.map(Log::open).transpose().inspect_err(|error| {
+            tracing::error!("{error}; {}", error.hint.as_deref().unwrap_or_default());
+        });
+        let (log, found) = opened.map_err(|_| Error::Stopped)?.unzip();
         let (layer, me) = handle.with(|node, _| {
-            let opened = found.map(|found| Layer::open(node, &found));
+            let opened = found.flatten().map(|found| Layer::open(node, &found.bytes));
             let layer = opened.and_then(|opened| {
                 let log_error = |error: &Refused| {
                     tracing::error!("{error}: this member has no seat until the others have given it a new one");

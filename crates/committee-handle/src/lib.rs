@@ -5,7 +5,6 @@ mod claim;
 mod claims;
 mod error;
 mod handle;
-mod log;
 mod worker;
 
 pub use claim::{Claim, Held};

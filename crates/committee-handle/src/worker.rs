@@ -11,12 +11,12 @@ use gossip_committee::registry::{Change, Command, Registry, Reply};
 use gossip_committee::{Answer, Committee, News, Refused, Ticket};
 use gossip_core::{Node, Peer};
 use gossip_handle::Attached;
+use gossip_store::Log;
 use tokio::sync::{oneshot, watch};
 
 use crate::claim::Held;
 use crate::claims::Claims;
 use crate::error::Error;
-use crate::log::Log;
 
 pub(crate) type Layer = Committee<Registry>;
 type Outcome = Option<Answer<Reply>>;
@@ -120,7 +120,7 @@ impl<P: Peer> Shared<P> {
 }
 
 /// Runs until the node is closed. Without its log a member must not vote, so a write that fails ends it too.
-pub(crate) fn run<P: Peer>(shared: &Shared<P>, mut log: Log) {
+pub(crate) fn run<P: Peer>(shared: &Shared<P>, mut log: Option<Log>) {
     while let Some(has_news) = news(&shared.layer, shared.keep_claims()) {
         if !has_news {
             continue;
@@ -132,7 +132,7 @@ pub(crate) fn run<P: Peer>(shared: &Shared<P>, mut log: Log) {
         news.into_iter().for_each(|news| shared.handle(news));
         shared.changed.send_replace(true);
         let Some(write) = write else { continue };
-        if let Err(error) = log.write(&write) {
+        if let Some(Err(error)) = log.as_mut().map(|log| log.write(&write.bytes, write.replace)) {
             tracing::error!(
                 "cannot write the log of the committee, so this member takes no part until it restarts: {error}"
             );

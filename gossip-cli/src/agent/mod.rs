@@ -9,7 +9,6 @@ mod changes;
 mod committee;
 mod contact;
 mod content;
-mod datadir;
 mod feed;
 mod hooks;
 #[cfg(all(test, target_os = "linux"))]
@@ -30,6 +29,7 @@ mod seek;
 mod settings;
 mod setup;
 mod signals;
+mod stored;
 mod tasks;
 mod topics;
 mod watch;

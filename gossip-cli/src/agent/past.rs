@@ -10,8 +10,8 @@ use std::time::Duration;
 use gossip_core::broadcast::{Message, MessageId};
 use gossip_core::{Event, Instant};
 use gossip_handle::Handle;
+use gossip_store::Seen;
 
-use super::datadir::Seen;
 use crate::exit::Failure;
 
 /// Tolerance in the age of messages, which is sent in tenths of a second. Others also notice a join a little earlier.

@@ -5,14 +5,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use gossip_adapter_tokio_udp::{BindError, Options, UdpNode};
 use gossip_core::{Identity, KeyPair, Keyring, NodeId, Roster};
+use gossip_store::{DataDir, Journal, Log, Start};
 
 use super::address;
 use super::advertise::{self, Advertised};
 use super::contact::Contact;
-use super::datadir::{DataDir, Journal, Start};
 use super::seek::OwnAddress;
 use super::settings::Settings;
-use super::topics;
+use super::{stored, topics};
 use crate::args::AgentArgs;
 use crate::exit::Failure;
 use crate::profile;
@@ -30,7 +30,7 @@ pub(super) struct Setup {
 pub(super) struct Opened {
     pub(super) name: String,
     /// The data folder and the journal of local writes; none without `--data-dir`.
-    pub(super) disk: Option<(DataDir, Box<dyn Journal>)>,
+    pub(super) disk: Option<(DataDir, Journal)>,
 }
 
 impl Setup {
@@ -61,9 +61,13 @@ impl Setup {
     pub(super) async fn start(&self, args: &AgentArgs, settings: &Settings) -> Result<(UdpNode, Opened), Failure> {
         let now_ms = unix_ms();
         let disk = match &args.data_dir {
-            Some(folder) => Some(DataDir::open(folder, args.name.as_deref(), generated_name, now_ms)?),
+            Some(folder) => {
+                Some(DataDir::open(folder, args.name.as_deref(), generated_name, now_ms).map_err(stored::failure)?)
+            }
             None => None,
         };
+        // The committee opens its log later, where it cannot refuse the start.
+        args.data_dir.as_deref().map(Log::open).transpose().map_err(stored::failure)?;
         let (name, identity) = match &disk {
             Some((_, start)) => (start.name.clone(), start.identity),
             None => {
@@ -130,20 +134,22 @@ pub(super) fn read_keyring(args: &AgentArgs) -> Result<Option<Keyring>, Failure>
 }
 
 /// Restores the journal's writes, which follow the last snapshot, into the node.
-fn restore(node: &UdpNode, dir: &DataDir, start: Start) -> Result<Box<dyn Journal>, Failure> {
+fn restore(node: &UdpNode, dir: &DataDir, start: Start) -> Result<Journal, Failure> {
     if start.state_missing {
         tracing::warn!("the data folder has no snapshot of the last run: starting without its older keys");
     }
-    node.handle().with(|node, now| {
-        let mut batches = start.batches.iter();
-        batches.try_for_each(|batch| node.restore(now, &batch.writes)).map_err(|error| dir.damaged_journal(error))
-    })?;
+    node.handle()
+        .with(|node, now| {
+            let mut batches = start.batches.iter();
+            batches.try_for_each(|batch| node.restore(now, &batch.writes)).map_err(|error| dir.damaged_journal(error))
+        })
+        .map_err(stored::failure)?;
     Ok(start.journal)
 }
 
 fn refused(error: &BindError, dir: Option<&DataDir>) -> Failure {
     match (error, dir) {
-        (BindError::Snapshot(error), Some(dir)) => dir.damaged_state(error),
+        (BindError::Snapshot(error), Some(dir)) => stored::failure(dir.damaged_state(error)),
         (BindError::Socket { source, .. }, _) if source.kind() == std::io::ErrorKind::AddrInUse => {
             Failure::failed(error)
                 .hint("--bind IP:0 picks a free port; `gossip info` shows whether an agent is running")

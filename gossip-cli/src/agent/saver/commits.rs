@@ -5,17 +5,29 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use gossip_core::kv::{Kv, Version, Writes};
+use gossip_store::Batch;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::MissedTickBehavior;
 
 use super::progress::Progress;
-use crate::agent::datadir::{Batch, Journal};
+use crate::agent::stored;
 use crate::exit::Failure;
 
 /// Interval at which writes that the disk refused are tried again.
 const RETRY: Duration = Duration::from_secs(1);
 
 type Reply = oneshot::Sender<Result<(), Failure>>;
+
+/// The journal, or a stand-in for tests.
+pub(super) trait Journal: Send {
+    fn append(&mut self, batches: &[Batch], covered: u64) -> Result<u64, Failure>;
+}
+
+impl Journal for gossip_store::Journal {
+    fn append(&mut self, batches: &[Batch], covered: u64) -> Result<u64, Failure> {
+        Self::append(self, batches, covered).map_err(stored::failure)
+    }
+}
 
 /// Writes that wait for the disk. While it refuses them no new ones are accepted, so there is a client for each.
 #[derive(Debug, Default)]

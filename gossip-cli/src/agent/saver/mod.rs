@@ -13,10 +13,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use gossip_core::kv::{Kv, Version};
 use gossip_handle::Handle;
+use gossip_store::{DataDir, Journal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use super::datadir::{DataDir, Journal};
+use super::stored;
 use crate::exit::Failure;
 use crate::task;
 use commits::{Commits, Queue};
@@ -56,7 +57,7 @@ pub(crate) struct DiskState {
 impl Saver {
     /// Checks that the disk has room and took the last write. Must be called before a write changes anything.
     pub(crate) fn ready(&self) -> Result<(), Failure> {
-        let ready = self.queue.ready().and_then(|()| self.dir.check_room());
+        let ready = self.queue.ready().and_then(|()| self.dir.check_room().map_err(stored::failure));
         ready.map_err(|failure| {
             // Retry the waiting writes now: there may be room again.
             self.wake();
@@ -77,7 +78,7 @@ impl Saver {
     /// The present state of the data folder.
     pub(crate) fn disk(&self) -> DiskState {
         let (waiting, refused) = self.queue.look();
-        let full = self.dir.check_room().err();
+        let full = self.dir.check_room().map_err(stored::failure).err();
         DiskState {
             bytes: self.dir.bytes(),
             waiting,
@@ -112,12 +113,12 @@ impl Ticket {
 pub(crate) fn spawn(
     handle: Handle<SocketAddr>,
     dir: DataDir,
-    journal: Box<dyn Journal>,
+    journal: Journal,
     name: String,
 ) -> (Saver, JoinHandle<()>) {
     let (wake, woken) = mpsc::channel(1);
     let (dir, queue, progress) = (Arc::new(dir), Arc::new(Queue::default()), Arc::new(Progress::default()));
-    let commits = Commits::new(Arc::clone(&queue), journal, Arc::clone(&progress));
+    let commits = Commits::new(Arc::clone(&queue), Box::new(journal), Arc::clone(&progress));
     let snapshots = Snapshots::new(handle, Arc::clone(&dir), name, Arc::clone(&progress));
     let task = task::spawn(async move {
         let (stop, stopped) = oneshot::channel();

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use gossip_core::{SnapshotPieces, SnapshotSum};
 use gossip_handle::Handle;
+use gossip_store::DataDir;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::progress::Progress;
-use crate::agent::datadir::DataDir;
+use crate::agent::stored;
 use crate::exit::Failure;
 
 /// Minimum pause between snapshots. Changes by others, and of the member list, may be missing on disk for that time.
@@ -76,7 +77,8 @@ impl Snapshots {
         let (handle, dir, name) = (self.handle.clone(), Arc::clone(&self.dir), self.name.clone());
         tokio::task::spawn_blocking(move || dir.save(&name, revision.2, revision.3, |file| write(&handle, file)))
             .await
-            .map_err(|error| Failure::failed(format!("the task that writes the data folder failed: {error}")))??;
+            .map_err(|error| Failure::failed(format!("the task that writes the data folder failed: {error}")))?
+            .map_err(stored::failure)?;
         self.progress.covered.store(committed, Ordering::Relaxed);
         self.progress.snapshots.fetch_add(1, Ordering::Relaxed);
         self.saved = Some(revision);

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use gossip_handle::Attached;
+use gossip_store::{Batch, Part};
 use gossip_tasks::Tasks;
 
-use crate::agent::datadir::{Batch, Part};
+use crate::agent::stored;
 use crate::exit::Failure;
 
 /// A new snapshot follows after this number of bytes in the journal, or after as many as the last snapshot had.
@@ -26,16 +27,16 @@ pub(super) struct Disk {
 impl Disk {
     /// Opens the folder, and restores the tasks in it.
     pub(super) fn open(data_dir: &Path, tasks: &Attached<SocketAddr, Tasks>) -> Result<Self, Failure> {
-        let (part, saved) = Part::open(data_dir, "tasks")?;
+        let (part, saved) = Part::open(data_dir, "tasks").map_err(stored::failure)?;
         let now_ms = unix_ms();
         tasks.with(|tasks, node, now| {
             let state = saved.state.iter().map(Vec::as_slice).map(|state| state.split_first_chunk().ok_or(()));
             let state = state.map(|state| state.map(|(saved, tasks)| (u64::from_be_bytes(*saved), tasks)));
             let batches = saved.batches.iter().map(|batch| Ok((batch.generation, batch.writes.as_slice())));
             for saved in state.chain(batches) {
-                let (saved_ms, bytes) = saved.map_err(|()| part.damaged())?;
+                let (saved_ms, bytes) = saved.map_err(|()| stored::failure(part.damaged()))?;
                 let age = Duration::from_millis(now_ms.saturating_sub(saved_ms));
-                tasks.restore(node, now, age, bytes).map_err(|_| part.damaged())?;
+                tasks.restore(node, now, age, bytes).map_err(|_| stored::failure(part.damaged()))?;
             }
             tasks.track_changes();
             Ok(())
@@ -61,7 +62,7 @@ impl Disk {
             self.pending.clear();
             self.next_snapshot = 0;
         }
-        let last = written?;
+        let last = written.map_err(stored::failure)?;
         self.pending.clear();
         if self.written >= self.next_snapshot {
             let state = tasks.with(|tasks, _, now| [&unix_ms().to_be_bytes()[..], &tasks.save(now)].concat());

@@ -1,50 +1,26 @@
 //! The data folder, by which a member outlives its process: its identity, its generation, its keys and its member list.
-//!
-//! ```text
-//! lock           held by the running agent; its process id
-//! identity.json  name, id and the generation of the newest life, written before that life begins
-//! cluster        the identity of its cluster, 16 hexadecimal digits
-//! state.bin      the node's snapshot: the map, own keys included, and the member list; checksummed
-//! journal.redb   the local writes since the last snapshot at least, each on disk before it was answered
-//! journal.mark   how far the journal had come
-//! tasks/         the tasks that this member keeps, with a journal of their own
-//! ```
-//! `identity.json`, `cluster` and `state.bin` are replaced as a whole (temporary file, fsync, rename), so a crash
-//! leaves the old content or the new one.
-
-pub(super) mod atomic;
-mod disk;
-mod error;
-mod identity;
-mod journal;
-mod mark;
-mod memory;
-mod part;
-mod redb_journal;
-mod seen;
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use gossip_core::{Identity, NodeId};
 use rustix::fs::{FlockOperation, flock, statvfs};
 
-pub(crate) use journal::{Batch, Journal};
-pub(crate) use part::Part;
-pub(crate) use seen::Seen;
-
-use crate::exit::Failure;
-use error::cannot;
-use identity::Record;
-use redb_journal::RedbJournal;
+use crate::atomic;
+use crate::error::{Error, ErrorKind};
+use crate::identity::Record;
+use crate::journal::{self, Batch, Journal};
+use crate::mark::{self, Mark};
 
 const LOCK: &str = "lock";
 const IDENTITY: &str = "identity.json";
 const STATE: &str = "state.bin";
 const CLUSTER: &str = "cluster";
+/// A copy of the cluster's identity. The released format of `cluster` has no room for a checksum.
+const CLUSTER_MARK: &str = "cluster.mark";
 
 /// Writes are refused when the disk has fewer free bytes than this. That is before it is really full, so that a write
 /// is refused as a whole.
@@ -52,7 +28,7 @@ const RESERVE: u64 = 1 << 20;
 
 /// An open data folder. No other agent can open it as long as this lives.
 #[derive(Debug)]
-pub(crate) struct DataDir {
+pub struct DataDir {
     folder: PathBuf,
     /// The generation in the identity file.
     generation: AtomicU64,
@@ -63,32 +39,33 @@ pub(crate) struct DataDir {
 
 /// The content of the folder, for the life that begins now.
 #[derive(Debug)]
-pub(crate) struct Start {
-    pub(crate) name: String,
-    pub(crate) identity: Identity,
+pub struct Start {
+    /// The name of the member.
+    pub name: String,
+    /// Its id, and the generation of this life.
+    pub identity: Identity,
     /// The identity of the member's cluster, if it was ever in one.
-    pub(crate) cluster: Option<u64>,
+    pub cluster: Option<u64>,
     /// The newest snapshot, if there is one.
-    pub(crate) state: Option<Vec<u8>>,
+    pub state: Option<Vec<u8>>,
     /// Whether there was a snapshot that is missing now.
-    pub(crate) state_missing: bool,
+    pub state_missing: bool,
     /// The journal's batches, in their order: all writes since the snapshot, and perhaps older ones.
-    pub(crate) batches: Vec<Batch>,
+    pub batches: Vec<Batch>,
     /// The journal for the writes of this life.
-    pub(crate) journal: Box<dyn Journal>,
+    pub journal: Journal,
 }
 
 impl DataDir {
     /// Opens the folder, or creates it, and begins a new life in it. The new generation is higher than all before, and
     /// on disk when this returns. `name` is the name that the user gave. Without one, a new folder takes `otherwise`.
-    pub(crate) fn open(
+    pub fn open(
         folder: &Path,
         name: Option<&str>,
         otherwise: impl FnOnce() -> String,
         now_ms: u64,
-    ) -> Result<(Self, Start), Failure> {
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        made.map_err(|error| cannot("create the data folder", folder, &error))?;
+    ) -> Result<(Self, Start), Error> {
+        atomic::create_folder(folder).map_err(|error| Error::cannot("create the data folder", folder, &error))?;
         close_to_others(folder)?;
         let dir = Self {
             _lock: lock(folder)?,
@@ -102,33 +79,41 @@ impl DataDir {
             return Err(dir.identity_missing());
         }
         let last = identity.map(|bytes| dir.last_life(&bytes, name)).transpose()?;
-        let (journal, found) = RedbJournal::open(folder)?;
+        let (journal, found) = Journal::open(folder)?;
         let record = match last {
             Some(last) => dir.next_life(last, found.batches.iter().map(|batch| batch.generation).max(), now_ms)?,
             None if !found.batches.is_empty() => return Err(dir.identity_missing()),
             None => Record { name: name.map_or_else(otherwise, ToString::to_string), generation: now_ms.max(1) },
         };
         dir.write(IDENTITY, &record.encode())?;
+        cluster.map(|cluster| dir.mark_cluster(cluster)).transpose()?;
         dir.generation.store(record.generation, Ordering::Relaxed);
         // The journal removes its first batches only when a snapshot holds them, so there was one.
         let state_missing = state.is_none() && found.first > 1;
         let identity = Identity::new(NodeId::from_name(&record.name), record.generation);
         let (name, batches) = (record.name, found.batches);
-        Ok((dir, Start { name, identity, cluster, state, state_missing, batches, journal: Box::new(journal) }))
+        Ok((dir, Start { name, identity, cluster, state, state_missing, batches, journal }))
     }
 
     /// Replaces the snapshot, which `state` writes. The generation and the cluster's identity are replaced, too, if
     /// they have changed while the node ran.
-    pub(crate) fn save(
+    pub fn save(
         &self,
         name: &str,
         generation: u64,
         cluster: Option<u64>,
         state: impl FnOnce(&mut File) -> io::Result<()>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         let cluster = cluster.unwrap_or_default();
         if self.cluster.load(Ordering::Relaxed) != cluster {
+            // The old mark goes first, so that a crash never leaves two files that differ.
+            let mark = self.folder.join(CLUSTER_MARK);
+            if mark.exists() {
+                let removed = fs::remove_file(&mark).and_then(|()| atomic::sync_name(&mark));
+                removed.map_err(|error| Error::cannot("remove", &mark, &error))?;
+            }
             self.write(CLUSTER, format!("{cluster:016x}\n").as_bytes())?;
+            self.mark_cluster(cluster)?;
             self.cluster.store(cluster, Ordering::Relaxed);
         }
         if self.generation.load(Ordering::Relaxed) != generation {
@@ -136,11 +121,11 @@ impl DataDir {
             self.generation.store(generation, Ordering::Relaxed);
         }
         atomic::write_with(&self.folder, STATE, state)
-            .map_err(|error| cannot("write", &self.folder.join(STATE), &error))
+            .map_err(|error| Error::cannot("write", &self.folder.join(STATE), &error))
     }
 
     /// Checks that the disk has room for writes.
-    pub(crate) fn check_room(&self) -> Result<(), Failure> {
+    pub fn check_room(&self) -> Result<(), Error> {
         // If the file system does not report its size, a full disk shows at the write itself.
         let Ok(disk) = statvfs(&self.folder) else { return Ok(()) };
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
@@ -148,106 +133,113 @@ impl DataDir {
             return Ok(());
         }
         let (folder, free) = (self.folder.display(), free / 1024);
-        Err(Failure::failed(format!(
-            "the disk of {folder} is full: {free} KiB are free, but {} must stay free",
-            RESERVE / 1024
-        )))
+        let message =
+            format!("the disk of {folder} is full: {free} KiB are free, but {} must stay free", RESERVE / 1024);
+        Err(Error::new(ErrorKind::Full, &self.folder, message))
     }
 
     /// Total size of the files in the folder, in bytes.
-    pub(crate) fn bytes(&self) -> u64 {
-        let files = fs::read_dir(&self.folder).into_iter().flatten().flatten();
-        files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
+    pub fn bytes(&self) -> u64 {
+        size(&self.folder)
     }
 
     /// The error for a journal that the node refuses.
-    pub(crate) fn damaged_journal(&self, reason: impl std::fmt::Display) -> Failure {
-        redb_journal::refused(&self.folder, &reason.to_string())
+    pub fn damaged_journal(&self, reason: impl std::fmt::Display) -> Error {
+        journal::refused(&self.folder, &reason.to_string())
     }
 
     /// The error for a snapshot that the node refuses.
-    pub(crate) fn damaged_state(&self, reason: impl std::fmt::Display) -> Failure {
+    pub fn damaged_state(&self, reason: impl std::fmt::Display) -> Error {
         let file = self.folder.join(STATE);
-        Failure::failed(format!("{} is damaged: {reason}", file.display())).hint(
+        Error::damaged(&file, reason).hint(
             "restore it from a backup, or move it away: the agent then starts without its own keys and gets the \
              others from the members that it joins",
         )
     }
 
-    fn last_life(&self, bytes: &[u8], name: Option<&str>) -> Result<Record, Failure> {
+    fn last_life(&self, bytes: &[u8], name: Option<&str>) -> Result<Record, Error> {
         let file = self.folder.join(IDENTITY);
         let last = Record::decode(bytes).map_err(|reason| {
-            Failure::failed(format!("{} is damaged: {reason}", file.display())).hint(
+            Error::damaged(&file, reason).hint(
                 "restore it from a backup, or move the whole folder away: the agent then starts as a new member, \
                  without its former own keys",
             )
         })?;
         if let Some(name) = name.filter(|name| *name != last.name) {
             let folder = self.folder.display();
-            return Err(Failure::input(format!(
-                "the data folder {folder} belongs to `{}`, not to `{name}`",
-                last.name
-            ))
-            .hint("leave --name out, or give each member its own folder"));
+            let message = format!("the data folder {folder} belongs to `{}`, not to `{name}`", last.name);
+            return Err(Error::new(ErrorKind::WrongName, &self.folder, message)
+                .hint("leave --name out, or give each member its own folder"));
         }
         Ok(last)
     }
 
     /// Begins the next life, with a generation above the last one and above any that the journal's writes show.
-    fn next_life(&self, last: Record, written: Option<u64>, now_ms: u64) -> Result<Record, Failure> {
+    fn next_life(&self, last: Record, written: Option<u64>, now_ms: u64) -> Result<Record, Error> {
         let newest = last.generation.max(written.unwrap_or(0));
         // The generation is not below the clock either: a life without this folder took its generation from the clock.
         let generation = newest.checked_add(1).map(|next| next.max(now_ms)).ok_or_else(|| {
             let file = self.folder.join(IDENTITY);
-            Failure::failed(format!("{} is damaged: its generation is the highest possible one", file.display()))
+            Error::damaged(&file, "its generation is the highest possible one")
                 .hint("move the whole folder away: the agent then starts as a new member")
         })?;
         Ok(Record { generation, ..last })
     }
 
-    fn identity_missing(&self) -> Failure {
+    fn identity_missing(&self) -> Error {
         let identity = self.folder.join(IDENTITY);
-        Failure::failed(format!("{} is missing, but other files of the member exist", identity.display()))
+        let message = format!("{} is missing, but other files of the member exist", identity.display());
+        Error::new(ErrorKind::Damaged, &identity, message)
             .hint("restore it from a backup, or move the whole folder away: the agent then starts as a new member")
     }
 
-    fn cluster(&self) -> Result<Option<u64>, Failure> {
+    fn cluster(&self) -> Result<Option<u64>, Error> {
         let Some(bytes) = self.read(CLUSTER)? else { return Ok(None) };
         let text = std::str::from_utf8(&bytes).unwrap_or_default().trim();
         let id = u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
-        id.map(Some).ok_or_else(|| {
-            let file = self.folder.join(CLUSTER);
-            Failure::failed(format!("{} is damaged: it does not have 16 hexadecimal digits", file.display()))
-                .hint("remove it: the agent gets the identity of its cluster again when it joins")
-        })
-    }
-
-    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Failure> {
-        let file = self.folder.join(name);
-        match fs::read(&file) {
-            Ok(bytes) => Ok(Some(bytes)),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(cannot("read", &file, &error)),
+        let hint = "remove it: the agent gets the identity of its cluster again when it joins";
+        let damaged = |reason| Error::damaged(&self.folder.join(CLUSTER), reason).hint(hint);
+        let id = id.ok_or_else(|| damaged("it does not have 16 hexadecimal digits"))?;
+        match mark::read(&self.folder.join(CLUSTER_MARK)).map_err(|error| error.hint("remove it: it is only a copy"))? {
+            Some(copy) if copy != id.to_be_bytes() => Err(damaged("it differs from its copy in cluster.mark")),
+            _ => Ok(Some(id)),
         }
     }
 
-    fn write(&self, name: &str, bytes: &[u8]) -> Result<(), Failure> {
-        atomic::write(&self.folder, name, bytes).map_err(|error| cannot("write", &self.folder.join(name), &error))
+    /// Creates the copy of the cluster's identity, unless it exists.
+    fn mark_cluster(&self, id: u64) -> Result<(), Error> {
+        let mark = Mark::open(&self.folder, CLUSTER_MARK, &id.to_be_bytes());
+        mark.map(drop).map_err(|error| Error::cannot("write", &self.folder.join(CLUSTER_MARK), &error))
+    }
+
+    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
+        atomic::read(&self.folder.join(name))
+    }
+
+    fn write(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+        atomic::write(&self.folder, name, bytes)
+            .map_err(|error| Error::cannot("write", &self.folder.join(name), &error))
     }
 }
 
+fn size(folder: &Path) -> u64 {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let of = |entry: fs::DirEntry| entry.metadata().map(|it| if it.is_dir() { size(&entry.path()) } else { it.len() });
+    entries.flat_map(of).sum()
+}
+
 /// Closes the folder's files to other users, since keys can hold secrets.
-fn close_to_others(folder: &Path) -> Result<(), Failure> {
-    for file in [LOCK, IDENTITY, STATE, CLUSTER].iter().chain(&redb_journal::FILES).map(|name| folder.join(name)) {
+fn close_to_others(folder: &Path) -> Result<(), Error> {
+    for file in [LOCK, IDENTITY, STATE, CLUSTER].iter().chain(&journal::FILES).map(|name| folder.join(name)) {
         let open = fs::metadata(&file).is_ok_and(|metadata| metadata.mode() & 0o077 != 0);
         if open && let Err(error) = fs::set_permissions(&file, fs::Permissions::from_mode(0o600)) {
-            return Err(cannot("restrict access to", &file, &error));
+            return Err(Error::cannot("restrict access to", &file, &error));
         }
     }
     Ok(())
 }
 
-fn lock(folder: &Path) -> Result<File, Failure> {
+fn lock(folder: &Path) -> Result<File, Error> {
     let path = folder.join(LOCK);
     let mut file = OpenOptions::new()
         .read(true)
@@ -256,21 +248,24 @@ fn lock(folder: &Path) -> Result<File, Failure> {
         .truncate(false)
         .mode(0o600)
         .open(&path)
-        .map_err(|error| cannot("open", &path, &error))?;
+        .map_err(|error| Error::cannot("open", &path, &error))?;
     if let Err(error) = flock(&file, FlockOperation::NonBlockingLockExclusive) {
         if error != rustix::io::Errno::WOULDBLOCK {
-            return Err(cannot("lock", &path, &error.into()));
+            return Err(Error::cannot("lock", &path, &error.into()));
         }
         let mut holder = String::new();
         // The process id of the holder is a courtesy. The message is clear without it.
         let _ = file.read_to_string(&mut holder);
         let holder = holder.trim();
         let process = if holder.is_empty() { String::new() } else { format!(" (process {holder})") };
-        return Err(Failure::failed(format!("another agent{process} uses the data folder {}", folder.display()))
+        let message = format!("another agent{process} uses the data folder {}", folder.display());
+        return Err(Error::new(ErrorKind::InUse, folder, message)
             .hint("stop it, or give each agent its own folder with --data-dir"));
     }
     let id = std::process::id().to_string();
-    file.set_len(0).and_then(|()| file.write_all(id.as_bytes())).map_err(|error| cannot("write", &path, &error))?;
+    file.set_len(0)
+        .and_then(|()| file.write_all(id.as_bytes()))
+        .map_err(|error| Error::cannot("write", &path, &error))?;
     Ok(file)
 }
 
@@ -278,7 +273,7 @@ fn lock(folder: &Path) -> Result<File, Failure> {
 mod tests {
     use super::*;
 
-    fn open(folder: &Path, name: Option<&str>) -> Result<(DataDir, Start), Failure> {
+    fn open(folder: &Path, name: Option<&str>) -> Result<(DataDir, Start), Error> {
         DataDir::open(folder, name, || "generated".into(), 1000)
     }
 
@@ -303,6 +298,19 @@ mod tests {
         let (_dir, start) = open(folder.path(), None).unwrap();
         assert_eq!((start.identity.generation, start.state.as_deref()), (9001, Some(&b"state"[..])));
         assert_eq!(start.cluster, Some(7));
+    }
+
+    #[test]
+    fn a_cluster_changes_and_is_learned_again_after_its_file_was_removed() {
+        let folder = tempfile::tempdir().unwrap();
+        for (found, next) in [(None, 7), (Some(7), 8), (None, 9), (Some(9), 9)] {
+            let (dir, start) = open(folder.path(), Some("a")).unwrap();
+            assert_eq!(start.cluster, found);
+            dir.save("a", start.identity.generation, Some(next), |_| Ok(())).unwrap();
+            if next == 8 {
+                fs::remove_file(folder.path().join(CLUSTER)).unwrap();
+            }
+        }
     }
 
     #[test]
@@ -387,11 +395,11 @@ mod tests {
         };
         let (dir, start) = open(&data, Some("a")).unwrap();
         dir.save("a", start.identity.generation, Some(7), |file| file.write_all(b"state")).unwrap();
-        assert_eq!((fs::metadata(&data).unwrap().mode() & 0o777, modes()), (0o700, vec![0o600; 6]));
+        assert_eq!((fs::metadata(&data).unwrap().mode() & 0o777, modes()), (0o700, vec![0o600; 7]));
         drop((dir, start));
         fs::set_permissions(data.join(IDENTITY), fs::Permissions::from_mode(0o644)).unwrap();
         drop(open(&data, None).unwrap());
-        assert_eq!(modes(), [0o600; 6]);
+        assert_eq!(modes(), [0o600; 7]);
     }
 
     #[test]

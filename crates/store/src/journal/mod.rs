@@ -6,9 +6,11 @@
 //! Batches that no snapshot holds are kept in memory, too. After a failed fsync Linux marks pages clean that never
 //! reached the disk, older ones included. So the file is then given up, and a new one is written from memory.
 
+mod disk;
+mod memory;
+
 use std::collections::VecDeque;
 use std::fs;
-use std::io::ErrorKind;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,18 +18,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use redb::{Builder, Database, ReadableTable as _, TableDefinition};
 
-use super::atomic;
-use super::disk::Disk;
-use super::error::cannot;
-use super::journal::{Batch, Journal};
-use super::mark::{self, Mark};
-use super::memory::Memory;
-use crate::exit::Failure;
+use crate::atomic;
+use crate::error::{Error, ErrorKind};
+use crate::mark::{self, Mark};
+use disk::Disk;
+use memory::Memory;
 
 const FILE: &str = "journal.redb";
 const MARK: &str = "journal.mark";
 /// The files of the journal.
-pub(super) const FILES: [&str; 2] = [FILE, MARK];
+pub(crate) const FILES: [&str; 2] = [FILE, MARK];
 /// Name of a new journal while it is written, so that half a file is not taken for a damaged journal.
 const NEXT: &str = "next-journal.redb";
 
@@ -41,22 +41,32 @@ const CACHE: usize = 1 << 20;
 const REMOVE_COUNT: u64 = 256;
 const REMOVE_BYTES: usize = 1 << 20;
 
+/// Writes that go to disk together.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch {
+    /// The newest generation of this member among the writes. A [`Part`](crate::Part) takes any number.
+    pub generation: u64,
+    /// The writes, in the form that their layer restores.
+    pub writes: Vec<u8>,
+}
+
 /// The content of the file when it was opened.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Found {
+pub(crate) struct Found {
     /// The number of the first batch, or 0 if there is none.
-    pub(super) first: u64,
-    pub(super) batches: Vec<Batch>,
+    pub(crate) first: u64,
+    pub(crate) batches: Vec<Batch>,
 }
 
 impl Found {
-    fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> u64 {
         self.first + (self.batches.len() as u64).saturating_sub(1)
     }
 }
 
+/// The writes since the last snapshot, as numbered batches.
 #[derive(Debug)]
-pub(super) struct RedbJournal {
+pub struct Journal {
     folder: PathBuf,
     file: PathBuf,
     /// None after an error, after which redb has to be opened again.
@@ -72,36 +82,36 @@ pub(super) struct RedbJournal {
     bytes: usize,
 }
 
-impl RedbJournal {
+impl Journal {
     /// Opens the journal of a folder, or creates one, and reads it.
-    pub(super) fn open(folder: &Path) -> Result<(Self, Found), Failure> {
+    pub(crate) fn open(folder: &Path) -> Result<(Self, Found), Error> {
         let (file, mark_file) = (folder.join(FILE), folder.join(MARK));
-        let marked = match read(&mark_file)? {
-            None => None,
-            Some(bytes) => Some(mark::decode(&bytes).ok_or_else(|| damaged(&mark_file, "its number is invalid"))?),
-        };
-        let found = match read(&file)? {
-            Some(bytes) => {
-                let found = check(bytes.clone()).map_err(|reason| damaged(&file, &reason))?;
-                Disk::renew(&file, &bytes).map_err(|error| cannot("write", &file, &error))?;
-                found
-            }
+        let marked = mark::read(&mark_file).map_err(|error| error.hint(HINT))?.map(u64::from_be_bytes);
+        let bytes = atomic::read(&file)?;
+        let (found, is_clean) = match &bytes {
+            Some(bytes) => check(bytes.clone()).map_err(|reason| damaged(&file, &reason))?,
             None if marked.is_some() => return Err(missing(&file, &mark_file)),
-            None => {
-                let made = create(folder, &Arc::default(), 1, &VecDeque::new());
-                made.map_err(|refused| cannot("write", &file, &refused.into_io()))?;
-                Found::default()
-            }
+            None => (Found::default(), false),
         };
         let last = found.last();
         if let Some(marked) = marked.filter(|marked| *marked > last) {
             return Err(damaged(&file, &format!("it ends with batch {last}, but batch {marked} was written")));
         }
-        let mark = Mark::open(folder, MARK, last).map_err(|error| cannot("open", &mark_file, &error))?;
+        if bytes.is_some() && !is_clean {
+            tracing::warn!("{} needed a repair and is written again, with all its batches", file.display());
+        }
+        let kept: VecDeque<_> = found.batches.iter().cloned().collect();
+        let written = match bytes.filter(|_| is_clean) {
+            Some(bytes) => Disk::renew(&file, &bytes),
+            None => create(folder, &Arc::default(), found.first, &kept).map(drop).map_err(Refused::into_io),
+        };
+        written.map_err(|error| Error::cannot("write", &file, &error))?;
+        let mark =
+            Mark::open(folder, MARK, &last.to_be_bytes()).map_err(|error| Error::cannot("open", &mark_file, &error))?;
         let lost = Arc::default();
-        let db = Some(open(&file, &lost).map_err(|refused| damaged(&file, &refused.into_io().to_string()))?);
+        let db = Some(open(&file, &lost).map_err(|refused| Error::cannot("open", &file, &refused.into_io()))?);
         let bytes = found.batches.iter().map(|batch| batch.writes.len()).sum();
-        let (folder, first, kept) = (folder.to_path_buf(), found.first, found.batches.iter().cloned().collect());
+        let (folder, first) = (folder.to_path_buf(), found.first);
         Ok((Self { folder, file, db, lost, mark, first, last, kept, bytes }, found))
     }
 
@@ -133,7 +143,7 @@ impl RedbJournal {
         transaction.commit()?;
         (self.first, self.last, self.bytes) = (first, last, bytes);
         self.keep(batches, covered);
-        self.mark.set(last)?;
+        self.mark.set(&last.to_be_bytes())?;
         Ok(last)
     }
 
@@ -166,10 +176,13 @@ impl RedbJournal {
         (self.first, self.bytes) = (first, self.kept.iter().map(|batch| batch.writes.len()).sum());
         Ok(())
     }
-}
 
-impl Journal for RedbJournal {
-    fn append(&mut self, batches: &[Batch], covered: u64) -> Result<u64, Failure> {
+    /// Appends batches and returns the number of the last one. They are on disk when this returns. Batches up to the
+    /// number `covered` are in a snapshot and may be forgotten.
+    ///
+    /// # Errors
+    /// If the disk refuses. The batches may then be in the journal or not: append them again, which does no harm.
+    pub fn append(&mut self, batches: &[Batch], covered: u64) -> Result<u64, Error> {
         // A panic in redb must fail this write, not the agent.
         let appended = panic::catch_unwind(AssertUnwindSafe(|| self.try_append(batches, covered)));
         let error = match appended {
@@ -178,7 +191,7 @@ impl Journal for RedbJournal {
             Err(_) => std::io::Error::other("an internal check failed"),
         };
         self.db = None;
-        Err(cannot("write", &self.file, &error))
+        Err(Error::cannot("write", &self.file, &error))
     }
 }
 
@@ -218,14 +231,6 @@ fn builder() -> Builder {
     builder
 }
 
-fn read(file: &Path) -> Result<Option<Vec<u8>>, Failure> {
-    match fs::read(file) {
-        Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(cannot("read", file, &error)),
-    }
-}
-
 fn open(file: &Path, lost: &Arc<AtomicBool>) -> Result<Database, Refused> {
     Ok(builder().create_with_backend(Disk::open(file, lost)?)?)
 }
@@ -250,17 +255,17 @@ fn create(folder: &Path, lost: &Arc<AtomicBool>, first: u64, batches: &VecDeque<
     Ok(db)
 }
 
-/// Reads all batches from the bytes of a file. Fails if anything in the file is damaged.
-fn check(bytes: Vec<u8>) -> Result<Found, String> {
+/// Reads all batches from the bytes of a file, and whether the file needs no repair. Fails if a batch may be damaged.
+fn check(bytes: Vec<u8>) -> Result<(Found, bool), String> {
     if bytes.is_empty() {
         return Err("it is empty".into());
     }
     quietly(|| {
         let mut db = builder().create_with_backend(Memory::new(bytes))?;
-        if !db.check_integrity()? {
-            return Err(redb::Error::Corrupted("its checksums do not match".into()).into());
-        }
-        batches(&db)
+        // redb 2 may also repair a healthy file after a crash. It has verified the checksums of all that it keeps, and
+        // the mark shows whether that is everything.
+        let is_clean = db.check_integrity()?;
+        Ok((batches(&db)?, is_clean))
     })
 }
 
@@ -304,16 +309,17 @@ fn quietly<T>(f: impl FnOnce() -> Result<T, Refused>) -> Result<T, String> {
 }
 
 /// The error for batches that the node refuses.
-pub(super) fn refused(folder: &Path, reason: &str) -> Failure {
+pub(crate) fn refused(folder: &Path, reason: &str) -> Error {
     damaged(&folder.join(FILE), reason)
 }
 
-fn damaged(file: &Path, reason: &str) -> Failure {
-    Failure::failed(format!("{} is damaged: {reason}", file.display())).hint(HINT)
+fn damaged(file: &Path, reason: &str) -> Error {
+    Error::damaged(file, reason).hint(HINT)
 }
 
-fn missing(file: &Path, mark: &Path) -> Failure {
-    Failure::failed(format!("{} is missing, but {} exists", file.display(), mark.display())).hint(HINT)
+fn missing(file: &Path, mark: &Path) -> Error {
+    Error::new(ErrorKind::Damaged, file, format!("{} is missing, but {} exists", file.display(), mark.display()))
+        .hint(HINT)
 }
 
 const HINT: &str = "restore the whole folder from a backup, or move journal.redb and journal.mark away: the agent \
@@ -333,7 +339,7 @@ mod tests {
     /// A folder with a journal of that many batches, closed in order.
     fn folder_with(batches: u64) -> tempfile::TempDir {
         let folder = tempfile::tempdir().unwrap();
-        let (mut journal, _) = RedbJournal::open(folder.path()).unwrap();
+        let (mut journal, _) = Journal::open(folder.path()).unwrap();
         for number in 1..=batches {
             assert_eq!(journal.append(&[batch(number)], 0), Ok(number));
         }
@@ -343,45 +349,61 @@ mod tests {
     #[test]
     fn batches_come_back_in_order_life_after_life() {
         let folder = folder_with(3);
-        let (mut journal, found) = RedbJournal::open(folder.path()).unwrap();
+        let (mut journal, found) = Journal::open(folder.path()).unwrap();
         assert_eq!(found, Found { first: 1, batches: (1..=3).map(batch).collect() });
         assert_eq!(journal.append(&[batch(4), batch(5)], 0), Ok(5));
         drop(journal);
-        assert_eq!(RedbJournal::open(folder.path()).unwrap().1.batches, (1..=5).map(batch).collect::<Vec<_>>());
+        assert_eq!(Journal::open(folder.path()).unwrap().1.batches, (1..=5).map(batch).collect::<Vec<_>>());
     }
 
     #[test]
     fn covered_batches_are_removed_in_lots_and_the_newest_stays() {
         let folder = folder_with(1);
-        let (mut journal, _) = RedbJournal::open(folder.path()).unwrap();
+        let (mut journal, _) = Journal::open(folder.path()).unwrap();
         for number in 2..=REMOVE_COUNT + 1 {
             journal.append(&[batch(number)], number - 1).unwrap();
         }
         assert_eq!(journal.first, 1);
         journal.append(&[batch(0)], REMOVE_COUNT + 1).unwrap();
         drop(journal);
-        let (_, found) = RedbJournal::open(folder.path()).unwrap();
+        let (_, found) = Journal::open(folder.path()).unwrap();
         assert_eq!(found, Found { first: REMOVE_COUNT + 2, batches: vec![batch(0)] });
     }
 
     #[test]
     fn a_file_that_was_never_closed_is_opened_as_it_is() {
         let folder = folder_with(5);
-        let (mut journal, _) = RedbJournal::open(folder.path()).unwrap();
+        let (mut journal, _) = Journal::open(folder.path()).unwrap();
         journal.append(&[batch(6)], 0).unwrap();
         // Copy the files while they are open: a kill leaves them like that.
         let copy = tempfile::tempdir().unwrap();
         for name in [FILE, MARK] {
             fs::copy(folder.path().join(name), copy.path().join(name)).unwrap();
         }
-        assert_eq!(RedbJournal::open(copy.path()).unwrap().1.batches, (1..=6).map(batch).collect::<Vec<_>>());
+        assert_eq!(Journal::open(copy.path()).unwrap().1.batches, (1..=6).map(batch).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn a_crash_after_the_file_grew_and_before_the_commit_loses_nothing() {
+        let folder = folder_with(5);
+        let (mut journal, _) = Journal::open(folder.path()).unwrap();
+        journal.append(&[batch(6)], 0).unwrap();
+        for factor in [2, 4] {
+            let copy = tempfile::tempdir().unwrap();
+            let mut bytes = fs::read(folder.path().join(FILE)).unwrap();
+            bytes.resize((bytes.len() - 4096) * factor + 4096, 0);
+            fs::write(copy.path().join(FILE), bytes).unwrap();
+            fs::copy(folder.path().join(MARK), copy.path().join(MARK)).unwrap();
+            assert_eq!(Journal::open(copy.path()).unwrap().0.append(&[batch(7)], 0), Ok(7));
+            assert_eq!(Journal::open(copy.path()).unwrap().1.batches, (1..=7).map(batch).collect::<Vec<_>>());
+        }
     }
 
     /// Opens a journal whose file was changed. All batches must be there, or the file is refused by name and unchanged.
     fn all_or_refused(folder: &Path, batches: u64, what: &str) -> bool {
         let file = folder.join(FILE);
         let bytes = fs::read(&file).unwrap();
-        match RedbJournal::open(folder) {
+        match Journal::open(folder) {
             Ok((_, found)) => {
                 assert_eq!(found.batches, (1..=batches).map(batch).collect::<Vec<_>>(), "lost something: {what}");
                 true
@@ -399,7 +421,7 @@ mod tests {
     fn damage_anywhere_is_refused_or_harmless_and_never_loses_a_batch() {
         let folder = folder_with(30);
         let killed = tempfile::tempdir().unwrap();
-        let (journal, _) = RedbJournal::open(folder.path()).unwrap();
+        let (journal, _) = Journal::open(folder.path()).unwrap();
         fs::copy(folder.path().join(FILE), killed.path().join(FILE)).unwrap();
         fs::copy(folder.path().join(MARK), killed.path().join(MARK)).unwrap();
         drop(journal);
@@ -414,7 +436,9 @@ mod tests {
                 let mut bad = good.clone();
                 bad[at] ^= 0x10;
                 // Skip what is complete in memory: opening a file takes several trips to the disk.
-                if check(bad.clone()).is_ok_and(|found| found.batches.iter().cloned().eq((1..=30).map(batch))) {
+                if check(bad.clone())
+                    .is_ok_and(|(found, is_clean)| is_clean && found.batches.iter().cloned().eq((1..=30).map(batch)))
+                {
                     continue;
                 }
                 fs::write(&file, &bad).unwrap();
@@ -436,11 +460,11 @@ mod tests {
     fn a_journal_older_than_its_mark_is_refused() {
         let folder = folder_with(3);
         let old = fs::read(folder.path().join(FILE)).unwrap();
-        let (mut journal, _) = RedbJournal::open(folder.path()).unwrap();
+        let (mut journal, _) = Journal::open(folder.path()).unwrap();
         journal.append(&[batch(4)], 0).unwrap();
         drop(journal);
         fs::write(folder.path().join(FILE), old).unwrap();
-        let failure = RedbJournal::open(folder.path()).unwrap_err();
+        let failure = Journal::open(folder.path()).unwrap_err();
         assert!(failure.message.contains("ends with batch 3, but batch 4 was written"), "{}", failure.message);
     }
 
@@ -448,16 +472,16 @@ mod tests {
     fn a_journal_that_is_gone_is_missed_by_its_mark() {
         let folder = folder_with(1);
         fs::remove_file(folder.path().join(FILE)).unwrap();
-        assert!(RedbJournal::open(folder.path()).unwrap_err().message.contains("journal.redb is missing"));
+        assert!(Journal::open(folder.path()).unwrap_err().message.contains("journal.redb is missing"));
         fs::remove_file(folder.path().join(MARK)).unwrap();
-        assert_eq!(RedbJournal::open(folder.path()).unwrap().1, Found::default());
+        assert_eq!(Journal::open(folder.path()).unwrap().1, Found::default());
     }
 
     #[test]
     fn a_damaged_mark_is_refused_by_file() {
         let folder = folder_with(1);
         fs::write(folder.path().join(MARK), b"x").unwrap();
-        let failure = RedbJournal::open(folder.path()).unwrap_err();
+        let failure = Journal::open(folder.path()).unwrap_err();
         assert!(failure.message.contains("journal.mark is damaged"), "{}", failure.message);
     }
 
@@ -465,7 +489,7 @@ mod tests {
     fn what_a_crash_left_while_the_journal_was_made_is_replaced() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join(NEXT), b"half").unwrap();
-        assert_eq!(RedbJournal::open(folder.path()).unwrap().1, Found::default());
+        assert_eq!(Journal::open(folder.path()).unwrap().1, Found::default());
         assert!(!folder.path().join(NEXT).exists());
     }
 
@@ -473,7 +497,7 @@ mod tests {
     fn after_a_failed_sync_nothing_depends_on_the_old_file() {
         let folder = folder_with(3);
         let file = folder.path().join(FILE);
-        let (mut journal, _) = RedbJournal::open(folder.path()).unwrap();
+        let (mut journal, _) = Journal::open(folder.path()).unwrap();
         assert_eq!(journal.append(&[batch(4)], 2), Ok(4));
         // The disk has lost the whole file, and the system has not noticed.
         journal.lost.store(true, Ordering::Relaxed);
@@ -482,7 +506,7 @@ mod tests {
         assert_eq!(journal.append(&[batch(5)], 2), Ok(5));
         assert_eq!(journal.append(&[batch(6)], 2), Ok(6));
         drop(journal);
-        let (_, found) = RedbJournal::open(folder.path()).unwrap();
+        let (_, found) = Journal::open(folder.path()).unwrap();
         assert_eq!(found, Found { first: 3, batches: (3..=6).map(batch).collect() });
     }
 
@@ -502,7 +526,7 @@ mod tests {
     #[test]
     fn a_journal_opens_its_file_again_after_an_error() {
         let folder = folder_with(2);
-        let (mut journal, _) = RedbJournal::open(folder.path()).unwrap();
+        let (mut journal, _) = Journal::open(folder.path()).unwrap();
         journal.db = None;
         let (file, away) = (folder.path().join(FILE), folder.path().join("away"));
         fs::rename(&file, &away).unwrap();
@@ -511,6 +535,6 @@ mod tests {
         fs::rename(&away, &file).unwrap();
         assert_eq!(journal.append(&[batch(3)], 0), Ok(3));
         drop(journal);
-        assert_eq!(RedbJournal::open(folder.path()).unwrap().1.batches, (1..=3).map(batch).collect::<Vec<_>>());
+        assert_eq!(Journal::open(folder.path()).unwrap().1.batches, (1..=3).map(batch).collect::<Vec<_>>());
     }
 }

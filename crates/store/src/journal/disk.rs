@@ -49,7 +49,9 @@ impl StorageBackend for Disk {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        self.file.set_len(len)?;
+        // redb 2 cannot open a file whose header reached the disk before the length that it names.
+        self.sync_data(false)
     }
 
     fn sync_data(&self, _eventual: bool) -> io::Result<()> {

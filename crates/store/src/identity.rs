@@ -3,15 +3,13 @@
 use gossip_core::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::profile;
-
 const FORMAT: u32 = 1;
 
 /// The name of the folder's member, and the generation of its newest life.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Record {
-    pub(super) name: String,
-    pub(super) generation: u64,
+pub(crate) struct Record {
+    pub(crate) name: String,
+    pub(crate) generation: u64,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -25,7 +23,7 @@ struct Encoded {
 }
 
 impl Record {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let encoded = Encoded {
             format: FORMAT,
             name: self.name.clone(),
@@ -37,12 +35,11 @@ impl Record {
         format!("{text}\n").into_bytes()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let encoded: Encoded = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if encoded.format != FORMAT {
             return Err(format!("it has the unknown format {}", encoded.format));
         }
-        profile::check_name(&encoded.name).map_err(|failure| failure.message)?;
         let id = NodeId::from_name(&encoded.name).to_string();
         if encoded.id != id || encoded.check != check(&encoded.name, encoded.generation) {
             return Err("name, id, generation and check do not match".into());

@@ -8,8 +8,8 @@
 
 use std::collections::HashSet;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use gossip_core::NodeId;
@@ -19,9 +19,9 @@ const FILE: &str = "messages.seen";
 const OLD: &str = "messages.seen.old";
 const LEN: usize = 32;
 
-/// The open file.
+/// The ids of the last received messages, so that a restarted member does not hand those out again.
 #[derive(Debug)]
-pub(crate) struct Seen {
+pub struct Seen {
     folder: PathBuf,
     file: File,
     /// Number of ids in the file, and the maximum before a new file is begun.
@@ -31,7 +31,7 @@ pub(crate) struct Seen {
 
 impl Seen {
     /// Reads the ids that former lives received. None if there was no such life, or it was always alone.
-    pub(crate) fn read(folder: &Path) -> io::Result<Option<HashSet<MessageId>>> {
+    pub fn read(folder: &Path) -> io::Result<Option<HashSet<MessageId>>> {
         let mut seen = None;
         for name in [OLD, FILE] {
             match std::fs::read(folder.join(name)) {
@@ -44,28 +44,28 @@ impl Seen {
     }
 
     /// Opens the file, or creates it. At least the last `max` ids are kept.
-    pub(crate) fn open(folder: &Path, max: usize) -> io::Result<Self> {
-        let file = OpenOptions::new().append(true).create(true).mode(0o600).open(folder.join(FILE))?;
-        let mut len = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
-        if len % LEN > 0 {
-            // A crash may have cut off the last id.
-            len -= len % LEN;
-            file.set_len(len as u64)?;
-        }
+    pub fn open(folder: &Path, max: usize) -> io::Result<Self> {
+        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(folder.join(FILE))?;
+        // A crash may have cut off the last id. The next one overwrites it.
+        let len = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
         Ok(Self { folder: folder.to_path_buf(), file, len: len / LEN, max })
     }
 
     /// Adds an id. A full file is put aside first, and a new one begun.
-    pub(crate) fn add(&mut self, id: MessageId) -> io::Result<()> {
+    pub fn add(&mut self, id: MessageId) -> io::Result<()> {
         if self.len >= self.max {
-            std::fs::rename(self.folder.join(FILE), self.folder.join(OLD))?;
+            // The file is gone already if an earlier call failed after the rename.
+            if self.folder.join(FILE).exists() {
+                std::fs::rename(self.folder.join(FILE), self.folder.join(OLD))?;
+            }
             *self = Self::open(&self.folder, self.max)?;
         }
         let mut bytes = [0; LEN];
         bytes[..16].copy_from_slice(id.origin.as_bytes());
         bytes[16..24].copy_from_slice(&id.generation.to_be_bytes());
         bytes[24..].copy_from_slice(&id.sequence.to_be_bytes());
-        self.file.write_all(&bytes)?;
+        // The next id overwrites the half of one that a full disk took.
+        self.file.write_all_at(&bytes, (self.len * LEN) as u64)?;
         self.len += 1;
         Ok(())
     }
@@ -95,6 +95,15 @@ mod tests {
         (1..=35).for_each(|sequence| seen.add(id(sequence)).unwrap());
         let kept = Seen::read(folder.path()).unwrap().unwrap();
         assert!((26..=35).all(|sequence| kept.contains(&id(sequence))) && kept.len() <= 20, "{}", kept.len());
+    }
+
+    #[test]
+    fn half_an_id_of_a_failed_write_costs_none_of_the_later_ones() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut seen = Seen::open(folder.path(), 10).unwrap();
+        std::fs::write(folder.path().join(FILE), [9; 7]).unwrap();
+        seen.add(id(1)).unwrap();
+        assert_eq!(Seen::read(folder.path()).unwrap(), Some([id(1)].into()));
     }
 
     #[test]

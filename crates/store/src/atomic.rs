@@ -1,0 +1,87 @@
+//! Files that are replaced as a whole or not at all, and new names that survive a loss of power.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::Path;
+
+use crate::error::Error;
+
+/// Replaces `folder/name`, which only its owner can read. After a crash the file has the old content or the new one.
+pub fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    write_with(folder, name, |file| file.write_all(bytes))
+}
+
+/// As [`write()`], with a function that writes the file, and may read it.
+pub fn write_with(folder: &Path, name: &str, content: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
+    let temporary = folder.join(format!("{name}.new"));
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.read(true).write(true).create(true).truncate(true).open(&temporary)?;
+    let written = content(&mut file).and_then(|()| file.sync_all());
+    drop(file);
+    if let Err(error) = written {
+        // On a full disk, half a file must not take up the room that others need.
+        let _ = fs::remove_file(&temporary);
+        return Err(error);
+    }
+    rename(folder, &temporary, name)
+}
+
+/// Replaces `folder/name` by a file that is on disk already.
+pub(crate) fn rename(folder: &Path, file: &Path, name: &str) -> io::Result<()> {
+    let path = folder.join(name);
+    fs::rename(file, &path)?;
+    sync_name(&path)
+}
+
+/// Syncs the folder that holds `path`. A new name is on disk only after that.
+pub fn sync_name(path: &Path) -> io::Result<()> {
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    match File::open(folder) {
+        // Windows cannot open a folder. On Unix a folder may be open for writing only.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+        folder => folder?.sync_all(),
+    }
+}
+
+/// Creates a folder for its owner alone, with the missing folders above it, and syncs their names.
+#[cfg(all(unix, feature = "data-dir"))]
+pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
+    use std::os::unix::fs::DirBuilderExt as _;
+    let new: Vec<_> = folder.ancestors().take_while(|folder| !folder.exists()).collect();
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    new.into_iter().try_for_each(sync_name)
+}
+
+/// Reads a file, if it exists.
+pub(crate) fn read(file: &Path) -> Result<Option<Vec<u8>>, Error> {
+    match fs::read(file) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Error::cannot("read", file, &error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_replaces_the_file_and_leaves_nothing_beside_it() {
+        let folder = tempfile::tempdir().unwrap();
+        write(folder.path(), "f", b"old").unwrap();
+        write(folder.path(), "f", b"new").unwrap();
+        assert_eq!(fs::read(folder.path().join("f")).unwrap(), b"new");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_write_that_cannot_finish_keeps_the_old_file() {
+        let folder = tempfile::tempdir().unwrap();
+        write(folder.path(), "f", b"old").unwrap();
+        fs::create_dir(folder.path().join("f.new")).unwrap();
+        assert!(write(folder.path(), "f", b"new").is_err());
+        assert_eq!(fs::read(folder.path().join("f")).unwrap(), b"old");
+    }
+}

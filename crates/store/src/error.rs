@@ -1,0 +1,68 @@
+//! The error of this crate.
+
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
+
+/// A file or a directory that cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Error {
+    /// The kind of the problem.
+    pub kind: ErrorKind,
+    /// The file or directory.
+    pub path: PathBuf,
+    /// A sentence for the user. It names the path.
+    pub message: String,
+    /// The next step for the user.
+    pub hint: Option<String>,
+}
+
+/// The kind of an [`Error`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// A file is missing, or does not hold what was written.
+    Damaged,
+    /// The disk, a quota or a limit on the size of files leaves no room.
+    Full,
+    /// Another process has the data directory open.
+    InUse,
+    /// The data directory belongs to a member with another name.
+    WrongName,
+    /// The system refused a call for another reason.
+    Io,
+}
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, path: &Path, message: String) -> Self {
+        Self { kind, path: path.to_path_buf(), message, hint: None }
+    }
+
+    pub(crate) fn hint(self, hint: impl fmt::Display) -> Self {
+        Self { hint: Some(hint.to_string()), ..self }
+    }
+
+    pub(crate) fn damaged(path: &Path, reason: impl fmt::Display) -> Self {
+        Self::new(ErrorKind::Damaged, path, format!("{} is damaged: {reason}", path.display()))
+    }
+
+    /// The error for a call that the system refused.
+    pub(crate) fn cannot(what: &str, path: &Path, error: &io::Error) -> Self {
+        let message = format!("cannot {what} {}: {error}", path.display());
+        match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge => {
+                Self::new(ErrorKind::Full, path, message).hint("make room on the disk of the data folder")
+            }
+            _ => Self::new(ErrorKind::Io, path, message)
+                .hint("the data folder must be a folder that the agent may write to"),
+        }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,75 @@
+//! Marks: small files that say how far another file had come. A mark is written after that file's sync, so it is never
+//! too high, and without waiting for the disk. A file that ends before its mark has lost writes. Its own checks might
+//! take that for the torn end that a crash leaves behind.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Seek as _, Write as _};
+use std::path::Path;
+
+use crate::atomic;
+use crate::error::Error;
+
+/// The open file. It holds its content, and the same content with every bit flipped.
+#[derive(Debug)]
+pub(crate) struct Mark(File);
+
+impl Mark {
+    /// Opens the file, or creates it with this content. Every later content must be as long.
+    pub(crate) fn open(folder: &Path, name: &str, content: &[u8]) -> io::Result<Self> {
+        let (path, bytes) = (folder.join(name), encode(content));
+        if !path.metadata().is_ok_and(|file| file.len() == bytes.len() as u64) {
+            atomic::write(folder, name, &bytes)?;
+        }
+        OpenOptions::new().write(true).open(path).map(Self)
+    }
+
+    /// Writes a new content. It survives the process in the page cache, but a power failure may bring back an older one.
+    pub(crate) fn set(&self, content: &[u8]) -> io::Result<()> {
+        (&self.0).rewind()?;
+        (&self.0).write_all(&encode(content))
+    }
+
+    /// Waits until the content is on disk.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        self.0.sync_data()
+    }
+}
+
+/// Reads the content of a mark, if the file exists.
+pub(crate) fn read<const LEN: usize>(file: &Path) -> Result<Option<[u8; LEN]>, Error> {
+    let Some(bytes) = atomic::read(file)? else { return Ok(None) };
+    decode(&bytes).map(Some).ok_or_else(|| Error::damaged(file, "its number is invalid"))
+}
+
+fn decode<const LEN: usize>(bytes: &[u8]) -> Option<[u8; LEN]> {
+    bytes.first_chunk().copied().filter(|content| encode(content) == bytes)
+}
+
+fn encode(content: &[u8]) -> Vec<u8> {
+    content.iter().copied().chain(content.iter().map(|byte| !byte)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_is_read_as_it_was_set() {
+        let folder = tempfile::tempdir().unwrap();
+        let mark = Mark::open(folder.path(), "m", b"ab").unwrap();
+        assert_eq!(read(&folder.path().join("m")), Ok(Some(*b"ab")));
+        mark.set(b"cd").unwrap();
+        assert_eq!(read(&folder.path().join("m")), Ok(Some(*b"cd")));
+    }
+
+    #[test]
+    fn any_other_bytes_are_no_mark() {
+        let good = encode(&9_u64.to_be_bytes());
+        assert_eq!(good, [9_u64.to_be_bytes(), (!9_u64).to_be_bytes()].concat());
+        for at in 0..good.len() {
+            let mut bad = good.clone();
+            bad[at] ^= 1;
+            assert_eq!((decode::<8>(&bad), decode::<8>(&good[..at])), (None, None), "byte {at}");
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! The integration tests of this crate, as one program.
+
+#![cfg(unix)]
+
+mod damage;
