@@ -9,6 +9,7 @@ use gossip_core::{Identity, NodeId};
 use crate::cluster::KEEPERS;
 use crate::news::News;
 use crate::outbox::Sent;
+use crate::recovery::JOIN_TIME;
 use crate::store::{Book, Role};
 use crate::task::{Outcome, Record, State, TaskId};
 use crate::tasks::Tasks;
@@ -16,8 +17,6 @@ use crate::wire::Message;
 
 /// Time for workers to report to a new owner before it starts tasks.
 const GRACE: Duration = Duration::from_secs(2);
-/// The same after a restart, when other members may know better how the tasks went on.
-const RESTORED: Duration = Duration::from_secs(5);
 /// A keeper that others have replaced drops its copies after this time.
 const DROP: Duration = Duration::from_secs(60);
 /// Changes of this time may not have reached all keepers when their owner failed. It is longer than the time after which a
@@ -50,14 +49,16 @@ impl Tasks {
     }
 
     /// Handles the records that another member sent. Returns those that found no room.
-    pub(crate) fn handle_copies(&mut self, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
+    pub(crate) fn handle_copies(&mut self, from: NodeId, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
         let mut refused = Vec::new();
         for (id, record) in records {
-            if self.store.get(id).is_some() {
+            if let Some(known) = self.store.local_mut(id) {
+                known.is_from_disk = false;
                 self.merge(id, record);
             } else if !self.add(id, record) {
                 refused.push(id);
             }
+            self.note_answer(from, id);
             self.fetched(id);
         }
         self.counters.refused += refused.len() as u64;
@@ -86,8 +87,24 @@ impl Tasks {
 
     /// Puts a task back that was on disk.
     pub(crate) fn restore_record(&mut self, id: TaskId, record: Record) {
-        self.open_book(id.origin, RESTORED);
-        self.counters.refused += u64::from(!self.store.insert(id, record));
+        if let Some(known) = self.store.get(id) {
+            if record.has_ended() || record.starts > known.starts {
+                self.merge(id, record);
+            }
+            return;
+        }
+        self.open_book(id.origin, JOIN_TIME);
+        let is_open = !record.has_ended();
+        if !self.store.insert(id, Record { is_from_disk: true, ..record }) {
+            self.counters.refused += 1;
+        } else if is_open {
+            self.recovery.begin(self.now, id);
+            // Keepers that are known already are not sent the whole book later.
+            self.share(id);
+            if self.store.owns(id.origin) {
+                self.adopt(id, false);
+            }
+        }
     }
 
     fn add(&mut self, id: TaskId, record: Record) -> bool {
@@ -139,6 +156,7 @@ impl Tasks {
             if mine.state == State::Waiting && claims {
                 self.unline(id);
                 self.store.change(id, |record| (record.state, record.starts) = (theirs.state, starts));
+                self.check.get_or_insert(self.now + DROP);
             }
         } else if is_later {
             self.store.change(id, |record| {
@@ -148,7 +166,10 @@ impl Tasks {
     }
 
     /// Begins to act as the owner of a task that another member owned.
-    fn adopt(&mut self, id: TaskId, is_orderly: bool) {
+    pub(crate) fn adopt(&mut self, id: TaskId, is_orderly: bool) {
+        if self.hold(id) {
+            return;
+        }
         let Some(record) = self.store.get(id) else { return };
         match record.state {
             State::Waiting if record.task.retries == 0 && !is_orderly && !record.task.needs_permit => {
@@ -167,6 +188,7 @@ impl Tasks {
         let origins: Vec<Identity> = self.store.books.keys().copied().collect();
         origins.into_iter().for_each(|origin| self.rehome_book(origin, left));
         self.claim_runs();
+        self.review_restored();
         let promised: Vec<TaskId> = self.promises.keys().copied().collect();
         promised.into_iter().for_each(|id| self.check_promise(id));
     }
@@ -240,7 +262,10 @@ impl Tasks {
         let runs: Vec<TaskId> = self.store.running_at(worker).collect();
         for id in runs {
             let running = self.store.get(id).and_then(Record::worker);
-            if self.store.owns(id.origin) && running.is_some_and(|worker| !self.cluster.lives(worker)) {
+            if self.store.owns(id.origin)
+                && !self.is_held(id)
+                && running.is_some_and(|worker| !self.cluster.lives(worker))
+            {
                 self.lose(id, worker);
             }
         }

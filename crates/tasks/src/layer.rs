@@ -60,8 +60,12 @@ impl<P: Peer> Layer<P> for Tasks {
         self.now = now;
         self.handle_greetings();
         self.handle_books();
+        self.handle_recovery();
         while let Some(id) = self.store.take_expired(now) {
-            self.finish(id, Outcome::Expired, self.me.id, [][..].into());
+            // Only the owner knows whether the task has started. A later owner checks the expiry when it adopts the task.
+            if self.store.owns(id.origin) && !self.is_held(id) {
+                self.finish(id, Outcome::Expired, self.me.id, [][..].into());
+            }
         }
         self.store.forget(now);
         self.crew.forget_silent(now);
@@ -91,6 +95,7 @@ impl Tasks {
             self.crew.poll_timeout(self.now),
             self.outbox.poll_timeout(),
             self.check,
+            self.recovery.deadline,
             self.greetings.poll_timeout(),
         ];
         let books = self.store.books.values().filter_map(Book::poll_timeout);
@@ -107,7 +112,7 @@ impl Tasks {
             Some(Message::Take { skill, slots }) => self.give(from, skill, slots),
             Some(Message::Give { skill, more, tasks }) => self.handle_tasks(from, &skill, more, tasks),
             Some(Message::Copies(records)) => {
-                let refused = self.handle_copies(records);
+                let refused = self.handle_copies(from.id, records);
                 self.refuse(from.id, refused);
             }
             Some(Message::Reports(reports)) => {
@@ -121,6 +126,7 @@ impl Tasks {
             Some(Message::Refuse(ids)) => {
                 for id in ids {
                     self.acknowledge(from.id, id, false);
+                    self.note_answer(from.id, id);
                     self.fetched(id);
                 }
             }
@@ -161,6 +167,7 @@ impl Tasks {
             self.crew.forget(id);
             self.outbox.forget(id);
             self.greetings.forget(id);
+            self.recovery.forget(id);
             self.lines.values_mut().for_each(|line| line.forget(id));
             self.lose_runs(id);
         }

@@ -20,6 +20,7 @@ mod line;
 mod news;
 mod outbox;
 mod owner;
+mod recovery;
 mod save;
 mod send;
 mod store;

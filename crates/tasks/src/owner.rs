@@ -42,6 +42,9 @@ impl Tasks {
             record.progress = None;
             record.expiry.is_none_or(|at| at > now)
         });
+        if self.hold(id) {
+            return;
+        }
         if changed == Some(false) {
             return self.finish(id, Outcome::Expired, self.me.id, [][..].into());
         }
@@ -97,6 +100,7 @@ impl Tasks {
             has_asked = true;
         };
         self.check.get_or_insert(self.now + CHECK);
+        self.recovery.end(id);
         self.note_change(id);
         let now = self.now;
         self.store.change(id, |record| {
@@ -243,6 +247,7 @@ impl Tasks {
         let Some(record) = self.store.get(id) else { return };
         let (worker, had_ended) = (record.worker(), record.has_ended());
         self.unline(id);
+        self.recovery.end(id);
         self.store.change(id, |record| {
             (record.state, record.is_final, record.since) = (end, is_final, since);
             record.progress = None;
@@ -283,7 +288,9 @@ impl Tasks {
     /// Handles a report of a task, or passes it on to the task's owner.
     pub(crate) fn deliver(&mut self, mut report: Report) {
         let is_owner = self.is_owner(report.id);
-        if is_owner && self.store.get(report.id).is_some() {
+        // A restored task may have a result elsewhere, which its cancellation would replace.
+        let is_early = report.what == What::Cancel && !self.unanswered(report.id).is_empty();
+        if is_owner && !is_early && self.store.get(report.id).is_some() {
             return self.handle_report(report);
         }
         // An owner that does not know the task yet soon gets it from its keepers.

@@ -48,8 +48,11 @@ impl Tasks {
         encode(now, self.store.iter().map(|(id, record)| (id, Some(record)))).unwrap_or_default()
     }
 
-    /// Restores tasks that were saved some time ago. Later changes must be restored after earlier ones, and all of them
-    /// before the node joins.
+    /// Restores tasks that were saved some time ago. Later changes must be restored after earlier ones. Anything newer
+    /// that this member has learnt meanwhile stays.
+    ///
+    /// An unfinished task starts five seconds later at the earliest, and only when its other keepers have sent their copies
+    /// or have been silent for a minute.
     ///
     /// # Errors
     /// If the bytes are damaged. Tasks before the damage are restored.
@@ -64,7 +67,10 @@ impl Tasks {
             let mut reader = Reader::new(now, bytes);
             while !reader.is_empty() {
                 let (id, record) = reader.saved().ok_or(Damaged)?;
-                tasks.store.remove(id);
+                if tasks.store.get(id).is_some_and(|known| known.is_from_disk) {
+                    tasks.store.remove(id);
+                    tasks.recovery.end(id);
+                }
                 let is_of_use = id.origin.id == tasks.me.id || age < MAX_AGE;
                 if let Some(mut record) = record.filter(|_| is_of_use) {
                     record.expiry = record.expiry.map(|at| at.max(now + age).since(now + age)).map(|left| now + left);

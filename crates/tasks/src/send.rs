@@ -53,6 +53,7 @@ impl Tasks {
                 self.offer(&skill);
             }
             self.ask();
+            self.ask_keepers();
             self.queue_reports();
             let failed = self.send_notes(node);
             if failed.is_empty() {

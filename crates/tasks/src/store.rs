@@ -118,9 +118,16 @@ impl Store {
     /// Changes a record. All changes go through here, because the indexes depend on its state.
     pub(crate) fn change<R>(&mut self, id: TaskId, f: impl FnOnce(&mut Record) -> R) -> Option<R> {
         self.index(id, false);
-        let result = self.books.get_mut(&id.origin)?.records.get_mut(&id.number).map(f);
+        let record = self.local_mut(id)?;
+        record.is_from_disk = false;
+        let result = f(record);
         self.index(id, true);
-        result
+        Some(result)
+    }
+
+    /// A record, to change fields that are neither saved nor indexed.
+    pub(crate) fn local_mut(&mut self, id: TaskId) -> Option<&mut Record> {
+        self.books.get_mut(&id.origin)?.records.get_mut(&id.number)
     }
 
     /// Adds a record to the indexes, or removes it.

@@ -175,6 +175,8 @@ pub struct Record {
     pub(crate) avoid: Option<NodeId>,
     /// The permission for its next start. Only the owner that asked for it may use it.
     pub(crate) permit: Permit,
+    /// Whether the record was restored, and has neither changed nor come from another member since.
+    pub(crate) is_from_disk: bool,
 }
 
 /// The state of the permission that [`Task::needs_permit`] demands.
@@ -202,6 +204,7 @@ impl Record {
             is_final: false,
             avoid: None,
             permit: Permit::Missing,
+            is_from_disk: false,
         }
     }
 

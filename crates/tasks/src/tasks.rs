@@ -19,6 +19,7 @@ use crate::greeting::Greetings;
 use crate::line::Line;
 use crate::news::{News, SubmitError, Why};
 use crate::outbox::{Outbox, Sent};
+use crate::recovery::Recovery;
 use crate::store::Store;
 use crate::task::{MAX_PROGRESS, Permit, Record, Skill, Task, TaskId};
 use crate::wire::{Message, Report, What};
@@ -55,6 +56,7 @@ pub struct Tasks {
     pub(crate) crew: Crew,
     pub(crate) outbox: Outbox,
     pub(crate) greetings: Greetings,
+    pub(crate) recovery: Recovery,
     /// Tasks that the application wants to know about.
     pub(crate) wanted: BTreeSet<TaskId>,
     pub(crate) news: VecDeque<News>,
@@ -85,6 +87,7 @@ impl Tasks {
             crew: Crew::default(),
             outbox: Outbox::default(),
             greetings: Greetings::default(),
+            recovery: Recovery::default(),
             wanted: BTreeSet::new(),
             news: VecDeque::new(),
             counters: Counters::default(),
@@ -304,7 +307,12 @@ impl Tasks {
             workers => Why::Busy { workers },
         };
         let owner = self.cluster.home(id.origin.id).first().map_or(self.me.id, |owner| owner.id);
-        Some(if owner == self.me.id { why } else { Why::Elsewhere(owner) })
+        if owner != self.me.id {
+            return Some(Why::Elsewhere(owner));
+        }
+        // The workers are not the reason while this member is still taking the task over.
+        let is_offered = self.store.owns(id.origin) && !self.is_held(id);
+        (is_offered || !matches!(why, Why::Busy { .. })).then_some(why)
     }
 
     /// Memory that the tasks take here, in bytes.

@@ -2,5 +2,6 @@
 
 mod world;
 
+mod restarts;
 mod simulated;
 mod table;

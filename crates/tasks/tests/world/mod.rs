@@ -2,7 +2,9 @@
 
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part of it")]
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 
 use gossip_core::{Config, Event, Instant, Layer, Node};
@@ -11,6 +13,8 @@ use gossip_tasks::{News, Outcome, Skill, State, Task, TaskId, Tasks, TasksConfig
 
 pub const MS: Duration = Duration::from_millis(1);
 pub const S: Duration = Duration::from_secs(1);
+/// First byte of a message with copies.
+const COPIES: u8 = 3;
 
 /// A task, and everything that happened to it.
 #[derive(Clone, Debug)]
@@ -52,6 +56,8 @@ enum Alarm {
 pub struct Party {
     tasks: Tasks,
     takes_part: bool,
+    member: usize,
+    deaf: Rc<Cell<Option<usize>>>,
 }
 
 impl Layer<u64> for Party {
@@ -60,6 +66,10 @@ impl Layer<u64> for Party {
     }
 
     fn handle_event(&mut self, node: &mut Node<u64>, now: Instant, event: &Event<u64>) -> bool {
+        let is_copies = matches!(event, Event::Direct(direct) if direct.data.first() == Some(&COPIES));
+        if is_copies && self.deaf.get() == Some(self.member) {
+            return true;
+        }
         self.takes_part && self.tasks.handle_event(node, now, event)
     }
 
@@ -80,6 +90,8 @@ pub struct World {
     pub lab: Lab<Party>,
     /// Members that do not know the protocol.
     pub strangers: BTreeSet<usize>,
+    /// A member that drops all copies that are sent to it.
+    pub deaf: Rc<Cell<Option<usize>>>,
     pub jobs: Vec<Job>,
     pub ids: BTreeMap<TaskId, usize>,
     pub lives: BTreeMap<usize, u64>,
@@ -117,6 +129,7 @@ impl World {
         Self {
             lab: Lab::new(seed),
             strangers: BTreeSet::new(),
+            deaf: Rc::default(),
             jobs: Vec::new(),
             ids: BTreeMap::new(),
             lives: BTreeMap::new(),
@@ -136,7 +149,9 @@ impl World {
         *life += 1;
         let contact = self.lab.running().into_iter().find(|other| *other != member);
         let takes_part = !self.strangers.contains(&member);
-        let party = |node: &Node<u64>| Party { tasks: Tasks::new(node, TasksConfig::default()), takes_part };
+        let deaf = Rc::clone(&self.deaf);
+        let party =
+            |node: &Node<u64>| Party { tasks: Tasks::new(node, TasksConfig::default()), takes_part, member, deaf };
         self.lab.start(member, *life, Config::lan(), contact, party);
         if slots > 0 {
             self.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], slots)).expect("the map has room");

@@ -1,0 +1,170 @@
+//! Restored tasks. Another member may have finished one while this member was down, so the owner compares each
+//! unfinished task with the other keepers before it acts on it.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use crate::outbox::Sent;
+use crate::task::{Record, State, TaskId};
+use crate::tasks::Tasks;
+use crate::wire::Message;
+
+/// Time after a restore in which no restored task starts, so that the member can join. Also the interval of repeated questions.
+pub(crate) const JOIN_TIME: Duration = Duration::from_secs(5);
+/// The owner stops waiting for a live keeper that has answered nothing for this time.
+const MAX_SILENCE: Duration = Duration::from_secs(60);
+/// Maximum number of unanswered questions to one keeper.
+const WINDOW: usize = 32;
+
+#[derive(Debug, Default)]
+pub(crate) struct Recovery {
+    /// Restored tasks that have neither ended nor started since.
+    tasks: BTreeMap<TaskId, Restored>,
+    questions: BTreeMap<NodeId, Questions>,
+    /// End of the time to join.
+    joins_until: Option<Instant>,
+    /// When the held tasks are checked again.
+    pub(crate) deadline: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Restored {
+    /// Members that have sent their copy, or have none.
+    answered: BTreeSet<NodeId>,
+    /// Whether the owner has put off acting on the task.
+    is_held: bool,
+}
+
+/// The tasks that one keeper is asked for.
+#[derive(Debug)]
+struct Questions {
+    queued: BTreeSet<TaskId>,
+    sent: BTreeSet<TaskId>,
+    silent_since: Instant,
+}
+
+impl Recovery {
+    /// Notes that an unfinished task was restored.
+    pub(crate) fn begin(&mut self, now: Instant, id: TaskId) {
+        self.tasks.insert(id, Restored::default());
+        self.joins_until = Some(now + JOIN_TIME);
+    }
+
+    /// Notes that the record of a task is current.
+    pub(crate) fn end(&mut self, id: TaskId) {
+        self.tasks.remove(&id);
+    }
+
+    /// Drops the questions to a member that failed or restarted.
+    pub(crate) fn forget(&mut self, member: NodeId) {
+        self.questions.remove(&member);
+    }
+}
+
+impl Tasks {
+    /// The other keepers of a restored task that have not answered yet.
+    pub(crate) fn unanswered(&mut self, id: TaskId) -> Vec<NodeId> {
+        let Some(restored) = self.recovery.tasks.get(&id) else { return Vec::new() };
+        let home = self.cluster.home(id.origin.id);
+        let keepers = home.iter().map(|keeper| keeper.id);
+        keepers.filter(|keeper| *keeper != self.me.id && !restored.answered.contains(keeper)).collect()
+    }
+
+    /// Returns true if the owner must not act on a task yet. It then asks the keepers, and adopts the task later.
+    pub(crate) fn hold(&mut self, id: TaskId) -> bool {
+        let (now, unanswered) = (self.now, self.unanswered(id));
+        let recovery = &mut self.recovery;
+        let Some(restored) = recovery.tasks.get_mut(&id) else { return false };
+        let joins_until = recovery.joins_until.filter(|until| *until > now);
+        restored.is_held = joins_until.is_some() || !unanswered.is_empty();
+        if restored.is_held {
+            recovery.deadline.get_or_insert(joins_until.unwrap_or(now + JOIN_TIME));
+        }
+        for keeper in unanswered {
+            let new = || Questions { queued: BTreeSet::new(), sent: BTreeSet::new(), silent_since: now };
+            let questions = recovery.questions.entry(keeper).or_insert_with(new);
+            if !questions.sent.contains(&id) {
+                questions.queued.insert(id);
+            }
+        }
+        restored.is_held
+    }
+
+    /// Sends the questions that fit into each keeper's window.
+    pub(crate) fn ask_keepers(&mut self) {
+        let mut asked = Vec::new();
+        self.recovery.questions.retain(|keeper, questions| {
+            while questions.sent.len() < WINDOW {
+                let Some(id) = questions.queued.pop_first() else { break };
+                questions.sent.insert(id);
+                asked.push((*keeper, id));
+            }
+            !questions.sent.is_empty()
+        });
+        for (keeper, id) in asked {
+            // A member that does not know this protocol is passed over after its greeting.
+            self.greet(keeper);
+            self.say(keeper, &Message::Want(id), Sent::Note);
+        }
+    }
+
+    /// Notes that a member has sent its copy of a task, or has none.
+    pub(crate) fn note_answer(&mut self, from: NodeId, id: TaskId) {
+        if let Some(questions) = self.recovery.questions.get_mut(&from) {
+            if questions.sent.remove(&id) || questions.queued.remove(&id) {
+                questions.silent_since = self.now;
+            }
+        }
+        let Some(restored) = self.recovery.tasks.get_mut(&id) else { return };
+        restored.answered.insert(from);
+        if self.cluster.home(id.origin.id).first().is_some_and(|owner| owner.id == from) {
+            self.recovery.end(id);
+        } else {
+            self.review(id);
+        }
+    }
+
+    /// Repeats questions, and gives up on silent keepers.
+    pub(crate) fn handle_recovery(&mut self) {
+        let now = self.now;
+        if self.recovery.deadline.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        let Recovery { tasks, questions, .. } = &mut self.recovery;
+        questions.retain(|keeper, questions| {
+            questions.queued.append(&mut questions.sent);
+            let is_silent = questions.silent_since + MAX_SILENCE <= now;
+            if is_silent {
+                tasks.values_mut().for_each(|restored| _ = restored.answered.insert(*keeper));
+            }
+            !is_silent
+        });
+        self.review_restored();
+    }
+
+    /// Checks all restored tasks against their present keepers.
+    pub(crate) fn review_restored(&mut self) {
+        self.recovery.tasks.retain(|id, _| self.store.get(*id).is_some_and(|record| !record.has_ended()));
+        let ids: Vec<TaskId> = self.recovery.tasks.keys().copied().collect();
+        ids.into_iter().for_each(|id| self.review(id));
+    }
+
+    /// Adopts a held task if it may, and holds a waiting one again if it has a new keeper.
+    fn review(&mut self, id: TaskId) {
+        let Some(restored) = self.recovery.tasks.get(&id).filter(|_| self.store.owns(id.origin)) else { return };
+        let waits = |record: &Record| record.state == State::Waiting;
+        if restored.is_held {
+            self.adopt(id, false);
+        } else if self.store.get(id).is_some_and(waits) && self.hold(id) {
+            self.unline(id);
+        }
+    }
+
+    /// Whether the owner has put off acting on a restored task.
+    pub(crate) fn is_held(&self, id: TaskId) -> bool {
+        self.recovery.tasks.get(&id).is_some_and(|restored| restored.is_held)
+    }
+}
