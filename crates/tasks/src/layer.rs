@@ -30,7 +30,7 @@ impl<P: Peer> Layer<P> for Tasks {
                 }
             }
             Event::Members(changes) => {
-                if !self.handle_members(changes) {
+                if !self.handle_members(node, changes) {
                     return false;
                 }
             }
@@ -139,7 +139,7 @@ impl Tasks {
     }
 
     /// Handles changes of members. Returns false if none came or went.
-    fn handle_members<P: Peer>(&mut self, changes: &[MemberEvent<P>]) -> bool {
+    fn handle_members<P: Peer>(&mut self, node: &mut Node<P>, changes: &[MemberEvent<P>]) -> bool {
         let (mut changed, mut back, mut left) = (Vec::new(), Vec::new(), BTreeSet::new());
         for change in changes {
             let member = Identity::new(change.id, change.generation);
@@ -169,8 +169,12 @@ impl Tasks {
             self.greetings.forget(id);
             self.recovery.forget(id);
             self.lines.values_mut().for_each(|line| line.forget(id));
+            // The key may be older than the member's arrival, as in a restored store. No event reports it then.
+            self.read_advert(node, id);
             self.lose_runs(id);
         }
+        // The same holds for the advert of this member's last life. If the store refuses the change, offers come in vain.
+        _ = self.advertise(node, self.now);
         self.rehome(&left);
         back.into_iter().for_each(|id| self.welcome(id));
         true
@@ -196,7 +200,8 @@ impl Tasks {
     }
 
     fn read_advert<P: Peer>(&mut self, node: &Node<P>, id: NodeId) {
-        let advert = node.kv().get(Scope::Own(id), ADVERT).and_then(|entry| Advert::decode(entry.value));
+        let stored = || node.kv().get(Scope::Own(id), ADVERT).and_then(|entry| Advert::decode(entry.value));
+        let advert = if id == self.me.id { self.crew.advert() } else { stored() };
         self.cluster.advertise(id, advert);
     }
 }

@@ -120,3 +120,16 @@ fn restored_tasks_start_although_a_live_keeper_stays_silent() {
     world.restart_with_disk(0, &disk, S);
     assert!(world.finish(90 * S), "{}", world.explain(0));
 }
+
+#[test]
+fn a_member_with_a_restored_store_sees_the_workers_that_exist() {
+    let mut world = World::new(1, 2, 1);
+    world.restart_with_store(0);
+    world.run(5 * S);
+    let workers = |world: &mut World, member| {
+        world.with(member, |tasks, _, _| tasks.workers().map(|(id, ..)| id).collect::<Vec<_>>())
+    };
+    (0..2).for_each(|member| assert_eq!(workers(&mut world, member), [world.lab.id(1)], "at member {member}"));
+    world.submit(0, S);
+    assert!(world.finish(3 * S));
+}

@@ -167,6 +167,18 @@ impl World {
         });
     }
 
+    /// Restarts a member with the snapshot of its node. The tasks are created after the events of the restore are gone.
+    pub fn restart_with_store(&mut self, member: usize) {
+        let snapshot = self.with(member, |_, node, _| node.snapshot().to_vec());
+        self.crash(member);
+        self.start(member, 0);
+        self.with(member, |tasks, node, now| {
+            node.restore(now, &snapshot).expect("the snapshot is whole");
+            while node.poll_event().is_some() {}
+            *tasks = Tasks::new(node, TasksConfig::default());
+        });
+    }
+
     pub fn crash(&mut self, member: usize) {
         self.lab.crash(member);
         self.runs.remove(&member);
