@@ -1,6 +1,6 @@
 //! The worker's side: places for tasks, the offers of owners, and the tasks that run here.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -13,6 +13,8 @@ use crate::task::{Skill, TaskId};
 
 /// An owner that was asked for a task and gives no answer for this time is forgotten.
 const PATIENCE: Duration = Duration::from_secs(8);
+/// Maximum number of offers that are kept for a seat to come. Owners repeat the others after some time.
+const MAX_EARLY: usize = 1024;
 
 /// Something that runs tasks at this member, such as a process.
 #[derive(Debug)]
@@ -55,6 +57,8 @@ pub(crate) struct Crew {
     last_seat: u64,
     /// Owners with waiting tasks, in the order in which they are asked next.
     offers: VecDeque<(NodeId, Skill)>,
+    /// Offers for skills that no seat has. Their owners have read an old advert, and the seat may come back.
+    early: BTreeSet<(NodeId, Skill)>,
     requests: BTreeMap<NodeId, Request>,
     pub(crate) running: BTreeMap<TaskId, Run>,
     failures: Failures,
@@ -64,6 +68,7 @@ impl Crew {
     pub(crate) fn add_seat(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
         self.last_seat += 1;
         self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0 });
+        core::mem::take(&mut self.early).into_iter().for_each(|(owner, skill)| self.offered(owner, &skill, true));
         self.last_seat
     }
 
@@ -92,6 +97,8 @@ impl Crew {
             None if waits && self.seats.values().any(|seat| seat.skills.contains(skill)) => {
                 self.offers.push_back((owner, skill.clone()));
             }
+            None if !waits => _ = self.early.remove(&(owner, skill.clone())),
+            None if self.early.len() < MAX_EARLY => _ = self.early.insert((owner, skill.clone())),
             _ => (),
         }
     }
@@ -128,6 +135,7 @@ impl Crew {
     pub(crate) fn forget(&mut self, owner: NodeId) {
         self.answered(owner);
         self.offers.retain(|(other, _)| *other != owner);
+        self.early.retain(|(other, _)| *other != owner);
     }
 
     /// Forgets owners that do not answer.

@@ -41,6 +41,8 @@ impl<P: Peer> Layer<P> for Tasks {
                     _ = self.advertise(node, now);
                 } else {
                     self.read_advert(node, id);
+                    // Workers of earlier versions drop an offer that comes before their seat.
+                    self.lines.values_mut().for_each(|line| line.forget(id));
                 }
             }
             Event::Lagged(_) => {

@@ -133,3 +133,21 @@ fn a_member_with_a_restored_store_sees_the_workers_that_exist() {
     world.submit(0, S);
     assert!(world.finish(3 * S));
 }
+
+#[test]
+fn a_worker_takes_a_task_that_was_offered_before_its_seat_was_back() {
+    for seed in 1..=10 {
+        let mut world = World::new(seed, 3, 0);
+        work(&mut world, 1);
+        world.run(5 * S);
+        world.crash(1);
+        world.start(1, 0);
+        while world.with(0, |_, node, _| node.members().iter().all(|member| member.generation == 1)) {
+            world.run(S / 1000);
+        }
+        world.submit(0, S);
+        world.run(S);
+        work(&mut world, 1);
+        assert!(world.finish(3 * S), "seed {seed}");
+    }
+}
