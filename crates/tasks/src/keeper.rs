@@ -1,6 +1,6 @@
 //! Copies: who keeps the tasks of an origin, and who takes over when members come and go.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -30,8 +30,7 @@ impl Tasks {
         if !self.store.books.contains_key(&me) {
             let told = self.cluster.home(me.id).iter().copied().filter(|keeper| *keeper != me).collect();
             let role = if self.cluster.leaves { Role::Keeper } else { Role::Owner };
-            let book = Book { role, records: BTreeMap::new(), open: 0, told, drop_at: None };
-            self.store.books.insert(me, book);
+            self.store.books.insert(me, Book::new(role, told, None));
         }
     }
 
@@ -59,17 +58,38 @@ impl Tasks {
                 refused.push(id);
             }
             self.note_answer(from, id);
-            self.fetched(id);
+            self.fetched(from, id);
         }
         self.counters.refused += refused.len() as u64;
         refused
     }
 
-    /// The answer about a task that the application wants to know about.
-    pub(crate) fn fetched(&mut self, id: TaskId) {
-        if self.wanted.remove(&id) {
-            self.news.push_back(News::Fetched(id));
+    /// Asks the first keeper of a task that was not asked yet. Returns false if there is none.
+    pub(crate) fn ask_for_copy(&mut self, id: TaskId, mut asked: Vec<NodeId>) -> bool {
+        let home = self.cluster.home(id.origin.id);
+        let next = home.iter().find(|keeper| keeper.id != self.me.id && !asked.contains(&keeper.id));
+        let Some(keeper) = next.filter(|_| asked.len() < KEEPERS) else { return false };
+        asked.push(keeper.id);
+        self.wanted.insert(id, asked);
+        self.say(keeper.id, &Message::Want(id), Sent::Want(id));
+        true
+    }
+
+    /// Handles a member's answer, or its silence, about a task that the application has fetched.
+    pub(crate) fn fetched(&mut self, from: NodeId, id: TaskId) {
+        let is_known = self.store.get(id).is_some();
+        if !is_known && self.wanted.get(&id).is_some_and(|asked| asked.last() != Some(&from)) {
+            return;
         }
+        let Some(asked) = self.wanted.remove(&id) else { return };
+        // An owner that has just restarted may not have the task back yet.
+        if !is_known && self.ask_for_copy(id, asked) {
+            return;
+        }
+        if let Some(book) = self.store.books.get_mut(&id.origin).filter(|book| is_known && book.drop_at.is_some()) {
+            book.fetched.insert(id.number);
+        }
+        self.news.push_back(News::Fetched(id));
     }
 
     /// Creates the book for tasks from another life, unless there is one.
@@ -80,8 +100,7 @@ impl Tasks {
             let role = if is_owner { Role::Heir { at: self.now + grace, is_orderly: false } } else { Role::Keeper };
             let told = home.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
             let drop_at = home.iter().all(|keeper| keeper.id != self.me.id).then_some(self.now + DROP);
-            let book = Book { role, records: BTreeMap::new(), open: 0, told, drop_at };
-            self.store.books.insert(origin, book);
+            self.store.books.insert(origin, Book::new(role, told, drop_at));
         }
     }
 
@@ -112,7 +131,7 @@ impl Tasks {
         let is_recent = record.since + RECENT > self.now;
         if !self.store.insert(id, record) {
             if id.origin != self.me && self.store.books.get(&id.origin).is_some_and(|book| book.records.is_empty()) {
-                self.store.drop_book(id.origin);
+                self.store.books.remove(&id.origin);
             }
             return false;
         }
@@ -248,7 +267,7 @@ impl Tasks {
                 }
             }
         }
-        dropped.into_iter().for_each(|origin| self.store.drop_book(origin));
+        dropped.into_iter().for_each(|origin| self.store.drop_book(origin, now + DROP));
         for (origin, is_orderly) in heirs {
             let open = self.store.books.get(&origin).into_iter().flat_map(|book| &book.records);
             let open = open.filter(|(_, record)| !record.has_ended()).map(|(number, _)| *number);

@@ -129,7 +129,7 @@ impl Tasks {
                 for id in ids {
                     self.acknowledge(from.id, id, false);
                     self.note_answer(from.id, id);
-                    self.fetched(id);
+                    self.fetched(from.id, id);
                 }
             }
             Some(Message::Hello { asks: true }) => self.greet_back(from.id),

@@ -250,7 +250,7 @@ impl Tasks {
             Sent::Hello => self.greeted(to, false),
             Sent::Answer if failure == Failure::Silent => self.greet_back(to),
             Sent::Answer => self.owe_greeting(to),
-            Sent::Want(id) => self.fetched(id),
+            Sent::Want(id) => self.fetched(to, id),
             Sent::Offer(_) | Sent::Copies(_) | Sent::Note => (),
         }
     }

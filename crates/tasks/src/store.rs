@@ -39,9 +39,15 @@ pub(crate) struct Book {
     pub(crate) told: Vec<Identity>,
     /// When this member drops the book, because others keep it now.
     pub(crate) drop_at: Option<Instant>,
+    /// Numbers of the tasks that the application has fetched. They outlast the next drop.
+    pub(crate) fetched: BTreeSet<u64>,
 }
 
 impl Book {
+    pub(crate) fn new(role: Role, told: Vec<Identity>, drop_at: Option<Instant>) -> Self {
+        Self { role, records: BTreeMap::new(), open: 0, told, drop_at, fetched: BTreeSet::new() }
+    }
+
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let heir = if let Role::Heir { at, .. } = self.role { Some(at) } else { None };
         heir.into_iter().chain(self.drop_at).min()
@@ -155,13 +161,17 @@ impl Store {
         self.unsaved.iter_mut().for_each(|unsaved| _ = unsaved.insert(id));
     }
 
-    /// Removes a book.
-    pub(crate) fn drop_book(&mut self, origin: Identity) {
-        let numbers = self.books.get(&origin).map(|book| book.records.keys().copied().collect::<Vec<_>>());
-        for number in numbers.into_iter().flatten() {
-            self.remove(TaskId { origin, number });
+    /// Removes a book. Tasks that were fetched since the last drop stay until `next`.
+    pub(crate) fn drop_book(&mut self, origin: Identity, next: Instant) {
+        let Some(book) = self.books.get_mut(&origin) else { return };
+        let fetched = core::mem::take(&mut book.fetched);
+        let numbers: Vec<u64> = book.records.keys().copied().filter(|number| !fetched.contains(number)).collect();
+        let is_emptied = numbers.len() == book.records.len();
+        book.drop_at = Some(next);
+        numbers.into_iter().for_each(|number| _ = self.remove(TaskId { origin, number }));
+        if is_emptied {
+            self.books.remove(&origin);
         }
-        self.books.remove(&origin);
     }
 
     /// The tasks that a member runs, as far as is known here.
@@ -206,8 +216,7 @@ mod tests {
     fn store(max_bytes: usize) -> (Store, impl Fn(u64) -> TaskId) {
         let origin = Identity::new(NodeId::from_name("a"), 1);
         let mut store = Store::new(max_bytes);
-        let book = Book { role: Role::Owner, records: BTreeMap::new(), open: 0, told: Vec::new(), drop_at: None };
-        store.books.insert(origin, book);
+        store.books.insert(origin, Book::new(Role::Owner, Vec::new(), None));
         (store, move |number| TaskId { origin, number })
     }
 

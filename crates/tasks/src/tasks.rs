@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::ToString as _;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::hash::Hasher as _;
 
 use gossip_core::kv::{KvError, Scope};
@@ -18,11 +19,11 @@ use crate::evidence::Evidence;
 use crate::greeting::Greetings;
 use crate::line::Line;
 use crate::news::{News, SubmitError, Why};
-use crate::outbox::{Outbox, Sent};
+use crate::outbox::Outbox;
 use crate::recovery::Recovery;
 use crate::store::Store;
 use crate::task::{MAX_PROGRESS, Permit, Record, Skill, Task, TaskId};
-use crate::wire::{Message, Report, What};
+use crate::wire::{Report, What};
 
 /// Port of the messages.
 pub(crate) const PORT: u8 = 3;
@@ -57,8 +58,8 @@ pub struct Tasks {
     pub(crate) outbox: Outbox,
     pub(crate) greetings: Greetings,
     pub(crate) recovery: Recovery,
-    /// Tasks that the application wants to know about.
-    pub(crate) wanted: BTreeSet<TaskId>,
+    /// Tasks that the application wants to know about, and the members that were asked.
+    pub(crate) wanted: BTreeMap<TaskId, Vec<NodeId>>,
     pub(crate) news: VecDeque<News>,
     pub(crate) counters: Counters,
     /// Length of the longest message that every member accepts.
@@ -88,7 +89,7 @@ impl Tasks {
             outbox: Outbox::default(),
             greetings: Greetings::default(),
             recovery: Recovery::default(),
-            wanted: BTreeSet::new(),
+            wanted: BTreeMap::new(),
             news: VecDeque::new(),
             counters: Counters::default(),
             datagram: node.directs().max_len(),
@@ -257,21 +258,18 @@ impl Tasks {
         self.store.iter()
     }
 
-    /// Asks a task's owner for what it knows. [`News::Fetched`] follows, and then [`Tasks::get`] has the task for about a
-    /// minute, unless its owner does not know it either. Returns false if this member is the owner.
+    /// Asks a task's owner for what it knows. [`News::Fetched`] follows, and then [`Tasks::get`] has the task for at least a
+    /// minute, unless no keeper knows it. Returns false if nobody is asked, because this member is the owner and knows best.
     pub fn fetch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) -> bool {
         self.act(node, now, |tasks| {
-            let owner = tasks.cluster.home(id.origin.id).first().map(|owner| owner.id);
-            let Some(owner) = owner.filter(|owner| *owner != tasks.me.id) else { return false };
-            tasks.wanted.insert(id);
-            tasks.say(owner, &Message::Want(id), Sent::Want(id));
-            true
+            let knows_best = tasks.is_owner(id) && (id.origin == tasks.me || tasks.store.get(id).is_some());
+            !knows_best && tasks.ask_for_copy(id, Vec::new())
         })
     }
 
     /// Whether the answer to [`Tasks::fetch`] is still to come.
     pub fn is_fetching(&self, id: TaskId) -> bool {
-        self.wanted.contains(&id)
+        self.wanted.contains_key(&id)
     }
 
     /// Reads the id of a task as [`TaskId`] is displayed. `None` if it is invalid, or its origin is not known.

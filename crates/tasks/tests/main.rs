@@ -2,6 +2,7 @@
 
 mod world;
 
+mod fetching;
 mod restarts;
 mod simulated;
 mod table;
