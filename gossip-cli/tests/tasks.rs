@@ -93,6 +93,26 @@ fn tasks_outlive_all_agents_on_their_disks() {
 }
 
 #[test]
+fn a_task_with_fewer_copies_than_promised_says_so() {
+    let site = Site::new();
+    let submit = ["submit", "--can", "ocr", "--text", "x"];
+    let copies = |task: &Value| json!([task["copies_held"], task["copies_promised"], task["warning"].is_string()]);
+    let a = site.start("a", &[]);
+    assert_eq!(a.run(&submit).ok().stderr, "", "an agent that was never in a cluster works alone");
+    let b = site.start("b", &["--join", a.addr()]);
+    a.wait_for_alive(&["a", "b"]);
+    assert_eq!(copies(&a.ask(&submit)), json!([1, 1, false]));
+    b.kill();
+    let alone = a.run(&submit).ok();
+    assert!(alone.stderr.contains("warning: the task has 0 of 1 promised copies"), "{alone:?}");
+    assert_eq!(copies(&a.ask(&submit)), json!([0, 1, true]));
+    let batch = a.run_with_input(&["submit", "--can", "ocr", "--each-line"], "x\ny\n").ok();
+    assert_eq!((batch.stdout.lines().count(), batch.stderr.matches("0 of 1 promised copies").count()), (2, 1));
+    a.run(&["task", "cancel", alone.stdout.trim()]).ok();
+    assert!(a.run(&["task", "retry", alone.stdout.trim()]).ok().stderr.contains("0 of 1 promised copies"));
+}
+
+#[test]
 fn answers_fit_the_openapi_document() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);

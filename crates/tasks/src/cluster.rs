@@ -182,6 +182,19 @@ impl Cluster {
         if let Some(home) = self.homes.get(&origin) {
             return Arc::clone(home);
         }
+        if self.homes.len() >= MAX_HOMES {
+            self.homes.clear();
+        }
+        let home = self.peek_home(origin);
+        self.homes.insert(origin, Arc::clone(&home));
+        home
+    }
+
+    /// The same as [`Self::home`], but the answer is not remembered.
+    pub(crate) fn peek_home(&self, origin: NodeId) -> Arc<[Identity]> {
+        if let Some(home) = self.homes.get(&origin) {
+            return Arc::clone(home);
+        }
         let mut best: Vec<(Reverse<u64>, Identity)> = Vec::with_capacity(KEEPERS + 1);
         for (id, generation) in &self.live {
             let is_last = self.live.len() == self.passed_over.len() + 1;
@@ -195,12 +208,7 @@ impl Cluster {
                 best.truncate(KEEPERS);
             }
         }
-        if self.homes.len() >= MAX_HOMES {
-            self.homes.clear();
-        }
-        let home: Arc<[Identity]> = best.into_iter().map(|(_, member)| member).collect();
-        self.homes.insert(origin, Arc::clone(&home));
-        home
+        best.into_iter().map(|(_, member)| member).collect()
     }
 
     pub(crate) fn forget_homes(&mut self) {

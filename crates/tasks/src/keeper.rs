@@ -53,6 +53,7 @@ impl Tasks {
         for (id, record) in records {
             if let Some(known) = self.store.local_mut(id) {
                 known.is_from_disk = false;
+                known.missing.retain(|missing| missing.keeper != from);
                 self.merge(id, record);
             } else if !self.add(id, record) {
                 refused.push(id);
@@ -234,13 +235,26 @@ impl Tasks {
             if home.iter().all(|keeper| keeper.id != me) { Some(book.drop_at.unwrap_or(now + DROP)) } else { None };
         // One member sends a new owner everything. The last keeper sends only what must not be lost.
         let sends_all = is_owner || before == Role::Owner || home.get(1).is_some_and(|second| second.id == me);
+        if told != receivers {
+            for (number, record) in &mut book.records {
+                record.missing.retain(|missing| receivers.iter().any(|keeper| keeper.id == missing.keeper));
+                for new in receivers.iter().filter(|keeper| is_owner && !told.contains(keeper)) {
+                    record.note_missing(new.id, now, false);
+                    // An answer from the keeper's last life counts no more.
+                    self.promises.get_mut(&TaskId { origin, number: *number }).map(|answered| answered.remove(&new.id));
+                }
+            }
+        }
         for receiver in receivers.into_iter().take(count) {
             let is_told = told.contains(&receiver);
             if is_told && !is_new_owner {
                 continue;
             }
-            let belongs =
-                |record: &Record| record.since + RECENT > now || !is_told && (sends_all || !record.has_ended());
+            let belongs = |record: &Record| {
+                record.since + RECENT > now
+                    || !record.missing.is_empty()
+                    || !is_told && (sends_all || !record.has_ended())
+            };
             let numbers = book.records.iter().filter(|(_, record)| belongs(record)).map(|(number, _)| *number);
             self.outbox.copy(receiver.id, numbers.map(|number| TaskId { origin, number }));
         }
@@ -292,10 +306,9 @@ impl Tasks {
 
     /// A member has a copy of a new task, or refuses it.
     pub(crate) fn acknowledge(&mut self, from: NodeId, id: TaskId, is_kept: bool) {
-        if let Some(promise) = self.promises.get_mut(&id) {
-            if promise.answered.insert(from) || !is_kept {
-                promise.refused += usize::from(!is_kept);
-            }
+        self.note_copy(from, id, is_kept);
+        if let Some(answered) = self.promises.get_mut(&id) {
+            answered.insert(from);
             self.check_promise(id);
         }
     }
@@ -303,13 +316,13 @@ impl Tasks {
     /// Tells the application once a new task has all its copies.
     pub(crate) fn check_promise(&mut self, id: TaskId) {
         let home = self.cluster.home(id.origin.id);
-        let Some(promise) = self.promises.get(&id) else { return };
+        let Some(answered) = self.promises.get(&id) else { return };
         let mut others = home.iter().filter(|keeper| keeper.id != self.me.id);
-        let keeps = |id: NodeId| promise.answered.contains(&id) && self.greetings.has_heard(id);
+        let keeps = |id: NodeId| answered.contains(&id) && self.greetings.has_heard(id);
         if others.all(|keeper| keeps(keeper.id)) {
-            let copies = promise.answered.len().saturating_sub(promise.refused);
+            let copies = self.held(id);
             self.promises.remove(&id);
-            self.store.change(id, |record| record.copies = Some(copies));
+            self.store.change(id, |record| record.copies = copies);
             self.news.push_back(News::Kept(id));
         }
     }

@@ -10,6 +10,7 @@ extern crate std;
 mod auction;
 mod cluster;
 mod config;
+mod copies;
 mod counters;
 mod crew;
 mod evidence;
@@ -31,6 +32,7 @@ mod worker;
 
 pub use cluster::Advert;
 pub use config::TasksConfig;
+pub use copies::Copies;
 pub use counters::Counters;
 pub use evidence::Evidence;
 pub use news::{News, SubmitError, Why};

@@ -37,7 +37,8 @@ pub enum News {
         /// Number of the start, from 1.
         start: u32,
     },
-    /// A task that was submitted here is kept by as many members as there should be.
+    /// All live keepers of a task that was submitted here have answered. [`crate::Tasks::copies`] tells whether they are
+    /// as many as promised.
     Kept(TaskId),
     /// The answer to [`crate::Tasks::fetch`] has come.
     Fetched(TaskId),

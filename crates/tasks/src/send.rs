@@ -162,10 +162,15 @@ impl Tasks {
         writer.bytes.push(COPIES);
         for id in self.outbox.copies(to) {
             let before = writer.bytes.len();
-            let Some(record) = self.store.get(id) else {
+            let Some(record) = self.store.local_mut(id) else {
                 ids.push(id);
                 continue;
             };
+            record
+                .missing
+                .iter_mut()
+                .filter(|missing| missing.keeper == to)
+                .for_each(|missing| missing.is_refused = false);
             writer.record(id, record);
             if writer.bytes.len() > self.datagram && before > 1 {
                 writer.bytes.truncate(before);

@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::cmp::Reverse;
 use core::fmt;
@@ -10,6 +11,8 @@ use core::str::FromStr;
 use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
+
+use crate::copies::Missing;
 
 /// Maximum length of the text about a task's progress, in bytes.
 pub(crate) const MAX_PROGRESS: usize = 200;
@@ -177,6 +180,8 @@ pub struct Record {
     pub(crate) permit: Permit,
     /// Whether the record was restored, and has neither changed nor come from another member since.
     pub(crate) is_from_disk: bool,
+    /// Keepers that hold no copy, as far as the owner knows.
+    pub(crate) missing: Vec<Missing>,
 }
 
 /// The state of the permission that [`Task::needs_permit`] demands.
@@ -205,6 +210,7 @@ impl Record {
             avoid: None,
             permit: Permit::Missing,
             is_from_disk: false,
+            missing: Vec::new(),
         }
     }
 

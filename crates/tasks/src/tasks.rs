@@ -30,13 +30,6 @@ pub(crate) const PORT: u8 = 3;
 /// Key of a worker's advert, in its own scope.
 pub(crate) const ADVERT: &[u8] = b"work";
 
-/// A submission that not all keepers have acknowledged yet.
-#[derive(Debug, Default)]
-pub(crate) struct Promise {
-    pub(crate) answered: BTreeSet<NodeId>,
-    pub(crate) refused: usize,
-}
-
 /// The tasks that a member submits, keeps and runs: see the [crate documentation](crate).
 #[derive(Debug)]
 pub struct Tasks {
@@ -45,7 +38,8 @@ pub struct Tasks {
     pub(crate) now: Instant,
     pub(crate) cluster: Cluster,
     pub(crate) store: Store,
-    pub(crate) promises: BTreeMap<TaskId, Promise>,
+    /// Submissions that not all keepers have answered yet, and the members that have.
+    pub(crate) promises: BTreeMap<TaskId, BTreeSet<NodeId>>,
     /// Waiting tasks that this member owns.
     pub(crate) lines: BTreeMap<Skill, Line>,
     /// Skills whose line has changed.
@@ -102,7 +96,7 @@ impl Tasks {
         tasks
     }
 
-    /// Submits a task. [`News::Kept`] follows once it is safe, [`News::Ended`] once it is over.
+    /// Submits a task. [`News::Kept`] follows once its keepers have answered, [`News::Ended`] once it is over.
     ///
     /// # Errors
     /// See [`SubmitError`].
@@ -116,12 +110,16 @@ impl Tasks {
         self.act(node, now, |tasks| {
             let id = TaskId { origin: tasks.me, number: tasks.last + 1 };
             tasks.open_own_book();
-            if !tasks.store.insert(id, Record::new(task, now)) {
+            let (mut record, home) = (Record::new(task, now), tasks.cluster.home(tasks.me.id));
+            home.iter()
+                .filter(|keeper| keeper.id != tasks.me.id)
+                .for_each(|keeper| record.note_missing(keeper.id, now, false));
+            if !tasks.store.insert(id, record) {
                 return Err(SubmitError::Full { max: tasks.config.max_bytes });
             }
             tasks.last += 1;
             tasks.counters.submitted += 1;
-            tasks.promises.insert(id, Promise::default());
+            tasks.promises.insert(id, BTreeSet::new());
             tasks.wait(id);
             tasks.share(id);
             tasks.check_promise(id);

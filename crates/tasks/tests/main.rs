@@ -3,6 +3,7 @@
 mod world;
 
 mod fetching;
+mod health;
 mod restarts;
 mod simulated;
 mod table;

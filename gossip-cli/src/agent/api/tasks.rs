@@ -109,7 +109,7 @@ async fn submit_task(state: &State, task: Task) -> Result<Answer, ApiError> {
     match tokio::time::timeout(SAFE, safe).await {
         Ok(kept) => kept.map_err(|_| stopped())?.map_err(|failure| {
             Failure::unacknowledged(format!("submitted as {id}, but not saved here: {}", failure.message))
-                .hint("the task runs all the same, and other members have copies")
+                .hint("the task runs all the same: `gossip tasks --json` shows its copies")
         })?,
         Err(_) => {
             let failure = Failure::unacknowledged(format!("submitted as {id}, but not all copies were made in time"));

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use gossip_core::{Instant, Node, NodeId};
-use gossip_tasks::{Advert, Evidence, Outcome, Record, State, TaskId, Tasks, Why};
+use gossip_tasks::{Advert, Copies, Evidence, Outcome, Record, State, TaskId, Tasks, Why};
 use serde_json::{Map, Value, json};
 
 use crate::digits::put_text;
@@ -23,7 +23,7 @@ pub(in crate::agent) fn row(
     let members = node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = tasks.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
-    let why = tasks.why(id);
+    let (why, copies) = (tasks.why(id), tasks.copies(node, id));
     let record = tasks.get(id)?;
     let worker = match &record.state {
         State::Waiting => None,
@@ -37,6 +37,9 @@ pub(in crate::agent) fn row(
         "can": &*record.task.skill,
         "owner": keepers.first(),
         "copies": keepers.get(1..).unwrap_or_default(),
+        "copies_held": copies.map(|copies| copies.held),
+        "copies_promised": copies.map(|copies| copies.promised),
+        "warning": copies.filter(Copies::is_short).map(shortage),
         "worker": worker.map(name),
         "try": record.starts,
         "retries": record.task.retries,
@@ -50,6 +53,11 @@ pub(in crate::agent) fn row(
         put_text(row, "result", result);
     }
     Some(row)
+}
+
+fn shortage(Copies { held, promised }: Copies) -> String {
+    let risk = if held == 0 { "only this agent has it" } else { "too few members can keep it" };
+    format!("the task has {held} of {promised} promised copies: {risk}")
 }
 
 fn state(record: &Record) -> &'static str {

@@ -101,5 +101,6 @@ impl Mesh {
 }
 
 fn state(task: &Value) -> String {
-    format!("The task is {}.", task["state"].as_str().unwrap_or("unknown"))
+    let warning = task["warning"].as_str().map(|warning| format!(" Warning: {warning}.")).unwrap_or_default();
+    format!("The task is {}.{warning}", task["state"].as_str().unwrap_or("unknown"))
 }

@@ -12,7 +12,7 @@ pub(super) use card::card;
 pub(super) use submit::submit;
 pub(super) use work::work;
 
-use self::result::{seconds, show_result, watch};
+use self::result::{seconds, show_result, warn_of_copies, watch};
 use super::http::{Client, Query};
 use super::show::text;
 use crate::args::{TaskCommand, TasksArgs};
@@ -83,6 +83,7 @@ pub(super) async fn task(client: &Client, command: TaskCommand, json: bool) -> R
         }
         TaskCommand::Retry { task } => {
             let answer = client.post("/v1/tasks/retry", &json!({ "task": task })).await?;
+            warn_of_copies(&answer, "");
             if json { output::json(&answer) } else { output::line(&text(&answer["task"])) }
         }
         TaskCommand::Progress { task, text } => {

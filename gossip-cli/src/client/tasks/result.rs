@@ -23,6 +23,14 @@ pub(super) async fn watch(client: &Client, task: &str, on_change: impl Fn(&Value
     Ok(last)
 }
 
+/// Warns on standard error if a new task has fewer copies than promised.
+pub(super) fn warn_of_copies(task: &Value, prefix: &str) {
+    if let Some(warning) = task["warning"].as_str() {
+        let hint = "copies follow when members are back; `gossip members` shows who is missing";
+        output::warn(&format!("{prefix}{}\nhint: {hint}", printable(warning)));
+    }
+}
+
 /// Prints the output of a task. Fails with the reason if it was not done.
 pub(super) fn show_result(task: &Value, json: bool) -> Result<(), Failure> {
     let failure = failure(task);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::result::{failure, result, show_result, watch};
+use super::result::{failure, result, show_result, warn_of_copies, watch};
 use crate::args::{Choice, SubmitArgs};
 use crate::client::http::Client;
 use crate::client::input::{file_or_stdin, put_bytes};
@@ -34,6 +34,7 @@ pub(in crate::client) async fn submit(socket: PathBuf, args: &SubmitArgs, json: 
         None => file_or_stdin(&args.file)?,
     };
     let task = client.post("/v1/tasks", &request(args, input)).await?;
+    warn_of_copies(&task, "");
     if !args.wait {
         return if json { output::json(&task) } else { output::line(&text(&task["task"])) };
     }
@@ -67,9 +68,16 @@ fn request(args: &SubmitArgs, input: Vec<u8>) -> Value {
     body
 }
 
+/// The state that the lines of a batch share.
+struct Batch {
+    client: Client,
+    /// A batch warns once about missing copies. With `--json` each task has its own warning.
+    warning: Once,
+}
+
 /// Submits each line of the input. Prints the ids in the order of the lines, or the results as they come.
 async fn each_line(client: Client, args: &SubmitArgs, json: bool) -> Result<(), Failure> {
-    let (client, mut lines) = (Arc::new(client), lines(&args.file)?);
+    let (batch, mut lines) = (Arc::new(Batch { client, warning: Once::new() }), lines(&args.file)?);
     let (mut tasks, mut ids) = (JoinSet::new(), BTreeMap::new());
     let (mut read, mut printed, mut failed, mut is_over) = (0_u64, 0_u64, 0_u64, false);
     let bar = ProgressBar::new(0).with_style(style("{bar:30} {pos}/{len} {elapsed} {msg}"));
@@ -82,7 +90,7 @@ async fn each_line(client: Client, args: &SubmitArgs, json: bool) -> Result<(), 
                 Some(line) => {
                     read += 1;
                     bar.set_length(read);
-                    tasks.spawn(one_line(Arc::clone(&client), request(args, line?.into_bytes()), read, args.wait));
+                    tasks.spawn(one_line(Arc::clone(&batch), request(args, line?.into_bytes()), read, args.wait));
                 }
                 None => is_over = true,
             },
@@ -111,15 +119,19 @@ async fn each_line(client: Client, args: &SubmitArgs, json: bool) -> Result<(), 
 }
 
 /// Submits a line, and perhaps waits for its end. The answer has the number of the line.
-async fn one_line(client: Arc<Client>, body: Value, line: u64, wait: bool) -> (u64, Result<Value, Failure>) {
+async fn one_line(batch: Arc<Batch>, body: Value, line: u64, wait: bool) -> (u64, Result<Value, Failure>) {
+    let client = &batch.client;
     let submitted = loop {
         match client.post("/v1/tasks", &body).await {
             Err(failure) if failure.code == Code::Busy => tokio::time::sleep(PAUSE).await,
             other => break other,
         }
     };
+    if let Some(task) = submitted.as_ref().ok().filter(|task| task["warning"].is_string()) {
+        batch.warning.call_once(|| warn_of_copies(task, &format!("line {line}, and maybe later ones: ")));
+    }
     let ended = match submitted {
-        Ok(task) if wait => watch(&client, &text(&task["task"]), |_| ()).await,
+        Ok(task) if wait => watch(client, &text(&task["task"]), |_| ()).await,
         other => other,
     };
     let numbered = ended.map(|mut task| {
