@@ -171,6 +171,10 @@ impl Cluster {
         self.live.keys().copied()
     }
 
+    pub(crate) fn is_live(&self, member: NodeId) -> bool {
+        self.live.contains_key(&member)
+    }
+
     /// Whether this life of a member goes on.
     pub(crate) fn lives(&self, member: Identity) -> bool {
         self.live.get(&member.id) == Some(&member.generation)

@@ -205,6 +205,10 @@ impl Tasks {
 
     /// Moves the records to where they belong, after members came or went. `left` are members that left in good order.
     pub(crate) fn rehome(&mut self, left: &BTreeSet<NodeId>) {
+        let keepers = self.cluster.home(self.me.id).len();
+        if keepers != self.keepers_changed.0 {
+            self.keepers_changed = (keepers, Some(self.now));
+        }
         let origins: Vec<Identity> = self.store.books.keys().copied().collect();
         origins.into_iter().for_each(|origin| self.rehome_book(origin, left));
         self.claim_runs();

@@ -73,6 +73,7 @@ impl<P: Peer> Layer<P> for Tasks {
         self.crew.forget_silent(now);
         self.award();
         self.check_runs();
+        self.probe_workers();
         self.repeat_copies();
         let due = self.lines.iter().filter(|(_, line)| line.round().is_some_and(|at| at <= now));
         self.stirred.extend(due.map(|(skill, _)| skill.clone()));
@@ -97,6 +98,7 @@ impl Tasks {
             self.crew.poll_timeout(self.now),
             self.outbox.poll_timeout(),
             self.check,
+            self.probe,
             self.recovery.deadline,
             self.greetings.poll_timeout(),
         ];
@@ -170,6 +172,7 @@ impl Tasks {
             self.outbox.forget(id);
             self.greetings.forget(id);
             self.recovery.forget(id);
+            self.unreachable.remove(&id);
             self.lines.values_mut().for_each(|line| line.forget(id));
             // The key may be older than the member's arrival, as in a restored store. No event reports it then.
             self.read_advert(node, id);

@@ -27,6 +27,7 @@ mod send;
 mod store;
 mod task;
 mod tasks;
+mod trouble;
 mod wire;
 mod worker;
 
@@ -39,3 +40,4 @@ pub use news::{News, SubmitError, Why};
 pub use save::Damaged;
 pub use task::{InvalidSkill, Outcome, Record, Skill, State, Task, TaskId};
 pub use tasks::Tasks;
+pub use trouble::Trouble;

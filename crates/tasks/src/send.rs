@@ -202,6 +202,13 @@ impl Tasks {
         if let Sent::Copies(_) = sent {
             self.outbox.copies_settled(id.to);
         }
+        match result {
+            Ok(()) => _ = self.unreachable.remove(&id.to),
+            Err(Undelivered::NoAnswer | Undelivered::InboxFull) if matches!(sent, Sent::Offer(_) | Sent::Give(..)) => {
+                self.note_unreachable(id.to);
+            }
+            Err(_) => (),
+        }
         match (result, sent) {
             (Ok(()), Sent::Copies(ids)) => ids.into_iter().for_each(|task| self.acknowledge(id.to, task, true)),
             (Ok(()), Sent::Reports(reports)) => {

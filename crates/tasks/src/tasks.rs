@@ -52,6 +52,12 @@ pub struct Tasks {
     pub(crate) outbox: Outbox,
     pub(crate) greetings: Greetings,
     pub(crate) recovery: Recovery,
+    /// Workers that take no messages, and since when.
+    pub(crate) unreachable: BTreeMap<NodeId, Instant>,
+    /// When they are probed next.
+    pub(crate) probe: Option<Instant>,
+    /// Number of keepers for each task, and when it changed last.
+    pub(crate) keepers_changed: (usize, Option<Instant>),
     /// Tasks that the application wants to know about, and the members that were asked.
     pub(crate) wanted: BTreeMap<TaskId, Vec<NodeId>>,
     pub(crate) news: VecDeque<News>,
@@ -83,6 +89,9 @@ impl Tasks {
             outbox: Outbox::default(),
             greetings: Greetings::default(),
             recovery: Recovery::default(),
+            unreachable: BTreeMap::new(),
+            probe: None,
+            keepers_changed: (0, None),
             wanted: BTreeMap::new(),
             news: VecDeque::new(),
             counters: Counters::default(),

@@ -1,7 +1,7 @@
 //! A member says when tasks lack copies, or a worker cannot be reached.
 
-use crate::world::{S, World};
-use gossip_tasks::{Copies, Tasks, TasksConfig};
+use crate::world::{S, World, skill};
+use gossip_tasks::{Copies, Tasks, TasksConfig, Trouble};
 
 /// Submits a task at member 0, and returns its copies once it is kept.
 fn copies_when_kept(world: &mut World) -> Copies {
@@ -54,4 +54,66 @@ fn a_full_keeper_holds_no_copy() {
     let job = world.submit(0, S);
     world.run(S);
     assert_eq!(copies(&mut world, job), Copies { held: 1, promised: 2 });
+}
+
+fn troubles(world: &mut World, member: usize) -> Vec<Trouble> {
+    world.with(member, |tasks, node, now| tasks.troubles(node, now))
+}
+
+#[test]
+fn there_is_no_trouble_while_all_works() {
+    for members in [1, 2, 5] {
+        let mut world = World::new(1, members, 1);
+        for step in 0..300 {
+            if step % 5 == 0 {
+                world.submit(step % members, 2 * S);
+            }
+            if step == 100 {
+                world.start(members, 1);
+            }
+            world.run(S / 10);
+            (0..members).for_each(|member| assert_eq!(troubles(&mut world, member), [], "step {step}"));
+        }
+    }
+}
+
+#[test]
+fn missing_copies_are_a_trouble_until_they_are_made() {
+    let mut world = World::new(1, 3, 0);
+    (0..2).for_each(|_| _ = world.submit(0, S));
+    world.run(5 * S);
+    let crashed = world.lab.now();
+    world.crash(1);
+    world.run(20 * S);
+    let found = troubles(&mut world, 0);
+    assert!(matches!(found[..], [Trouble::TooFewCopies { tasks: 2, since }] if since > crashed), "{found:?}");
+    world.start(3, 0);
+    world.run(20 * S);
+    assert_eq!(troubles(&mut world, 0), []);
+    // A keeper is alive, but the owner does not reach it.
+    world.lab.network.reaches = Box::new(|from, to| (from, to) != (0, 3));
+    world.submit(0, S);
+    world.run(12 * S);
+    assert!(matches!(troubles(&mut world, 0)[..], [Trouble::TooFewCopies { tasks: 1, .. }]));
+    world.lab.network.reaches = Box::new(|_, _| true);
+    world.run(10 * S);
+    assert_eq!(troubles(&mut world, 0), []);
+}
+
+#[test]
+fn an_unreachable_worker_is_a_trouble_until_it_answers() {
+    let mut world = World::new(1, 4, 0);
+    world.with(3, |tasks, node, now| tasks.work(node, now, &[skill()], 1)).unwrap();
+    world.run(5 * S);
+    world.lab.network.reaches = Box::new(|from, to| (from, to) != (0, 3));
+    let job = world.submit(0, S);
+    world.run(8 * S);
+    let (id, worker) = (world.id(job), world.lab.id(3));
+    world.with(0, |tasks, node, now| tasks.cancel(node, now, id));
+    world.run(20 * S);
+    let found = troubles(&mut world, 0);
+    assert!(matches!(found[..], [Trouble::UnreachableWorker { worker: named, .. }] if named == worker), "{found:?}");
+    world.lab.network.reaches = Box::new(|_, _| true);
+    world.run(6 * S);
+    assert_eq!(troubles(&mut world, 0), []);
 }

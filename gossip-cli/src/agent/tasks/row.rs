@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use gossip_core::{Instant, Node, NodeId};
-use gossip_tasks::{Advert, Copies, Evidence, Outcome, Record, State, TaskId, Tasks, Why};
+use gossip_tasks::{Advert, Copies, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Why};
 use serde_json::{Map, Value, json};
 
 use crate::digits::put_text;
@@ -47,7 +47,7 @@ pub(in crate::agent) fn row(
         "age_ms": ms(record.submitted),
         "state_ms": ms(record.since),
         "progress": record.progress,
-        "why": why.map(|why| reason(why, &record.task.skill, name)).or_else(|| complaint(record)),
+        "why": why.map(|why| reason(why, &record.task.skill, tasks, name)).or_else(|| complaint(record)),
     });
     if let (true, State::Ended { result, .. }, Value::Object(row)) = (result, &record.state, &mut row) {
         put_text(row, "result", result);
@@ -79,7 +79,12 @@ fn complaint(record: &Record) -> Option<String> {
     text.lines().next().map(str::to_owned)
 }
 
-fn reason(why: Why, skill: &str, name: impl Fn(NodeId) -> String) -> String {
+fn reason(why: Why, skill: &Skill, tasks: &Tasks, name: impl Fn(NodeId) -> String) -> String {
+    let mut workers =
+        tasks.workers().filter(|(id, advert, _)| tasks.is_unreachable(*id) && advert.skills.contains(skill));
+    if let (Why::Busy { .. }, Some((worker, ..))) = (why, workers.next()) {
+        return format!("{} can \"{skill}\", but does not answer this agent", name(worker));
+    }
     match why {
         Why::NoPermit => "the committee has not permitted the start yet".into(),
         Why::NoWorker => format!("no live member can \"{skill}\""),

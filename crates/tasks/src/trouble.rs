@@ -1,0 +1,95 @@
+//! Health: workers that cannot be reached, and tasks with too few copies.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer, Status};
+
+use crate::copies::{Missing, promised};
+use crate::outbox::Sent;
+use crate::store::Role;
+use crate::task::Record;
+use crate::tasks::Tasks;
+use crate::wire::Message;
+
+/// A copy that is on its way counts as missing after this time.
+const COPY_TIME: Duration = Duration::from_secs(10);
+/// Interval of probes to an unreachable worker.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Something that does not work, from [`Tasks::troubles`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Trouble {
+    /// A live member advertises work, but does not acknowledge offers or tasks. It is probed until it answers.
+    UnreachableWorker {
+        /// The member.
+        worker: NodeId,
+        /// When the first message to it was given up.
+        since: Instant,
+    },
+    /// Unfinished tasks that this member owns have too few copies, because keepers are down, full or silent. Members that
+    /// have left the cluster are not missed here.
+    TooFewCopies {
+        /// Number of such tasks.
+        tasks: usize,
+        /// When the first of them lost a copy.
+        since: Instant,
+    },
+}
+
+impl Trouble {
+    /// When the trouble began.
+    pub fn since(&self) -> Instant {
+        match self {
+            Self::UnreachableWorker { since, .. } | Self::TooFewCopies { since, .. } => *since,
+        }
+    }
+}
+
+impl Tasks {
+    /// Everything that does not work. Empty if all is well. Looks at each task that this member owns.
+    pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
+        let workers = self.unreachable.iter().filter(|(worker, _)| self.cluster.advert(**worker).is_some());
+        let workers = workers.map(|(worker, since)| Trouble::UnreachableWorker { worker: *worker, since: *since });
+        let wanted = promised(node, |status| status != Status::Left);
+        let mut short = Vec::new();
+        for book in self.store.books.values().filter(|book| book.role != Role::Keeper && book.open > 0) {
+            let too_few = (book.told.len() < wanted).then_some(self.keepers_changed.1);
+            let counts = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
+            let short_since = |record: &Record| {
+                let missing = record.missing.iter().filter(counts).map(|missing| Some(missing.since));
+                missing.chain(too_few).min().map(|since| since.unwrap_or(record.submitted).max(record.submitted))
+            };
+            short.extend(book.records.values().filter(|record| !record.has_ended()).filter_map(short_since));
+        }
+        let copies = short.iter().min().map(|since| Trouble::TooFewCopies { tasks: short.len(), since: *since });
+        workers.chain(copies).collect()
+    }
+
+    /// Whether a worker has a [`Trouble::UnreachableWorker`].
+    pub fn is_unreachable(&self, worker: NodeId) -> bool {
+        self.unreachable.contains_key(&worker)
+    }
+
+    /// Notes that a worker did not take a message.
+    pub(crate) fn note_unreachable(&mut self, worker: NodeId) {
+        if self.cluster.is_live(worker) {
+            self.unreachable.entry(worker).or_insert(self.now);
+            self.probe.get_or_insert(self.now + PROBE_INTERVAL);
+        }
+    }
+
+    /// Probes the unreachable workers, if that is due.
+    pub(crate) fn probe_workers(&mut self) {
+        let now = self.now;
+        if self.probe.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        self.unreachable.retain(|worker, _| self.cluster.advert(*worker).is_some());
+        self.probe = (!self.unreachable.is_empty()).then_some(now + PROBE_INTERVAL);
+        for worker in self.unreachable.keys().copied().collect::<Vec<_>>() {
+            self.say(worker, &Message::Hello { asks: false }, Sent::Note);
+        }
+    }
+}
