@@ -218,7 +218,7 @@ mod tests {
 
     use super::*;
     use crate::config::TasksConfig;
-    use crate::task::{Record, Task, TaskId};
+    use crate::task::{Record, State, Task, TaskId};
 
     const NOW: Instant = Instant::from_micros(1_000_000);
 
@@ -266,6 +266,21 @@ mod tests {
         receive(&mut node, &mut tasks, member(2), &give.encode(NOW));
         let runs = core::iter::from_fn(|| tasks.poll_news()).count();
         assert_eq!(runs, 2);
+    }
+
+    #[test]
+    fn one_of_two_results_from_the_same_worker_counts_in_any_order() {
+        let id = TaskId { origin: member(2), number: 1 };
+        let ends = [[b"a", b"b"], [b"b", b"a"]].map(|results| {
+            let (mut node, mut tasks) = start();
+            for result in results {
+                let state = State::Ended { outcome: Outcome::Done, by: member(3).id, result: result[..].into() };
+                let record = Record { state, ..Record::new(Task::new("ocr".parse().unwrap(), b""), NOW) };
+                receive(&mut node, &mut tasks, member(3), &Message::Copies(vec![(id, record)]).encode(NOW));
+            }
+            tasks.get(id).unwrap().state.clone()
+        });
+        assert_eq!(ends[0], ends[1]);
     }
 
     proptest! {

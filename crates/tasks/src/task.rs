@@ -245,9 +245,9 @@ impl Record {
     }
 
     /// The greater one of two ends counts, at each member alike. `None` if the task has not ended.
-    pub(crate) fn end_rank(&self) -> Option<(bool, bool, Reverse<NodeId>)> {
-        let State::Ended { outcome, by, .. } = &self.state else { return None };
-        Some((*outcome != Outcome::Lost, self.is_final, Reverse(*by)))
+    pub(crate) fn end_rank(&self) -> Option<impl Ord + use<>> {
+        let State::Ended { outcome, by, result } = &self.state else { return None };
+        Some((*outcome != Outcome::Lost, self.is_final, Reverse(*by), Reverse(*outcome as u8), Arc::clone(result)))
     }
 
     /// Memory that the record takes, in bytes.
