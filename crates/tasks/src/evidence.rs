@@ -62,7 +62,8 @@ impl Evidence {
 
     pub(crate) fn learn(&mut self, now: Instant, lesson: Lesson) {
         let halvings = now.since(self.faded).as_secs() / HALF_LIFE.as_secs();
-        if halvings > 0 {
+        // The first lesson starts the first half-life, wherever the clock stands.
+        if halvings > 0 || *self == Self::default() {
             for count in [&mut self.done, &mut self.failed, &mut self.lost] {
                 *count = count.checked_shr(u32::try_from(halvings).unwrap_or(u32::MAX)).unwrap_or(0);
             }
@@ -113,6 +114,14 @@ mod tests {
         (0..4).for_each(|_| evidence.learn(Instant::ZERO, Lesson::Lost));
         evidence.learn(later, Lesson::Done(Duration::from_secs(1)));
         assert_eq!((evidence.done(), evidence.lost()), (1000, 2000));
+    }
+
+    #[test]
+    fn experience_fades_alike_on_any_clock() {
+        let (mut evidence, start) = (Evidence::default(), Instant::ZERO + HALF_LIFE * 9 / 10);
+        evidence.learn(start, Lesson::Lost);
+        evidence.learn(start + HALF_LIFE / 2, Lesson::Lost);
+        assert_eq!(evidence.lost(), 2000);
     }
 
     #[test]

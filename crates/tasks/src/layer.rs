@@ -8,10 +8,10 @@ use gossip_core::direct::{Direct, DirectId, Undelivered};
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
-use crate::cluster::{Advert, Cluster};
+use crate::cluster::Advert;
 use crate::line::Line;
 use crate::store::Book;
-use crate::task::Outcome;
+use crate::task::{Outcome, State};
 use crate::tasks::{ADVERT, PORT, Tasks};
 use crate::wire::Message;
 
@@ -21,7 +21,9 @@ impl<P: Peer> Layer<P> for Tasks {
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
-        self.now = now;
+        if self.advance(node, now) {
+            self.flush(node);
+        }
         match event {
             Event::Direct(direct) if direct.port == PORT => self.handle_message(direct),
             Event::Sent { id, result } => {
@@ -30,7 +32,8 @@ impl<P: Peer> Layer<P> for Tasks {
                 }
             }
             Event::Members(changes) => {
-                if !self.handle_members(node, changes) {
+                let change = |event: &MemberEvent<P>| (Identity::new(event.id, event.generation), event.change);
+                if !self.handle_members(node, changes.iter().map(change).collect()) {
                     return false;
                 }
             }
@@ -46,8 +49,7 @@ impl<P: Peer> Layer<P> for Tasks {
                 }
             }
             Event::Lagged(_) => {
-                self.read_members(node);
-                self.rehome(&BTreeSet::new());
+                self.catch_up(node);
                 let is_over = |id: &&DirectId| !node.directs().is_pending(**id);
                 let over: Vec<DirectId> = self.outbox.sent.keys().filter(is_over).copied().collect();
                 over.into_iter().for_each(|id| _ = self.settle(id, Err(Undelivered::NoAnswer)));
@@ -59,7 +61,7 @@ impl<P: Peer> Layer<P> for Tasks {
     }
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
-        self.now = now;
+        self.advance(node, now);
         self.handle_greetings();
         self.handle_books();
         self.handle_recovery();
@@ -142,25 +144,24 @@ impl Tasks {
         }
     }
 
-    /// Handles changes of members. Returns false if none came or went.
-    fn handle_members<P: Peer>(&mut self, node: &mut Node<P>, changes: &[MemberEvent<P>]) -> bool {
+    /// Handles members that came or went. Returns false if all of that was known.
+    fn handle_members<P: Peer>(&mut self, node: &mut Node<P>, changes: Vec<(Identity, MemberChange)>) -> bool {
         let (mut changed, mut back, mut left) = (Vec::new(), Vec::new(), BTreeSet::new());
-        for change in changes {
-            let member = Identity::new(change.id, change.generation);
-            let is_new = match change.change {
+        for (member, change) in changes {
+            let is_new = match change {
                 MemberChange::Up | MemberChange::Flapping => {
-                    back.push(change.id);
+                    back.push(member.id);
                     self.cluster.up(member)
                 }
-                MemberChange::Down => self.cluster.down(change.id),
+                MemberChange::Down => self.cluster.down(member.id),
                 MemberChange::Left => {
-                    left.insert(change.id);
-                    self.cluster.down(change.id)
+                    left.insert(member.id);
+                    self.cluster.down(member.id)
                 }
                 _ => false,
             };
             if is_new {
-                changed.push(change.id);
+                changed.push(member.id);
             }
         }
         if changed.is_empty() {
@@ -185,23 +186,41 @@ impl Tasks {
         true
     }
 
-    /// Reads the table of members as it is now.
-    pub(crate) fn read_members<P: Peer>(&mut self, node: &Node<P>) {
-        let leaves = self.cluster.leaves;
-        self.me = node.identity();
-        self.cluster = Cluster::new(self.me.id);
-        self.cluster.leaves = leaves;
-        let live: Vec<Identity> = node
-            .members()
-            .iter()
-            .filter(|member| member.status.is_live())
-            .map(|member| Identity::new(member.id, member.generation))
-            .collect();
-        for member in live {
-            self.cluster.up(member);
-            self.read_advert(node, member.id);
-            self.lose_runs(member.id);
+    /// Takes the time, and follows the node if it has raised its generation. It does so when others remember a higher
+    /// one, as after a restart with a clock that was set back. Returns whether it has.
+    pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
+        self.now = now;
+        if self.me == node.identity() {
+            return false;
         }
+        self.me = node.identity();
+        self.cluster.up(self.me);
+        // The tasks that run here go on, and `rehome` reports them under the new generation.
+        for id in self.store.running_at(self.me.id).filter(|id| self.is_running(*id)).collect::<Vec<_>>() {
+            self.store.change(id, |record| record.state = State::Running(self.me));
+        }
+        self.rehome(&BTreeSet::new());
+        true
+    }
+
+    /// Reads the live members and their adverts as they are now.
+    pub(crate) fn read_members<P: Peer>(&mut self, node: &Node<P>) {
+        for member in node.members().iter().filter(|member| member.status.is_live()) {
+            self.cluster.up(Identity::new(member.id, member.generation));
+            self.read_advert(node, member.id);
+        }
+    }
+
+    /// Compares the members with the node's table, after events were lost.
+    fn catch_up<P: Peer>(&mut self, node: &mut Node<P>) {
+        let members = node.members();
+        let is_gone = |id: &NodeId| members.get(*id).is_none_or(|member| !member.status.is_live());
+        let gone = self.cluster.live().filter(is_gone).map(|id| (Identity::new(id, 0), MemberChange::Down));
+        let live = members.iter().filter(|member| member.status.is_live());
+        let live = live.map(|member| (Identity::new(member.id, member.generation), MemberChange::Up));
+        let changes = gone.chain(live).collect();
+        self.handle_members(node, changes);
+        self.read_members(node);
     }
 
     fn read_advert<P: Peer>(&mut self, node: &Node<P>, id: NodeId) {
@@ -218,7 +237,7 @@ mod tests {
 
     use super::*;
     use crate::config::TasksConfig;
-    use crate::task::{Record, State, Task, TaskId};
+    use crate::task::{Record, Task, TaskId};
 
     const NOW: Instant = Instant::from_micros(1_000_000);
 

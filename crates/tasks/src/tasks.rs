@@ -357,7 +357,7 @@ impl Tasks {
 
     /// Does something, and then everything that follows from it.
     pub(crate) fn act<P: Peer, R>(&mut self, node: &mut Node<P>, now: Instant, f: impl FnOnce(&mut Self) -> R) -> R {
-        self.now = now;
+        self.advance(node, now);
         let result = f(self);
         self.flush(node);
         result

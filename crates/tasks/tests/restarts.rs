@@ -151,3 +151,19 @@ fn a_worker_takes_a_task_that_was_offered_before_its_seat_was_back() {
         assert!(world.finish(3 * S), "seed {seed}");
     }
 }
+
+#[test]
+fn a_worker_that_restarts_with_a_lower_generation_reports_its_failures() {
+    let mut world = World::new(1, 3, 0);
+    for life in [100, 5] {
+        world.crash(1);
+        world.lives.insert(1, life);
+        world.start(1, 1);
+        world.run(20 * S);
+    }
+    assert!(world.with(1, |_, node, _| node.identity().generation) > 100);
+    world.broken.insert(1);
+    world.submit(0, S);
+    assert!(world.finish(10 * S), "{}", world.explain(0));
+    assert!(matches!(world.jobs[0].ended, Some((_, Outcome::Failed))));
+}
