@@ -11,7 +11,7 @@ use gossip_handle::frame::{Preamble, encode};
 use super::support::{any_port, cluster, id, join, live, options, start, until, until_counted, with_keys, within};
 
 async fn until_keys(node: &UdpNode, keys: usize) {
-    let held = |cluster: &crate::support::Cluster| cluster.with(|node, _| node.kv().len());
+    let held = |cluster: &super::support::Cluster| cluster.with(|node, _| node.kv().len());
     until(node.handle(), "all keys", |cluster| held(cluster) == keys).await;
 }
 
