@@ -20,6 +20,7 @@ mod finding_others;
 mod five_agents;
 mod http;
 mod identities;
+mod interface;
 mod keys_and_messages;
 mod load;
 mod maelstrom;

@@ -1,8 +1,7 @@
-//! Data folders of released versions open without a loss.
+//! Data folders of released versions open without a loss, and so do their keyrings, key pairs and members files.
 //!
-//! `upgrade/VERSION/` has two data folders of agents of that version, one killed and one stopped, and the keys that
-//! each agent listed before. `cargo test -p gossip-cli --test cli upgrade -- --ignored` writes the folders of a new
-//! release.
+//! `upgrade/VERSION/` has folders of agents of that version that were killed or stopped, and what each agent showed
+//! before its end. `.ci/record` writes them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,8 +10,26 @@ use std::process::Command;
 use crate::support::{Agent, Site};
 use serde_json::{Value, json};
 
-fn fixtures() -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "tests", "upgrade"].iter().collect()
+/// Returns the file of this name from each release that has it.
+pub(crate) fn released(name: &str) -> Vec<PathBuf> {
+    let versions = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/upgrade")).unwrap();
+    let files: Vec<_> =
+        versions.map(|version| version.unwrap().path().join(name)).filter(|file| file.exists()).collect();
+    assert!(!files.is_empty(), "no release has {name}");
+    files
+}
+
+/// Unpacks the folder of this name from each release, and returns it with the answers of its last agent.
+fn unpacked(name: &str) -> impl Iterator<Item = (Site, Value)> {
+    released(&format!("{name}.tar.gz")).into_iter().map(move |archive| {
+        println!("{}", archive.display());
+        let site = Site::unlabelled();
+        let mut tar = Command::new("tar");
+        tar.args(["--no-same-owner", "-xzf"]).arg(&archive).arg("-C").arg(site.folder.path());
+        assert!(tar.status().expect("tar is installed").success());
+        let before = fs::read(archive.with_file_name(format!("{name}.json"))).unwrap();
+        (site, serde_json::from_slice(&before).unwrap())
+    })
 }
 
 fn start(site: &Site) -> Agent {
@@ -22,11 +39,6 @@ fn start(site: &Site) -> Agent {
 fn stop(mut agent: Agent) {
     agent.signal(rustix::process::Signal::TERM);
     assert_eq!(agent.ended(), 0);
-}
-
-fn tar(args: &[&str], archive: &Path, folder: &Path) {
-    let status = Command::new("tar").args(args).arg(archive).arg("-C").arg(folder).arg("data").status();
-    assert!(status.expect("tar is installed").success());
 }
 
 /// Returns all keys of an agent, and its number of tombstones.
@@ -55,12 +67,7 @@ fn assert_same(now: &Value, before: &Value) {
 
 #[test]
 fn a_released_data_folder_opens_with_every_key() {
-    let versions = fs::read_dir(fixtures()).unwrap().map(|version| version.unwrap().path());
-    for fixture in versions.flat_map(|version| ["killed", "stopped"].map(|end| version.join(end))) {
-        println!("{}", fixture.display());
-        let site = Site::unlabelled();
-        tar(&["--no-same-owner", "-xzf"], &fixture.with_extension("tar.gz"), site.folder.path());
-        let before = serde_json::from_slice(&fs::read(fixture.with_extension("json")).unwrap()).unwrap();
+    for (site, before) in unpacked("killed").chain(unpacked("stopped")) {
         let agent = start(&site);
         assert_same(&held(&agent), &before);
         stop(agent);
@@ -72,69 +79,81 @@ fn a_released_data_folder_opens_with_every_key() {
     }
 }
 
-/// Writes values of all types under keys with this prefix, and deletes some of them.
-fn fill(agent: &Agent, prefix: &str) {
-    let commands: [&[&str]; 19] = [
-        &["set", "text", "grüße\n"],
-        &["set", "empty", ""],
-        &["set", "json", "{\"a\": 1.50}"],
-        &["set", "expires", "v", "--expires", "24h"],
-        &["set", "deleted", "v"],
-        &["delete", "deleted"],
-        &["incr", "counter", "-5"],
-        &["add", "set", "a", "b", "c"],
-        &["remove", "set", "b"],
-        &["add", "strict-set", "a", "b", "--type", "strict-set"],
-        &["remove", "strict-set", "a", "--type", "strict-set"],
-        &["set", "flag", "true", "--type", "flag"],
-        &["set", "strict-flag", "false", "--type", "strict-flag"],
-        &["set", "max", "7", "--type", "max"],
-        &["set", "min", "-7", "--type", "min"],
-        &["set", "sketch", "1000", "--type", "sketch"],
-        &["incr", "map", "2", "--field", "f", "--field", "g"],
-        &["set", "--own", "port", "80"],
-        &["set", "last", "v"],
-    ];
-    for command in commands {
-        let mut command: Vec<_> = command.iter().map(ToString::to_string).collect();
-        let key = usize::from(command[1] == "--own") + 1;
-        command[key].insert_str(0, prefix);
-        agent.run(&command.iter().map(String::as_str).collect::<Vec<_>>()).ok();
+/// Returns whether an answer has all that an earlier one had. Objects may have new fields.
+fn has_all(now: &Value, before: &Value) -> bool {
+    match (now, before) {
+        (_, Value::Object(before)) => before.iter().all(|(field, before)| has_all(&now[field], before)),
+        (Value::Array(now), Value::Array(before)) => {
+            now.len() == before.len() && now.iter().zip(before).all(|(now, before)| has_all(now, before))
+        }
+        _ => now == before,
+    }
+}
+
+/// Starts a member with the released keyring, key pair and members file.
+fn start_sealed(site: &Site, name: &str, more: &[&str]) -> Agent {
+    let [keyring, identity, members] = ["keyring", &format!("{name}.id"), "members"].map(|file| site.arg(file));
+    site.start(name, &[&["--keyring", &keyring, "--identity", &identity, "--members", &members], more].concat())
+}
+
+#[test]
+fn a_released_committee_keeps_its_keys_and_decisions_and_its_tokens_go_on_rising() {
+    for (site, before) in unpacked("committee-killed").chain(unpacked("committee-stopped")) {
+        let mut token = before["token"].as_u64().unwrap();
+        // The second life reads the files that this version has written.
+        for _ in 0..2 {
+            let agent = start_sealed(&site, "a", &["--data-dir", &site.arg("data")]);
+            for (command, list) in [(&["list", "--agreed"][..], "entries"), (&["decisions"], "decisions")] {
+                let now = agent.ask(command);
+                assert!(has_all(&now[list], &before[list]), "{now}, before: {}", before[list]);
+            }
+            let print = ["lock", "l", "--timeout", "20s", "--", "sh", "-c", "echo $GOSSIP_LOCK_TOKEN"];
+            let next = agent.run(&print).ok().stdout.trim().parse().unwrap();
+            assert!(next > token, "token {next} after {token}");
+            token = next;
+            stop(agent);
+        }
     }
 }
 
 #[test]
-#[ignore = "writes the data folders of this version"]
-fn write() {
-    let folder = fixtures().join(env!("CARGO_PKG_VERSION"));
-    fs::create_dir_all(&folder).unwrap();
-    for end in ["killed", "stopped"] {
-        let site = Site::unlabelled();
-        let (a, b) = (start(&site), site.start("b", &[]));
-        let id = b.ready["id"].as_str().unwrap().to_string();
-        a.run(&["set", "siblings", "of a"]).ok();
-        b.run(&["set", "siblings", "of b"]).ok();
-        b.run(&["set", "--own", "port", "80"]).ok();
-        a.run(&["join", b.addr()]).ok();
-        a.wait("what b wrote", |agent| (agent.run(&["get", "@b/port"]).code == 0).then_some(()));
-        // An agent that opens the folder later must not look for this member, which no longer exists.
-        b.run(&["leave"]).ok();
-        a.wait("b gone", |agent| (agent.status_of("b")? == "left").then_some(()));
+fn a_released_keyring_and_key_pairs_seal_a_cluster_of_the_members_in_a_released_file() {
+    for (site, before) in unpacked("committee-stopped") {
+        let a = start_sealed(&site, "a", &[]);
+        assert_eq!(a.ready["id"], before["id"]);
+        assert_eq!(a.ask(&["keyring"])["lines"][0]["key"], before["keyring"]["lines"][0]["key"]);
+        let _b = start_sealed(&site, "b", &["--join", a.addr()]);
+        a.poll("the signature of b", |agent| (agent.sees("b")?["signed"] == true).then_some(()));
+    }
+}
 
-        let has = |key: &[u8]| fs::read(site.path("data/state.bin")).unwrap().windows(key.len()).any(|at| at == key);
-        fill(&a, "early/");
-        a.poll("a snapshot", |_| has(b"early/last").then_some(()));
-        fill(&a, "late/");
-        // A restarted agent shows the member's id, because names of members that have left are not kept.
-        let keys = format!("{:#}\n", held(&a)).replace("@b/", &format!("@{id}/"));
-        fs::write(folder.join(end).with_extension("json"), keys).unwrap();
-        match end {
-            "killed" => {
-                a.kill();
-                assert!(!has(b"late/last"), "the journal alone must have the last keys: run it again");
-            }
-            _ => stop(a),
+/// Returns the tasks of a list in the order of their ids, without the fields that change with time.
+fn lasting(list: &Value) -> Value {
+    let mut tasks = list["tasks"].as_array().expect("a list of tasks").clone();
+    tasks.sort_by_key(|task| task["task"].to_string());
+    for task in &mut tasks {
+        let waits = task["state"] == "waiting";
+        let changes = |field: &str| field.ends_with("_ms") || waits && field == "why";
+        task.as_object_mut().expect("a task").retain(|field, _| !changes(field));
+    }
+    tasks.into()
+}
+
+/// Results are dropped after an hour. These stay, because the clock of the agent that wrote them was a century ahead.
+#[test]
+fn released_tasks_keep_their_results_and_those_that_waited_run() {
+    for (site, before) in unpacked("tasks-killed").chain(unpacked("tasks-stopped")) {
+        let opened = || {
+            let agent = start(&site);
+            let now = lasting(&agent.ask(&["tasks", "--all"]));
+            assert!(has_all(&now, &lasting(&before)), "{now}, before: {}", lasting(&before));
+            agent
+        };
+        stop(opened());
+        let agent = opened();
+        let _worker = agent.stream_of_text(&["work", "--can", "later", "--", "cat"]);
+        for (task, result) in before["results"].as_object().unwrap() {
+            assert_eq!(agent.stream_of_text(&["task", "result", "--wait", task]).next_line(), *result, "{task}");
         }
-        tar(&["-czf"], &folder.join(end).with_extension("tar.gz"), site.folder.path());
     }
 }

@@ -1,7 +1,7 @@
 //! Snapshots written by released versions can be restored completely.
 //!
 //! Each file in `upgrade/` is named after the version that wrote it. A release adds its own, from its own code: `cargo
-//! test -p gossip-core --test upgrade -- --ignored`
+//! test --workspace --test node upgrade::write -- --ignored`
 
 #![cfg(feature = "values")]
 
