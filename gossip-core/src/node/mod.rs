@@ -1,6 +1,8 @@
 //! The node, which routes sections to the protocols and merges their deadlines.
 
 mod commands;
+#[cfg(all(feature = "ablation", debug_assertions, not(test)))]
+mod compiled;
 #[cfg(feature = "identities")]
 mod identities;
 #[cfg(feature = "sealed")]
