@@ -270,8 +270,8 @@ impl Agent {
         }
     }
 
-    /// Waits until `question` returns an answer, for changes without an event. Each question starts a process, which
-    /// keeps the loop from spinning.
+    /// Waits until `question` returns an answer, for changes without an event. A pause between the questions leaves
+    /// the processor to the agents and to other tests.
     #[track_caller]
     pub(crate) fn poll<T>(&self, what: &str, mut question: impl FnMut(&Self) -> Option<T>) -> T {
         let deadline = Instant::now() + PATIENCE;
@@ -280,6 +280,7 @@ impl Agent {
                 return answer;
             }
             assert!(Instant::now() < deadline, "{}: {what} did not come true; log:\n{}", self.name, self.log());
+            std::thread::sleep(Duration::from_millis(50));
         }
     }
 
