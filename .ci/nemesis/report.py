@@ -1,0 +1,40 @@
+"""The findings of a run."""
+
+import statistics
+from collections import Counter, defaultdict
+
+from .clock import now
+
+# Later violations of the same kind are only counted.
+SHOWN = 8
+
+
+class Aborted(Exception):
+    """The run cannot go on, so it proves nothing."""
+
+
+class Report:
+    def __init__(self) -> None:
+        self.violations: Counter[str] = Counter()
+        self.counts: Counter[str] = Counter()
+        # Seconds from healing until a part worked, for each round.
+        self.recoveries: defaultdict[str, list[float]] = defaultdict(list)
+        # The longest delay of this process. A large one means that the machine was overloaded.
+        self.delay = 0.0
+
+    def note(self, text: str) -> None:
+        print(f"{now():7.2f} {text}", flush=True)
+
+    def violation(self, kind: str, text: str) -> None:
+        self.violations[kind] += 1
+        if self.violations[kind] <= SHOWN:
+            self.note(f"VIOLATION {kind}: {text}")
+
+    def summarize(self, title: str) -> None:
+        print(", ".join(f"{name} {count}" for name, count in sorted(self.counts.items())))
+        for part, times in self.recoveries.items():
+            print(f"{part} worked again after {statistics.median(times):.1f} s (median), {max(times):.1f} s (worst)")
+        print(f"this process ran up to {self.delay:.2f} s late")
+        answered = sum(count for name, count in self.counts.items() if name.endswith(".answered"))
+        found = ", ".join(f"{count} {kind}" for kind, count in self.violations.items()) or "none"
+        print(f"{title}: {answered} operations, {self.counts['faults']} faults; violations: {found}")
