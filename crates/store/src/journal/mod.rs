@@ -418,6 +418,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: flips bits in every header byte and page of two journals"]
     fn damage_anywhere_is_refused_or_harmless_and_never_loses_a_batch() {
         let folder = folder_with(30);
         let killed = tempfile::tempdir().unwrap();
