@@ -1,4 +1,5 @@
 //! A simulated cluster whose members run a [`Layer`] above real nodes. The test decides what happens, and when.
+//! Machines and network are those of scenarios, so a configuration with `transport.stream` has a stream lane.
 //!
 //! ```
 //! use gossip_core::{Config, Event, Instant, Layer, Node};
@@ -42,8 +43,23 @@ use std::time::Duration;
 
 use gossip_core::{Config, Event, Identity, Instant, Layer, Node, NodeId};
 
-use crate::engine::queue::Queue;
+use crate::Scenario;
+use crate::engine::host::Host;
+use crate::engine::network::Reaches;
+use crate::engine::stage::{self, Due, Stage, Trace};
 use crate::random::{Random, Stream};
+use crate::scenario::Spec;
+use crate::scenario::spec::Latency;
+use crate::trace::Cause;
+
+/// The settings of the engine that a test cannot change.
+const SCENARIO: &str = r#"
+    name = "lab"
+    nodes = 1
+    duration = "1s"
+    network = { latency = { fixed = "0s" } }
+    driver = { order = "inputs" }
+"#;
 
 /// Conditions of the network. They may be changed at any time.
 pub struct Network {
@@ -104,51 +120,34 @@ impl Layer<u64> for NoLayer {
 }
 
 /// A simulated cluster. The same seed and calls give the same run.
-#[derive(Debug)]
 pub struct Lab<L> {
     /// Conditions of the network.
     pub network: Network,
     /// Gives each member its id, which is the same in each of its lives. Default: the id of the name `nMEMBER`.
     pub ids: fn(usize) -> NodeId,
-    now: Instant,
     random: Random,
-    queue: Queue<Due>,
-    members: BTreeMap<usize, Member<L>>,
-    /// Number of starts so far. It tells the lives of a member apart.
-    starts: u64,
-    packets: u64,
-    bytes: BTreeMap<usize, u64>,
+    spec: Spec,
+    stage: Stage,
+    hosts: BTreeMap<usize, Host<L>>,
 }
 
-#[derive(Debug)]
-struct Member<L> {
-    life: u64,
-    node: Node<u64>,
-    layer: L,
-    /// The wake-up in the queue that counts.
-    wake: Option<Instant>,
-}
-
-#[derive(Debug)]
-enum Due {
-    Packet { from: usize, to: usize, bytes: Box<[u8]> },
-    Wake { member: usize, life: u64 },
-    Alarm(u64),
+impl<L> fmt::Debug for Lab<L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Lab").field("network", &self.network).field("now", &self.stage.now).finish_non_exhaustive()
+    }
 }
 
 impl<L: Layer<u64>> Lab<L> {
     /// Creates a cluster without members.
     pub fn new(seed: u64) -> Self {
+        let spec = Scenario::parse(SCENARIO, "lab").expect("the scenario is valid").spec;
         Self {
             network: Network::default(),
             ids: |member| NodeId::from_name(&format!("n{member}")),
-            now: Instant::ZERO,
             random: Random::new(seed, Stream::Lab),
-            queue: Queue::new(),
-            members: BTreeMap::new(),
-            starts: 0,
-            packets: 0,
-            bytes: BTreeMap::new(),
+            stage: Stage::new(&spec, seed, Trace::Nothing),
+            spec,
+            hosts: BTreeMap::new(),
         }
     }
 
@@ -165,78 +164,66 @@ impl<L: Layer<u64>> Lab<L> {
         contact: Option<usize>,
         layer: impl FnOnce(&Node<u64>) -> L,
     ) {
-        let me = Identity::new(self.id(member), generation);
-        let mut node = machine::start(me, member, config, self.random.seed(), contact, self.now);
+        let (me, now) = (Identity::new(self.id(member), generation), self.now());
+        let mut node =
+            Node::new(me, member as u64, config, self.random.seed(), now).expect("the configuration is valid");
+        node.handle_wall_clock(now, self.stage.wall_clock());
+        if let Some(contact) = contact {
+            node.join(now, contact as u64).expect("a new node may join");
+        }
         let layer = layer(&node);
         node.set_inbox_room(layer.port(), usize::MAX);
-        self.starts += 1;
-        self.members.insert(member, Member { life: self.starts, node, layer, wake: None });
-        self.settle(member);
+        self.crash(member);
+        self.hosts.entry(member).or_insert_with(|| Host::new(member, &self.spec));
+        self.drive(member, |host, stage| host.run(stage, node, layer));
     }
 
     /// Ends a member without a goodbye, and returns its layer.
     pub fn crash(&mut self, member: usize) -> Option<L> {
-        self.members.remove(&member).map(|member| member.layer)
+        self.hosts.get_mut(&member)?.stop(&mut self.stage, Cause::Crash)
     }
 
     /// Calls `f` with the layer and the node of a running member. `None` if the member does not run.
     pub fn with<R>(&mut self, member: usize, f: impl FnOnce(&mut L, &mut Node<u64>, Instant) -> R) -> Option<R> {
-        let now = self.now;
-        let running = self.members.get_mut(&member)?;
-        let result = f(&mut running.layer, &mut running.node, now);
-        self.settle(member);
+        let result = self.hosts.get_mut(&member)?.with(&self.stage, f)?;
+        self.drive(member, Host::drain);
         Some(result)
     }
 
     /// Makes [`Lab::run`] return [`Step::Alarm`] after this time.
     pub fn after(&mut self, delay: Duration, alarm: u64) {
-        self.queue.push(self.now + delay, 0, Due::Alarm(alarm));
+        self.stage.schedule(delay, stage::Step::Alarm(alarm));
     }
 
     /// Runs the cluster until something happens that the test has to act on. Returns `None` once the time is over.
     pub fn run(&mut self, time: Duration) -> Option<Step> {
-        self.run_until(self.now + time)
+        self.run_until(self.now() + time)
     }
 
     /// Like [`Lab::run`], up to a moment.
     pub fn run_until(&mut self, end: Instant) -> Option<Step> {
-        if let Some((member, _)) = self.members.iter().find(|(_, member)| member.layer.has_news()) {
+        if let Some((member, _)) = self.hosts.iter().find(|(_, host)| host.has_news()) {
             return Some(Step::News(*member));
         }
-        while let Some((at, due)) = self.queue.pop_until(end) {
-            self.now = at;
-            let member = match due {
-                Due::Alarm(alarm) => return Some(Step::Alarm(alarm)),
-                Due::Packet { from, to, mut bytes } => {
-                    let Some(member) = self.members.get_mut(&to) else { continue };
-                    machine::receive(&mut member.node, at, from, &mut bytes);
-                    to
-                }
-                Due::Wake { member: number, life } => {
-                    let Some(member) = self.members.get_mut(&number) else { continue };
-                    if member.life != life || member.wake != Some(at) {
-                        continue;
+        while let Some((at, due)) = self.stage.queue.pop_until(end) {
+            self.stage.now = at;
+            match due {
+                Due::Step(stage::Step::Alarm(alarm)) => return Some(Step::Alarm(alarm)),
+                Due::Step(_) => {}
+                Due::At(member, input) => {
+                    if self.drive(member, |host, stage| host.handle(stage, input)) {
+                        return Some(Step::News(member));
                     }
-                    member.wake = None;
-                    machine::wake(&mut member.node, at);
-                    if member.layer.poll_timeout().is_some_and(|deadline| deadline <= at) {
-                        member.layer.handle_timeout(&mut member.node, at);
-                    }
-                    number
                 }
-            };
-            self.settle(member);
-            if self.members.get(&member).is_some_and(|member| member.layer.has_news()) {
-                return Some(Step::News(member));
             }
         }
-        self.now = end;
+        self.stage.now = end;
         None
     }
 
     /// The time since the run began.
     pub fn now(&self) -> Instant {
-        self.now
+        self.stage.now
     }
 
     /// The id of a member, which is the same in each of its lives.
@@ -246,17 +233,17 @@ impl<L: Layer<u64>> Lab<L> {
 
     /// The running members, ascending.
     pub fn running(&self) -> Vec<usize> {
-        self.members.keys().copied().collect()
+        self.hosts.iter().filter(|(_, host)| host.is_live()).map(|(member, _)| *member).collect()
     }
 
     /// Number of packets that all members have sent.
     pub fn packets(&self) -> u64 {
-        self.packets
+        self.hosts.values().map(|host| host.sent.0).sum()
     }
 
     /// Bytes that a member has sent, over all its lives.
     pub fn bytes(&self, member: usize) -> u64 {
-        self.bytes.get(&member).copied().unwrap_or(0)
+        self.hosts.get(&member).map_or(0, |host| host.sent.1)
     }
 
     /// A random number below `bound`, from the seed of the run.
@@ -264,92 +251,20 @@ impl<L: Layer<u64>> Lab<L> {
         self.random.below(bound)
     }
 
-    /// Takes all events and packets of a member, and schedules its next deadline.
-    fn settle(&mut self, number: usize) {
-        let now = self.now;
-        let Some(member) = self.members.get_mut(&number) else { return };
-        let mut sent = Vec::new();
-        loop {
-            while let Some(event) = machine::next_event(&mut member.node) {
-                member.layer.handle_event(&mut member.node, now, &event);
-            }
-            let Some(packet) = machine::next_packet(&mut member.node, now) else { break };
-            sent.push(packet);
+    /// Lets a member's machine act under the present conditions of the network. Returns whether its layer has news.
+    fn drive(&mut self, member: usize, act: impl FnOnce(&mut Host<L>, &mut Stage) -> Result<(), String>) -> bool {
+        let Some(host) = self.hosts.get_mut(&member) else { return false };
+        let Network { latency: (shortest, longest), loss, repeated, reaches } = &mut self.network;
+        let network = &mut self.stage.network;
+        network.spec.latency = Latency::Uniform(*shortest, (*longest).max(*shortest));
+        (network.spec.loss, network.spec.duplicate) = (*loss, *repeated);
+        // The test owns the function, so the engine only borrows it.
+        network.reaches = Some(Reaches(std::mem::replace(reaches, Box::new(|_, _| true))));
+        let acted = act(host, &mut self.stage);
+        if let Some(lent) = self.stage.network.reaches.take() {
+            *reaches = lent.0;
         }
-        let due = machine::deadline(&member.node).into_iter().chain(member.layer.poll_timeout()).min();
-        if let Some(due) = due.map(|due| due.max(now)).filter(|due| member.wake.is_none_or(|wake| wake > *due)) {
-            member.wake = Some(due);
-            self.queue.push(due, 1, Due::Wake { member: number, life: member.life });
-        }
-        for (to, bytes) in sent {
-            self.send(number, to, bytes);
-        }
-    }
-
-    fn send(&mut self, from: usize, to: usize, bytes: Box<[u8]>) {
-        self.packets += 1;
-        *self.bytes.entry(from).or_default() += bytes.len() as u64;
-        if !(self.network.reaches)(from, to) || self.random.chance(self.network.loss) {
-            return;
-        }
-        let (shortest, longest) = self.network.latency;
-        if self.random.chance(self.network.repeated) {
-            let at = self.now + self.random.between(shortest, longest);
-            self.queue.push(at, 0, Due::Packet { from, to, bytes: bytes.clone() });
-        }
-        let at = self.now + self.random.between(shortest, longest);
-        self.queue.push(at, 0, Due::Packet { from, to, bytes });
-    }
-}
-
-/// The calls of a node. They do not depend on the layer, so the node is compiled once, in this crate, and not again with the
-/// tests of each layer.
-mod machine {
-    use gossip_core::{Config, Event, Identity, Instant, Lane, Node, Transmit};
-
-    /// Unix time in milliseconds at the start of a run.
-    const EPOCH_MS: u64 = 1_700_000_000_000;
-
-    pub(super) fn start(
-        me: Identity,
-        member: usize,
-        config: Config,
-        seed: [u8; 32],
-        contact: Option<usize>,
-        now: Instant,
-    ) -> Node<u64> {
-        let mut node = Node::new(me, member as u64, config, seed, now).expect("the configuration is valid");
-        node.handle_wall_clock(now, EPOCH_MS + now.as_micros() / 1000);
-        if let Some(contact) = contact {
-            node.join(now, contact as u64).expect("a new node may join");
-        }
-        node
-    }
-
-    pub(super) fn receive(node: &mut Node<u64>, now: Instant, from: usize, packet: &mut [u8]) {
-        // The node itself counts invalid packets.
-        _ = node.handle_packet(now, Lane::Datagram, &(from as u64), packet);
-    }
-
-    pub(super) fn wake(node: &mut Node<u64>, now: Instant) {
-        if node.poll_timeout().is_some_and(|deadline| deadline <= now) {
-            node.handle_timeout(now);
-        }
-    }
-
-    #[inline(never)]
-    pub(super) fn next_event(node: &mut Node<u64>) -> Option<Event<u64>> {
-        node.poll_event()
-    }
-
-    pub(super) fn next_packet(node: &mut Node<u64>, now: Instant) -> Option<(usize, Box<[u8]>)> {
-        let mut buffer = [0; 1500];
-        let Transmit { to, len } = node.poll_transmit(now, Lane::Datagram, &mut buffer)?;
-        Some((to as usize, Box::from(&buffer[..len])))
-    }
-
-    #[inline(never)]
-    pub(super) fn deadline(node: &Node<u64>) -> Option<Instant> {
-        node.poll_timeout()
+        acted.unwrap_or_else(|what| panic!("{what}"));
+        host.has_news()
     }
 }

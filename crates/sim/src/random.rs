@@ -33,7 +33,7 @@ pub(crate) enum Stream {
     Frames,
     /// Conditions of a randomly drawn network.
     Weather,
-    /// Packets and node seeds of a [`crate::lab::Lab`].
+    /// Node seeds and random numbers of a [`crate::lab::Lab`].
     Lab,
     /// Choices of the event with this index in the scenario.
     Event(usize),

@@ -9,6 +9,7 @@ mod every_row_keeps_its_floor;
 mod every_scenario_runs_shortened;
 mod faults_are_what_they_say;
 mod kv_storms;
+mod layers_have_both_lanes;
 mod long_values_arrive;
 mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;

@@ -1,25 +1,26 @@
-//! A simulated machine, and the loop that drives the node of its process.
+//! A simulated machine, and the loop that drives the node and the layer of its process.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_core::{Config, Identity, Instant, Lane, Node, NodeId};
+use gossip_core::{Config, Identity, Instant, Lane, Layer, Node, NodeId};
 
 use super::clock::Clock;
 use super::inbox::Inbox;
 use super::keys::Keys;
+use super::network::Leg;
 use super::process::{Process, last_changes, live_writes};
-use super::stage::Stage;
+use super::stage::{Due, Input, Stage, Trace};
+use crate::lab::NoLayer;
 use crate::scenario::Spec;
 use crate::trace::{Cause, Memory, Observation};
 
 /// Maximum number of timer calls at one instant. A node that wants more would never stop.
 const SPINS: u32 = 1000;
 
-#[derive(Default)]
-pub(super) struct Host {
+pub(crate) struct Host<L = NoLayer> {
     number: usize,
-    process: Option<Box<Process>>,
+    process: Option<Box<Process<L>>>,
     /// Number of processes that have started here.
     pub(super) starts: usize,
     pub(super) clock: Clock,
@@ -30,6 +31,8 @@ pub(super) struct Host {
     /// Topics that its processes subscribe to. `None` for all topics.
     topics: Option<BTreeSet<Vec<u8>>>,
     keys: Keys,
+    /// Packets and bytes that all its processes have sent.
+    pub(crate) sent: (u64, u64),
 }
 
 /// Parameters of a new process.
@@ -45,20 +48,8 @@ pub(super) struct Start<'a> {
 }
 
 impl Host {
-    pub(super) fn new(number: usize, spec: &Spec) -> Self {
-        let config = &spec.config;
-        Self {
-            number,
-            inbox: Inbox::new(spec.receive_buffer, spec.processing),
-            keys: Keys(spec.keyring.clone()),
-            buffer: vec![0; config.transport.stream.unwrap_or(0).max(config.transport.datagram_mtu)],
-            ..Self::default()
-        }
-    }
-
     pub(super) fn start(&mut self, stage: &mut Stage, config: &Config, start: &Start<'_>) -> Result<(), String> {
         let (now, number) = (self.clock.now(stage.now), self.number);
-        self.halted = false;
         let me = Identity::new(stage.id(number), start.generation);
         let mut node = Node::new(me, number as u64, config.clone(), start.seed, now).map_err(|e| e.to_string())?;
         if !self.keys.0.is_empty() {
@@ -68,7 +59,6 @@ impl Host {
         if let Some(snapshot) = start.snapshot {
             node.restore(now, snapshot).map_err(|error| format!("refused its own snapshot: {error}"))?;
         }
-        self.starts += 1;
         let generation = node.identity().generation;
         stage.observe(&Observation::Started { node: number, generation, memory: start.memory });
         for write in live_writes(node.kv(), stage)?.into_iter().chain(last_changes(node.kv(), stage)?) {
@@ -85,22 +75,88 @@ impl Host {
         }
         let peer = |peer: usize| (Identity::new(stage.id(peer), start.generation), peer as u64);
         node.assume(now, (0..start.peers).map(peer));
-        let process = Process {
-            revision: 0,
-            lagged: false,
-            neighbours: Vec::new(),
-            flapping: BTreeSet::new(),
-            node,
-            generation,
-            leaving: false,
-            left: false,
-            leaves_later: false,
-            wake: None,
-            spins: (stage.now, 0),
-        };
-        process.rescan(number, stage);
+        self.launch(stage, Process::new(node, NoLayer, generation))
+    }
+}
+
+impl<L: Layer<u64>> Host<L> {
+    pub(crate) fn new(number: usize, spec: &Spec) -> Self {
+        Self {
+            number,
+            process: None,
+            starts: 0,
+            clock: Clock::default(),
+            inbox: Inbox::new(spec.receive_buffer, spec.processing),
+            halted: false,
+            buffer: Vec::new(),
+            topics: None,
+            keys: Keys(spec.keyring.clone()),
+            sent: (0, 0),
+        }
+    }
+
+    /// Starts a process with a node that the caller has made, and a layer above it.
+    pub(crate) fn run(&mut self, stage: &mut Stage, node: Node<u64>, layer: L) -> Result<(), String> {
+        let generation = node.identity().generation;
+        self.launch(stage, Process::new(node, layer, generation))
+    }
+
+    fn launch(&mut self, stage: &mut Stage, process: Process<L>) -> Result<(), String> {
+        let transport = &process.node.config().transport;
+        self.buffer.resize(transport.stream.unwrap_or(0).max(transport.datagram_mtu), 0);
+        self.halted = false;
+        self.starts += 1;
+        if stage.trace != Trace::Nothing {
+            process.rescan(self.number, stage);
+        }
         self.process = Some(Box::new(process));
         self.drain(stage)
+    }
+
+    /// Handles an input that is due.
+    pub(crate) fn handle(&mut self, stage: &mut Stage, input: Input) -> Result<(), String> {
+        let number = self.number;
+        let handled = match input {
+            Input::Wake => self.wake(stage),
+            Input::Read => self.read(stage),
+            Input::Pump { to } => {
+                stage.pump(number, to);
+                Ok(())
+            }
+            Input::NoStream { to } => {
+                self.command(stage, |node, now| node.handle_no_stream(now, &(to as u64)));
+                self.drain(stage)
+            }
+            Input::Packet { from, bytes, leg: Leg::Arrived, lane } => self.reach(stage, from, lane, bytes),
+            Input::Packet { from, bytes, leg, lane } => {
+                match stage.network.forward(stage.now, (from, number), (bytes.len(), lane), leg) {
+                    Some((at, leg)) => {
+                        // Frames that arrive at the same instant keep their order.
+                        let rank = if lane == Lane::Stream { 1 } else { stage.rank(true) };
+                        stage.queue.push(at, rank, Due::At(number, Input::Packet { from, bytes, leg, lane }));
+                    }
+                    None => stage.recycle(bytes),
+                }
+                Ok(())
+            }
+        };
+        handled.map_err(|what| format!("n{number} {what}"))
+    }
+
+    /// Handles a packet at the end of its way. A partition also stops packets that are already under way.
+    fn reach(&mut self, stage: &mut Stage, from: usize, lane: Lane, packet: Vec<u8>) -> Result<(), String> {
+        let (to, connects) = (self.number, stage.network.connects(from, self.number));
+        if lane == Lane::Stream && !(connects && self.process.is_some()) {
+            stage.break_stream(from, to, Duration::ZERO);
+        }
+        if !connects {
+            stage.recycle(packet);
+            return Ok(());
+        }
+        if self.process.is_some() && stage.network.reunites(from, to) {
+            stage.observe(&Observation::Reunited);
+        }
+        self.arrive(stage, from, lane, packet)
     }
 
     /// Restricts this and all later processes to messages of these topics.
@@ -124,15 +180,15 @@ impl Host {
         self.topics.as_ref().is_none_or(|topics| topics.contains(topic))
     }
 
-    /// Ends the process, if one runs, without a goodbye.
-    pub(super) fn stop(&mut self, stage: &mut Stage, cause: Cause) {
+    /// Ends the process, if one runs, without a goodbye. Returns its layer.
+    pub(crate) fn stop(&mut self, stage: &mut Stage, cause: Cause) -> Option<L> {
         self.inbox.clear();
         self.halted = false;
-        if let Some(process) = self.process.take() {
-            stage.observe(&Observation::Queues(process.node.queues()));
-            stage.observe(&Observation::Stopped { node: self.number, cause });
-            stage.close_streams(self.number);
-        }
+        let process = self.process.take()?;
+        stage.observe(&Observation::Queues(process.node.queues()));
+        stage.observe(&Observation::Stopped { node: self.number, cause });
+        stage.close_streams(self.number);
+        Some(process.layer)
     }
 
     pub(super) fn leave(&mut self, stage: &mut Stage) -> Result<(), String> {
@@ -150,13 +206,7 @@ impl Host {
     }
 
     /// Handles a packet that arrives at the node's socket: it is read now or queued.
-    pub(super) fn arrive(
-        &mut self,
-        stage: &mut Stage,
-        from: usize,
-        lane: Lane,
-        mut packet: Vec<u8>,
-    ) -> Result<(), String> {
+    fn arrive(&mut self, stage: &mut Stage, from: usize, lane: Lane, mut packet: Vec<u8>) -> Result<(), String> {
         if self.process.is_none() || (!self.halted && self.inbox.is_prompt(stage.now)) {
             let result = self.receive(stage, from, lane, &mut packet);
             stage.recycle(packet);
@@ -170,7 +220,7 @@ impl Host {
     }
 
     /// Reads all queued packets that may be read by now.
-    pub(super) fn read(&mut self, stage: &mut Stage) -> Result<(), String> {
+    fn read(&mut self, stage: &mut Stage) -> Result<(), String> {
         while !self.halted
             && let Some(mut packet) = self.inbox.pop(stage.now)
         {
@@ -242,7 +292,7 @@ impl Host {
     }
 
     /// Handles a wake-up. One that was replaced, or belongs to an earlier process, is ignored.
-    pub(super) fn wake(&mut self, stage: &mut Stage) -> Result<(), String> {
+    fn wake(&mut self, stage: &mut Stage) -> Result<(), String> {
         let Some(process) = self.process.as_mut().filter(|process| process.wake == Some(stage.now)) else {
             return Ok(());
         };
@@ -257,16 +307,22 @@ impl Host {
             return Ok(());
         }
         let Some(process) = &mut self.process else { return Ok(()) };
-        if process.node.poll_timeout().is_some_and(|deadline| deadline <= now) {
+        let is_due = |deadline: Option<Instant>| deadline.is_some_and(|deadline| deadline <= now);
+        if is_due(process.deadline()) {
             process.spins =
                 if process.spins.0 == stage.now { (stage.now, process.spins.1 + 1) } else { (stage.now, 0) };
             if process.spins.1 > SPINS {
+                let (node, layer) = (process.node.poll_timeout(), process.layer.poll_timeout());
                 return Err(format!(
-                    "requests a timer for the same instant without end: {:?}",
-                    process.node.poll_timeout()
+                    "requests a timer for the same instant without end: node {node:?}, layer {layer:?}"
                 ));
             }
-            process.node.handle_timeout(now);
+            if is_due(process.node.poll_timeout()) {
+                process.node.handle_timeout(now);
+            }
+            if is_due(process.layer.poll_timeout()) {
+                process.layer.handle_timeout(&mut process.node, now);
+            }
         }
         self.drain(stage)
     }
@@ -281,30 +337,49 @@ impl Host {
         self.process.as_mut().map(|process| command(&mut process.node, now))
     }
 
+    /// Runs a command of the application on the layer and the node.
+    pub(crate) fn with<T>(
+        &mut self,
+        stage: &Stage,
+        command: impl FnOnce(&mut L, &mut Node<u64>, Instant) -> T,
+    ) -> Option<T> {
+        let now = self.clock.now(stage.now);
+        self.process.as_mut().map(|process| command(&mut process.layer, &mut process.node, now))
+    }
+
+    /// Whether a process runs, and its layer has news for the application.
+    pub(crate) fn has_news(&self) -> bool {
+        !self.halted && self.process.as_ref().is_some_and(|process| process.layer.has_news())
+    }
+
     /// Takes everything that the node has to offer: events, packets and its next deadline.
-    pub(super) fn drain(&mut self, stage: &mut Stage) -> Result<(), String> {
+    pub(crate) fn drain(&mut self, stage: &mut Stage) -> Result<(), String> {
         let now = self.clock.now(stage.now);
         let Some(process) = self.process.as_mut().filter(|_| !self.halted) else { return Ok(()) };
-        while let Some(event) = process.node.poll_event() {
-            process.take_event(self.number, stage, &event)?;
-        }
-        process.keep_up(self.number, stage)?;
-        for lane in [Lane::Datagram, Lane::Stream] {
-            while let Some(transmit) = process.node.poll_transmit(now, lane, &mut self.buffer) {
-                let packet = self.buffer.get(..transmit.len).ok_or("wrote beyond its buffer")?;
-                let open = |cluster| {
-                    let to = process.node.members().at(&transmit.to)?;
-                    self.keys.open(cluster, lane, Identity::new(to.id, to.generation), packet)
-                };
-                let plain = stage.reads_packets().filter(|_| !self.keys.0.is_empty()).and_then(open);
-                stage.transmit(self.number, transmit.to, lane, packet, plain.as_deref().unwrap_or(packet))?;
+        process.take_events(self.number, stage, now)?;
+        loop {
+            for lane in [Lane::Datagram, Lane::Stream] {
+                while let Some(transmit) = process.node.poll_transmit(now, lane, &mut self.buffer) {
+                    let packet = self.buffer.get(..transmit.len).ok_or("wrote beyond its buffer")?;
+                    let open = |cluster| {
+                        let to = process.node.members().at(&transmit.to)?;
+                        self.keys.open(cluster, lane, Identity::new(to.id, to.generation), packet)
+                    };
+                    let plain = stage.reads_packets().filter(|_| !self.keys.0.is_empty()).and_then(open);
+                    self.sent = (self.sent.0 + 1, self.sent.1 + packet.len() as u64);
+                    stage.transmit(self.number, transmit.to, lane, packet, plain.as_deref().unwrap_or(packet))?;
+                }
+            }
+            // Sending may cause events, and a layer may answer them with further packets.
+            if stage.trace == Trace::All || !process.take_events(self.number, stage, now)? {
+                break;
             }
         }
         if process.left {
             self.stop(stage, Cause::Left);
             return Ok(());
         }
-        if let Some(deadline) = process.node.poll_timeout() {
+        if let Some(deadline) = process.deadline() {
             let deadline = stage.wakes_at(self.clock.shared(deadline));
             if process.wake.is_none_or(|wake| wake > deadline) {
                 process.wake = Some(deadline);
@@ -330,7 +405,7 @@ impl Host {
     }
 
     /// Whether the process runs and is not leaving.
-    pub(super) fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         self.process.as_ref().is_some_and(|process| !process.leaving)
     }
 
@@ -378,7 +453,7 @@ mod tests {
     fn alone() -> (Stage, Host) {
         let text = "name = \"t\"\nnodes = 2\nduration = \"60s\"\n[network]\nlatency = { fixed = \"10ms\" }";
         let spec = Scenario::parse(text, "t.toml").unwrap().spec;
-        let (mut stage, mut host) = (Stage::new(&spec, 1), Host::new(0, &spec));
+        let (mut stage, mut host) = (Stage::new(&spec, 1, Trace::All), Host::new(0, &spec));
         let start = Start {
             generation: 1,
             memory: Memory::Lost,

@@ -27,7 +27,8 @@ impl Links {
 
     /// Whether a packet is lost on the link of its sender or of its receiver.
     pub(super) fn loses(&mut self, from: usize, to: usize) -> bool {
-        self.random.chance(self.egress[from]) | self.random.chance(self.ingress[to])
+        let share = |shares: &[f64], node: usize| shares.get(node).copied().unwrap_or(0.0);
+        self.random.chance(share(&self.egress, from)) | self.random.chance(share(&self.ingress, to))
     }
 
     pub(super) fn impair(&mut self, number: usize, nodes: Vec<usize>, egress: f64, ingress: f64) {

@@ -7,7 +7,7 @@ mod distances;
 mod faults;
 mod flood;
 mod forge;
-mod host;
+pub(crate) mod host;
 mod inbox;
 mod inspect;
 mod keys;
@@ -15,13 +15,13 @@ pub(crate) mod latency;
 mod ledger;
 mod links;
 mod load;
-mod network;
+pub(crate) mod network;
 mod pipe;
 mod process;
-pub(crate) mod queue;
+mod queue;
 mod rounds;
 mod slow;
-mod stage;
+pub(crate) mod stage;
 mod streams;
 mod typed;
 
@@ -29,11 +29,10 @@ use std::fmt;
 use std::time::Duration;
 
 use faults::Memories;
-use gossip_core::{Instant, Lane};
+use gossip_core::Instant;
 use host::{Host, Start};
 use ledger::Ledger;
-use network::Leg;
-use stage::{Due, Stage, Step};
+use stage::{Due, Input, Stage, Step, Trace};
 
 use crate::random::{Random, Stream, mix};
 use crate::report::SeedReport;
@@ -95,7 +94,7 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -
     let end = Instant::ZERO + spec.duration;
     let mut percent = 0;
     while let Some((at, due)) = world.stage.queue.pop_until(end) {
-        world.stage.advance(at, matches!(due, Due::Wake(_)));
+        world.stage.advance(at, matches!(due, Due::At(_, Input::Wake)));
         let passed = at.as_micros() / (end.as_micros() / 100).max(1);
         if passed > percent {
             percent = passed;
@@ -153,7 +152,7 @@ impl<'a> World<'a> {
     fn new(spec: &'a Spec, seed: u64) -> Self {
         let mut randoms =
             (0..spec.events.len()).map(|event| Random::new(seed, Stream::Event(event))).collect::<Vec<_>>();
-        let mut stage = Stage::new(spec, seed);
+        let mut stage = Stage::new(spec, seed, Trace::All);
         let mut after = Duration::ZERO;
         for node in 0..spec.nodes {
             stage.schedule(after, Step::Join(node));
@@ -172,43 +171,7 @@ impl<'a> World<'a> {
     fn handle(&mut self, due: Due) -> Result<(), String> {
         match due {
             Due::Step(step) => self.step(step),
-            Due::Wake(node) => self.hosts[node].wake(&mut self.stage).map_err(|what| format!("n{node} {what}")),
-            Due::Read(node) => self.hosts[node].read(&mut self.stage).map_err(|what| format!("n{node} {what}")),
-            Due::Pump { from, to } => {
-                self.stage.pump(from, to);
-                Ok(())
-            }
-            Due::NoStream { from, to } => {
-                self.hosts[from].command(&self.stage, |node, now| node.handle_no_stream(now, &(to as u64)));
-                self.hosts[from].drain(&mut self.stage).map_err(|what| format!("n{from} {what}"))
-            }
-            Due::Packet { from, to, bytes, leg, lane } if leg != Leg::Arrived => {
-                match self.stage.network.forward(self.stage.now, (from, to), (bytes.len(), lane), leg) {
-                    Some((at, leg)) => {
-                        // Frames that arrive at the same instant keep their order.
-                        let rank = if lane == Lane::Stream { 1 } else { self.stage.rank(true) };
-                        self.stage.queue.push(at, rank, Due::Packet { from, to, bytes, leg, lane });
-                    }
-                    None => self.stage.recycle(bytes),
-                }
-                Ok(())
-            }
-            Due::Packet { from, to, bytes, lane, .. } => {
-                let is_there = self.stage.network.connects(from, to) && self.hosts[to].identity().is_some();
-                if lane == Lane::Stream && !is_there {
-                    self.stage.break_stream(from, to, Duration::ZERO);
-                }
-                // A partition also stops packets that are already under way.
-                if self.stage.network.connects(from, to) {
-                    if self.hosts[to].identity().is_some() && self.stage.network.reunites(from, to) {
-                        self.stage.observe(&Observation::Reunited);
-                    }
-                    self.hosts[to].arrive(&mut self.stage, from, lane, bytes).map_err(|what| format!("n{to} {what}"))
-                } else {
-                    self.stage.recycle(bytes);
-                    Ok(())
-                }
-            }
+            Due::At(node, input) => self.hosts[node].handle(&mut self.stage, input),
         }
     }
 
@@ -216,6 +179,7 @@ impl<'a> World<'a> {
         match step {
             Step::Join(node) if self.spec.join.warm => self.start(node, Memory::Lost, None, Meets::All),
             Step::Join(node) => self.start(node, Memory::Lost, None, Meets::Contacts(&self.spec.join.via)),
+            Step::Alarm(_) => Ok(()),
             Step::Begin { event } => self.begin(event),
             Step::Snapshot { event, node } => {
                 self.remember(event, node);

@@ -4,6 +4,7 @@
 //! receiver's downlink. Each of these links has a queue, if it has a rate.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::time::Duration;
 
 use gossip_core::{Instant, Lane};
@@ -17,8 +18,10 @@ use crate::scenario::spec::{Latency, Network as Spec};
 use crate::trace::Uplinks;
 
 #[derive(Debug)]
-pub(super) struct Network {
-    spec: Spec,
+pub(crate) struct Network {
+    pub(crate) spec: Spec,
+    /// Cuts that a test makes. They may have one direction, and spare packets that are under way.
+    pub(crate) reaches: Option<Reaches>,
     random: Random,
     distances: Distances,
     uplinks: Option<Pipes>,
@@ -36,6 +39,15 @@ pub(super) struct Network {
     /// The current round, if time advances in rounds, and the salt that decides which contacts fail in it.
     round: Option<u64>,
     contacts: u64,
+}
+
+/// Whether packets from the first node reach the second one.
+pub(crate) struct Reaches(pub(crate) Box<dyn Fn(usize, usize) -> bool>);
+
+impl fmt::Debug for Reaches {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Reaches")
+    }
 }
 
 /// The shared links of sites.
@@ -59,7 +71,7 @@ pub(super) struct Delivery {
 
 /// Position of a packet on its way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Leg {
+pub(crate) enum Leg {
     /// In front of the shared link out of its site. Afterwards it travels for this time.
     Leaves(Duration),
     /// In front of the shared link into its receiver's site.
@@ -87,6 +99,7 @@ impl Network {
             round: None,
             contacts: Random::new(seed, Stream::Contacts).number(),
             spec: spec.clone(),
+            reaches: None,
             distances,
         }
     }
@@ -104,7 +117,7 @@ impl Network {
         let first = self.travel(departs, from, to, len);
         let second = twice.then(|| self.travel(departs, from, to, len));
         let lost = lost | self.links.loses(from, to) | self.bursts.as_mut().is_some_and(|all| all.loses(now, from, to));
-        if lost || !self.connects(from, to) { [None; 2] } else { [Some(first), second] }
+        if lost || !self.connects(from, to) || self.is_cut(from, to) { [None; 2] } else { [Some(first), second] }
     }
 
     /// Moves a packet to its next position. Returns when it gets there, or `None` if a queue was full.
@@ -177,6 +190,15 @@ impl Network {
     /// Whether no partition separates two nodes.
     pub(super) fn connects(&self, from: usize, to: usize) -> bool {
         self.partitions.iter().all(|(_, sides)| sides[from] == sides[to])
+    }
+
+    /// Whether a stream can be opened, which takes both directions.
+    pub(super) fn can_dial(&self, from: usize, to: usize) -> bool {
+        self.connects(from, to) && !self.is_cut(from, to) && !self.is_cut(to, from)
+    }
+
+    fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.reaches.as_ref().is_some_and(|reaches| !reaches.0(from, to))
     }
 
     /// Latency between two nodes, if the model assigns one to each pair.

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use gossip_core::kv::{Entry, Holding, Kv};
-use gossip_core::{Event, Instant, MemberChange, MemberEvent, Node, Status};
+use gossip_core::{Event, Instant, Layer, MemberChange, MemberEvent, Node, Status};
 
-use super::stage::Stage;
+use super::stage::{Stage, Trace};
 use crate::trace::{Held, Observation};
 
 /// A running process.
-pub(super) struct Process {
+pub(super) struct Process<L> {
     pub(super) node: Node<u64>,
+    pub(super) layer: L,
     pub(super) generation: u64,
     pub(super) leaving: bool,
     pub(super) left: bool,
@@ -29,8 +30,46 @@ pub(super) struct Process {
     pub(super) spins: (Instant, u32),
 }
 
-impl Process {
-    pub(super) fn take_event(&mut self, number: usize, stage: &mut Stage, event: &Event<u64>) -> Result<(), String> {
+impl<L: Layer<u64>> Process<L> {
+    pub(super) fn new(node: Node<u64>, layer: L, generation: u64) -> Self {
+        Self {
+            node,
+            layer,
+            generation,
+            leaving: false,
+            left: false,
+            leaves_later: false,
+            revision: 0,
+            lagged: false,
+            neighbours: Vec::new(),
+            flapping: BTreeSet::new(),
+            wake: None,
+            spins: (Instant::FAR_FUTURE, 0),
+        }
+    }
+
+    /// The next deadline of the node or its layer.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.node.poll_timeout().into_iter().chain(self.layer.poll_timeout()).min()
+    }
+
+    /// Hands all events of the node to the trace and to the layer. Returns whether there were any.
+    pub(super) fn take_events(&mut self, number: usize, stage: &mut Stage, now: Instant) -> Result<bool, String> {
+        let (is_traced, mut any) = (stage.trace != Trace::Nothing, false);
+        while let Some(event) = self.node.poll_event() {
+            any = true;
+            if is_traced {
+                self.take_event(number, stage, &event)?;
+            }
+            self.layer.handle_event(&mut self.node, now, &event);
+        }
+        if is_traced {
+            self.keep_up(number, stage)?;
+        }
+        Ok(any)
+    }
+
+    fn take_event(&mut self, number: usize, stage: &mut Stage, event: &Event<u64>) -> Result<(), String> {
         match event {
             Event::Members(batch) => batch.iter().for_each(|change| self.take_change(number, stage, change)),
             Event::Left => self.left = true,
@@ -80,7 +119,7 @@ impl Process {
     }
 
     /// Reports changes of the member table and of the node's identity for which there are no events.
-    pub(super) fn keep_up(&mut self, number: usize, stage: &mut Stage) -> Result<(), String> {
+    fn keep_up(&mut self, number: usize, stage: &mut Stage) -> Result<(), String> {
         let generation = self.node.identity().generation;
         if generation != self.generation {
             self.generation = generation;

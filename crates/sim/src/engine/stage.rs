@@ -26,10 +26,11 @@ const WALL_CLOCK_MS: u64 = 1_700_000_000_000;
 const SPARE_BUFFERS: usize = 1024;
 
 #[derive(Debug)]
-pub(super) struct Stage {
-    pub(super) now: Instant,
-    pub(super) queue: Queue<Due>,
-    pub(super) network: Network,
+pub(crate) struct Stage {
+    pub(crate) now: Instant,
+    pub(crate) queue: Queue<Due>,
+    pub(crate) network: Network,
+    pub(super) trace: Trace,
     pub(super) streams: Streams,
     pub(super) ledger: Ledger,
     metrics: Metrics,
@@ -47,38 +48,45 @@ pub(super) struct Stage {
     spare: Vec<Vec<u8>>,
 }
 
+/// The part of a run that is reported to the metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trace {
+    /// All that nodes say and hold. They have no layers.
+    All,
+    /// Nothing: a test watches the nodes and their layers.
+    Nothing,
+}
+
 /// Something due at an instant.
 #[derive(Debug)]
-pub(super) enum Due {
+pub(crate) enum Due {
     /// A step of the scenario.
     Step(Step),
-    Packet {
-        from: usize,
-        to: usize,
-        bytes: Vec<u8>,
-        leg: Leg,
-        lane: Lane,
-    },
-    /// A stream may send more.
-    Pump {
-        from: usize,
-        to: usize,
-    },
-    /// A node learns that its stream to another node failed.
-    NoStream {
-        from: usize,
-        to: usize,
-    },
-    /// A packet that is queued at a node may be read.
-    Read(usize),
-    /// A node's next deadline has come.
-    Wake(usize),
+    /// An input of this machine.
+    At(usize, Input),
+}
+
+/// Something that a machine has to handle.
+#[derive(Debug)]
+pub(crate) enum Input {
+    /// A packet on its way to the machine.
+    Packet { from: usize, bytes: Vec<u8>, leg: Leg, lane: Lane },
+    /// Its stream may send more.
+    Pump { to: usize },
+    /// It learns that its stream to another node failed.
+    NoStream { to: usize },
+    /// A packet that is queued there may be read.
+    Read,
+    /// Its next deadline has come.
+    Wake,
 }
 
 /// A step of the scenario. `event` is the index of its event.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Step {
+pub(crate) enum Step {
     Join(usize),
+    /// An alarm of a test or a workload, with its number.
+    Alarm(u64),
     Begin {
         event: usize,
     },
@@ -128,7 +136,7 @@ pub(super) enum Step {
 }
 
 impl Stage {
-    pub(super) fn new(spec: &Spec, seed: u64) -> Self {
+    pub(crate) fn new(spec: &Spec, seed: u64, trace: Trace) -> Self {
         // Ids differ by seed, because many decisions of nodes follow from them, such as the root of a broadcast tree.
         let ids = (0..spec.slots()).map(|node| NodeId::from_name(&format!("{seed}/n{node}"))).collect::<Vec<_>>();
         let plan = Plan::new(spec);
@@ -136,6 +144,7 @@ impl Stage {
             now: Instant::ZERO,
             queue: Queue::new(),
             network: Network::new(&spec.network, ids.len(), seed),
+            trace,
             streams: Streams::new(seed),
             ledger: Ledger::default(),
             metrics: Metrics::new(&plan),
@@ -153,7 +162,7 @@ impl Stage {
     }
 
     /// Schedules a step. Steps come before packets and timers due at the same time, and keep their order.
-    pub(super) fn schedule(&mut self, after: Duration, step: Step) {
+    pub(crate) fn schedule(&mut self, after: Duration, step: Step) {
         self.queue.push(self.now + after, 0, Due::Step(step));
     }
 
@@ -174,12 +183,12 @@ impl Stage {
 
     pub(super) fn schedule_wake(&mut self, at: Instant, node: usize) {
         let rank = self.rank(false);
-        self.queue.push(at, rank, Due::Wake(node));
+        self.queue.push(at, rank, Due::At(node, Input::Wake));
     }
 
     pub(super) fn schedule_read(&mut self, at: Instant, node: usize) {
         let rank = self.rank(true);
-        self.queue.push(at, rank, Due::Read(node));
+        self.queue.push(at, rank, Due::At(node, Input::Read));
     }
 
     /// Whether a resumed node reads queued packets before it handles its timers.
@@ -209,12 +218,15 @@ impl Stage {
         packet: &[u8],
         plain: &[u8],
     ) -> Result<(), String> {
-        self.flood.count(self.now)?;
+        let is_traced = self.trace != Trace::Nothing;
+        if is_traced {
+            self.flood.count(self.now)?;
+        }
         let kv = if self.plan.kv { inspect::kv_bytes(plain) } else { 0 };
         let broadcast = if self.plan.broadcast { self.observe_broadcast(from, to, plain) } else { 0 };
         let broadcast = if broadcast == plain.len() { packet.len() } else { broadcast };
         self.observe(&Observation::Sent { node: from, bytes: packet.len(), of: Parts { kv, broadcast } });
-        let Some(to) = usize::try_from(to).ok().filter(|to| *to < self.ids.len()) else { return Ok(()) };
+        let Some(to) = usize::try_from(to).ok().filter(|to| !is_traced || *to < self.ids.len()) else { return Ok(()) };
         if self.has_newcomer() {
             self.observe(&Observation::Exchanged { between: [from, to], bytes: packet.len() });
         }
@@ -233,7 +245,7 @@ impl Stage {
                 Some(rounds) => rounds.arrival(inspect::is_content(plain)),
                 None => (delivery.at, self.rank(true)),
             };
-            self.queue.push(at, rank, Due::Packet { from, to, bytes, leg: delivery.leg, lane });
+            self.queue.push(at, rank, Due::At(to, Input::Packet { from, bytes, leg: delivery.leg, lane }));
         }
         Ok(())
     }
@@ -264,7 +276,9 @@ impl Stage {
     }
 
     pub(super) fn observe(&mut self, seen: &Observation<'_>) {
-        self.metrics.observe(self.now, seen);
+        if self.trace != Trace::Nothing {
+            self.metrics.observe(self.now, seen);
+        }
     }
 
     /// Records a broadcast message.
@@ -299,7 +313,7 @@ impl Stage {
     }
 
     /// Current Unix time in milliseconds.
-    pub(super) fn wall_clock(&self) -> u64 {
+    pub(crate) fn wall_clock(&self) -> u64 {
         WALL_CLOCK_MS + self.now.as_micros() / 1000
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Lane};
 
 use super::network::Leg;
-use super::stage::{Due, Stage};
+use super::stage::{Due, Input, Stage};
 use crate::random::{Random, Stream};
 use crate::trace::{Observation, Parts};
 
@@ -58,7 +58,7 @@ impl Streams {
 impl Stage {
     /// Queues a frame on the stream between two nodes. Opens the stream if necessary.
     pub(super) fn send_frame(&mut self, from: usize, to: usize, frame: &[u8]) {
-        if !self.network.connects(from, to) {
+        if !self.network.can_dial(from, to) {
             self.break_stream(from, to, DIAL_TIMEOUT);
             return;
         }
@@ -79,7 +79,7 @@ impl Stage {
         while let Some(connection) = self.streams.open.get_mut(&(from, to)) {
             let Some(frame) = connection.frames.front_mut() else { return };
             if let Some(wait) = self.network.uplink_wait(self.now, from, WINDOW) {
-                self.queue.push(self.now + wait, 1, Due::Pump { from, to });
+                self.queue.push(self.now + wait, 1, Due::At(from, Input::Pump { to }));
                 return;
             }
             let piece = PIECE.min(frame.bytes.len() - frame.sent);
@@ -103,7 +103,7 @@ impl Stage {
                 let (at, bytes) = (connection.last, std::mem::take(&mut frame.bytes));
                 connection.frames.pop_front();
                 let leg = Leg::Leaves(Duration::ZERO);
-                self.queue.push(at, 1, Due::Packet { from, to, bytes, leg, lane: Lane::Stream });
+                self.queue.push(at, 1, Due::At(to, Input::Packet { from, bytes, leg, lane: Lane::Stream }));
             }
             if resent > 0 {
                 self.observe(&Observation::Sent { node: from, bytes: resent, of: Parts::default() });
@@ -114,7 +114,7 @@ impl Stage {
     /// Drops everything queued on a stream. The sender learns of it after this delay.
     pub(super) fn break_stream(&mut self, from: usize, to: usize, after: Duration) {
         self.streams.open.remove(&(from, to));
-        self.queue.push(self.now + after, 1, Due::NoStream { from, to });
+        self.queue.push(self.now + after, 1, Due::At(from, Input::NoStream { to }));
     }
 
     /// Closes all streams of a node whose process has ended.
