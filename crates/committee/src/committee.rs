@@ -160,10 +160,19 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Sets the key pair of this member, by which it signs in a committee whose members may lie.
+    /// Sets the key pair of this member, by which it signs in a committee whose members may lie. In such a committee
+    /// it does not vote before this call. A decision under way keeps its votes.
     pub fn set_key_pair(&mut self, key: KeyPair) {
         self.key = Some(Arc::new(key));
-        self.begin_height();
+        match &mut self.consensus {
+            Some(consensus) => consensus.signing.key.clone_from(&self.key),
+            None => self.begin_height(),
+        }
+    }
+
+    /// Whether this member has the key pair that its committee needs, if it needs one.
+    pub(crate) fn can_sign(&self) -> bool {
+        self.key.is_some() || self.faults() == Faults::Crashes
     }
 
     /// Creates the part of a member from its log: the content of all [`Write`]s.
@@ -266,7 +275,7 @@ impl<M: Machine> Committee<M> {
         if self.state.is_none() && self.notice.is_none() {
             return Err(Refused::NoCommittee);
         }
-        if self.faults() == Faults::Lies && self.key.is_none() {
+        if !self.can_sign() {
             return Err(Refused::NoKey);
         }
         if command.len() > MAX_COMMAND {

@@ -28,7 +28,7 @@ pub(crate) struct Consensus {
     me: Place,
     /// The members that have a seat, by their places.
     seats: Vec<NodeId>,
-    signing: Signing,
+    pub(crate) signing: Signing,
     /// Seats that seem to be down, one bit for each place.
     pub(crate) down: u32,
     /// The proposer of the first round. The others follow in the order of their places.

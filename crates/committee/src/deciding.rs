@@ -156,7 +156,7 @@ impl<M: Machine> Committee<M> {
     /// Lets the consensus do something, and does what follows from it.
     fn drive(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, &dyn Fn() -> Value) -> Option<Decision>) {
         // Nothing may happen at this height before the consensus knows what it said before a restart.
-        if !self.resume.is_empty() {
+        if self.consensus.is_some() && !self.resume.is_empty() {
             let (inputs, height) = (std::mem::take(&mut self.resume), self.next());
             self.step(now, |consensus, batch| consensus.restore(now, inputs, batch));
             if self.next() != height {
@@ -288,7 +288,7 @@ impl<M: Machine> Committee<M> {
 
     /// Prepares the decision of the next height, if this member has a seat.
     pub(crate) fn begin_height(&mut self) {
-        let (Some(state), place) = (&self.state, self.place()) else { return };
+        let (Some(state), place) = (&self.state, self.place().filter(|_| self.can_sign())) else { return };
         let seats = || state.seats.iter().map(|seat| seat.id).collect();
         self.consensus =
             place.map(|place| Consensus::new(state.now.height + 1, place, seats(), state.first(), self.signing()));
@@ -305,7 +305,7 @@ impl<M: Machine> Committee<M> {
     /// Asks for a seat if this member is wanted and has none. From then on it has a log.
     pub(crate) fn claim_seat(&mut self, now: Instant) {
         let Some(state) = &self.state else { return };
-        if self.consensus.is_some() || !state.wanted.contains(&self.me) {
+        if self.place().is_some() || !state.wanted.contains(&self.me) {
             return;
         }
         let born = *self.born.get_or_insert(self.own.generation);

@@ -2,3 +2,4 @@
 
 mod faults;
 mod registry;
+mod solo;

@@ -3,7 +3,7 @@
 
 mod cluster;
 mod figures;
-
+mod key_pair;
 mod storm;
 
 use std::time::Duration;
