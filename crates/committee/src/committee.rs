@@ -82,6 +82,8 @@ pub struct Committee<M: Machine> {
     pub(crate) accused: BTreeSet<NodeId>,
     /// A moment, and the decided time then. The decided time may not run faster than this member's clock.
     pub(crate) clock: (Instant, u64),
+    /// Whether the times above were read from this life's clock. [`Self::open`] is not told the time.
+    has_clock: bool,
     pub(crate) journal: Journal<Item<M>>,
     #[cfg(test)]
     pub(crate) lies: Option<crate::liars::Lies>,
@@ -150,6 +152,7 @@ impl<M: Machine> Committee<M> {
             seen: Vec::new(),
             accused: BTreeSet::new(),
             clock: (Instant::ZERO, 0),
+            has_clock: false,
             journal: Journal::default(),
             #[cfg(test)]
             lies: None,
@@ -184,7 +187,6 @@ impl<M: Machine> Committee<M> {
         let mut records = Record::read_all(log);
         let Some(Record::Checkpoint { born, state: bytes }) = records.next() else { return Err(Refused::BadLog) };
         let mut state = State::<M>::read(&bytes).ok_or(Refused::BadLog)?;
-        committee.clock = (Instant::ZERO, state.now.clock);
         if state.faults == Faults::Lies {
             committee.outgoing = Some(Outgoing::new(state.now.height, &bytes));
         }
@@ -221,6 +223,7 @@ impl<M: Machine> Committee<M> {
         members: &[NodeId],
         faults: Faults,
     ) -> Result<(), Refused> {
+        self.start_clock(now);
         self.look(node, now);
         if self.state.is_some() || self.notice.is_some() {
             return Err(Refused::Exists);
@@ -271,6 +274,7 @@ impl<M: Machine> Committee<M> {
     }
 
     fn submit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: Vec<u8>) -> Result<Ticket, Refused> {
+        self.start_clock(now);
         self.look(node, now);
         if self.state.is_none() && self.notice.is_none() {
             return Err(Refused::NoCommittee);
@@ -306,6 +310,7 @@ impl<M: Machine> Committee<M> {
 
     /// Reports that all writes up to this number are on disk. Messages that waited for them are sent now.
     pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
+        self.start_clock(now);
         self.journal.written(number);
         self.finish(node, now);
     }
@@ -366,6 +371,15 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn name(&self) -> u64 {
         let known = self.state.as_ref().map(|state| state.committee);
         known.or_else(|| self.notice.as_ref().map(|notice| notice.committee)).unwrap_or(0)
+    }
+
+    /// Measures decided time from the first call of this life. A clock may begin anywhere, and the time since the last
+    /// decision of the log is unknown. Counting none of it can only make a lease longer.
+    pub(crate) fn start_clock(&mut self, now: Instant) {
+        if !std::mem::replace(&mut self.has_clock, true) {
+            (self.decided_at, self.clock_at, self.heard_at) = (now, now, now);
+            self.clock = (now, self.moment().clock);
+        }
     }
 
     /// Notes that the cluster has to hear of the roster.

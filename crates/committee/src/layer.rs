@@ -18,6 +18,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
+        self.start_clock(now);
         match event {
             Event::Direct(direct) if direct.port == PORT => {
                 let mut reader = Reader::new(&direct.data);
@@ -49,6 +50,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
     }
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
+        self.start_clock(now);
         self.tick(now, node.identity().generation);
         self.finish(node, now);
     }
