@@ -18,6 +18,11 @@ impl<'a> Reader<'a> {
         self.0.is_empty()
     }
 
+    /// Number of bytes that are left.
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     /// A single byte.
     pub fn byte(&mut self) -> Option<u8> {
         self.bytes(1).map(|byte| byte[0])

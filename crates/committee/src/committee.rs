@@ -178,15 +178,21 @@ impl<M: Machine> Committee<M> {
         self.key.is_some() || self.faults() == Faults::Crashes
     }
 
-    /// Creates the part of a member from its log: the content of all [`Write`]s.
+    /// Creates the part of a member from its log: the content of all [`Write`]s. A torn last write is dropped.
     ///
     /// # Errors
-    /// [`Refused::BadLog`]. A member whose log is damaged has to start without one.
+    /// [`Refused::BadLog`]. A member whose log is damaged has to start without one, so that it does not vote before
+    /// the others have given it a new seat.
     pub fn open<P: Peer>(node: &Node<P>, log: &[u8]) -> Result<Self, Refused> {
+        Self::replay(node, log, 0).map_err(|_| Refused::BadLog)
+    }
+
+    /// As [`Self::open`], for a log of which at least `synced` bytes were synced. The error is the offset of the damage.
+    pub(crate) fn replay<P: Peer>(node: &Node<P>, log: &[u8], synced: usize) -> Result<Self, usize> {
         let mut committee = Self::new(node);
-        let mut records = Record::read_all(log);
-        let Some(Record::Checkpoint { born, state: bytes }) = records.next() else { return Err(Refused::BadLog) };
-        let mut state = State::<M>::read(&bytes).ok_or(Refused::BadLog)?;
+        let mut records = Record::read_all(log, synced)?.into_iter();
+        let Some(Record::Checkpoint { born, state: bytes }) = records.next() else { return Err(0) };
+        let mut state = State::<M>::read(&bytes).ok_or(0_usize)?;
         if state.faults == Faults::Lies {
             committee.outgoing = Some(Outgoing::new(state.now.height, &bytes));
         }
@@ -196,13 +202,13 @@ impl<M: Machine> Committee<M> {
             committee.journal.append(&record);
             match record {
                 Record::Decided(decision) => {
-                    let batch = crate::batch::Batch::decode(&decision.value).ok_or(Refused::BadLog)?;
+                    let batch = crate::batch::Batch::decode(&decision.value).ok_or(0_usize)?;
                     state.apply(&batch, &mut Vec::new());
                     committee.recent.push_back(decision);
                     committee.resume.clear();
                 }
                 Record::Told(input) => committee.resume.push(input),
-                Record::Checkpoint { .. } => return Err(Refused::BadLog),
+                Record::Checkpoint { .. } => return Err(0),
             }
         }
         committee.born = Some(born);

@@ -308,7 +308,9 @@ impl<M: Machine> Committee<M> {
         if self.place().is_some() || !state.wanted.contains(&self.me) {
             return;
         }
-        let born = *self.born.get_or_insert(self.own.generation);
+        // A new log must not pass for the lost one, even if the application repeats a generation.
+        let lost = state.seats.iter().find(|seat| seat.id == self.me).map_or(0, |seat| seat.born.saturating_add(1));
+        let born = *self.born.get_or_insert(self.own.generation.max(lost));
         if !self.own.contains(&state::sit(born)) {
             self.begin_log(now);
             self.own.push(state::sit(born));

@@ -110,7 +110,7 @@ mod tests {
         let second = journal.take_write().unwrap();
         journal.written(second.number);
         assert_eq!(journal.release(), Some('d'));
-        assert_eq!(Record::read_all(&[first.bytes, second.bytes].concat()).count(), 2);
+        assert_eq!(Record::read_all(&[first.bytes, second.bytes].concat(), 0).unwrap().len(), 2);
     }
 
     #[test]
@@ -120,9 +120,6 @@ mod tests {
         journal.replace(&Record::Checkpoint { born: 7, state: Vec::new() });
         let write = journal.take_write().unwrap();
         assert!(write.replace);
-        assert!(matches!(
-            &Record::read_all(&write.bytes).collect::<Vec<_>>()[..],
-            [Record::Checkpoint { born: 7, .. }]
-        ));
+        assert!(matches!(&Record::read_all(&write.bytes, 0).unwrap()[..], [Record::Checkpoint { born: 7, .. }]));
     }
 }

@@ -1,4 +1,4 @@
-//! Records of the log on disk. Each has a checksum, so that a torn end is recognised.
+//! Records of the log on disk. Each has a checksum, so that damage and a torn end are recognised.
 
 use std::hash::Hasher as _;
 
@@ -10,6 +10,9 @@ use crate::bytes::{Put, Reader};
 use crate::context::{Cx, Height, Id, Place, Value};
 use crate::decision::{Decision, Votes, read_votes, write_votes};
 use crate::message::{self, read_id, read_round, write_round};
+
+/// Length above which the search for whole records after a bad one skips a record. It bounds the time of the search.
+const MAX_APPENDED: usize = 2 * crate::MAX_COMMAND;
 
 /// A record in the log, which a member reads again after a restart.
 #[derive(Clone, Debug)]
@@ -44,15 +47,19 @@ impl Record {
         log.extend_from_slice(&body);
     }
 
-    /// Reads the records of a log, up to the first one that is not whole.
-    pub(crate) fn read_all(log: &[u8]) -> impl Iterator<Item = Self> {
-        let mut reader = Reader::new(log);
-        std::iter::from_fn(move || {
-            let len = reader.count(1)?;
-            let expected = reader.fixed()?;
-            let body = reader.bytes(len)?;
-            if sum(body) == expected { Self::read(&mut Reader::new(body)) } else { None }
-        })
+    /// Reads a log of which at least `synced` bytes were synced. A torn last write is dropped.
+    ///
+    /// # Errors
+    /// The offset of any other damage: a bad record in the synced part, or one that a whole record follows.
+    pub(crate) fn read_all(log: &[u8], synced: usize) -> Result<Vec<Self>, usize> {
+        let (mut records, mut end) = (Vec::new(), 0);
+        while let Some((body, len)) = body(&log[end..], usize::MAX) {
+            records.push(Self::read(&mut Reader::new(body)).ok_or(end)?);
+            end += len;
+        }
+        // The length of the bad record may be wrong too, so the next one may begin anywhere.
+        let is_followed = || (end + 1..log.len()).any(|at| body(&log[at..], MAX_APPENDED).is_some());
+        if records.is_empty() || end < synced || is_followed() { Err(end) } else { Ok(records) }
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
@@ -62,6 +69,14 @@ impl Record {
             kind => Self::Told(read_input(kind, reader)?),
         })
     }
+}
+
+/// The content of the record at the start of `bytes` and the record's length, if it is whole and at most `max` long.
+fn body(bytes: &[u8], max: usize) -> Option<(&[u8], usize)> {
+    let mut reader = Reader::new(bytes);
+    let len = reader.count(1).filter(|len| *len <= max)?;
+    let (expected, body) = (reader.fixed()?, reader.bytes(len)?);
+    (sum(body) == expected).then(|| (body, bytes.len() - reader.len()))
 }
 
 fn sum(bytes: &[u8]) -> u64 {

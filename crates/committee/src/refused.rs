@@ -19,7 +19,7 @@ pub enum Refused {
     TooLong,
     /// Too many commands of this member are under way.
     Busy,
-    /// The log does not begin with a whole state.
+    /// The log is damaged in a way that a torn last write does not explain.
     BadLog,
     /// The members of this committee may lie, and this one has no key pair to sign with.
     NoKey,
