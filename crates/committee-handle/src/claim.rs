@@ -1,24 +1,51 @@
 //! A claim to a lock or a role.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use gossip_committee::registry::{Command, Lock, Name, Reply};
+use gossip_committee::Answer;
+use gossip_committee::registry::{ClaimId, Held, Lock, Name, Reply};
 use gossip_core::Peer;
 use tokio::sync::watch;
 
-use crate::claims::State;
 use crate::error::Error;
 use crate::handle::CommitteeHandle;
+use crate::suspend::suspended;
 
-/// The state of a claim.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Held {
-    /// Others have the lock or the role.
-    Waiting,
-    /// The claim has it, with this fencing token.
-    Granted(u64),
-    /// The claim has ended. It does not come back.
-    Ended,
+/// The end of a lease.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lease {
+    /// By the node's clock.
+    pub(crate) end: gossip_core::Instant,
+    /// By the standard library's clock.
+    pub(crate) until: Instant,
+    /// The value of [`suspended`] when `until` was computed.
+    pub(crate) suspended: Duration,
+}
+
+/// A copy of a claim's state, which can be read without locking the node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct State {
+    held: Held,
+    lease: Option<Lease>,
+}
+
+impl State {
+    fn valid_until(&self, suspended: Duration) -> Option<Instant> {
+        self.lease.and_then(|lease| lease.until.checked_sub(suspended.saturating_sub(lease.suspended)))
+    }
+
+    fn held(&self, suspended: Duration) -> Held {
+        let is_valid = self.valid_until(suspended).is_some_and(|until| until > Instant::now());
+        if matches!(self.held, Held::Granted(_)) && !is_valid { Held::Ended } else { self.held }
+    }
+
+    /// Returns whether anything has changed. A claim that has ended stays so: its holder may have given up already.
+    pub(crate) fn update(&mut self, held: Held, lease: Option<Lease>) -> bool {
+        let held = if self.held(suspended()) == Held::Ended { Held::Ended } else { held };
+        let lease = lease.filter(|lease| self.lease.is_none_or(|old| old.end != lease.end));
+        self.lease = lease.or(self.lease);
+        std::mem::replace(&mut self.held, held) != held || lease.is_some()
+    }
 }
 
 /// A claim to a lock or a role, from [`CommitteeHandle::claim`]. It is given up when this is dropped.
@@ -26,7 +53,7 @@ pub enum Held {
 pub struct Claim<P: Peer> {
     committee: CommitteeHandle<P>,
     number: u64,
-    name: Name,
+    id: Option<ClaimId>,
     state: watch::Receiver<State>,
 }
 
@@ -36,13 +63,21 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// As [`Self::ask`]. [`Error::Denied`]: the name or the note is too long, or there are too many claims.
     pub async fn claim(&self, name: Name, note: String) -> Result<Claim<P>, Error> {
-        let claims = &self.shared.claims;
-        let (number, state) = claims.open().add();
+        let (to, state) = watch::channel(State { held: Held::Waiting, lease: None });
+        let (number, answer) = self.shared.call(|callers, client, node, now| {
+            let (number, ticket) = client.claim(node, now, name, note)?;
+            callers.claims.insert(number, to);
+            Ok((number, callers.answer(ticket)))
+        })?;
         // From here on the claim is given up if the caller stops waiting.
-        let claim = Claim { committee: self.clone(), number, name: name.clone(), state };
-        match self.ask(&Command::Claim { life: claims.me.generation, number, name, note }).await? {
-            Reply::Done(_) => Ok(claim),
-            other => Err(Error::Denied(other)),
+        let mut claim = Claim { committee: self.clone(), number, id: None, state };
+        match answer.await? {
+            Answer::Machine(Reply::Done(_)) => {
+                claim.id = self.with_client(|client, _, _| client.claim_id(number));
+                Ok(claim)
+            }
+            Answer::Machine(other) => Err(Error::Denied(other)),
+            _ => Err(Error::Version),
         }
     }
 }
@@ -50,9 +85,7 @@ impl<P: Peer> CommitteeHandle<P> {
 impl<P: Peer> Claim<P> {
     /// The state of the claim. Once the lease of this member is over, the claim has ended.
     pub fn state(&self) -> Held {
-        let State { held, valid_until } = *self.state.borrow();
-        let is_valid = valid_until.is_some_and(|until| until > Instant::now());
-        if matches!(held, Held::Granted(_)) && !is_valid { Held::Ended } else { held }
+        self.state.borrow().held(suspended())
     }
 
     /// The fencing token, while the claim has the lock or the role. Storage that refuses lower tokens than it has seen is
@@ -62,9 +95,9 @@ impl<P: Peer> Claim<P> {
     }
 
     /// No other claim gets the lock or the role before that, whatever happens to the connection. The time grows while the
-    /// member reaches the committee.
+    /// member reaches the committee. A suspend of the machine brings it closer, since [`Instant`] stands still then.
     pub fn valid_until(&self) -> Option<Instant> {
-        self.state.borrow().valid_until
+        self.state.borrow().valid_until(suspended())
     }
 
     /// Waits until [`Self::state`] or [`Self::valid_until`] have changed. Cancel safe.
@@ -89,14 +122,31 @@ impl<P: Peer> Claim<P> {
 
     /// Whether this claim is the first one of a lock. The claim hears of that a moment later.
     pub fn is_first(&self, lock: &Lock) -> bool {
-        let first = lock.claims.front().filter(|first| first.id.number == self.number);
-        first.is_some_and(|first| self.committee.shared.claims.is_mine(&first.id))
+        lock.claims.front().is_some_and(|first| Some(first.id) == self.id)
     }
 }
 
 impl<P: Peer> Drop for Claim<P> {
     fn drop(&mut self) {
-        self.committee.shared.claims.open().remove(self.number, self.name.clone());
-        self.committee.shared.give_up();
+        // A closed handle releases nothing: the lease runs out, which gives the holder time to stop.
+        _ = self.committee.shared.call(|callers, client, node, now| {
+            callers.claims.remove(&self.number);
+            client.release(node, now, self.number);
+            Ok(())
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suspend_uses_the_lease_up() {
+        let (second, end) = (Duration::from_secs(1), gossip_core::Instant::ZERO);
+        let lease = Lease { end, until: Instant::now() + 600 * second, suspended: 5 * second };
+        let state = State { held: Held::Granted(4), lease: Some(lease) };
+        assert_eq!((state.held(5 * second), state.held(605 * second)), (Held::Granted(4), Held::Ended));
+        assert_eq!(state.valid_until(7 * second), Some(lease.until - 2 * second));
     }
 }

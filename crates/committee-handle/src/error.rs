@@ -19,7 +19,7 @@ pub enum Error {
     Version,
     /// Another protocol uses the committee's port.
     InUse,
-    /// The node is closed, or cannot write the log of the committee.
+    /// The node or the handle is closed.
     Stopped,
 }
 

@@ -5,16 +5,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 
-use gossip_committee::registry::{Command, Registry, Reply};
-use gossip_committee::{Answer, Faults, Mode, Refused};
+use gossip_committee::registry::{Client, ClientNews, Command, Registry, Reply};
+use gossip_committee::{Answer, Committee, Faults, Mode, Trouble};
 use gossip_core::{Instant, KeyPair, Members, Node, NodeId, Peer};
 use gossip_handle::Handle;
 use gossip_store::Log;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
-use crate::claims::Claims;
 use crate::error::Error;
-use crate::worker::{Layer, Shared, run};
+use crate::shared::Shared;
+use crate::worker::run;
 
 /// A member's part in the cluster's committee. Cheap to clone. It runs as long as the node, even if all clones are dropped.
 pub struct CommitteeHandle<P: Peer> {
@@ -29,7 +29,7 @@ impl<P: Peer> Clone for CommitteeHandle<P> {
 
 impl<P: Peer> fmt::Debug for CommitteeHandle<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CommitteeHandle").field("me", &self.shared.claims.me).finish_non_exhaustive()
+        f.debug_struct("CommitteeHandle").field("me", &self.shared.me).finish_non_exhaustive()
     }
 }
 
@@ -44,24 +44,35 @@ impl<P: Peer> CommitteeHandle<P> {
             tracing::error!("{error}; {}", error.hint.as_deref().unwrap_or_default());
         });
         let (log, found) = opened.map_err(|_| Error::Stopped)?.unzip();
-        let (layer, me) = handle.with(|node, _| {
-            let opened = found.flatten().map(|found| Layer::open(node, &found.bytes));
-            let layer = opened.and_then(|opened| {
-                let log_error = |error: &Refused| {
-                    tracing::error!("{error}: this member has no seat until the others have given it a new one");
-                };
-                opened.inspect_err(log_error).ok()
-            });
-            (layer.unwrap_or_else(|| Layer::new(node)), node.identity())
-        });
-        let layer = handle.attach(layer).ok_or(Error::InUse)?;
-        let shared = Arc::new(Shared::new(layer, Claims::new(me)));
-        let thread = Arc::clone(&shared);
+        let (bytes, synced) = found.flatten().map(|found| (found.bytes, found.synced)).unzip();
+        let client = handle.with(|node, now| Client::open(node, now, bytes.as_deref(), synced.unwrap_or(0), None));
+        let client = handle.attach(client).ok_or(Error::InUse)?;
+        let host = client.clone();
+        let committee = Self::hosted(move |f| host.with(f));
+        let worker = committee.clone();
         thread::Builder::new()
             .name("gossip-committee".into())
-            .spawn(move || run(&thread, log))
+            .spawn(move || run(&worker, &client, log))
             .map_err(|_| Error::Stopped)?;
-        Ok(Self { shared })
+        Ok(committee)
+    }
+
+    /// Creates a handle for a program that runs the [`Client`] itself. That program writes the log, passes the client's
+    /// news to [`Self::deliver`], and calls [`Self::close`] at its end.
+    ///
+    /// `host` locks client and node, and calls its argument once, also after the node is closed.
+    pub fn hosted(host: impl Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync + 'static) -> Self {
+        Self { shared: Arc::new(Shared::new(Box::new(host))) }
+    }
+
+    /// Hands news of a [hosted](Self::hosted) client to those that wait for them. The client must not be locked.
+    pub fn deliver(&self, news: ClientNews) {
+        self.shared.deliver(news);
+    }
+
+    /// Ends all waiting calls and all claims. Their locks pass on when the lease is over.
+    pub fn close(&self) {
+        self.shared.close();
     }
 
     /// Sets the key pair by which this member signs in a committee whose members may lie.
@@ -70,8 +81,18 @@ impl<P: Peer> CommitteeHandle<P> {
     }
 
     /// Locks node and committee, and calls `f` with both and the current time. The rules of [`Handle::with`] apply.
-    pub fn with<R>(&self, f: impl FnOnce(&mut Layer, &mut Node<P>, Instant) -> R) -> R {
-        self.shared.layer.with(f)
+    pub fn with<R>(&self, f: impl FnOnce(&mut Committee<Registry>, &mut Node<P>, Instant) -> R) -> R {
+        self.with_client(|client, node, now| f(client.committee_mut(), node, now))
+    }
+
+    /// As [`Self::with`], for the client around the committee.
+    pub fn with_client<R>(&self, f: impl FnOnce(&mut Client, &mut Node<P>, Instant) -> R) -> R {
+        self.shared.with(f)
+    }
+
+    /// Everything that is wrong with this member's part in the committee.
+    pub fn troubles(&self) -> Vec<Trouble> {
+        self.with_client(|client, node, now| client.troubles(node, now))
     }
 
     /// Whether the committee can decide, as far as this member knows.
@@ -116,7 +137,8 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// All but [`Error::Denied`].
     pub async fn ask(&self, command: &Command) -> Result<Reply, Error> {
-        match answer(self.shared.ask(command)?).await? {
+        let answer = self.shared.call(|callers, client, node, now| Ok(callers.answer(client.ask(node, now, command)?)));
+        match answer?.await? {
             Answer::Machine(reply) => Ok(reply),
             _ => Err(Error::Version),
         }
@@ -128,13 +150,14 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// As [`Self::ask`].
     pub async fn set_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
-        match self.with(|layer, node, now| layer.found(node, now, members, faults)) {
-            Err(Refused::Exists) => {
-                let asked = self.shared.submit(false, |layer, node, now| layer.set_members(node, now, members))?;
-                answer(asked).await.map(drop)
-            }
-            other => Ok(other?),
+        if members == [self.shared.me] && self.with(|layer, node, now| layer.found(node, now, members, faults)).is_ok()
+        {
+            return Ok(());
         }
+        let answer = self
+            .shared
+            .call(|callers, client, node, now| Ok(callers.answer(client.set_members(node, now, members, faults)?)));
+        answer?.await.map(drop)
     }
 
     /// Waits until all these members have a seat. Cancel safe.
@@ -150,10 +173,6 @@ impl<P: Peer> CommitteeHandle<P> {
         }
         Ok(())
     }
-}
-
-async fn answer(asked: oneshot::Receiver<Option<Answer<Reply>>>) -> Result<Answer<Reply>, Error> {
-    asked.await.map_err(|_| Error::Stopped)?.ok_or(Error::Lost)
 }
 
 /// A subscription to decisions and changes of the mode, from [`CommitteeHandle::changes`].

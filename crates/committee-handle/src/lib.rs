@@ -2,11 +2,14 @@
 
 mod calls;
 mod claim;
-mod claims;
 mod error;
 mod handle;
+mod shared;
+mod suspend;
 mod worker;
 
-pub use claim::{Claim, Held};
+pub use claim::Claim;
 pub use error::Error;
+pub use gossip_committee::registry::Held;
 pub use handle::{Changes, CommitteeHandle};
+pub use suspend::suspended;

@@ -193,6 +193,7 @@ impl<M: Machine> Committee<M> {
     fn restore(&mut self, now: Instant, state: State<M>) {
         let decided = state.next(self.me, self.own.generation).map_or(0, |next| next - 1);
         self.state = Some(state);
+        self.revision += 1;
         self.recent.clear();
         self.resume.clear();
         (self.decided_at, self.clock_at) = (now, now);

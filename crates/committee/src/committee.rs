@@ -92,6 +92,11 @@ pub struct Committee<M: Machine> {
     pub(crate) sent: BTreeSet<DirectId>,
     /// The mode that the application knows.
     pub(crate) reported: Mode,
+    pub(crate) read_only_since: Option<Instant>,
+    /// Since when a command of this member, or else a decision, is under way without progress.
+    pub(crate) waiting_since: Option<Instant>,
+    /// Grows with each change of the state, the seats or the mode.
+    pub(crate) revision: u64,
     pub(crate) news: VecDeque<News<M>>,
 }
 
@@ -159,6 +164,9 @@ impl<M: Machine> Committee<M> {
             is_announced: true,
             sent: BTreeSet::new(),
             reported: Mode::None,
+            read_only_since: None,
+            waiting_since: None,
+            revision: 0,
             news: VecDeque::new(),
         }
     }
@@ -281,24 +289,27 @@ impl<M: Machine> Committee<M> {
 
     fn submit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: Vec<u8>) -> Result<Ticket, Refused> {
         self.start_clock(now);
-        self.look(node, now);
-        if self.state.is_none() && self.notice.is_none() {
-            return Err(Refused::NoCommittee);
-        }
-        if !self.can_sign() {
-            return Err(Refused::NoKey);
-        }
-        if command.len() > MAX_COMMAND {
-            return Err(Refused::TooLong);
-        }
-        if !self.own.has_room() {
-            return Err(Refused::Busy);
-        }
+        self.admit(node, now, command.len())?;
         self.follow(now, true);
         let ticket = self.own.push(command);
         self.ask(now);
         self.finish(node, now);
         Ok(ticket)
+    }
+
+    /// Checks that a command of this length can be asked for.
+    pub(crate) fn admit<P: Peer>(&mut self, node: &Node<P>, now: Instant, len: usize) -> Result<(), Refused> {
+        self.look(node, now);
+        if self.id().is_none() {
+            return Err(Refused::NoCommittee);
+        }
+        if !self.can_sign() {
+            return Err(Refused::NoKey);
+        }
+        if len > MAX_COMMAND {
+            return Err(Refused::TooLong);
+        }
+        if self.own.has_room() { Ok(()) } else { Err(Refused::Busy) }
     }
 
     /// Follows the committee without a seat, or no longer. A member that asks for a decision follows by itself.
@@ -373,10 +384,15 @@ impl<M: Machine> Committee<M> {
         self.consensus.is_some()
     }
 
-    /// The number that tells committees apart.
-    pub(crate) fn name(&self) -> u64 {
+    /// The number that tells committees apart, if this member knows of one.
+    pub fn id(&self) -> Option<u64> {
         let known = self.state.as_ref().map(|state| state.committee);
-        known.or_else(|| self.notice.as_ref().map(|notice| notice.committee)).unwrap_or(0)
+        known.or_else(|| self.notice.as_ref().map(|notice| notice.committee))
+    }
+
+    /// The number with which messages begin.
+    pub(crate) fn name(&self) -> u64 {
+        self.id().unwrap_or(0)
     }
 
     /// Measures decided time from the first call of this life. A clock may begin anywhere, and the time since the last

@@ -245,12 +245,16 @@ impl<M: Machine> Committee<M> {
                 None => self.journal.append(&Record::Decided(decision.clone())),
             }
         }
+        if self.own.is_empty() {
+            self.waiting_since = None;
+        }
         self.pool.rotate(batch.commands.last().map(|commands| commands.from));
         for command in applied {
             self.pool.decided(command.from, command.generation, command.number + 1);
             if (command.from, command.generation) == (self.me, self.own.generation)
                 && let Some(ticket) = self.own.decided(command.number).last()
             {
+                self.waiting_since = None;
                 self.journal.hold(Item::News(News::Answer { ticket, answer: Some(command.answer) }));
             }
         }
@@ -288,6 +292,7 @@ impl<M: Machine> Committee<M> {
 
     /// Prepares the decision of the next height, if this member has a seat.
     pub(crate) fn begin_height(&mut self) {
+        self.revision += 1;
         let (Some(state), place) = (&self.state, self.place().filter(|_| self.can_sign())) else { return };
         let seats = || state.seats.iter().map(|seat| seat.id).collect();
         self.consensus =

@@ -68,13 +68,15 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
 impl<M: Machine> Committee<M> {
     /// Sends and reports what may leave, and brings the cluster's notice up to date.
     pub(crate) fn finish<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        self.note_mode(node);
+        self.note_mode(node, now);
         if self.consensus.is_some() {
             let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);
             self.down = self.others().into_iter().filter(|id| !is_up(id)).collect();
             self.note_down();
         }
         self.settle(now);
+        let is_waiting = !self.own.is_empty() || self.consensus.as_ref().is_some_and(Consensus::is_started);
+        self.waiting_since = is_waiting.then(|| self.waiting_since.unwrap_or(now));
         if !self.is_announced
             && let Some(state) = &self.state
         {
@@ -119,6 +121,7 @@ impl<M: Machine> Committee<M> {
             let is_old = self.state.as_ref().is_some_and(|state| state.changed > notice.height);
             self.is_announced &= !is_old;
             self.notice = Some(notice);
+            self.revision += 1;
             if (is_ours || self.follows) && self.consensus.is_none() {
                 self.beat_at = now;
             }

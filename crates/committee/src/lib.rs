@@ -34,6 +34,7 @@ pub mod registry;
 mod signing;
 mod state;
 mod transfer;
+mod trouble;
 
 pub use bytes::{Put, Reader};
 pub use committee::{Committee, MAX_COMMAND, News, PORT};
@@ -46,3 +47,4 @@ pub use proof::Proof;
 pub use refused::Refused;
 pub use signing::Faults;
 pub use state::{Answer, MAX_SEATS, Seat};
+pub use trouble::Trouble;

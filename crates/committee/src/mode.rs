@@ -1,6 +1,6 @@
 //! Whether the committee can decide, as far as a member knows.
 
-use gossip_core::{Node, Peer};
+use gossip_core::{Instant, Node, Peer};
 
 use crate::committee::{Committee, News};
 use crate::machine::Machine;
@@ -31,8 +31,10 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Reports a change of the mode. A member that has just started knows few others, so it waits for a majority first.
-    pub(crate) fn note_mode<P: Peer>(&mut self, node: &Node<P>) {
+    pub(crate) fn note_mode<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let mode = self.mode(node);
+        self.revision += u64::from(self.read_only_since.is_some() != (mode == Mode::ReadOnly));
+        self.read_only_since = (mode == Mode::ReadOnly).then(|| self.read_only_since.unwrap_or(now));
         let is_first = self.reported == Mode::None;
         if mode != self.reported && !(is_first && mode == Mode::ReadOnly) {
             self.reported = mode;

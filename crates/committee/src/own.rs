@@ -8,7 +8,7 @@ use crate::batch::Commands;
 use crate::signing::Signing;
 
 /// Maximum number of commands that may wait.
-const MAX_WAITING: usize = 256;
+pub(crate) const MAX_WAITING: usize = 256;
 /// Length of a message from which on nothing more is added.
 const FULL: usize = 800;
 

@@ -1,5 +1,6 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
+mod client;
 mod clock;
 mod damage;
 mod faults;

@@ -1,12 +1,17 @@
 //! A state machine with locks, elections, proposals with votes, and agreed keys.
 
+mod claims;
+mod client;
 mod command;
+mod health;
 mod keys;
 mod locks;
 mod polls;
 
 use gossip_core::NodeId;
 
+pub use claims::Held;
+pub use client::{Client, ClientNews};
 pub use command::{Command, Condition};
 pub use keys::{Agreed, Keys};
 pub use locks::{Claim, ClaimId, Kind, LEASE_MS, Lock, Locks, Name};

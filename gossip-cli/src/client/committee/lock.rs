@@ -16,6 +16,9 @@ use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
+/// Time after which a holder notices that the machine was suspended.
+const LOOK: Duration = Duration::from_millis(100);
+
 /// Runs a command while this agent holds a lock. Ends the process with the exit code of the command.
 pub(in crate::client) async fn lock(client: &Client, args: &LockArgs, json: bool) -> Result<(), Failure> {
     let body = json!({ "name": args.name, "note": note(&args.command), "timeout_ms": args.timeout.map(millis) });
@@ -93,7 +96,9 @@ fn lost(name: &str) -> Failure {
 
 /// Runs the command until it ends, or stops it when the lock is lost.
 async fn run(lines: &mut Lines, granted: &Value, name: &str, command: &[OsString]) -> Result<i32, Failure> {
-    let until = |line: &Value| Instant::now() + Duration::from_millis(line["valid_ms"].as_u64().unwrap_or_default());
+    // The lease runs on while the machine is suspended, and timers do not.
+    let now = || Instant::now() + gossip_committee_handle::suspended();
+    let until = |line: &Value| now() + Duration::from_millis(line["valid_ms"].as_u64().unwrap_or_default());
     let mut valid = until(granted);
     let signals = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()];
     let [mut terminate, mut interrupt, mut hangup] = signals.map(signal);
@@ -113,7 +118,9 @@ async fn run(lines: &mut Lines, granted: &Value, name: &str, command: &[OsString
                 // Without its agent, nobody renews the lock.
                 _ => break,
             },
-            () = tokio::time::sleep_until(valid) => break,
+            () = tokio::time::sleep(valid.saturating_duration_since(now()).min(LOOK)) => if now() >= valid {
+                break;
+            },
         }
     }
     guarded.stop().await;

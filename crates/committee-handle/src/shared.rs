@@ -1,0 +1,121 @@
+//! The part of a handle that its clones share: the way to the client, and the callers that wait for its news.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use gossip_committee::registry::{Client, ClientNews, Held, Reply};
+use gossip_committee::{Answer, Refused, Ticket};
+use gossip_core::{Instant, Node, NodeId, Peer};
+use tokio::sync::{oneshot, watch};
+
+use crate::claim::{Lease, State};
+use crate::error::Error;
+use crate::suspend::suspended;
+
+type Host<P> = dyn Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync;
+type Outcome = Result<Answer<Reply>, Error>;
+
+pub(crate) struct Shared<P: Peer> {
+    host: Box<Host<P>>,
+    pub(crate) me: NodeId,
+    /// Changes with each decision. False once the handle is closed.
+    pub(crate) changed: watch::Sender<bool>,
+    /// Locked before the client, so that news find their caller. `None` once the handle is closed.
+    callers: Mutex<Option<Callers>>,
+    /// The time of suspend that the client was told of. Locked after the client.
+    told: Mutex<Duration>,
+}
+
+#[derive(Default)]
+pub(crate) struct Callers {
+    answers: HashMap<Ticket, oneshot::Sender<Outcome>>,
+    pub(crate) claims: HashMap<u64, watch::Sender<State>>,
+}
+
+impl Callers {
+    /// Waits for the answer to a ticket.
+    pub(crate) fn answer(&mut self, ticket: Ticket) -> impl Future<Output = Outcome> + use<> {
+        let (to, answer) = oneshot::channel();
+        self.answers.insert(ticket, to);
+        async { answer.await.unwrap_or(Err(Error::Stopped)) }
+    }
+}
+
+impl<P: Peer> Shared<P> {
+    pub(crate) fn new(host: Box<Host<P>>) -> Self {
+        let mut me = NodeId::from_bytes([0; 16]);
+        host(&mut |_, node, _| me = node.identity().id);
+        let (callers, told) = (Mutex::new(Some(Callers::default())), Mutex::new(suspended()));
+        Self { host, me, changed: watch::Sender::new(true), callers, told }
+    }
+
+    pub(crate) fn with<R>(&self, f: impl FnOnce(&mut Client, &mut Node<P>, Instant) -> R) -> R {
+        let (mut f, mut result) = (Some(f), None);
+        (self.host)(&mut |client, node, now| {
+            let total = suspended();
+            let time = total.saturating_sub(std::mem::replace(&mut lock(&self.told), total));
+            if !time.is_zero() {
+                client.suspended(now, time);
+            }
+            result = f.take().map(|f| f(client, node, now));
+        });
+        result.expect("the host calls its argument")
+    }
+
+    /// As [`Self::with`], for calls whose outcome comes as news.
+    pub(crate) fn call<R>(
+        &self,
+        f: impl FnOnce(&mut Callers, &mut Client, &mut Node<P>, Instant) -> Result<R, Refused>,
+    ) -> Result<R, Error> {
+        let mut callers = lock(&self.callers);
+        let callers = callers.as_mut().ok_or(Error::Stopped)?;
+        Ok(self.with(|client, node, now| f(callers, client, node, now))?)
+    }
+
+    pub(crate) fn deliver(&self, news: ClientNews) {
+        let mut callers = lock(&self.callers);
+        let Some(callers) = callers.as_mut() else { return };
+        let (ticket, outcome) = match news {
+            ClientNews::Answer { ticket, answer } => (ticket, answer.ok_or(Error::Lost)),
+            ClientNews::Refused { ticket, why } => (ticket, Err(why.into())),
+            ClientNews::Claim { .. } | ClientNews::Holding => return self.refresh(callers),
+            ClientNews::Changed => {
+                self.refresh(callers);
+                self.changed.send_replace(true);
+                return;
+            }
+            _ => return,
+        };
+        // The caller may have stopped waiting.
+        _ = callers.answers.remove(&ticket).map(|to| to.send(outcome));
+    }
+
+    /// Tells each claim its state and its lease.
+    fn refresh(&self, callers: &Callers) {
+        if callers.claims.is_empty() {
+            return;
+        }
+        // Read before the node's clock, so that the lease can only come out shorter.
+        let (before, suspended) = (std::time::Instant::now(), suspended());
+        let (held, lease): (Vec<Held>, _) = self.with(|client, _, now| {
+            let lease = client.valid_until().map(|end| Lease { end, until: before + end.since(now), suspended });
+            (callers.claims.keys().map(|number| client.held(*number, now)).collect(), lease)
+        });
+        for (to, held) in callers.claims.values().zip(held) {
+            to.send_if_modified(|state| state.update(held, lease));
+        }
+    }
+
+    /// Ends all waiting, because there will be no more news.
+    pub(crate) fn close(&self) {
+        for to in lock(&self.callers).take().unwrap_or_default().claims.values() {
+            to.send_if_modified(|state| state.update(Held::Ended, None));
+        }
+        self.changed.send_replace(false);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,38 @@
+//! The time that the machine was suspended. `std::time::Instant` does not count it, but a lease runs on.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// Differences of the two clocks below this many milliseconds come from reading them one after the other.
+const NOISE: u64 = 20;
+
+/// The time that the machine was suspended since this function was first called. It never falls. Add it to
+/// [`Instant::now`] for a clock that runs during a suspend. It stays zero on systems other than Unix.
+pub fn suspended() -> Duration {
+    static ORIGIN: OnceLock<(Instant, Duration)> = OnceLock::new();
+    static MILLIS: AtomicU64 = AtomicU64::new(0);
+    // In this order of readings, a pause between two of them cannot pass for a suspend.
+    let (started, booted) = *ORIGIN.get_or_init(|| (Instant::now(), since_boot()));
+    let millis = since_boot().saturating_sub(booted).saturating_sub(started.elapsed()).as_millis() as u64;
+    if millis > MILLIS.load(Relaxed) + NOISE {
+        MILLIS.fetch_max(millis, Relaxed);
+    }
+    Duration::from_millis(MILLIS.load(Relaxed))
+}
+
+#[cfg(unix)]
+fn since_boot() -> Duration {
+    use rustix::time::{ClockId, clock_gettime};
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    let clock = ClockId::Boottime;
+    // On macOS this clock runs during a suspend, and the standard library reads another one.
+    #[cfg(not(any(target_os = "linux", target_os = "android")))]
+    let clock = ClockId::Monotonic;
+    Duration::try_from(clock_gettime(clock)).unwrap_or_default()
+}
+
+#[cfg(not(unix))]
+fn since_boot() -> Duration {
+    Duration::ZERO
+}

@@ -1,0 +1,239 @@
+//! The claims of this member to locks and roles, and the lease that keeps them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use gossip_core::{Identity, Instant};
+
+use super::{Change, ClaimId, Command, LEASE_MS, Locks, Name};
+use crate::own::Ticket;
+
+/// Time for which the committee keeps the claims of a silent member.
+const LEASE: Duration = Duration::from_millis(LEASE_MS);
+/// The part of it that a holder relies on. Its clock may be 2 % slower than the committee's.
+const VALID: Duration = Duration::from_millis(LEASE_MS - LEASE_MS / 50);
+/// Time between two renewals of the lease.
+const RENEWAL: Duration = Duration::from_millis(LEASE_MS / 3);
+
+/// The state of a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Held {
+    /// Others have the lock or the role.
+    Waiting,
+    /// The claim has it, with this fencing token.
+    Granted(u64),
+    /// The claim has ended. It does not come back.
+    Ended,
+}
+
+#[derive(Debug)]
+struct Open {
+    name: Name,
+    /// Whether the committee has decided about the claim.
+    is_placed: bool,
+    /// The token, once the claim is first in its queue. The holder gets it when the lease is long enough.
+    token: Option<u64>,
+    held: Held,
+}
+
+/// A command that renews the lease, between question and answer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Renewal {
+    /// When it was asked for, by the lease's clock.
+    at: Instant,
+    /// The claim that the command makes, and the caller's ticket.
+    pub(super) claim: Option<(u64, Ticket)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Claims {
+    me: Identity,
+    last: u64,
+    open: BTreeMap<u64, Open>,
+    /// Claims for which the committee was not asked yet, with their tickets and notes.
+    unasked: VecDeque<(u64, Ticket, String)>,
+    /// Claims to give up, by the time from which on that is allowed and their number in the registry.
+    releases: BTreeMap<(Instant, u64), Name>,
+    /// Number of renewals under way.
+    asking: usize,
+    renew_at: Instant,
+    /// Time for which the node's clock stood still. The lease's clock is ahead of it by this much.
+    suspended: Duration,
+    /// The end of the lease, by its clock.
+    until: Option<Instant>,
+    /// No claim is granted before the lease reaches this time.
+    confirmed: Instant,
+    /// Changes that the application has not heard of.
+    pub(super) changes: Vec<(u64, Held)>,
+}
+
+impl Claims {
+    pub(super) fn new(me: Identity, now: Instant) -> Self {
+        Self {
+            me,
+            last: 0,
+            open: BTreeMap::new(),
+            unasked: VecDeque::new(),
+            releases: BTreeMap::new(),
+            asking: 0,
+            renew_at: now,
+            suspended: Duration::ZERO,
+            until: None,
+            confirmed: now,
+            changes: Vec::new(),
+        }
+    }
+
+    /// The name of a claim in the registry.
+    pub(super) fn id(&self, number: u64) -> Option<ClaimId> {
+        Some(ClaimId { member: self.me.id, life: self.me.generation, number })
+    }
+
+    /// The number of a claim in the registry, if this life has made it.
+    fn number(&self, id: &ClaimId) -> Option<u64> {
+        Some(id.number).filter(|number| self.id(*number) == Some(*id))
+    }
+
+    pub(super) fn unasked(&self) -> usize {
+        self.unasked.len()
+    }
+
+    pub(super) fn add(&mut self, name: Name, note: String, ticket: Ticket) -> u64 {
+        self.last += 1;
+        self.open.insert(self.last, Open { name, is_placed: false, token: None, held: Held::Waiting });
+        self.unasked.push_back((self.last, ticket, note));
+        self.last
+    }
+
+    /// Gives a claim up. Returns its ticket if the committee was never asked for it.
+    pub(super) fn release(&mut self, now: Instant, number: u64) -> Option<Ticket> {
+        let open = self.open.remove(&number)?;
+        if let Some(index) = self.unasked.iter().position(|(other, ..)| *other == number) {
+            return self.unasked.remove(index).map(|(_, ticket, _)| ticket);
+        }
+        self.releases.insert((now, self.id(number)?.number), open.name);
+        None
+    }
+
+    pub(super) fn held(&self, number: u64, now: Instant) -> Held {
+        match self.open.get(&number).map_or(Held::Ended, |open| open.held) {
+            Held::Granted(_) if !self.lasts(now) => Held::Ended,
+            held => held,
+        }
+    }
+
+    pub(super) fn is_holding(&self) -> bool {
+        self.open.values().any(|open| matches!(open.held, Held::Granted(_)))
+    }
+
+    /// The end of the lease, by the node's clock.
+    pub(super) fn valid_until(&self) -> Option<Instant> {
+        self.until.map(|until| Instant::ZERO + until.since(Instant::ZERO + self.suspended))
+    }
+
+    fn lasts(&self, time: Instant) -> bool {
+        self.until.is_some_and(|until| until > time + self.suspended)
+    }
+
+    pub(super) fn suspended(&mut self, now: Instant, time: Duration) {
+        self.suspended = self.suspended.saturating_add(time);
+        self.renew_at = now;
+    }
+
+    /// Hands the next command that is due to `ask`, which returns whether the committee took it. Returns the same.
+    pub(super) fn ask_next(&mut self, now: Instant, ask: impl FnOnce(&Command, Renewal) -> bool) -> bool {
+        let Some(ClaimId { life, .. }) = self.id(0) else { return false };
+        let renewal = Renewal { at: now + self.suspended, claim: None };
+        let is_asked = if let Some(first) = self.releases.first_entry().filter(|first| first.key().0 <= now) {
+            let release = Command::Release { life, number: first.key().1, name: first.get().clone() };
+            ask(&release, renewal).then(|| first.remove()).is_some()
+        } else if let Some((own, ticket, note)) = self.unasked.front() {
+            let (Some(id), Some(open)) = (self.id(*own), self.open.get(own)) else { return false };
+            let claim = Command::Claim { life, number: id.number, name: open.name.clone(), note: note.clone() };
+            ask(&claim, Renewal { claim: Some((*own, *ticket)), ..renewal }) && self.unasked.pop_front().is_some()
+        } else {
+            self.renewal().is_some_and(|at| at <= now) && ask(&Command::Renew { life }, renewal)
+        };
+        if is_asked {
+            self.asking += 1;
+            self.renew_at = now + RENEWAL;
+        }
+        is_asked
+    }
+
+    /// When to renew the lease next. A command under way renews it too.
+    fn renewal(&self) -> Option<Instant> {
+        (self.asking == 0 && self.open.values().any(|open| open.held != Held::Ended)).then_some(self.renew_at)
+    }
+
+    /// The next deadline after `now`. Commands that are overdue wait for room, which an answer makes.
+    pub(super) fn deadline(&self, now: Instant) -> Option<Instant> {
+        let end = self.valid_until().filter(|_| self.is_holding());
+        let release = self.releases.first_key_value().map(|((at, _), _)| *at);
+        [end, release, self.renewal()].into_iter().flatten().filter(|at| *at > now).min()
+    }
+
+    /// Notes the answer to a command. `is_done` is `None` if it is lost.
+    pub(super) fn answered(&mut self, renewal: Renewal, is_done: Option<bool>) {
+        self.asking -= 1;
+        if is_done == Some(true) {
+            self.until = self.until.max(Some(renewal.at + VALID));
+        }
+        let Some((number, _)) = renewal.claim else { return };
+        if is_done == Some(false) {
+            self.end(number);
+        } else if let Some(open) = self.open.get_mut(&number) {
+            open.is_placed = true;
+        }
+    }
+
+    pub(super) fn apply(&mut self, change: &Change) {
+        match change {
+            Change::Granted { claim, token, .. } => {
+                if let Some(open) = self.number(claim).and_then(|number| self.open.get_mut(&number)) {
+                    open.token = Some(*token);
+                }
+            }
+            Change::Ended { claim, .. } => self.number(claim).into_iter().for_each(|number| self.end(number)),
+            _ => {}
+        }
+    }
+
+    /// Takes over what the registry says, after this member has missed decisions.
+    pub(super) fn compare(&mut self, now: Instant, locks: &Locks) {
+        let placed = self.open.iter().filter(|(_, open)| open.is_placed).map(|(number, _)| *number);
+        for number in placed.collect::<Vec<_>>() {
+            let (id, Some(open)) = (self.id(number), self.open.get_mut(&number)) else { continue };
+            let lock = locks.get(&open.name);
+            match lock.and_then(|lock| lock.claims.iter().position(|claim| Some(claim.id) == id)) {
+                Some(0) => open.token = lock.map(|lock| lock.token),
+                Some(_) => {}
+                None => self.end(number),
+            }
+        }
+        // The registry may be ahead of the log. The answer to a later renewal shows that the log has caught up.
+        self.confirmed = now + self.suspended + VALID;
+        self.renew_at = now;
+    }
+
+    /// Forgets a claim that the registry does not have.
+    fn end(&mut self, number: u64) {
+        if self.open.remove(&number).is_some_and(|open| open.held != Held::Ended) {
+            self.changes.push((number, Held::Ended));
+        }
+    }
+
+    /// Ends the claims whose lease is over. It grants those that are first, if enough of the lease is left to use them.
+    pub(super) fn update(&mut self, now: Instant) {
+        let is_valid = self.lasts(now);
+        let is_fresh = self.lasts(now + LEASE / 2) && self.until >= Some(self.confirmed);
+        for (number, open) in &mut self.open {
+            open.held = match (open.held, open.token) {
+                (Held::Granted(_), _) if !is_valid => Held::Ended,
+                (Held::Waiting, Some(token)) if is_fresh => Held::Granted(token),
+                _ => continue,
+            };
+            self.changes.push((*number, open.held));
+        }
+    }
+}

@@ -1,0 +1,378 @@
+//! A member's whole part in a committee that runs the registry: commands, claims, their lease, and the log.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId, Peer};
+
+use super::claims::{Claims, Held, Renewal};
+use super::health::Health;
+use super::{Change, ClaimId, Command, Name, Registry, Reply};
+use crate::committee::{Committee, News, PORT};
+use crate::journal::Write;
+use crate::machine::Moment;
+use crate::own::{MAX_WAITING, Ticket};
+use crate::refused::Refused;
+use crate::signing::Faults;
+use crate::state::Answer;
+
+/// Time after which a write that failed is offered again.
+const RETRY: Duration = Duration::from_millis(500);
+/// Time between two [`ClientNews::Holding`].
+const REMINDER: Duration = Duration::from_secs(1);
+
+/// A member's part in a committee that runs the [`Registry`]. It is a [`Layer`] and does no I/O.
+///
+/// The application makes each [`Write`] and reports its outcome, and it takes the [`ClientNews`]. The client renews the
+/// lease of its claims by itself.
+#[derive(Debug)]
+pub struct Client {
+    committee: Committee<Registry>,
+    claims: Claims,
+    /// The commands under way, by the committee's tickets.
+    asked: BTreeMap<Ticket, Purpose>,
+    /// The last ticket that a caller got.
+    tickets: u64,
+    /// The write that is not on disk yet.
+    write: Option<(Write, Offer)>,
+    pub(super) health: Health,
+    /// The next deadline of the claims.
+    due: Option<Instant>,
+    remind_at: Option<Instant>,
+    /// The [`Committee::revision`] that the application knows.
+    revision: u64,
+    has_changed: bool,
+    news: VecDeque<ClientNews>,
+}
+
+/// Why a command was asked for.
+#[derive(Debug)]
+enum Purpose {
+    Caller(Ticket),
+    Lease(Renewal),
+}
+
+/// Where a write is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Offer {
+    Taken,
+    At(Instant),
+    Ready,
+}
+
+/// News for the application.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientNews {
+    /// A command is decided.
+    Answer {
+        /// The command.
+        ticket: Ticket,
+        /// The answer. `None` if it is lost, so that only the state can tell what happened.
+        answer: Option<Answer<Reply>>,
+    },
+    /// A call that was accepted cannot be carried out.
+    Refused {
+        /// The call.
+        ticket: Ticket,
+        /// The reason.
+        why: Refused,
+    },
+    /// A claim has another state.
+    Claim {
+        /// Its number.
+        number: u64,
+        /// Its state.
+        held: Held,
+    },
+    /// The changes of one decision.
+    Decided(Moment, Vec<Change>),
+    /// This member holds a lock. It comes each second, so that the application can look for [`Client::suspended`].
+    Holding,
+    /// The state, the seats, the mode or the lease have changed.
+    Changed,
+}
+
+impl Client {
+    /// Creates the part of a member from its log, of which at least `synced` bytes are known to be synced. A member whose
+    /// log is damaged starts without a vote, and [`Self::troubles`] says so.
+    pub fn open<P: Peer>(
+        node: &Node<P>,
+        now: Instant,
+        log: Option<&[u8]>,
+        synced: usize,
+        key: Option<KeyPair>,
+    ) -> Self {
+        let replayed = log.filter(|log| !log.is_empty() || synced > 0).map(|log| Committee::replay(node, log, synced));
+        let mut health = Health::default();
+        let replayed =
+            replayed.and_then(|result| result.inspect_err(|offset| health.damage = Some((now, *offset))).ok());
+        let mut committee = replayed.unwrap_or_else(|| Committee::new(node));
+        committee.start_clock(now);
+        key.into_iter().for_each(|key| committee.set_key_pair(key));
+        Self {
+            revision: committee.revision,
+            committee,
+            claims: Claims::new(node.identity(), now),
+            asked: BTreeMap::new(),
+            tickets: 0,
+            write: None,
+            health,
+            due: Some(now),
+            remind_at: None,
+            has_changed: false,
+            news: VecDeque::new(),
+        }
+    }
+
+    /// The committee below.
+    pub fn committee(&self) -> &Committee<Registry> {
+        &self.committee
+    }
+
+    /// The committee below. Its news and its writes belong to the client.
+    pub fn committee_mut(&mut self) -> &mut Committee<Registry> {
+        &mut self.committee
+    }
+
+    /// Asks for a decision. [`ClientNews::Answer`] has the outcome.
+    ///
+    /// # Errors
+    /// As [`Committee::ask_for`].
+    pub fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: &Command) -> Result<Ticket, Refused> {
+        let asked = self.committee.ask_for(node, now, &command.to_bytes())?;
+        Ok(self.answer_to_caller(node, now, asked))
+    }
+
+    /// Changes the members of the committee, or founds it. An existing committee keeps the faults that it tolerates.
+    ///
+    /// # Errors
+    /// [`Refused::Members`], [`Refused::NoKey`], [`Refused::Busy`].
+    pub fn set_members<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        members: &[NodeId],
+        faults: Faults,
+    ) -> Result<Ticket, Refused> {
+        match self.committee.found(node, now, members, faults) {
+            Ok(()) | Err(Refused::Exists) => {}
+            Err(refused) => return Err(refused),
+        }
+        let asked = self.committee.set_members(node, now, members)?;
+        Ok(self.answer_to_caller(node, now, asked))
+    }
+
+    fn answer_to_caller<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asked: Ticket) -> Ticket {
+        let ticket = self.next_ticket();
+        self.asked.insert(asked, Purpose::Caller(ticket));
+        self.advance(node, now);
+        ticket
+    }
+
+    fn next_ticket(&mut self) -> Ticket {
+        self.tickets += 1;
+        Ticket(self.tickets)
+    }
+
+    /// Claims a lock or a role, and returns the claim's number. The ticket is answered once the claim has its place in
+    /// the queue. `note` is for people.
+    ///
+    /// # Errors
+    /// As [`Committee::ask_for`].
+    pub fn claim<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        name: Name,
+        note: String,
+    ) -> Result<(u64, Ticket), Refused> {
+        let longest = Command::Claim { life: u64::MAX, number: u64::MAX, name: name.clone(), note: note.clone() };
+        self.committee.admit(node, now, longest.to_bytes().len() + 1)?;
+        if self.claims.unasked() >= MAX_WAITING {
+            return Err(Refused::Busy);
+        }
+        let ticket = self.next_ticket();
+        let number = self.claims.add(name, note, ticket);
+        self.advance(node, now);
+        Ok((number, ticket))
+    }
+
+    /// Gives a claim up, also one that has ended. The next one in the queue may get the lock at once.
+    pub fn release<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
+        let unasked = self.claims.release(now, number);
+        self.news.extend(unasked.map(|ticket| ClientNews::Answer { ticket, answer: None }));
+        self.advance(node, now);
+    }
+
+    /// The state of a claim.
+    pub fn held(&self, number: u64, now: Instant) -> Held {
+        self.claims.held(number, now)
+    }
+
+    /// The name of a claim in the registry, once the committee was asked for it.
+    pub fn claim_id(&self, number: u64) -> Option<ClaimId> {
+        self.claims.id(number)
+    }
+
+    /// The end of the lease. Before that, nobody else gets a lock that is [granted](Held::Granted) here. A holder has to
+    /// stop its work early enough.
+    pub fn valid_until(&self) -> Option<Instant> {
+        self.claims.valid_until()
+    }
+
+    /// Reports that the node's clock stood still for some time, as during a suspend. The lease has run on.
+    pub fn suspended(&mut self, now: Instant, time: Duration) {
+        self.claims.suspended(now, time);
+        self.due = Some(now);
+        self.has_changed = true;
+    }
+
+    /// Takes the next news.
+    pub fn poll_news(&mut self) -> Option<ClientNews> {
+        self.news.pop_front().or_else(|| std::mem::take(&mut self.has_changed).then_some(ClientNews::Changed))
+    }
+
+    /// Takes bytes for the log. There is no other write before the outcome of this one is reported.
+    pub fn take_write(&mut self) -> Option<Write> {
+        if self.write.is_none() {
+            self.write = self.committee.take_write().map(|write| (write, Offer::Ready));
+        }
+        let (write, offer) = self.write.as_mut().filter(|(_, offer)| *offer == Offer::Ready)?;
+        *offer = Offer::Taken;
+        Some(write.clone())
+    }
+
+    /// Reports that a write is on disk.
+    pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
+        if self.write.take_if(|(write, _)| write.number == number).is_some() {
+            self.has_changed |= self.health.refused.take().is_some();
+            self.committee.written(node, now, number);
+            self.advance(node, now);
+        }
+    }
+
+    /// Reports that a write failed. It is offered again after a pause. Until it succeeds the member acts as if it were
+    /// down, so that nothing piles up behind the write.
+    pub fn write_failed(&mut self, now: Instant, number: u64) {
+        if let Some((_, offer)) = self.write.as_mut().filter(|(write, _)| write.number == number) {
+            *offer = Offer::At(now + RETRY);
+            self.has_changed |= self.health.refused.is_none();
+            self.health.refused.get_or_insert(now);
+        }
+    }
+
+    /// Whether the committee has done something that the client has not looked at.
+    fn is_behind(&self) -> bool {
+        !self.committee.news.is_empty() || self.revision != self.committee.revision
+    }
+
+    /// Takes the committee's news, and asks for the commands that are due.
+    fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        // A lease that is over ends its claims before a late answer can extend it.
+        self.update_claims(now);
+        let until = self.claims.valid_until();
+        loop {
+            while let Some(news) = self.committee.take_news() {
+                self.handle(now, news);
+            }
+            let (committee, asked) = (&mut self.committee, &mut self.asked);
+            let mut ask = |command: &Command, purpose| {
+                committee.ask_for(node, now, &command.to_bytes()).map(|ticket| asked.insert(ticket, purpose)).is_ok()
+            };
+            if !self.claims.ask_next(now, |command, renewal| ask(command, Purpose::Lease(renewal))) {
+                break;
+            }
+        }
+        self.update_claims(now);
+        self.health.update(now, &self.committee);
+        let revision = std::mem::replace(&mut self.revision, self.committee.revision);
+        self.has_changed |= revision != self.revision || until != self.claims.valid_until();
+        self.due = self.claims.deadline(now);
+        self.remind_at = self.claims.is_holding().then(|| self.remind_at.unwrap_or(now + REMINDER));
+    }
+
+    fn update_claims(&mut self, now: Instant) {
+        self.claims.update(now);
+        self.news.extend(self.claims.changes.drain(..).map(|(number, held)| ClientNews::Claim { number, held }));
+    }
+
+    fn handle(&mut self, now: Instant, news: News<Registry>) {
+        match news {
+            News::Answer { ticket, answer } => match self.asked.remove(&ticket) {
+                Some(Purpose::Caller(ticket)) => self.news.push_back(ClientNews::Answer { ticket, answer }),
+                Some(Purpose::Lease(renewal)) => self.renewed(now, renewal, answer),
+                None => {}
+            },
+            News::Events(moment, changes) => {
+                changes.iter().for_each(|change| self.claims.apply(change));
+                self.news.push_back(ClientNews::Decided(moment, changes));
+            }
+            News::Restored => self.compare(now),
+            News::Mode(_) => {}
+        }
+    }
+
+    fn renewed(&mut self, now: Instant, renewal: Renewal, mut answer: Option<Answer<Reply>>) {
+        self.claims.answered(renewal, answer.as_ref().map(|answer| matches!(answer, Answer::Machine(Reply::Done(_)))));
+        let Some((number, ticket)) = renewal.claim else { return };
+        if answer.is_none() {
+            // The state tells whether the claim has its place.
+            self.compare(now);
+            answer = (self.claims.held(number, now) != Held::Ended).then_some(Answer::Machine(Reply::Done(0)));
+        }
+        self.news.push_back(ClientNews::Answer { ticket, answer });
+    }
+
+    fn compare(&mut self, now: Instant) {
+        if let Some(registry) = self.committee.machine() {
+            self.claims.compare(now, &registry.locks);
+        }
+    }
+}
+
+impl<P: Peer> Layer<P> for Client {
+    fn port(&self) -> u8 {
+        PORT
+    }
+
+    fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
+        if self.health.refused.is_some() && matches!(event, Event::Direct(direct) if direct.port == PORT) {
+            return true;
+        }
+        let is_ours = self.committee.handle_event(node, now, event);
+        if self.is_behind() {
+            self.advance(node, now);
+        }
+        is_ours
+    }
+
+    fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
+        if self.health.refused.is_none() && Layer::<P>::poll_timeout(&self.committee).is_some_and(|due| due <= now) {
+            self.committee.handle_timeout(node, now);
+        }
+        if let Some((_, offer)) = &mut self.write
+            && matches!(*offer, Offer::At(at) if at <= now)
+        {
+            *offer = Offer::Ready;
+        }
+        if self.remind_at.take_if(|at| *at <= now).is_some() {
+            self.news.push_back(ClientNews::Holding);
+        }
+        self.advance(node, now);
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let committee = Layer::<P>::poll_timeout(&self.committee).filter(|_| self.health.refused.is_none());
+        let retry = if let Some((_, Offer::At(at))) = self.write { Some(at) } else { None };
+        [committee, retry, self.due, self.remind_at, self.is_behind().then_some(Instant::ZERO)]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    fn has_news(&self) -> bool {
+        let has_write = self.write.as_ref().map_or(self.committee.journal.has_write(), |(_, it)| *it == Offer::Ready);
+        has_write || self.has_changed || !self.news.is_empty()
+    }
+}

@@ -1,0 +1,57 @@
+//! The troubles of a client, and since when it has them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use super::{Client, Registry};
+use crate::committee::Committee;
+use crate::mode::Mode;
+use crate::trouble::Trouble;
+
+/// Time after which a wait counts as a trouble.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Health {
+    /// When the log was found damaged, and where.
+    pub(super) damage: Option<(Instant, usize)>,
+    /// When the disk first refused the write that is under way.
+    pub(super) refused: Option<Instant>,
+    voteless: Option<Instant>,
+    liars: BTreeMap<NodeId, Instant>,
+}
+
+impl Health {
+    pub(super) fn update(&mut self, now: Instant, committee: &Committee<Registry>) {
+        let lacks_vote = committee.wanted().contains(&committee.me) && !committee.has_vote();
+        self.voteless = lacks_vote.then(|| self.voteless.unwrap_or(now));
+        if committee.id().is_some() && !lacks_vote {
+            self.damage = None;
+        }
+        let liars = committee.proofs().iter().filter(|proof| committee.seats().contains(&proof.by));
+        self.liars = liars.map(|proof| (proof.by, self.liars.get(&proof.by).copied().unwrap_or(now))).collect();
+    }
+}
+
+impl Client {
+    /// Everything that is wrong with this member's part in the committee. Empty if all works, or if there is no committee.
+    pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
+        let (committee, health) = (self.committee(), &self.health);
+        let is_long = |since: &Instant| now.since(*since) >= PATIENCE;
+        let mut troubles = Vec::new();
+        if committee.mode(node) == Mode::ReadOnly {
+            troubles.push(Trouble::NoMajority { since: committee.read_only_since.unwrap_or(now) });
+        } else if health.refused.is_none() {
+            troubles.extend(committee.waiting_since.filter(is_long).map(|since| Trouble::Stalled { since }));
+        }
+        troubles.extend(match health.damage {
+            Some((since, offset)) => Some(Trouble::LogDamaged { since, offset }),
+            None => health.voteless.filter(is_long).map(|since| Trouble::NoVote { since }),
+        });
+        troubles.extend(health.refused.map(|since| Trouble::LogRefused { since }));
+        troubles.extend(health.liars.iter().map(|(&member, &since)| Trouble::Liar { since, member }));
+        troubles
+    }
+}

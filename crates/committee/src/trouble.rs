@@ -1,0 +1,96 @@
+//! Reasons why a member's part in the committee does not work as it should.
+
+use std::fmt;
+
+use gossip_core::{Instant, NodeId};
+
+/// A reason why a member's part in the committee does not work as it should, from
+/// [`crate::registry::Client::troubles`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Trouble {
+    /// This member reaches too few seats for a decision.
+    NoMajority {
+        /// When it began.
+        since: Instant,
+    },
+    /// Enough seats are reachable, but a command or a decision has waited for five seconds.
+    Stalled {
+        /// When the wait began.
+        since: Instant,
+    },
+    /// The log was damaged, so this member has no vote until the others have given it a new seat.
+    LogDamaged {
+        /// When the log was read.
+        since: Instant,
+        /// The first byte that could not be read.
+        offset: usize,
+    },
+    /// This member should have a seat, and has had no vote for five seconds. It lacks its log or its key pair.
+    NoVote {
+        /// When it began.
+        since: Instant,
+    },
+    /// The disk refuses the log. This member takes no part until the write succeeds.
+    LogRefused {
+        /// When the write failed first.
+        since: Instant,
+    },
+    /// The cluster has a second committee, which may give out the same locks.
+    SecondCommittee {
+        /// When this member first heard of it.
+        since: Instant,
+        /// Members of the other committee.
+        members: Vec<NodeId>,
+    },
+    /// The founding of a committee has waited for five seconds.
+    Founding {
+        /// When the wait began.
+        since: Instant,
+        /// The members whose consent is missing, or the founder that has this member's consent.
+        waits_for: Vec<NodeId>,
+    },
+    /// A seat has signed two votes that exclude each other.
+    Liar {
+        /// When this member first saw the proof.
+        since: Instant,
+        /// The seat.
+        member: NodeId,
+    },
+}
+
+impl Trouble {
+    /// When it began.
+    pub fn since(&self) -> Instant {
+        match self {
+            Self::NoMajority { since }
+            | Self::Stalled { since }
+            | Self::LogDamaged { since, .. }
+            | Self::NoVote { since }
+            | Self::LogRefused { since }
+            | Self::SecondCommittee { since, .. }
+            | Self::Founding { since, .. }
+            | Self::Liar { since, .. } => *since,
+        }
+    }
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let list = |ids: &[NodeId]| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+        match self {
+            Self::NoMajority { .. } => f.write_str("this member does not reach a majority of the committee"),
+            Self::Stalled { .. } => f.write_str("the committee does not decide, although a majority is reachable"),
+            Self::LogDamaged { offset, .. } => {
+                write!(f, "the committee's log is damaged at byte {offset}, so this member needs a new seat")
+            }
+            Self::NoVote { .. } => f.write_str("this member should have a seat in the committee, but has no vote"),
+            Self::LogRefused { .. } => f.write_str("the disk refuses the committee's log"),
+            Self::SecondCommittee { members, .. } => {
+                write!(f, "the cluster has a second committee, with {}", list(members))
+            }
+            Self::Founding { waits_for, .. } => write!(f, "the founding of a committee waits for {}", list(waits_for)),
+            Self::Liar { member, .. } => write!(f, "{member} has signed two votes that exclude each other"),
+        }
+    }
+}

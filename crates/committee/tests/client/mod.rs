@@ -1,0 +1,5 @@
+//! Clients in simulated clusters.
+
+mod leases;
+mod log;
+mod world;
