@@ -48,6 +48,9 @@ pub(super) struct Renewal {
 #[derive(Debug)]
 pub(super) struct Claims {
     me: Identity,
+    started: Instant,
+    /// The life under which the registry knows this member, and what is added to the numbers of its claims there.
+    session: Option<(u64, u64)>,
     last: u64,
     open: BTreeMap<u64, Open>,
     /// Claims for which the committee was not asked yet, with their tickets and notes.
@@ -71,6 +74,8 @@ impl Claims {
     pub(super) fn new(me: Identity, now: Instant) -> Self {
         Self {
             me,
+            started: now,
+            session: None,
             last: 0,
             open: BTreeMap::new(),
             unasked: VecDeque::new(),
@@ -84,14 +89,35 @@ impl Claims {
         }
     }
 
+    /// Whether a claim waits for [`Self::inherit`].
+    pub(super) fn needs_session(&self) -> bool {
+        self.session.is_none() && !self.unasked.is_empty()
+    }
+
+    /// Takes over the session of an earlier life, from locks that contain all of that life's commands.
+    ///
+    /// A command under a new life would end the old claims at once, while their holders may still be stopping. So this
+    /// life goes on under the old one, and releases the old locks when their lease is over.
+    pub(super) fn inherit(&mut self, locks: &Locks) {
+        let (mut life, mut offset) = (self.me.generation.max(locks.life(self.me.id).unwrap_or(0)), 0);
+        for (name, lock) in locks.iter() {
+            for (place, claim) in lock.claims.iter().enumerate().filter(|(_, claim)| claim.id.member == self.me.id) {
+                let at = if place == 0 { self.started + LEASE } else { self.started };
+                self.releases.insert((at, claim.id.number), name.clone());
+                (life, offset) = (claim.id.life, offset.max(claim.id.number));
+            }
+        }
+        self.session = Some((life, offset));
+    }
+
     /// The name of a claim in the registry.
     pub(super) fn id(&self, number: u64) -> Option<ClaimId> {
-        Some(ClaimId { member: self.me.id, life: self.me.generation, number })
+        self.session.map(|(life, offset)| ClaimId { member: self.me.id, life, number: number.wrapping_add(offset) })
     }
 
     /// The number of a claim in the registry, if this life has made it.
     fn number(&self, id: &ClaimId) -> Option<u64> {
-        Some(id.number).filter(|number| self.id(*number) == Some(*id))
+        Some(id.number.wrapping_sub(self.session?.1)).filter(|number| self.id(*number) == Some(*id))
     }
 
     pub(super) fn unasked(&self) -> usize {

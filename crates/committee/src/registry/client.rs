@@ -50,6 +50,8 @@ pub struct Client {
 enum Purpose {
     Caller(Ticket),
     Lease(Renewal),
+    /// A read before the first claim. After it, the state contains all commands of this member's earlier lives.
+    Session,
 }
 
 /// Where a write is.
@@ -276,11 +278,18 @@ impl Client {
             while let Some(news) = self.committee.take_news() {
                 self.handle(now, news);
             }
+            let needs_session =
+                self.claims.needs_session() && !self.asked.values().any(|purpose| matches!(purpose, Purpose::Session));
             let (committee, asked) = (&mut self.committee, &mut self.asked);
             let mut ask = |command: &Command, purpose| {
                 committee.ask_for(node, now, &command.to_bytes()).map(|ticket| asked.insert(ticket, purpose)).is_ok()
             };
-            if !self.claims.ask_next(now, |command, renewal| ask(command, Purpose::Lease(renewal))) {
+            let has_asked = if needs_session {
+                ask(&Command::Read { key: String::new() }, Purpose::Session)
+            } else {
+                self.claims.ask_next(now, |command, renewal| ask(command, Purpose::Lease(renewal)))
+            };
+            if !has_asked {
                 break;
             }
         }
@@ -302,6 +311,9 @@ impl Client {
             News::Answer { ticket, answer } => match self.asked.remove(&ticket) {
                 Some(Purpose::Caller(ticket)) => self.news.push_back(ClientNews::Answer { ticket, answer }),
                 Some(Purpose::Lease(renewal)) => self.renewed(now, renewal, answer),
+                Some(Purpose::Session) => {
+                    self.committee.machine().into_iter().for_each(|registry| self.claims.inherit(&registry.locks));
+                }
                 None => {}
             },
             News::Events(moment, changes) => {

@@ -109,6 +109,11 @@ impl Locks {
         self.locks.get(name)
     }
 
+    /// The life under which a member has its session.
+    pub(super) fn life(&self, member: NodeId) -> Option<u64> {
+        self.sessions.get(&member).map(|session| session.life)
+    }
+
     pub(super) fn claim(
         &mut self,
         clock: u64,

@@ -2,4 +2,5 @@
 
 mod leases;
 mod log;
+mod restart;
 mod world;
