@@ -145,13 +145,14 @@ impl<P: Peer> CommitteeHandle<P> {
     }
 
     /// Founds the committee, or changes its members. New ones join as soon as they can be reached: see [`Self::seated`].
-    /// An existing committee keeps the faults that it tolerates.
+    /// An existing committee keeps the faults that it tolerates. A founding waits for the consent of all named members.
     ///
     /// # Errors
-    /// As [`Self::ask`].
+    /// As [`Self::ask`]. [`gossip_committee::Refused::Exists`]: a committee of other members was founded meanwhile.
     pub async fn set_members(&self, members: &[NodeId], faults: Faults) -> Result<(), Error> {
-        if members == [self.shared.me] && self.with(|layer, node, now| layer.found(node, now, members, faults)).is_ok()
-        {
+        // A member that founds alone has nobody to ask, so that succeeds even after the node is closed.
+        let is_alone = members == [self.shared.me] && !*self.shared.changed.borrow();
+        if is_alone && self.with(|layer, node, now| layer.found(node, now, members, faults)).is_ok() {
             return Ok(());
         }
         let answer = self

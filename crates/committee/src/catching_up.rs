@@ -33,6 +33,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn beat(&mut self, now: Instant) {
         self.followers.retain(|_, asked| now.since(*asked) < 4 * BEAT);
         self.claim_seat(now);
+        self.watch_rival(now);
         if self.consensus.is_some() {
             // All members of the cluster may have restarted with an empty map.
             self.announce();

@@ -13,6 +13,8 @@ use crate::catching_up::Unproven;
 use crate::consensus::Consensus;
 use crate::context::{Cx, Id};
 use crate::decision::Decision;
+use crate::finding::Rival;
+use crate::founding::Founding;
 use crate::journal::{Journal, Write};
 use crate::machine::{Machine, Moment};
 use crate::message::Message;
@@ -38,7 +40,7 @@ pub const MAX_COMMAND: usize = 16 << 10;
 /// the [`News`].
 pub struct Committee<M: Machine> {
     pub(crate) me: NodeId,
-    key: Option<Arc<KeyPair>>,
+    pub(crate) key: Option<Arc<KeyPair>>,
     pub(crate) own: Own,
     /// The state after the last decision that this member knows.
     pub(crate) state: Option<State<M>>,
@@ -54,6 +56,8 @@ pub struct Committee<M: Machine> {
     /// Messages about heights to come.
     pub(crate) early: Vec<(NodeId, Message)>,
     pub(crate) notice: Option<Notice>,
+    pub(crate) founding: Founding,
+    pub(crate) rival: Option<Rival>,
     /// Whether the application wants to follow the committee without a seat.
     pub(crate) follows: bool,
     /// Members without a seat that get each decision, and when they asked for it last.
@@ -102,7 +106,10 @@ pub struct Committee<M: Machine> {
 
 /// Something that may have to wait for the log.
 pub(crate) enum Item<M: Machine> {
+    /// A message, which shares a datagram with others.
     Send(NodeId, Arc<[u8]>),
+    Datagram(NodeId, Vec<u8>),
+    Notice(Notice),
     News(News<M>),
 }
 
@@ -140,6 +147,8 @@ impl<M: Machine> Committee<M> {
             recent: VecDeque::new(),
             early: Vec::new(),
             notice: Notice::find(node),
+            founding: Founding::default(),
+            rival: None,
             follows: false,
             followers: BTreeMap::new(),
             incoming: None,
@@ -199,7 +208,15 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn replay<P: Peer>(node: &Node<P>, log: &[u8], synced: usize) -> Result<Self, usize> {
         let mut committee = Self::new(node);
         let mut records = Record::read_all(log, synced)?.into_iter();
-        let Some(Record::Checkpoint { born, state: bytes }) = records.next() else { return Err(0) };
+        let (born, bytes) = match records.next() {
+            Some(Record::Checkpoint { born, state }) => (born, state),
+            Some(Record::Consent(consent)) => {
+                committee.store_consent(consent);
+                committee.founding.due = Some(Instant::ZERO);
+                return Ok(committee);
+            }
+            _ => return Err(0),
+        };
         let mut state = State::<M>::read(&bytes).ok_or(0_usize)?;
         if state.faults == Faults::Lies {
             committee.outgoing = Some(Outgoing::new(state.now.height, &bytes));
@@ -216,7 +233,7 @@ impl<M: Machine> Committee<M> {
                     committee.resume.clear();
                 }
                 Record::Told(input) => committee.resume.push(input),
-                Record::Checkpoint { .. } => return Err(0),
+                Record::Checkpoint { .. } | Record::Consent(_) => return Err(0),
             }
         }
         committee.born = Some(born);
@@ -227,6 +244,9 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Founds the cluster's committee. It begins with this member, and the others join by themselves.
+    ///
+    /// It asks nobody, so only one member of the cluster may call it. [`crate::registry::Client::set_members`] takes the
+    /// consent of all members first, and may be called anywhere.
     ///
     /// # Errors
     /// [`Refused::Exists`], [`Refused::Members`], [`Refused::NoKey`].
@@ -250,7 +270,7 @@ impl<M: Machine> Committee<M> {
         let founder = Seat { id: self.me, born: me.generation };
         let (high, low) = self.me.as_bytes().split_at(8);
         let half = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
-        let committee = half(high) ^ half(low).rotate_left(32) ^ me.generation;
+        let committee = half(high) ^ half(low).rotate_left(32) ^ me.generation ^ self.founding.attempts << 48;
         self.state = Some(State::found(committee, faults, founder, members.to_vec()));
         self.born = Some(founder.born);
         (self.decided_at, self.clock_at) = (now, now);
@@ -410,7 +430,7 @@ impl<M: Machine> Committee<M> {
     }
 }
 
-fn check_members(members: &[NodeId]) -> Result<(), Refused> {
+pub(crate) fn check_members(members: &[NodeId]) -> Result<(), Refused> {
     let is_distinct = members.iter().enumerate().all(|(index, id)| !members[..index].contains(id));
     if is_distinct && (1..=MAX_SEATS).contains(&members.len()) { Ok(()) } else { Err(Refused::Members) }
 }

@@ -21,6 +21,8 @@ pub(crate) struct Journal<T> {
     replace: bool,
     /// The number of the write that `bytes` will be.
     next: u64,
+    /// The number of the last write that replaces the log.
+    replaced: u64,
     /// The number of the last write that is on disk.
     synced: u64,
     /// Messages that leave once the write with this number is on disk.
@@ -29,7 +31,7 @@ pub(crate) struct Journal<T> {
 
 impl<T> Default for Journal<T> {
     fn default() -> Self {
-        Self { bytes: Vec::new(), replace: false, next: 1, synced: 0, waiting: VecDeque::new() }
+        Self { bytes: Vec::new(), replace: false, next: 1, replaced: 0, synced: 0, waiting: VecDeque::new() }
     }
 }
 
@@ -42,6 +44,7 @@ impl<T> Journal<T> {
     pub(crate) fn replace(&mut self, record: &Record) {
         self.bytes.clear();
         self.replace = true;
+        self.replaced = self.next;
         record.write(&mut self.bytes);
     }
 
@@ -72,6 +75,11 @@ impl<T> Journal<T> {
     /// Notes that all writes up to this number are on disk.
     pub(crate) fn written(&mut self, number: u64) {
         self.synced = self.synced.max(number.min(self.next - 1));
+    }
+
+    /// Whether the record with which the log begins is on disk.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.synced >= self.replaced
     }
 
     /// Takes the next item that may leave.

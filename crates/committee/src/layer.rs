@@ -7,6 +7,7 @@ use crate::committee::{Committee, Item, PORT};
 use crate::consensus::Consensus;
 use crate::machine::Machine;
 use crate::message::Message;
+use crate::note::Note;
 use crate::notice::{KEY, Notice};
 
 /// Length of a message from which on nothing more is added.
@@ -22,10 +23,20 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         match event {
             Event::Direct(direct) if direct.port == PORT => {
                 let mut reader = Reader::new(&direct.data);
-                if reader.fixed().is_some_and(|committee| committee == self.name()) {
-                    while let Some(message) = Message::read(&mut reader) {
-                        self.handle(now, direct.from.id, message);
+                match (reader.fixed(), direct.from.id) {
+                    (Some(committee), from) if Some(committee) == self.id() => {
+                        while let Some(message) = Message::read(&mut reader) {
+                            self.handle(now, from, message);
+                        }
                     }
+                    (Some(0), from) => match Note::read(&mut reader) {
+                        Some(Note::Rival(other)) if other != self.name() && self.has_vote() => {
+                            self.meet_rival(now, from)
+                        }
+                        Some(note) => self.handle_note(node, now, from, note),
+                        None => {}
+                    },
+                    _ => {}
                 }
                 self.finish(node, now);
                 true
@@ -52,12 +63,18 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.start_clock(now);
         self.tick(now, node.identity().generation);
+        if self.founding.due.is_some_and(|due| due <= now) {
+            self.found_next(node, now);
+        }
         self.finish(node, now);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
         let own = [self.beat_at, self.ask_at].into_iter().filter(|at| *at != Instant::FAR_FUTURE);
-        own.chain(self.consensus.as_ref().and_then(Consensus::poll_timeout)).chain(self.due_at()).min()
+        own.chain(self.consensus.as_ref().and_then(Consensus::poll_timeout))
+            .chain(self.due_at())
+            .chain(self.founding.due)
+            .min()
     }
 
     fn has_news(&self) -> bool {
@@ -81,16 +98,26 @@ impl<M: Machine> Committee<M> {
             && let Some(state) = &self.state
         {
             self.is_announced = true;
-            Notice::of(state).publish(node, now);
+            // A founder that crashes before its log is on disk must leave no notice behind.
+            self.journal.hold(Item::Notice(Notice::of(state)));
         }
         let mut open: Vec<(NodeId, Vec<u8>)> = Vec::new();
         let committee = self.name();
         // A receiver that is not live gets everything again once it is back.
-        let mut send = |to: NodeId, bytes: &[u8]| self.sent.extend(node.send_to(now, to, PORT, bytes));
+        let mut send =
+            |node: &mut Node<P>, to: NodeId, bytes: &[u8]| self.sent.extend(node.send_to(now, to, PORT, bytes));
         while let Some(item) = self.journal.release() {
             let (to, message) = match item {
                 Item::News(news) => {
                     self.news.push_back(news);
+                    continue;
+                }
+                Item::Notice(notice) => {
+                    notice.publish(node, now);
+                    continue;
+                }
+                Item::Datagram(to, bytes) => {
+                    send(node, to, &bytes);
                     continue;
                 }
                 Item::Send(to, message) => (to, message),
@@ -101,7 +128,7 @@ impl<M: Machine> Committee<M> {
             });
             let bytes = &mut open[index].1;
             if !bytes.is_empty() && bytes.len() + message.len() > FULL {
-                send(to, bytes);
+                send(node, to, bytes);
                 bytes.clear();
             }
             if bytes.is_empty() {
@@ -109,22 +136,6 @@ impl<M: Machine> Committee<M> {
             }
             bytes.extend_from_slice(&message);
         }
-        open.iter().for_each(|(to, bytes)| send(*to, bytes));
-    }
-
-    /// Looks for news of the committee in the cluster's map.
-    pub(crate) fn look<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
-        if let Some(notice) = Notice::find(node)
-            && self.notice.as_ref() != Some(&notice)
-        {
-            let is_ours = notice.wanted.contains(&self.me) || notice.seats.contains(&self.me);
-            let is_old = self.state.as_ref().is_some_and(|state| state.changed > notice.height);
-            self.is_announced &= !is_old;
-            self.notice = Some(notice);
-            self.revision += 1;
-            if (is_ours || self.follows) && self.consensus.is_none() {
-                self.beat_at = now;
-            }
-        }
+        open.iter().for_each(|(to, bytes)| send(node, *to, bytes));
     }
 }

@@ -17,6 +17,8 @@ mod consensus;
 mod context;
 mod deciding;
 mod decision;
+mod finding;
+mod founding;
 mod journal;
 mod layer;
 #[cfg(test)]
@@ -24,6 +26,7 @@ mod liars;
 mod machine;
 mod message;
 mod mode;
+mod note;
 mod notice;
 mod own;
 mod pool;

@@ -10,6 +10,7 @@ use crate::bytes::{Put, Reader};
 use crate::context::{Cx, Height, Id, Place, Value};
 use crate::decision::{Decision, Votes, read_votes, write_votes};
 use crate::message::{self, read_id, read_round, write_round};
+use crate::note::Attempt;
 
 /// Length above which the search for whole records after a bad one skips a record. It bounds the time of the search.
 const MAX_APPENDED: usize = 2 * crate::MAX_COMMAND;
@@ -24,6 +25,8 @@ pub(crate) enum Record {
     /// Something that the consensus driver was told about the height under way. Told again in the same order, it is
     /// where it was.
     Told(Input<Cx>),
+    /// The founding that has the consent of a member without a committee. It is the only record of its log.
+    Consent(Option<Attempt>),
 }
 
 impl Record {
@@ -41,6 +44,10 @@ impl Record {
                 decision.write(&mut body);
             }
             Self::Told(input) => write_input(input, &mut body),
+            Self::Consent(consent) => {
+                body.push(8);
+                consent.iter().for_each(|attempt| attempt.write(&mut body));
+            }
         }
         log.put_integer(body.len() as u64);
         log.put_fixed(sum(&body));
@@ -66,6 +73,7 @@ impl Record {
         Some(match reader.byte()? {
             0 => Self::Checkpoint { born: reader.integer()?, state: reader.block()?.to_vec() },
             1 => Self::Decided(Decision::read(reader)?),
+            8 => Self::Consent(Attempt::read(reader)),
             kind => Self::Told(read_input(kind, reader)?),
         })
     }

@@ -31,6 +31,8 @@ pub struct Client {
     claims: Claims,
     /// The commands under way, by the committee's tickets.
     asked: BTreeMap<Ticket, Purpose>,
+    /// Calls of [`Self::set_members`] that wait for a committee.
+    foundings: VecDeque<(Ticket, Vec<NodeId>, Faults)>,
     /// The last ticket that a caller got.
     tickets: u64,
     /// The write that is not on disk yet.
@@ -117,6 +119,7 @@ impl Client {
             committee,
             claims: Claims::new(node.identity(), now),
             asked: BTreeMap::new(),
+            foundings: VecDeque::new(),
             tickets: 0,
             write: None,
             health,
@@ -148,6 +151,9 @@ impl Client {
 
     /// Changes the members of the committee, or founds it. An existing committee keeps the faults that it tolerates.
     ///
+    /// A founding waits for the consent of all named members. It succeeds if the same committee is founded elsewhere, and
+    /// ends with [`Refused::Exists`] if another one is.
+    ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`], [`Refused::Busy`].
     pub fn set_members<P: Peer>(
@@ -157,12 +163,35 @@ impl Client {
         members: &[NodeId],
         faults: Faults,
     ) -> Result<Ticket, Refused> {
-        match self.committee.found(node, now, members, faults) {
-            Ok(()) | Err(Refused::Exists) => {}
-            Err(refused) => return Err(refused),
+        self.committee.look(node, now);
+        if self.committee.roster().is_some() {
+            let asked = self.committee.set_members(node, now, members)?;
+            return Ok(self.answer_to_caller(node, now, asked));
         }
-        let asked = self.committee.set_members(node, now, members)?;
-        Ok(self.answer_to_caller(node, now, asked))
+        self.committee.convene(node, now, members, faults)?;
+        if self.foundings.len() >= MAX_WAITING {
+            let oldest = self.foundings.pop_front();
+            self.news.extend(oldest.map(|(ticket, ..)| ClientNews::Refused { ticket, why: Refused::Busy }));
+        }
+        let ticket = self.next_ticket();
+        self.foundings.push_back((ticket, members.to_vec(), faults));
+        self.advance(node, now);
+        Ok(ticket)
+    }
+
+    /// Answers the calls that wait for a committee, once there is one.
+    fn answer_foundings(&mut self) {
+        // The founder's answer waits for its log.
+        let is_due = !self.foundings.is_empty() && self.committee.journal.is_stored();
+        let Some((wanted, tolerated)) = is_due.then(|| self.committee.roster()).flatten() else { return };
+        self.news.extend(self.foundings.drain(..).map(|(ticket, members, faults)| {
+            let is_same = members.len() == wanted.len() && members.iter().all(|id| wanted.contains(id));
+            if is_same && (faults == tolerated || faults == Faults::Crashes) {
+                ClientNews::Answer { ticket, answer: Some(Answer::Roster) }
+            } else {
+                ClientNews::Refused { ticket, why: Refused::Exists }
+            }
+        }));
     }
 
     fn answer_to_caller<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asked: Ticket) -> Ticket {
@@ -294,6 +323,7 @@ impl Client {
             }
         }
         self.update_claims(now);
+        self.answer_foundings();
         self.health.update(now, &self.committee);
         let revision = std::mem::replace(&mut self.revision, self.committee.revision);
         self.has_changed |= revision != self.revision || until != self.claims.valid_until();

@@ -51,6 +51,10 @@ impl Client {
             None => health.voteless.filter(is_long).map(|since| Trouble::NoVote { since }),
         });
         troubles.extend(health.refused.map(|since| Trouble::LogRefused { since }));
+        let rival = committee.rival.iter();
+        troubles.extend(rival.map(|it| Trouble::SecondCommittee { since: it.since, members: it.members.clone() }));
+        let founding = committee.founding.waits().filter(|(since, _)| is_long(since));
+        troubles.extend(founding.map(|(since, waits_for)| Trouble::Founding { since, waits_for }));
         troubles.extend(health.liars.iter().map(|(&member, &since)| Trouble::Liar { since, member }));
         troubles
     }

@@ -1,5 +1,6 @@
 //! Clients in simulated clusters.
 
+mod founding;
 mod leases;
 mod log;
 mod restart;

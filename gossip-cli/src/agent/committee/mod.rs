@@ -95,6 +95,10 @@ impl Committee {
     async fn within<T>(&self, timeout: Duration, call: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
         match tokio::time::timeout(timeout, call).await {
             Ok(result) => result.map_err(failure),
+            Err(_) if self.mode() == Mode::None => {
+                Err(Failure::unacknowledged("not all named members have consented to the founding in time")
+                    .hint("it goes on, and `gossip status` shows who is missing; name other members to replace it"))
+            }
             Err(_) if self.mode() == Mode::Normal => {
                 Err(Failure::unacknowledged("the committee has not decided in time").hint("it may still do so"))
             }
@@ -108,6 +112,8 @@ fn failure(error: Error) -> Failure {
     match error {
         Error::Refused(Refused::NoCommittee) => Failure::failed(error)
             .hint("found one with `gossip committee NAME NAME NAME`, best with three or five members"),
+        Error::Refused(Refused::Exists) => Failure::failed("a committee of other members was founded meanwhile")
+            .hint("`gossip committee` shows it; run this command again to change its members"),
         Error::Refused(Refused::NoKey) => Failure::failed(error).hint("start the agent with --identity FILE"),
         Error::Refused(Refused::Members | Refused::TooLong) => Failure::input(error),
         Error::Refused(Refused::Busy) => Failure::busy(error).hint("try again a little later"),

@@ -1,0 +1,173 @@
+//! Founding by consent. A founder invites all named members, and founds once each has stored its consent.
+//!
+//! A member consents to one attempt at a time, and only the founder can release it. So two foundings that share a member
+//! never both succeed. Of two founders that block each other, the one with the higher id gives way. An attempt that takes
+//! long gives way to any other.
+
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use crate::committee::{Committee, check_members};
+use crate::machine::Machine;
+use crate::note::{Attempt, Note};
+use crate::record::Record;
+use crate::refused::Refused;
+use crate::signing::Faults;
+
+/// Time after which an invitation or a consent is sent again.
+const REPEAT: Duration = Duration::from_millis(250);
+/// Age at which an attempt gives way to any other, and the pause before the next one.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Default)]
+pub(crate) struct Founding {
+    /// The committee that this member wants to found.
+    wish: Option<(Vec<NodeId>, Faults)>,
+    /// This member's attempt. It is not stored: a restart ends it.
+    open: Option<Open>,
+    pub(crate) attempts: u64,
+    /// No attempt begins before this time.
+    paused: Instant,
+    /// The attempt of another member that has this member's consent.
+    pub(crate) consent: Option<Attempt>,
+    pub(crate) due: Option<Instant>,
+    since: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Open {
+    attempt: Attempt,
+    began: Instant,
+    missing: Vec<NodeId>,
+}
+
+impl Founding {
+    /// Since when this member waits, and for whom.
+    pub(crate) fn waits(&self) -> Option<(Instant, Vec<NodeId>)> {
+        let members = match (&self.open, self.consent) {
+            (Some(open), _) => open.missing.clone(),
+            (None, Some(consent)) => vec![consent.founder],
+            (None, None) => self.wish.as_ref()?.0.clone(),
+        };
+        Some((self.since?, members))
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// Begins to found a committee by consent, instead of an earlier wish of this member.
+    pub(crate) fn convene<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        members: &[NodeId],
+        faults: Faults,
+    ) -> Result<(), Refused> {
+        check_members(members)?;
+        if faults == Faults::Lies && self.key.is_none() {
+            return Err(Refused::NoKey);
+        }
+        let wish = Some((members.to_vec(), faults));
+        if self.founding.wish != wish {
+            self.abandon(now);
+            (self.founding.wish, self.founding.since) = (wish, None);
+        }
+        self.found_next(node, now);
+        self.finish(node, now);
+        Ok(())
+    }
+
+    /// Repeats what may have been lost, and begins an attempt if one is due.
+    pub(crate) fn found_next<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        if self.roster().is_some() || self.founding.wish.is_none() && self.founding.consent.is_none() {
+            return self.end_founding();
+        }
+        let (is_vacant, founding) = (self.state.is_none(), &mut self.founding);
+        founding.due = Some(now + REPEAT);
+        founding.since.get_or_insert(now);
+        if let Some(attempt) = founding.consent {
+            let rival = founding.wish.as_ref().map(|_| self.me);
+            return self.tell(attempt.founder, Note::Consent(attempt, rival));
+        }
+        if let Some((members, _)) = founding.wish.as_ref().filter(|_| is_vacant && founding.paused <= now) {
+            let open = founding.open.get_or_insert_with(|| {
+                founding.attempts += 1;
+                let attempt = Attempt { founder: self.me, generation: self.own.generation, number: founding.attempts };
+                Open { attempt, began: now, missing: members.clone() }
+            });
+            let (attempt, invited, me) = (open.attempt, open.missing.clone(), self.me);
+            invited.into_iter().filter(|id| *id != me).for_each(|id| self.tell(id, Note::Invite(attempt)));
+            self.count_consent(node, now, me);
+        }
+    }
+
+    /// Forgets wish and consent, because there is a committee or nothing to wait for.
+    pub(crate) fn end_founding(&mut self) {
+        self.founding = Founding { attempts: self.founding.attempts, ..Founding::default() };
+    }
+
+    pub(crate) fn handle_note<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId, note: Note) {
+        // A member that knows a committee neither consents nor releases. The others find that committee in the map.
+        if self.id().is_some() {
+            return;
+        }
+        let open = self.founding.open.as_ref().map(|open| open.attempt);
+        match note {
+            Note::Invite(attempt) if attempt.founder == from => {
+                self.give_way(now, from);
+                if self.founding.open.is_none() && self.founding.consent.is_none() {
+                    self.store_consent(Some(attempt));
+                    self.founding.due = Some(now + REPEAT);
+                }
+                if let Some(held) = self.founding.consent {
+                    self.tell(held.founder, Note::Consent(held, (held != attempt).then_some(from)));
+                }
+            }
+            Note::Consent(attempt, rival) if open == Some(attempt) => {
+                self.count_consent(node, now, from);
+                rival.filter(|rival| *rival != attempt.founder).into_iter().for_each(|rival| self.give_way(now, rival));
+            }
+            Note::Consent(attempt, _) if attempt.founder == self.me => self.tell(from, Note::Release(attempt)),
+            Note::Release(attempt) if attempt.founder == from && self.founding.consent == Some(attempt) => {
+                self.store_consent(None);
+            }
+            // Version 0.1.1 cannot consent. It knows no committee, and that has to do.
+            Note::Unable => self.count_consent(node, now, from),
+            _ => {}
+        }
+    }
+
+    pub(crate) fn store_consent(&mut self, consent: Option<Attempt>) {
+        self.founding.consent = consent;
+        self.journal.replace(&Record::Consent(consent));
+    }
+
+    /// Notes a consent to this member's attempt, and founds the committee if it was the last one.
+    fn count_consent<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId) {
+        let Some(open) = &mut self.founding.open else { return };
+        open.missing.retain(|id| *id != from);
+        if let Some((members, faults)) = self.founding.wish.clone().filter(|_| open.missing.is_empty()) {
+            // It fails only if another committee has just appeared in the map.
+            _ = self.found(node, now, &members, faults);
+            self.end_founding();
+        }
+    }
+
+    /// Ends this member's attempt if a rival goes first.
+    fn give_way(&mut self, now: Instant, rival: NodeId) {
+        if self.founding.open.as_ref().is_some_and(|open| rival < self.me || now.since(open.began) >= PATIENCE) {
+            self.abandon(now);
+            self.founding.paused = now + PATIENCE;
+        }
+    }
+
+    /// Ends this member's attempt, and releases those that have consented.
+    fn abandon(&mut self, now: Instant) {
+        self.founding.paused = now;
+        let (Some(open), Some((mut members, _))) = (self.founding.open.take(), self.founding.wish.clone()) else {
+            return;
+        };
+        members.retain(|id| *id != self.me);
+        members.into_iter().for_each(|id| self.tell(id, Note::Release(open.attempt)));
+    }
+}
