@@ -206,6 +206,9 @@ impl<M: Machine> Committee<M> {
         for ticket in self.own.decided(decided) {
             self.journal.hold(Item::News(News::Answer { ticket, answer: None }));
         }
+        if !self.own.is_empty() {
+            self.ask(now);
+        }
         self.claim_seat(now);
         self.beat_at = now;
     }

@@ -324,7 +324,11 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Asks for new commands: at once, or a moment later if others are under way, so that they share a message.
+    /// A member without a state asks once it has one: a state that contains the command would not tell its answer.
     pub(crate) fn ask(&mut self, now: Instant) {
+        if self.state.is_none() {
+            return;
+        }
         if self.own.is_asking() {
             self.ask_at = self.ask_at.min(now + GATHER);
             self.has_new = true;
@@ -350,7 +354,7 @@ impl<M: Machine> Committee<M> {
     }
 
     fn ask_again(&mut self, now: Instant) {
-        if self.own.is_empty() {
+        if self.own.is_empty() || self.state.is_none() {
             self.ask_at = Instant::FAR_FUTURE;
         } else if self.has_new {
             self.ask_leader(now);

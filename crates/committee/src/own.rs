@@ -79,7 +79,7 @@ impl Own {
 
     /// Notes that the commands up to this number are decided, and returns their tickets.
     pub(crate) fn decided(&mut self, last: u64) -> impl Iterator<Item = Ticket> {
-        let count = last.saturating_sub(self.done).min(self.waiting.len() as u64);
+        let count = last.saturating_sub(self.done).min(self.asked as u64);
         self.done = self.done.max(last);
         self.asked = self.asked.saturating_sub(count as usize);
         self.waiting.drain(..count as usize).map(|(ticket, _)| ticket)

@@ -1,5 +1,6 @@
 //! Clients in simulated clusters.
 
+mod following;
 mod founding;
 mod leases;
 mod log;
