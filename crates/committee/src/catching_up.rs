@@ -38,7 +38,12 @@ impl<M: Machine> Committee<M> {
             // All members of the cluster may have restarted with an empty map.
             self.announce();
         }
-        let others = self.others();
+        self.drop_outdated();
+        let others = self.sources();
+        if self.is_outdated() {
+            self.beat_at = now + BEAT / 4;
+            return self.send(others, &Message::Need(self.next()));
+        }
         if others.is_empty() {
             if self.consensus.is_none() {
                 // There is nobody to ask. News of a committee wake this member.
@@ -184,7 +189,9 @@ impl<M: Machine> Committee<M> {
         unproven.vouchers.insert(from);
         if unproven.vouchers.len() >= faults.believable(seats.len()) {
             let state = self.unproven.take().and_then(|unproven| State::read(unproven.state.bytes()));
-            if let Some(state) = state.filter(|state| state.now.height >= self.next()) {
+            let dropped = self.dropped.filter(|(committee, _)| *committee == self.name());
+            let least = dropped.map_or(0, |(_, height)| height).max(self.next());
+            if let Some(state) = state.filter(|state| state.now.height >= least) {
                 self.restore(now, state);
             }
         }

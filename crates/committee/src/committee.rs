@@ -58,6 +58,10 @@ pub struct Committee<M: Machine> {
     pub(crate) notice: Option<Notice>,
     pub(crate) founding: Founding,
     pub(crate) rival: Option<Rival>,
+    /// Number of beats without an answer from a seat, while the map contradicts the state.
+    pub(crate) unanswered: u8,
+    /// The committee and the height of a state that was dropped. An older state could give back a vote of the past.
+    pub(crate) dropped: Option<(u64, u64)>,
     /// Whether the application wants to follow the committee without a seat.
     pub(crate) follows: bool,
     /// Members without a seat that get each decision, and when they asked for it last.
@@ -129,6 +133,8 @@ pub enum News<M: Machine> {
     Restored,
     /// The committee can decide again, or no longer.
     Mode(Mode),
+    /// The committee that this member followed is gone, with its state. Commands under way get no answer.
+    Replaced,
 }
 
 impl<M: Machine> Committee<M> {
@@ -149,6 +155,8 @@ impl<M: Machine> Committee<M> {
             notice: Notice::find(node),
             founding: Founding::default(),
             rival: None,
+            unanswered: 0,
+            dropped: None,
             follows: false,
             followers: BTreeMap::new(),
             incoming: None,

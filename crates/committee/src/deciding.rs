@@ -360,7 +360,7 @@ impl<M: Machine> Committee<M> {
             self.ask_leader(now);
         } else {
             self.ask_at = now + ASK_AGAIN;
-            self.ask_seats(now, &self.others(), true);
+            self.ask_seats(now, &self.sources(), true);
         }
     }
 

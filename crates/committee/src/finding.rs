@@ -2,12 +2,16 @@
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::committee::{BEAT, Committee};
+use crate::committee::{BEAT, Committee, Item, News};
 use crate::machine::Machine;
 use crate::note::Note;
 use crate::notice::Notice;
+use crate::pool::Pool;
 use crate::signing::Faults;
 use crate::state::MAX_SEATS;
+
+/// Number of unanswered questions to all seats after which a member drops an outdated state.
+const DOUBTS: u8 = 4;
 
 /// A second committee in the cluster.
 #[derive(Debug)]
@@ -20,18 +24,84 @@ pub(crate) struct Rival {
 impl<M: Machine> Committee<M> {
     /// Looks for news of the committee in the cluster's map.
     pub(crate) fn look<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
-        if let Some(notice) = Notice::find(node)
-            && self.notice.as_ref() != Some(&notice)
-        {
-            let is_ours = notice.wanted.contains(&self.me) || notice.seats.contains(&self.me);
-            let is_old = self.state.as_ref().is_some_and(|state| state.changed > notice.height);
-            self.is_announced &= !is_old;
-            self.notice = Some(notice);
-            self.revision += 1;
+        let notice = Notice::find(node);
+        if notice == self.notice {
+            return;
+        }
+        let before = self.id();
+        self.notice = notice;
+        self.revision += 1;
+        if before.is_some() && before != self.id() {
+            self.leave();
+        }
+        let mut is_ours = self.follows || self.state.is_some();
+        if let Some(notice) = &self.notice {
+            is_ours |= notice.wanted.contains(&self.me) || notice.seats.contains(&self.me);
+            self.is_announced &= self.state.as_ref().is_none_or(|state| state.changed <= notice.height);
             self.end_founding();
-            if (is_ours || self.follows) && self.consensus.is_none() {
-                self.beat_at = now;
+        }
+        if is_ours && self.consensus.is_none() {
+            self.beat_at = now;
+        }
+    }
+
+    /// The notice, if it names later seats of this member's committee than its state does.
+    fn later_notice(&self) -> Option<&Notice> {
+        let state = self.state.as_ref()?;
+        self.notice.as_ref().filter(|notice| notice.committee == state.committee && notice.height > state.now.height)
+    }
+
+    /// The other members that may know decisions: the seats of the state, and those that came later.
+    pub(crate) fn sources(&self) -> Vec<NodeId> {
+        let mut sources = self.others();
+        for id in self.later_notice().into_iter().flat_map(|notice| &notice.seats) {
+            if *id != self.me && !sources.contains(id) {
+                sources.push(*id);
             }
+        }
+        sources
+    }
+
+    /// Whether the map contradicts the state of a member without a seat. The committee may be gone, or founded anew. If
+    /// members may lie, all the seats may be gone that could vouch for a later state.
+    pub(crate) fn is_outdated(&self) -> bool {
+        let Some(state) = self.state.as_ref().filter(|_| !self.is_bound()) else { return false };
+        self.notice.as_ref().is_none_or(|notice| notice.committee != state.committee)
+            || state.faults == Faults::Lies && self.later_notice().is_some()
+    }
+
+    /// Drops an outdated state once none of its seats answers. Anybody can write to the map, so that alone is no reason.
+    pub(crate) fn drop_outdated(&mut self) {
+        if !self.is_outdated() {
+            self.unanswered = 0;
+            return;
+        }
+        self.unanswered = self.unanswered.saturating_add(1);
+        // Messages that wait for the log must not leave under another committee's number.
+        if self.unanswered <= DOUBTS || !self.journal.is_idle() {
+            return;
+        }
+        let (before, height) = (self.name(), self.moment().height);
+        (self.state, self.born, self.outgoing, self.dropped) = (None, None, None, Some((before, height)));
+        self.revision += 1;
+        self.recent.clear();
+        self.resume.clear();
+        self.followers.clear();
+        self.pool = Pool::default();
+        if self.id() != Some(before) {
+            self.leave();
+        }
+    }
+
+    /// Gives up everything that was under way with a committee that is gone.
+    fn leave(&mut self) {
+        (self.incoming, self.unproven) = (None, None);
+        self.early.clear();
+        self.seen.clear();
+        self.accused.clear();
+        self.journal.hold(Item::News(News::Replaced));
+        for ticket in self.own.abandon() {
+            self.journal.hold(Item::News(News::Answer { ticket, answer: None }));
         }
     }
 

@@ -77,6 +77,11 @@ impl<T> Journal<T> {
         self.synced = self.synced.max(number.min(self.next - 1));
     }
 
+    /// Whether nothing waits for the log.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     /// Whether the record with which the log begins is on disk.
     pub(crate) fn is_stored(&self) -> bool {
         self.synced >= self.replaced

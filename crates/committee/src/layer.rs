@@ -26,6 +26,9 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 match (reader.fixed(), direct.from.id) {
                     (Some(committee), from) if Some(committee) == self.id() => {
                         while let Some(message) = Message::read(&mut reader) {
+                            if self.unanswered > 0 && self.seats().contains(&from) {
+                                self.unanswered = 0;
+                            }
                             self.handle(now, from, message);
                         }
                     }
@@ -45,6 +48,8 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             Event::Lagged(_) => {
                 // The outcomes of messages may be among the events that are lost.
                 self.sent.clear();
+                self.look(node, now);
+                self.finish(node, now);
                 false
             }
             Event::Kv(event) if &*event.key == KEY => {

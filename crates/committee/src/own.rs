@@ -85,6 +85,12 @@ impl Own {
         self.waiting.drain(..count as usize).map(|(ticket, _)| ticket)
     }
 
+    /// Gives up all commands, and returns their tickets. Another committee counts from the start.
+    pub(crate) fn abandon(&mut self) -> impl Iterator<Item = Ticket> {
+        self.renumber(self.generation);
+        self.waiting.drain(..).map(|(ticket, _)| ticket)
+    }
+
     /// Numbers the commands anew, because the committee knows a later life of this member than this one seemed to be. It
     /// has accepted none of them.
     pub(crate) fn renumber(&mut self, generation: u64) {

@@ -242,6 +242,14 @@ impl Claims {
         self.renew_at = now;
     }
 
+    /// Ends the claims of a committee that is gone. Those that it was not asked for wait for the next one.
+    pub(super) fn end_all(&mut self) {
+        let asked = self.open.keys().filter(|number| self.unasked.iter().all(|(other, ..)| other != *number));
+        asked.copied().collect::<Vec<_>>().into_iter().for_each(|number| self.end(number));
+        self.releases.clear();
+        (self.session, self.until) = (None, None);
+    }
+
     /// Forgets a claim that the registry does not have.
     fn end(&mut self, number: u64) {
         if self.open.remove(&number).is_some_and(|open| open.held != Held::Ended) {

@@ -351,6 +351,7 @@ impl Client {
                 self.news.push_back(ClientNews::Decided(moment, changes));
             }
             News::Restored => self.compare(now),
+            News::Replaced => self.claims.end_all(),
             News::Mode(_) => {}
         }
     }
