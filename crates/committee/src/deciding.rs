@@ -361,6 +361,12 @@ impl<M: Machine> Committee<M> {
         } else {
             self.ask_at = now + ASK_AGAIN;
             self.ask_seats(now, &self.sources(), true);
+            let is_late = self.waiting_since.is_some_and(|since| now.since(since) >= ASK_AGAIN);
+            if is_late && self.consensus.is_none() && self.incoming.is_none() {
+                // The seat that sends this member the decisions may have failed, and a lease cannot wait for a beat.
+                self.turn += 1;
+                self.beat_at = now;
+            }
         }
     }
 

@@ -69,3 +69,18 @@ fn a_notice_that_is_deleted_by_mistake_ends_no_lock() {
     world.run(20 * SECOND);
     assert!(world.holds(3, number));
 }
+
+#[test]
+fn the_failure_of_any_seat_leaves_a_holder_its_time_to_stop() {
+    for (seat, pause) in (0..3).flat_map(|seat| (0..4).map(move |pause| (seat, pause))) {
+        let mut world = World::seated(1, 4, 3);
+        world.claim(3, "door");
+        world.run(pause * SECOND);
+        world.crash(seat);
+        for _ in 0..100 {
+            world.run(SECOND / 10);
+            let left = world.with(3, |client, _, now| client.valid_until().unwrap().since(now));
+            assert!(left > 4 * SECOND, "seat {seat} failed, and {left:?} are left");
+        }
+    }
+}
