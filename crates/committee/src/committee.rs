@@ -18,7 +18,7 @@ use crate::founding::Founding;
 use crate::journal::{Journal, Write};
 use crate::machine::{Machine, Moment};
 use crate::message::Message;
-use crate::mode::Mode;
+use crate::mode::{Links, Mode};
 use crate::notice::Notice;
 use crate::own::{Own, Ticket};
 use crate::pool::Pool;
@@ -98,6 +98,7 @@ pub struct Committee<M: Machine> {
     pub(crate) is_announced: bool,
     /// Messages under way.
     pub(crate) sent: BTreeSet<DirectId>,
+    pub(crate) links: Links,
     /// The mode that the application knows.
     pub(crate) reported: Mode,
     pub(crate) read_only_since: Option<Instant>,
@@ -180,6 +181,7 @@ impl<M: Machine> Committee<M> {
             lies: None,
             is_announced: true,
             sent: BTreeSet::new(),
+            links: Links::default(),
             reported: Mode::None,
             read_only_since: None,
             waiting_since: None,

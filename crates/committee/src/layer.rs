@@ -22,6 +22,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         self.start_clock(now);
         match event {
             Event::Direct(direct) if direct.port == PORT => {
+                self.note_link(node, now, direct.from.id, Ok(()));
                 let mut reader = Reader::new(&direct.data);
                 match (reader.fixed(), direct.from.id) {
                     (Some(committee), from) if Some(committee) == self.id() => {
@@ -44,7 +45,16 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 self.finish(node, now);
                 true
             }
-            Event::Sent { id, .. } => self.sent.remove(id),
+            Event::Sent { id, result } if self.sent.remove(id) => {
+                self.note_link(node, now, id.to, *result);
+                self.note_mode(node, now);
+                true
+            }
+            // A member that does not follow the committee sends it nothing, and so would learn nothing.
+            Event::Partition { .. } if self.id().is_some() => {
+                self.links.probe_at = Some(now);
+                false
+            }
             Event::Lagged(_) => {
                 // The outcomes of messages may be among the events that are lost.
                 self.sent.clear();
@@ -68,6 +78,9 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.start_clock(now);
         self.tick(now, node.identity().generation);
+        if self.links.probe_at.is_some_and(|at| at <= now) {
+            self.probe(node, now);
+        }
         if self.founding.due.is_some_and(|due| due <= now) {
             self.found_next(node, now);
         }
@@ -79,6 +92,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         own.chain(self.consensus.as_ref().and_then(Consensus::poll_timeout))
             .chain(self.due_at())
             .chain(self.founding.due)
+            .chain(self.links.probe_at)
             .min()
     }
 

@@ -4,5 +4,6 @@ mod following;
 mod founding;
 mod leases;
 mod log;
+mod mode;
 mod restart;
 mod world;

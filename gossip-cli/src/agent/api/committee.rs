@@ -97,13 +97,12 @@ pub(super) fn show(state: &State) -> Answer {
         let members = node.members();
         let seats = layer.seats();
         let named = |id: &NodeId| {
-            let status = members.get(*id).map(|member| member.status);
             json!({
                 "name": name_of(&members, *id),
                 "id": id.to_string(),
                 "seat": seats.contains(id),
                 "wanted": layer.wanted().contains(id),
-                "live": status.is_some_and(|status| status.is_live()),
+                "live": layer.reaches(node, *id),
             })
         };
         let liar = |proof: &Proof| json!({ "name": name_of(&members, proof.by), "height": proof.height() });
