@@ -360,7 +360,7 @@ impl<M: Machine> Committee<M> {
             self.ask_leader(now);
         } else {
             self.ask_at = now + ASK_AGAIN;
-            self.ask_seats(now, &self.sources(), true);
+            self.ask_seats(now, &self.others(), true);
             let is_late = self.waiting_since.is_some_and(|since| now.since(since) >= ASK_AGAIN);
             if is_late && self.consensus.is_none() && self.incoming.is_none() {
                 // The seat that sends this member the decisions may have failed, and a lease cannot wait for a beat.
