@@ -81,11 +81,10 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     };
     let past = Arc::new(Past::new(node.handle().clone(), args.data_dir.as_deref())?);
     let mut watching = watch::spawn(node.handle(), Arc::clone(&past));
-    let (to_self, questions) = query::local();
     let (history, on_history) = (settings.file.agent.watch_history, settings.file.agent.on_event_history);
     let feed = Feed::new(node.handle(), Arc::clone(&past));
     let paths = api::Paths { socket, data_dir: args.data_dir.clone() };
-    let state = State::new(&node, feed, opened.name, paths, saver, history, to_self);
+    let state = State::new(&node, feed, opened.name, paths, saver, history);
     args.data_dir.iter().try_for_each(|folder| state.tasks.keep_in(folder))?;
     if let Some(key) = setup.key_pair() {
         state.committee.set_key_pair(key);
@@ -95,7 +94,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
     let handlers = hooks::spawn(state.feed.subscribe(on_history), reloader.hooks(), context, Arc::clone(&state.hooks));
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
-    let answering = query::spawn(node.handle(), past, questions, reloader.hooks(), context, Arc::clone(&state.queries));
+    let answering = query::spawn(Arc::clone(&state.queries), past, reloader.hooks(), context);
     let server = listener.serve(Arc::clone(&state));
     if let Err(failure) = announce(&state, &node, json) {
         tracing::warn!("the agent is ready, but could not announce it: {}", failure.message);

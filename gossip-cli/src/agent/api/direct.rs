@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_core::direct::{Direct, Undelivered};
 use gossip_core::{CommandError, NodeId};
 use gossip_handle::SendFailure;
+use gossip_member::query::{self, Counts, News, Reply};
 use hyper::StatusCode;
 use hyper::body::Bytes;
 use serde::Deserialize;
@@ -17,7 +18,7 @@ use super::names::{member_named, name_of};
 use super::request::{Body, Query, bytes, whole};
 use super::state::State;
 use crate::agent::mail::{self, Reader};
-use crate::agent::query::{Asked, Question, too_long_question};
+use crate::agent::query::Asked;
 use crate::digits::put_text;
 use crate::profile::parse_tags;
 use crate::task;
@@ -87,13 +88,13 @@ pub(super) fn inbox(state: &State, query: Option<&str>) -> Result<Answer, ApiErr
 
 /// Asks all or some members, and streams their replies.
 pub(super) async fn query(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let body = body.json_or(|_| Some(too_long_question(&state.handle).into())).await?;
+    let body = body.json_or(|_| Some(state.queries.too_long().into())).await?;
     let Ask { name, data, data_hex, tags, timeout_ms } = body;
     let timeout = Duration::from_millis(timeout_ms.unwrap_or(TIMEOUT_MS));
-    let question = Question { name, data: bytes("data", data, data_hex)?, tags: parse_tags(&tags)?, timeout };
-    let asked = question.ask(&state.handle, &state.queries, &state.questions)?;
+    let query = query::Query { name, data: bytes("data", data, data_hex)?, tags: parse_tags(&tags)?, timeout };
+    let asked = state.queries.ask(query)?;
     let (to, lines) = mpsc::channel(WAITING);
-    task::spawn(forward_replies(asked, to));
+    task::spawn(forward_replies(asked, Names(state.handle.clone()), to));
     Ok(Answer::Stream(lines))
 }
 
@@ -115,15 +116,24 @@ async fn forward(mut reader: Reader, names: Names, mut left: u64, to: mpsc::Send
     }
 }
 
-async fn forward_replies(mut asked: Asked, to: mpsc::Sender<Bytes>) {
-    let mut next = asked.start();
-    while to.send(line(&next)).await.is_ok() {
-        if next["event"] == "end" {
-            return;
-        }
-        next = tokio::select! {
-            reply = asked.next() => reply.unwrap_or_else(|| asked.end()),
-            () = to.closed() => return,
+async fn forward_replies(mut asked: Asked, names: Names, to: mpsc::Sender<Bytes>) {
+    let mut next = json!({ "event": "start", "query": format!("{:016x}", asked.id), "asked": asked.members });
+    while to.send(line(&next)).await.is_ok() && next["event"] != "end" {
+        let news = tokio::select! {
+            news = asked.news.recv() => news,
+            () = to.closed() => None,
+        };
+        next = match news {
+            Some(News::Reply { from, reply, .. }) => names.replied(from, reply),
+            Some(News::Ended { counts: Counts { asked, acknowledged, answered, failed, no_handler }, .. }) => json!({
+                "event": "end",
+                "asked": asked,
+                "acknowledged": acknowledged,
+                "answered": answered,
+                "failed": failed,
+                "no_handler": no_handler,
+            }),
+            _ => return,
         };
     }
 }
@@ -136,6 +146,23 @@ fn line(value: &Value) -> Bytes {
 struct Names(gossip_handle::Handle<std::net::SocketAddr>);
 
 impl Names {
+    fn replied(&self, from: NodeId, reply: Reply) -> Value {
+        let event = match reply {
+            Reply::Acknowledged => "acknowledged",
+            Reply::Answer(_) | Reply::Failed(_) => "answer",
+            Reply::NoHandler => "no_handler",
+        };
+        let mut line = Map::new();
+        line.insert("event".into(), event.into());
+        line.insert("from".into(), self.0.with(|node, _| name_of(&node.members(), from)).into());
+        match reply {
+            Reply::Answer(output) => put_text(&mut line, "data", &output),
+            Reply::Failed(why) => _ = line.insert("error".into(), why.into()),
+            Reply::Acknowledged | Reply::NoHandler => {}
+        }
+        Value::Object(line)
+    }
+
     fn received(&self, message: &Direct) -> Value {
         let id = message.from.id;
         let name = self.0.with(|node, _| name_of(&node.members(), id));

@@ -12,7 +12,6 @@ use super::guard::{Refusal, Refused};
 use super::members::status_name;
 use super::state::State;
 use crate::agent::hooks::{Counts, Outcome};
-use crate::agent::query::{Dropped, Queries};
 use crate::agent::saver::DiskState;
 use crate::agent::tasks::counts;
 use crate::profile::Profile;
@@ -23,6 +22,7 @@ pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
     let transport = state.handle.transport();
     let seen_at = state.past.seen_at();
     let tasks: Value = state.tasks.with(|tasks, _, _| counts(tasks)).into_iter().collect();
+    let (on_query, query_dropped) = (handlers(state.queries.handlers()), Value::from_iter(state.queries.dropped()));
     let answer = state.handle.with(|node, _| {
         let identity = node.identity();
         let (members, kv, broadcasts) = (node.members(), node.kv(), node.broadcasts());
@@ -63,8 +63,8 @@ pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
             "connections": transport.connections,
             "transport": counters(TRANSPORT, &transport),
             "on_event": handlers(&state.hooks),
-            "on_query": handlers(&state.queries.handlers),
-            "query_dropped": query_dropped(&state.queries),
+            "on_query": on_query,
+            "query_dropped": query_dropped,
             "reloads": { "succeeded": state.reloads.succeeded.load(Relaxed), "failed": state.reloads.failed.load(Relaxed) },
             "http_refused": refusals(&state.http),
         })
@@ -92,10 +92,6 @@ fn handlers(counts: &Counts) -> Value {
     }
     object.insert("dropped".into(), counts.dropped().into());
     Value::Object(object)
-}
-
-fn query_dropped(queries: &Queries) -> Value {
-    Dropped::ALL.iter().map(|why| (why.name(), queries.dropped(*why))).collect()
 }
 
 fn refusals(refused: &Refused) -> Value {

@@ -12,7 +12,6 @@ use super::members::status_name;
 use super::prometheus::Page;
 use super::state::State;
 use crate::agent::hooks::Outcome;
-use crate::agent::query::Dropped;
 use crate::agent::saver::DiskState;
 use crate::agent::tasks::counts;
 
@@ -90,15 +89,15 @@ fn agent(page: &mut Page, state: &State) {
     page.sample("handler_events_dropped_total", None, state.hooks.dropped());
     page.gauge("handlers_running", "Event handlers that are running.", state.hooks.running());
     page.gauge("handler_events_waiting", "Events that are waiting for a handler.", state.hooks.waiting());
-    let handlers = &state.queries.handlers;
+    let handlers = state.queries.handlers();
     page.family("query_handler_runs_total", "counter", "Runs of query handlers, by result.");
     for outcome in Outcome::ALL {
         page.sample("query_handler_runs_total", Some(("result", outcome.name())), handlers.ended(outcome));
     }
     page.family("query_dropped_total", "counter", "Questions and replies of queries that were dropped, by reason.");
     page.sample("query_dropped_total", Some(("reason", "too_many_waiting")), handlers.dropped());
-    for why in Dropped::ALL {
-        page.sample("query_dropped_total", Some(("reason", why.name())), state.queries.dropped(why));
+    for (why, count) in state.queries.dropped() {
+        page.sample("query_dropped_total", Some(("reason", why)), count);
     }
     page.gauge("query_handlers_running", "Query handlers that are running.", handlers.running());
     page.gauge("queries_waiting", "Queries that are waiting for a handler.", handlers.waiting());

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::NodeId;
+use gossip_member::reach::{Findings, MAX_TARGETS};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -11,7 +12,6 @@ use super::error::ApiError;
 use super::names::name_of;
 use super::request::{Body, whole};
 use super::state::State;
-use crate::agent::reach::{Findings, MAX_TARGETS, Round};
 
 /// Default time to wait for reports, in milliseconds.
 const TIMEOUT_MS: u64 = 5_000;
@@ -27,7 +27,7 @@ struct Ask {
 pub(super) async fn ask(state: &State, body: Body) -> Result<Answer, ApiError> {
     let Ask { timeout_ms } = body.json().await?;
     let timeout = Duration::from_millis(timeout_ms.unwrap_or(TIMEOUT_MS));
-    let findings = Round::begin(&state.reach, &state.handle, timeout).await?.findings().await;
+    let findings = state.reach.run(timeout).await?;
     Ok(shown(state, &findings).into())
 }
 

@@ -10,7 +10,7 @@ use gossip_adapter_tokio_udp::UdpNode;
 use gossip_core::{Keyring, NodeId, Roster};
 use gossip_handle::Handle;
 use serde_json::Value;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
 use super::guard::Refused;
 use crate::agent::changes::Changes;
@@ -20,7 +20,7 @@ use crate::agent::hooks;
 use crate::agent::mail::Mail;
 use crate::agent::past::Past;
 use crate::agent::query::Queries;
-use crate::agent::reach::Reach;
+use crate::agent::reach::Tests;
 use crate::agent::saver::Saver;
 use crate::agent::tasks::Desk;
 use crate::exit::Failure;
@@ -50,10 +50,8 @@ pub(in crate::agent) struct State {
     pub(super) mail: Mail,
     pub(in crate::agent) committee: Committee,
     pub(in crate::agent) queries: Arc<Queries>,
-    pub(super) reach: Arc<Reach>,
+    pub(super) reach: Arc<Tests>,
     pub(in crate::agent) tasks: Desk,
-    /// Passes questions to this agent's own handlers.
-    pub(super) questions: mpsc::Sender<Vec<u8>>,
     pub(super) leave: Notify,
 }
 
@@ -71,7 +69,6 @@ impl State {
         paths: Paths,
         saver: Option<Saver>,
         watch_history: usize,
-        questions: mpsc::Sender<Vec<u8>>,
     ) -> Self {
         let committee = Committee::start(node.handle(), paths.data_dir.as_deref(), feed.clone());
         Self {
@@ -93,11 +90,10 @@ impl State {
             changes: Changes::spawn(node.handle(), watch_history),
             hooks: Arc::default(),
             mail: Mail::new(node.handle()),
-            queries: Arc::default(),
-            reach: Reach::spawn(node.handle()),
+            queries: Queries::attach(node.handle()),
+            reach: Tests::spawn(node.handle()),
             tasks: Desk::spawn(node.handle(), committee.clone()),
             committee,
-            questions,
             leave: Notify::new(),
         }
     }

@@ -11,32 +11,35 @@ pub(super) type Report = BTreeMap<NodeId, Link>;
 
 /// The findings of a round. All lists are in the order of the ids.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::agent) struct Findings {
-    /// Number of members asked: the live ones, this agent included.
-    pub(in crate::agent) asked: usize,
+#[non_exhaustive]
+pub struct Findings {
+    /// Number of members asked: the live ones, the asking member included.
+    pub asked: usize,
     /// Number of members that reported.
-    pub(in crate::agent) answered: usize,
+    pub answered: usize,
     /// Number of links that are known to carry. Each direction is counted.
-    pub(in crate::agent) working: usize,
+    pub working: usize,
     /// Links that do not carry. A pair of members with no link in either direction is listed once.
-    pub(in crate::agent) broken: Vec<Broken>,
+    pub broken: Vec<Broken>,
     /// Live members that nobody hears.
-    pub(in crate::agent) unheard: Vec<NodeId>,
+    pub unheard: Vec<NodeId>,
     /// Live members that did not report, but are heard.
-    pub(in crate::agent) silent: Vec<NodeId>,
-    /// Members that this agent holds down, and that did not report.
-    pub(in crate::agent) down: Vec<NodeId>,
+    pub silent: Vec<NodeId>,
+    /// Members that the asking member holds down, and that did not report.
+    pub down: Vec<NodeId>,
     /// Pairs of members: the first one holds the second one down, although that one reported.
-    pub(in crate::agent) contested: Vec<(NodeId, NodeId)>,
+    pub contested: Vec<(NodeId, NodeId)>,
 }
 
 /// A link that does not carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent) struct Broken {
-    pub(in crate::agent) from: NodeId,
-    pub(in crate::agent) to: NodeId,
+pub struct Broken {
+    /// The sender.
+    pub from: NodeId,
+    /// The receiver.
+    pub to: NodeId,
     /// Whether the other direction carries. None if that is not known.
-    pub(in crate::agent) back: Option<bool>,
+    pub back: Option<bool>,
 }
 
 impl Findings {
@@ -71,7 +74,7 @@ impl Findings {
     }
 
     /// Whether no link is known to be broken, and no member is unheard, down or held down by another.
-    pub(in crate::agent) fn all_reachable(&self) -> bool {
+    pub fn all_reachable(&self) -> bool {
         self.broken.is_empty() && self.unheard.is_empty() && self.down.is_empty() && self.contested.is_empty()
     }
 }

@@ -1,4 +1,4 @@
-//! Messages that agents exchange for queries. A question is a broadcast with a reserved topic. Every reply is a direct
+//! Messages that members exchange for queries. A question is a broadcast with a reserved topic. Every reply is a direct
 //! message to the member that asked.
 //!
 //! ```text
@@ -7,21 +7,23 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use gossip_core::{Members, Node, NodeId, Peer};
 use serde::{Deserialize, Serialize};
 
-/// The port of the direct messages that carry replies.
-pub(super) const PORT: u8 = 1;
+use crate::Profile;
+
+/// Maximum time for answers, in milliseconds.
+pub(super) const MAX_TIMEOUT_MS: u64 = 3_600_000;
 /// Length of a reply without its answer, in bytes.
-pub(super) const REPLY_OVERHEAD: usize = 9;
+const REPLY_OVERHEAD: usize = 9;
 /// Difference between two clocks up to which a question in time is not taken for an old one.
-const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
+const CLOCK_TOLERANCE_MS: u64 = 30_000;
 
 /// The head of a question, followed by its data.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) struct Head {
-    /// Random id of the query.
+    /// Id of the query.
     pub(super) id: u64,
     /// Name of the query, which selects the handler.
     pub(super) name: String,
@@ -35,19 +37,11 @@ pub(super) struct Head {
 }
 
 impl Head {
-    pub(super) fn new(name: &str, timeout: Duration, tags: BTreeMap<String, String>) -> Option<Self> {
-        let mut id = [0; 8];
-        getrandom::fill(&mut id).ok()?;
-        let ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-        let id = u64::from_be_bytes(id);
-        Some(Self { id, name: name.to_string(), ms, until: unix_ms().saturating_add(ms), tags })
-    }
-
-    pub(super) fn encode(&self, data: &[u8]) -> Option<Vec<u8>> {
-        let mut bytes = serde_json::to_vec(self).ok()?;
+    pub(super) fn encode(&self, data: &[u8]) -> Vec<u8> {
+        let mut bytes = serde_json::to_vec(self).expect("a map with texts as keys is JSON");
         bytes.push(b'\n');
         bytes.extend_from_slice(data);
-        Some(bytes)
+        bytes
     }
 
     /// Splits a question into its head and its data.
@@ -57,15 +51,27 @@ impl Head {
     }
 
     /// Whether the time for answers is over.
-    pub(super) fn is_over(&self) -> bool {
-        let tolerance = u64::try_from(CLOCK_TOLERANCE.as_millis()).unwrap_or(u64::MAX);
-        self.until.saturating_add(tolerance) < unix_ms()
+    pub(super) fn is_over(&self, unix_ms: u64) -> bool {
+        self.until.saturating_add(CLOCK_TOLERANCE_MS) < unix_ms
     }
+
+    /// Whether a member has all tags that the question names.
+    pub(super) fn selects<P: Peer>(&self, members: &Members<'_, P>, id: NodeId) -> bool {
+        self.tags.is_empty() || {
+            let has = Profile::of(members, id).tags;
+            self.tags.iter().all(|(key, value)| has.get(key) == Some(value))
+        }
+    }
+}
+
+/// Maximum length of an answer, in bytes.
+pub fn max_answer<P: Peer>(node: &Node<P>) -> usize {
+    node.directs().max_len().saturating_sub(REPLY_OVERHEAD)
 }
 
 /// A reply to the member that asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Reply {
+pub enum Reply {
     /// The member has a handler for the question, and is about to run it.
     Acknowledged,
     /// The handler's standard output.
@@ -102,19 +108,15 @@ impl Reply {
     }
 }
 
-fn unix_ms() -> u64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_question_survives_its_bytes_with_any_data() {
-        let head = Head::new("load", Duration::from_secs(5), [("role".into(), "web\n".into())].into()).unwrap();
-        let bytes = head.encode(b"a\n\xff").unwrap();
+        let head = Head { id: 7, name: "load".into(), ms: 5, until: 9, tags: [("role".into(), "web\n".into())].into() };
+        let bytes = head.encode(b"a\n\xff");
+        assert!(bytes.starts_with(br#"{"id":7,"name":"load","ms":5,"until":9,"tags":{"role":"web\n"}}"#));
         assert_eq!(Head::decode(&bytes), Some((head, &b"a\n\xff"[..])));
         for bad in [&b""[..], b"{}\n", b"no json\n", b"{\"id\":1}"] {
             assert_eq!(Head::decode(bad), None);
@@ -123,10 +125,8 @@ mod tests {
 
     #[test]
     fn a_question_is_over_some_time_after_its_deadline() {
-        let mut head = Head::new("load", Duration::from_secs(5), BTreeMap::new()).unwrap();
-        assert!(!head.is_over());
-        head.until -= 60_000;
-        assert!(head.is_over());
+        let head = Head { id: 7, name: "load".into(), ms: 5_000, until: 6_000, tags: BTreeMap::new() };
+        assert!(!head.is_over(36_000) && head.is_over(36_001));
     }
 
     #[test]

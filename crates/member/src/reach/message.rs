@@ -1,4 +1,4 @@
-//! Messages that agents exchange to find out which members reach each other.
+//! Messages that members exchange to find out which members reach each other.
 //!
 //! ```text
 //! question = round (8 bytes), time for tokens in ms (4), when all is over in Unix ms (8)
@@ -8,7 +8,7 @@
 //! ```
 //! Integers are big-endian.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use gossip_core::NodeId;
 
@@ -34,12 +34,10 @@ pub(super) struct Question {
 }
 
 impl Question {
-    /// Makes the question of a new round. None if the system has no random numbers.
-    pub(super) fn new(timeout: Duration) -> Option<Self> {
-        let mut round = [0; 8];
-        getrandom::fill(&mut round).ok()?;
+    /// Makes the question of a new round.
+    pub(super) fn new(round: u64, unix_ms: u64, timeout: Duration) -> Self {
         // The rest of the time is for reports, which may have to be sent again as a broadcast.
-        Some(Self { round: u64::from_be_bytes(round), window: timeout * 2 / 5, until: unix_ms() + ms(timeout) })
+        Self { round, window: timeout * 2 / 5, until: unix_ms.saturating_add(ms(timeout)) }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -55,8 +53,8 @@ impl Question {
     }
 
     /// Whether the round is over.
-    pub(super) fn is_over(&self) -> bool {
-        self.until.saturating_add(ms(CLOCK_TOLERANCE)) < unix_ms()
+    pub(super) fn is_over(&self, unix_ms: u64) -> bool {
+        self.until.saturating_add(ms(CLOCK_TOLERANCE)) < unix_ms
     }
 }
 
@@ -145,22 +143,16 @@ fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn unix_ms() -> u64 {
-    ms(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_question_survives_its_bytes_and_is_over_some_time_after_its_deadline() {
-        let mut question = Question::new(Duration::from_secs(5)).unwrap();
+        let question = Question::new(7, 1_000, Duration::from_secs(5));
         assert_eq!(question.window, Duration::from_secs(2));
         assert_eq!(Question::decode(&question.encode()), Some(question));
-        assert!(!question.is_over());
-        question.until -= 60_000;
-        assert!(question.is_over());
+        assert!(!question.is_over(36_000) && question.is_over(36_001));
         assert!(Question::decode(&question.encode()[1..]).is_none());
     }
 

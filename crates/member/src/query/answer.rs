@@ -1,0 +1,185 @@
+//! Answers queries: queues the questions for the application's handlers, and sends their replies.
+
+use std::time::Duration;
+
+use gossip_core::broadcast::Message;
+use gossip_core::direct::DirectId;
+use gossip_core::reserved::port;
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use super::message::{Head, MAX_TIMEOUT_MS, Reply, max_answer};
+use super::{Dropped, MAX_NEWS, News, Queries};
+
+/// A question for this member.
+#[derive(Debug)]
+pub struct Question {
+    /// The member that asks.
+    pub from: NodeId,
+    /// Selects the handler.
+    pub name: String,
+    /// Input of the handler.
+    pub data: Vec<u8>,
+    /// Nobody waits for an answer after this time.
+    pub deadline: Instant,
+    /// The broadcast that brought the question, unless this member asks itself. Others send their history to a member
+    /// that joins, so an earlier life may have answered it already.
+    pub message: Option<Message>,
+    query: u64,
+}
+
+/// Limits of the handlers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// Maximum number of handlers that run at once. Default 4.
+    pub at_once: usize,
+    /// Maximum number of questions that wait for a handler. Default 256.
+    pub waiting: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { at_once: 4, waiting: 256 }
+    }
+}
+
+impl Queries {
+    /// Changes the limits of the handlers. They apply from the next question on.
+    pub fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
+    }
+
+    /// Numbers of questions whose handler runs, and that wait for one.
+    pub fn load(&self) -> (usize, usize) {
+        (self.running, self.waiting.len())
+    }
+
+    /// Takes a question that has a handler. [`News::Run`] follows, unless the time runs out or the asking member is gone.
+    /// Returns false if too many questions wait, and tells the asking member so.
+    pub fn accept<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: Question) -> bool {
+        if self.waiting.len() >= self.limits.waiting {
+            self.refuse(node, now, &question, &Reply::Failed("too many queries wait for a handler".into()));
+            return false;
+        }
+        self.waiting.push_back(question);
+        self.start(node, now);
+        true
+    }
+
+    /// Replies that this member has no handler for a question.
+    pub fn decline<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: Question) {
+        self.refuse(node, now, &question, &Reply::NoHandler);
+    }
+
+    /// Sends the output of a handler, or the reason why there is none. An output that is too long is a failure.
+    pub fn answer<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        question: Question,
+        output: Result<Vec<u8>, String>,
+    ) {
+        let max = max_answer(node);
+        let reply = match output {
+            Ok(output) if output.len() > max => Reply::Failed(format!("the answer is longer than {max} bytes")),
+            Ok(output) => Reply::Answer(output),
+            Err(why) => Reply::Failed(why),
+        };
+        self.send(node, now, &question, &reply);
+        self.running = self.running.saturating_sub(1);
+        self.start(node, now);
+    }
+
+    pub(super) fn handle_question<P: Peer>(
+        &mut self,
+        node: &Node<P>,
+        now: Instant,
+        message: Option<&Message>,
+        bytes: &[u8],
+    ) {
+        let Some((head, data)) = Head::decode(bytes) else { return self.count(Dropped::Malformed) };
+        let me = node.identity().id;
+        if !head.selects(&node.members(), me) {
+            return;
+        }
+        if head.is_over(node.wall_clock(now)) {
+            // The history that comes with a join is full of old questions. Those are no sign of a fault.
+            if message.and_then(|message| node.broadcasts().sent_at(message.id)).or(Some(now)) >= self.started {
+                self.count(Dropped::Late);
+            }
+            return;
+        }
+        if self.news.len() >= MAX_NEWS {
+            return self.count(Dropped::SlowReader);
+        }
+        self.news.push_back(News::Question(Question {
+            from: message.map_or(me, |message| message.id.origin),
+            name: head.name,
+            data: data.to_vec(),
+            deadline: now + Duration::from_millis(head.ms.min(MAX_TIMEOUT_MS)),
+            message: message.cloned(),
+            query: head.id,
+        }));
+    }
+
+    /// Acknowledges waiting questions while handlers are free. A handler runs only if its acknowledgement arrives.
+    fn start<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        while self.running < self.limits.at_once
+            && let Some(question) = self.waiting.pop_front()
+        {
+            match (question.deadline > now).then(|| self.send(node, now, &question, &Reply::Acknowledged)).flatten() {
+                Some(id) => {
+                    self.running += 1;
+                    self.sent.insert(id, Some(question));
+                }
+                None => self.count(Dropped::Late),
+            }
+        }
+    }
+
+    /// Sends a reply that needs no handler. A flood of those must not take all of the node's direct messages.
+    fn refuse<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: &Question, reply: &Reply) {
+        if self.sent.len() >= self.limits.waiting.saturating_add(self.running) {
+            return self.count(Dropped::Undelivered);
+        }
+        self.send(node, now, question, reply);
+    }
+
+    fn send<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        question: &Question,
+        reply: &Reply,
+    ) -> Option<DirectId> {
+        let sent = node.send_to(now, question.from, port::QUERIES, &reply.encode(question.query)).ok();
+        match sent {
+            Some(id) => _ = self.sent.insert(id, None),
+            None => self.count(Dropped::Undelivered),
+        }
+        sent
+    }
+
+    /// Handles the outcome of a message. Returns false if another protocol sent it.
+    pub(super) fn settle<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        id: DirectId,
+        has_arrived: bool,
+    ) -> bool {
+        let Some(acknowledged) = self.sent.remove(&id) else { return false };
+        if !has_arrived {
+            self.count(Dropped::Undelivered);
+        }
+        match acknowledged {
+            Some(question) if has_arrived => self.news.push_back(News::Run(question)),
+            Some(_) => {
+                self.count(Dropped::Late);
+                self.running = self.running.saturating_sub(1);
+                self.start(node, now);
+            }
+            None => {}
+        }
+        true
+    }
+}

@@ -1,0 +1,170 @@
+//! Queries: a question to all members, or to those with some tags, which handlers answer within a deadline.
+//!
+//! The question is a broadcast. A member with a handler for it acknowledges the question, runs the handler, and sends
+//! the output. A member without one says so. Each reply is a direct message.
+
+mod answer;
+mod ask;
+mod message;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use gossip_core::direct::DirectId;
+use gossip_core::reserved::{port, topic};
+use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer};
+
+pub use answer::{Limits, Question};
+pub use ask::{AskError, Counts, Query, max_question};
+pub use message::{Reply, max_answer};
+
+/// Maximum number of news that wait for the application. Further questions and replies are dropped.
+const MAX_NEWS: usize = 4096;
+
+/// The queries that a member asks and answers.
+#[derive(Debug)]
+pub struct Queries {
+    next_id: u64,
+    asking: BTreeMap<u64, ask::Asking>,
+    limits: Limits,
+    /// Accepted questions that wait for a free handler.
+    waiting: VecDeque<Question>,
+    /// Number of questions that are being acknowledged, or whose handler runs.
+    running: usize,
+    /// Replies on their way. An acknowledgement holds its question.
+    sent: BTreeMap<DirectId, Option<Question>>,
+    /// Time of the first event.
+    started: Option<Instant>,
+    dropped: [u64; Dropped::ALL.len()],
+    news: VecDeque<News>,
+}
+
+/// News for the application, from [`Queries::poll_news`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum News {
+    /// A question is for this member. Call [`Queries::accept`] or [`Queries::decline`], or drop it to stay silent.
+    Question(Question),
+    /// Run the handler of an accepted question, and then call [`Queries::answer`] in any case.
+    Run(Question),
+    /// A member has replied to a query of this one. Repeated replies are left out.
+    Reply {
+        /// Id of the query.
+        query: u64,
+        /// The member.
+        from: NodeId,
+        /// Its reply.
+        reply: Reply,
+    },
+    /// A query has ended, because all members have answered, the time is over, or this member has left.
+    Ended {
+        /// Id of the query.
+        query: u64,
+        /// Numbers of its replies.
+        counts: Counts,
+    },
+}
+
+/// Reasons for which questions and replies are dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Dropped {
+    /// The question or reply cannot be read.
+    Malformed,
+    /// The time of the question was over, or the member that asked was gone.
+    Late,
+    /// The reply belongs to no query under way.
+    Unasked,
+    /// The application took the news too slowly.
+    SlowReader,
+    /// The reply did not reach the member that asked.
+    Undelivered,
+}
+
+impl Dropped {
+    /// All reasons, in the order in which they are shown.
+    pub const ALL: [Self; 5] = [Self::Malformed, Self::Late, Self::Unasked, Self::SlowReader, Self::Undelivered];
+
+    /// The name of the reason in metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Malformed => "malformed",
+            Self::Late => "late",
+            Self::Unasked => "unasked",
+            Self::SlowReader => "slow_reader",
+            Self::Undelivered => "undelivered",
+        }
+    }
+}
+
+impl Queries {
+    /// Creates the layer. The ids of its queries follow from `seed`, which must be random in each life.
+    pub fn new(seed: u64) -> Self {
+        Self {
+            next_id: seed,
+            asking: BTreeMap::new(),
+            limits: Limits::default(),
+            waiting: VecDeque::new(),
+            running: 0,
+            sent: BTreeMap::new(),
+            started: None,
+            dropped: [0; Dropped::ALL.len()],
+            news: VecDeque::new(),
+        }
+    }
+
+    /// The next news for the application.
+    pub fn poll_news(&mut self) -> Option<News> {
+        self.news.pop_front()
+    }
+
+    /// Number of questions and replies that were dropped for this reason.
+    pub fn dropped(&self, why: Dropped) -> u64 {
+        self.dropped[why as usize]
+    }
+
+    fn count(&mut self, why: Dropped) {
+        self.dropped[why as usize] += 1;
+    }
+}
+
+impl<P: Peer> Layer<P> for Queries {
+    fn port(&self) -> u8 {
+        port::QUERIES
+    }
+
+    fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
+        self.started.get_or_insert(now);
+        match event {
+            Event::Direct(direct) if direct.port == port::QUERIES => {
+                self.handle_reply(direct.from.id, &direct.data);
+                return true;
+            }
+            Event::Sent { id, result } => return self.settle(node, now, *id, result.is_ok()),
+            Event::Broadcast(message) if message.topic() == topic::QUERY => {
+                self.handle_question(node, now, Some(message), message.payload());
+            }
+            Event::Left => Vec::from_iter(self.asking.keys().copied()).into_iter().for_each(|id| self.end(id)),
+            Event::Lagged(_) => {
+                let over: Vec<DirectId> =
+                    self.sent.keys().copied().filter(|id| !node.directs().is_pending(*id)).collect();
+                over.into_iter().for_each(|id| _ = self.settle(node, now, id, false));
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn handle_timeout(&mut self, _: &mut Node<P>, now: Instant) {
+        let over = self.asking.iter().filter(|(_, asking)| asking.deadline <= now);
+        let over: Vec<u64> = over.map(|(id, _)| *id).collect();
+        over.into_iter().for_each(|id| self.end(id));
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.asking.values().map(|asking| asking.deadline).min()
+    }
+
+    fn has_news(&self) -> bool {
+        !self.news.is_empty()
+    }
+}

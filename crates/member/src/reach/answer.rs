@@ -1,0 +1,140 @@
+//! Takes part in rounds: sends and receives tokens, then reports to the member that asked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use gossip_core::direct::{DirectId, Undelivered};
+use gossip_core::reserved::{port, topic};
+use gossip_core::{Instant, Node, NodeId, Peer, Status};
+
+use super::message::{self, Link, Question};
+use super::{INTERVAL, MAX_DOWN, MAX_SENDERS, MAX_TARGETS, Reach};
+
+/// Maximum number of rounds that a member takes part in at a time, and begins in one [`INTERVAL`]. It ignores others.
+const MAX_ROUNDS: usize = 4;
+/// Maximum number of rounds whose tokens are remembered. Some tokens come before the question.
+const MAX_HEARD: usize = 32;
+
+/// A round in which this member waits for acknowledgements and tokens.
+#[derive(Debug)]
+pub(super) struct Round {
+    question: Question,
+    asker: NodeId,
+    pub(super) until: Instant,
+    links: BTreeMap<NodeId, Link>,
+    /// Whether tokens went to a sample of the members only.
+    is_sampled: bool,
+}
+
+/// The senders of a round's tokens.
+#[derive(Debug)]
+pub(super) struct Heard {
+    since: Instant,
+    senders: BTreeSet<NodeId>,
+}
+
+impl Reach {
+    pub(super) fn handle_token(&mut self, now: Instant, from: NodeId, round: u64) {
+        if self.heard.len() >= MAX_HEARD
+            && !self.heard.contains_key(&round)
+            && let Some(oldest) = self.heard.iter().min_by_key(|(_, heard)| heard.since).map(|(round, _)| *round)
+        {
+            self.heard.remove(&oldest);
+        }
+        let heard = self.heard.entry(round).or_insert_with(|| Heard { since: now, senders: BTreeSet::new() });
+        if heard.senders.len() < MAX_SENDERS {
+            heard.senders.insert(from);
+        }
+    }
+
+    /// Begins a round and sends tokens, unless the round is over or too many are running.
+    pub(super) fn begin<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asker: NodeId, question: Question) {
+        self.begun.retain(|begun| now.since(*begun) < INTERVAL);
+        if question.is_over(node.wall_clock(now)) || self.begun.len().max(self.rounds.len()) >= MAX_ROUNDS {
+            return;
+        }
+        self.begun.push(now);
+        let me = node.identity().id;
+        let others = node.members().iter().filter(|member| member.status.is_live() && member.id != me);
+        let mut targets: Vec<NodeId> = others.map(|member| member.id).collect();
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        targets.sort_by_cached_key(|id| hasher.hash_one((self.next_round, question.round, *id)));
+        let (is_sampled, token) = (targets.len() > MAX_TARGETS, message::token(question.round));
+        let mut links = BTreeMap::new();
+        for to in targets.into_iter().take(MAX_TARGETS) {
+            if let Ok(id) = node.send_to(now, to, port::REACHABILITY, &token) {
+                links.insert(to, Link { tried: true, ..Link::default() });
+                self.sent.insert(id, Some(question.round));
+            }
+        }
+        self.rounds.push(Round { question, asker, until: now + question.window, links, is_sampled });
+        self.report_ended(node, now);
+    }
+
+    /// Handles the outcome of a message. Returns false if another protocol sent it.
+    pub(super) fn settle<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        id: DirectId,
+        result: Result<(), Undelivered>,
+    ) -> bool {
+        let Some(token) = self.sent.remove(&id) else { return false };
+        if let Some(round) = self.rounds.iter_mut().find(|round| Some(round.question.round) == token) {
+            // A refusal is an answer, too: the member is there, though it does not take part.
+            round.links.entry(id.to).or_default().acknowledged = matches!(result, Ok(()) | Err(Undelivered::InboxFull));
+            self.report_ended(node, now);
+        }
+        if let Some((_, part)) = self.reports.remove(&id).filter(|_| result.is_err()) {
+            broadcast(node, now, &part);
+        }
+        true
+    }
+
+    /// Reports the rounds whose time is over. A round ends early if all others acknowledge: nothing is left to learn then.
+    pub(super) fn report_ended<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        let has_ended = |round: &Round| {
+            round.until <= now || !round.is_sampled && round.links.values().all(|link| link.acknowledged)
+        };
+        while let Some(at) = self.rounds.iter().position(has_ended) {
+            let round = self.rounds.remove(at);
+            self.report(node, now, round);
+        }
+    }
+
+    /// Sends the report to the member that asked.
+    fn report<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, round: Round) {
+        let Round { question, asker, mut links, .. } = round;
+        let heard = self.heard.get(&question.round).into_iter().flat_map(|heard| &heard.senders);
+        heard.for_each(|from| links.entry(*from).or_default().heard = true);
+        let down = node.members().iter().filter(|member| member.status == Status::Down);
+        down.take(MAX_DOWN).for_each(|member| links.entry(member.id).or_default().down = true);
+        // Each part must fit a direct message and a broadcast.
+        let max = node.directs().max_len().min(node.broadcasts().one_piece().saturating_sub(topic::REACH_REPORT.len()));
+        for part in message::report(question.round, &Vec::from_iter(links), max) {
+            if asker == node.identity().id {
+                self.handle_message(now, asker, &part);
+            } else if let Ok(id) = node.send_to(now, asker, port::REACHABILITY, &part) {
+                self.sent.insert(id, None);
+                self.reports.insert(id, (now + question.window / 2, part));
+            } else {
+                broadcast(node, now, &part);
+            }
+        }
+    }
+
+    /// Broadcasts the parts of reports that the asking member has not acknowledged in time.
+    pub(super) fn broadcast_overdue<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.reports.retain(|_, (at, part)| {
+            if *at <= now {
+                broadcast(node, now, part);
+            }
+            *at > now
+        });
+    }
+}
+
+fn broadcast<P: Peer>(node: &mut Node<P>, now: Instant, part: &[u8]) {
+    // If this fails too, the findings name this member as one that did not report.
+    _ = node.broadcasts_mut(now).send(topic::REACH_REPORT, part);
+}

@@ -1,0 +1,120 @@
+//! Asks for a round: sends the question, and collects reports until all have reported or the time is over.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use gossip_core::broadcast::BroadcastError;
+use gossip_core::reserved::topic;
+use gossip_core::{Instant, Node, NodeId, Peer, Status};
+
+use super::findings::{Findings, Report};
+use super::message::{MAX_TIMEOUT, Part, Question};
+use super::{INTERVAL, MAX_DOWN, MAX_SENDERS, MAX_TARGETS, Reach};
+
+/// Maximum number of links in one report.
+const MAX_LINKS: usize = MAX_TARGETS + MAX_SENDERS + MAX_DOWN;
+
+/// Why a round did not begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AskError {
+    /// The time for answers is out of range.
+    Timeout,
+    /// The node sends no direct messages.
+    NoDirect,
+    /// A round of this member is under way, or began less than a second ago.
+    Busy,
+    /// The node refused the question.
+    Broadcast(BroadcastError),
+}
+
+impl fmt::Display for AskError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Timeout => f.write_str("the time for answers must be between 100 ms and 60 s"),
+            Self::NoDirect => f.write_str("direct messages are turned off"),
+            Self::Busy => f.write_str("this agent already runs a reachability test"),
+            Self::Broadcast(error) => write!(f, "cannot start the test: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for AskError {}
+
+/// This member's round under way.
+#[derive(Debug)]
+pub(super) struct Asking {
+    round: u64,
+    pub(super) deadline: Instant,
+    live: BTreeSet<NodeId>,
+    down: BTreeSet<NodeId>,
+    /// Incomplete reports, with the numbers of the parts that have arrived.
+    partial: BTreeMap<NodeId, (BTreeSet<u8>, Report)>,
+    reports: BTreeMap<NodeId, Report>,
+}
+
+impl Reach {
+    /// Begins a round that takes at most `timeout`, and returns its id. [`Reach::poll_news`] has the findings.
+    ///
+    /// # Errors
+    /// See [`AskError`].
+    pub fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, timeout: Duration) -> Result<u64, AskError> {
+        if !(Duration::from_millis(100)..=MAX_TIMEOUT).contains(&timeout) {
+            return Err(AskError::Timeout);
+        }
+        if !node.config().direct.enabled {
+            return Err(AskError::NoDirect);
+        }
+        if self.asking.is_some() || self.findings.is_some() || now < self.next_start {
+            return Err(AskError::Busy);
+        }
+        let round = self.next_round;
+        let question = Question::new(round, node.wall_clock(now), timeout);
+        node.broadcasts_mut(now).send(topic::REACH, &question.encode()).map_err(AskError::Broadcast)?;
+        (self.next_round, self.next_start) = (round.wrapping_add(1), now + INTERVAL);
+        let with = |wanted: fn(Status) -> bool| {
+            node.members().iter().filter(|member| wanted(member.status)).map(|member| member.id).collect()
+        };
+        let (live, down) = (with(Status::is_live), with(|status| status == Status::Down));
+        let (partial, reports) = (BTreeMap::new(), BTreeMap::new());
+        self.asking = Some(Asking { round, deadline: now + timeout, live, down, partial, reports });
+        // A broadcast does not come back to its sender.
+        self.begin(node, now, node.identity().id, question);
+        Ok(round)
+    }
+
+    /// The earliest time at which this member may ask again.
+    pub fn next_start(&self) -> Instant {
+        self.next_start
+    }
+
+    /// Ends a round of this member early, without findings.
+    pub fn cancel(&mut self, round: u64) {
+        self.asking.take_if(|asking| asking.round == round);
+    }
+
+    pub(super) fn handle_report(&mut self, from: NodeId, round: u64, part: Part) {
+        let Some(asking) = self.asking.as_mut().filter(|asking| asking.round == round) else { return };
+        // Members that the asker did not know may report too, but not any number of them.
+        let is_known = asking.live.contains(&from) || asking.partial.contains_key(&from);
+        let is_full = asking.partial.len() + asking.reports.len() >= asking.live.len() + MAX_SENDERS;
+        if asking.reports.contains_key(&from) || is_full && !is_known {
+            return;
+        }
+        let (parts, links) = asking.partial.entry(from).or_default();
+        parts.insert(part.number);
+        links.extend(part.links.into_iter().take(MAX_LINKS - links.len()));
+        if parts.len() == usize::from(part.of) {
+            asking.reports.extend(asking.partial.remove(&from).map(|(_, links)| (from, links)));
+        }
+        if asking.reports.len() >= asking.live.len() && asking.live.iter().all(|id| asking.reports.contains_key(id)) {
+            self.end();
+        }
+    }
+
+    pub(super) fn end(&mut self) {
+        let Some(Asking { round, live, down, reports, .. }) = self.asking.take() else { return };
+        self.findings = Some((round, Findings::new(&live, down.into_iter().collect(), &reports)));
+    }
+}

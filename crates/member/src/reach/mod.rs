@@ -1,0 +1,126 @@
+//! Finds out which members reach each other. Every member sends a token to every other one, and reports which tokens
+//! were acknowledged and whose tokens came. The reports together show the links that carry in one direction only.
+//!
+//! ```text
+//! asker ── question (broadcast) ──> all        so that it arrives by way of others, too
+//! each  ── token (direct message) ─> others    acknowledged: both directions work; heard: one does
+//! each  ── report (direct message) > asker     or a broadcast, if nothing gets through to the asker
+//! ```
+//!
+//! A member asks for one round at a time, and for one a second. It takes part in four. In each it sends a report of a few
+//! datagrams, and [`MAX_TARGETS`] tokens of 9 bytes, repeated until they are acknowledged or fail.
+
+mod answer;
+mod ask;
+mod findings;
+mod message;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::direct::{DirectId, Undelivered};
+use gossip_core::reserved::{port, topic};
+use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer};
+
+pub use ask::AskError;
+pub use findings::{Broken, Findings};
+
+use message::{Message, Question};
+
+/// Maximum number of members that a member sends tokens to. If there are more, they are drawn at random.
+pub const MAX_TARGETS: usize = 64;
+/// Maximum numbers of senders remembered in a round, and of members reported as down.
+const MAX_SENDERS: usize = 512;
+const MAX_DOWN: usize = 64;
+/// Minimum time between two rounds of one asking member.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The reachability tests that a member asks for and takes part in.
+#[derive(Debug, Default)]
+pub struct Reach {
+    /// Id of this member's next round. It also draws the targets.
+    next_round: u64,
+    asking: Option<ask::Asking>,
+    /// The earliest time for this member's next round.
+    next_start: Instant,
+    findings: Option<(u64, Findings)>,
+    rounds: Vec<answer::Round>,
+    /// Times at which the last rounds began.
+    begun: Vec<Instant>,
+    /// The senders of tokens, by round.
+    heard: BTreeMap<u64, answer::Heard>,
+    /// Messages on their way. A token holds its round.
+    sent: BTreeMap<DirectId, Option<u64>>,
+    /// Parts of reports that are not acknowledged yet, and when they are broadcast instead.
+    reports: BTreeMap<DirectId, (Instant, Vec<u8>)>,
+}
+
+impl Reach {
+    /// Creates the layer. The ids of its rounds follow from `seed`, which must be random in each life.
+    pub fn new(seed: u64) -> Self {
+        Self { next_round: seed, ..Self::default() }
+    }
+
+    /// The id and the findings of this member's round, once it has ended.
+    pub fn poll_news(&mut self) -> Option<(u64, Findings)> {
+        self.findings.take()
+    }
+
+    fn handle_message(&mut self, now: Instant, from: NodeId, bytes: &[u8]) {
+        match Message::decode(bytes) {
+            Some(Message::Token(round)) => self.handle_token(now, from, round),
+            Some(Message::Report(round, part)) => self.handle_report(from, round, part),
+            None => {}
+        }
+    }
+}
+
+impl<P: Peer> Layer<P> for Reach {
+    fn port(&self) -> u8 {
+        port::REACHABILITY
+    }
+
+    fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
+        match event {
+            Event::Direct(direct) if direct.port == port::REACHABILITY => {
+                self.handle_message(now, direct.from.id, &direct.data);
+                return true;
+            }
+            Event::Sent { id, result } => return self.settle(node, now, *id, *result),
+            Event::Broadcast(message) if message.topic() == topic::REACH => {
+                if let Some(question) = Question::decode(message.payload()) {
+                    self.begin(node, now, message.id.origin, question);
+                }
+            }
+            Event::Broadcast(message) if message.topic() == topic::REACH_REPORT => {
+                self.handle_message(now, message.id.origin, message.payload());
+            }
+            Event::Left => self.end(),
+            Event::Lagged(_) => {
+                let over: Vec<DirectId> =
+                    self.sent.keys().copied().filter(|id| !node.directs().is_pending(*id)).collect();
+                over.into_iter().for_each(|id| _ = self.settle(node, now, id, Err(Undelivered::NoAnswer)));
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
+        self.report_ended(node, now);
+        self.broadcast_overdue(node, now);
+        if self.asking.as_ref().is_some_and(|asking| asking.deadline <= now) {
+            self.end();
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let rounds = self.rounds.iter().map(|round| round.until);
+        let reports = self.reports.values().map(|(at, _)| *at);
+        rounds.chain(reports).chain(self.asking.as_ref().map(|asking| asking.deadline)).min()
+    }
+
+    fn has_news(&self) -> bool {
+        self.findings.is_some()
+    }
+}

@@ -1,0 +1,4 @@
+//! The integration tests of this crate. They share one program, which builds faster than one for each file.
+
+mod queries;
+mod reachability;
