@@ -14,7 +14,7 @@ use crate::lab::{Lab, packet};
 /// The member that lies.
 const LIAR: u64 = 4;
 
-fn secret(at: u64) -> [u8; 32] {
+pub(crate) fn secret(at: u64) -> [u8; 32] {
     let mut secret = [7; 32];
     secret[..8].copy_from_slice(&at.to_be_bytes());
     secret

@@ -2,12 +2,12 @@
 
 #![cfg(all(feature = "broadcast", feature = "identities", feature = "kv", feature = "values"))]
 
-use gossip_core::kv::{KvError, Scope, Version, WriteOptions};
+use gossip_core::kv::{KvError, Scope, Version, WriteOptions, Writes};
 use gossip_core::wire::kv::{Entry, State};
 use gossip_core::wire::{Item as _, tag};
-use gossip_core::{Identity, Instant, Node, Roster};
+use gossip_core::{Config, Identity, Instant, KeyPair, Node, Roster};
 
-use crate::identities::{cluster, id, node};
+use crate::identities::{cluster, id, node, secret};
 use crate::lab::{Lab, packet};
 
 const OWNER: u64 = 2;
@@ -169,4 +169,45 @@ fn only_plain_values_can_be_signed_and_older_ones_are_signed_once_all_are() {
     let update = node.kv_mut(now).update(own, b"count", |content, pen| content.counter().add(pen, 1));
     assert_eq!(update.unwrap_err(), KvError::OnlyPlain);
     node.kv_mut(now).update(Scope::Shared, b"count", |content, pen| content.counter().add(pen, 1)).unwrap();
+}
+
+#[test]
+fn a_deleted_key_stays_deleted_in_any_order_of_snapshot_key_pair_and_journal() {
+    let (now, own) = (Instant::ZERO, Scope::Own(id(1)));
+    let mut before = node(1, 5, "unsigned", now);
+    let mut journal = Writes::default();
+    before.kv_mut(now).set(own, b"kept", b"v").unwrap();
+    let unsigned = before.kv_mut(now).set(own, b"deleted", b"v").unwrap();
+    let snapshot = before.snapshot().to_vec();
+    let deletion = before.kv_mut(now).delete(own, b"deleted").unwrap();
+    assert!(journal.push(before.kv(), deletion));
+    let journal = journal.take();
+    // A clock that went back gives the generation of the last life again.
+    for (generation, key_pair_at) in [5, 6].into_iter().flat_map(|generation| [0, 1, 2].map(|at| (generation, at))) {
+        let mut node = Node::new(Identity::new(id(1), generation), 1_u64, Config::lan(), [1; 32], now).unwrap();
+        for (step, stored) in [Some(&snapshot), Some(&journal), None].into_iter().enumerate() {
+            if step == key_pair_at {
+                node.set_key_pair(now, KeyPair::new(&secret(1)), Roster::parse("").unwrap()).unwrap();
+            }
+            stored.into_iter().for_each(|stored| node.restore(now, stored).unwrap());
+        }
+        node.handle_timeout(now);
+        let order = format!("generation {generation}, key pair at step {key_pair_at}");
+        assert!(node.kv().get(own, b"deleted").is_none(), "{order}");
+        let kept = node.kv().get(own, b"kept").unwrap();
+        assert!(kept.value == b"v" && kept.version.life > unsigned.life, "{order}: not signed anew");
+    }
+}
+
+#[test]
+fn a_key_that_is_deleted_while_it_waits_for_its_signature_stays_deleted() {
+    let (now, own) = (Instant::ZERO, Scope::Own(id(1)));
+    let mut node = node(1, 5, "unsigned", now);
+    let keys: Vec<String> = (0..1010).map(key).collect();
+    keys.iter().for_each(|key| _ = node.kv_mut(now).set(own, key.as_bytes(), b"v").unwrap());
+    node.set_roster(now, Roster::parse("").unwrap());
+    node.handle_timeout(now);
+    keys.iter().for_each(|key| _ = node.kv_mut(now).delete(own, key.as_bytes()).unwrap());
+    node.handle_timeout(now + core::time::Duration::from_secs(61));
+    assert_eq!(node.kv().len(), 0);
 }

@@ -99,6 +99,10 @@ impl<P: Peer> KvState<P> {
 
     /// Restores the map of a snapshot. The limits do not apply, because anything left out would count as deleted.
     pub(crate) fn restore(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
+        self.trusting(cx, |state, cx| state.merge_persisted(cx, map));
+    }
+
+    fn merge_persisted(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
         for (key, mut item, ttl) in map.items {
             item.expires = ttl.map(|ttl| cx.now + ttl);
             self.join(cx, &key, &item);

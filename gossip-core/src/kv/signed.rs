@@ -27,13 +27,17 @@ const MAX_REPAIRS: u32 = 1000;
 #[derive(Debug, Default)]
 pub(super) struct OwnKeys {
     key: Option<KeyPair>,
-    /// The generation of this node when it got the key pair.
+    /// The generation of this node when it got the key pair, or restored a snapshot after that.
     born: u64,
     /// A second, and the number of signatures checked in it.
     checks: (u64, u32),
-    /// Keys of this node to write anew, with their values.
+    /// Keys of this node that others changed, with the values to bring back.
     lost: VecDeque<(Key, Item)>,
-    /// When to do so, and how many more may be written until `next`.
+    /// Keys of this node that may be unsigned or of an earlier life. Their values are read when their turn comes.
+    inherited: Vec<Key>,
+    /// Whether `inherited` has to be listed again.
+    relist: bool,
+    /// When to write keys anew, and how many more may be written until `next`.
     due: Instant,
     left: u32,
     next: Instant,
@@ -56,17 +60,21 @@ impl OwnKeys {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        (!self.lost.is_empty()).then_some(self.due)
+        (self.relist || !self.lost.is_empty() || !self.inherited.is_empty()).then_some(self.due)
+    }
+
+    /// Whether an item has only writes of this life.
+    fn is_mine(&self, item: &Item) -> bool {
+        item.heads().iter().all(|dot| generation_of(dot.writer.generation) >= self.born)
     }
 
     /// Notes a key of this node that others have changed. A member without a key pair cannot tell who wrote. Neither can
     /// this node for the writes of its earlier lives.
     pub(super) fn defend(&mut self, (now, me): (Instant, NodeId), key: &Key, before: &Item, after: &Item) {
-        let is_mine = |dot: &Dot<Identity>| generation_of(dot.writer.generation) >= self.born;
         if self.are_signed()
             && key.scope() == Scope::Own(me)
             && before.is_visible()
-            && before.heads().iter().all(is_mine)
+            && self.is_mine(before)
             && before.heads() != after.heads()
         {
             if self.lost.is_empty() {
@@ -88,7 +96,8 @@ fn message(hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: &[u8]) -
 
 impl<P: Peer> KvState<P> {
     /// Sets the key pair by which this node signs its own keys. From now on it takes those of others only with a signature.
-    /// `None` if members without a key pair are accepted. This node's keys without a signature are written anew.
+    /// `None` if members without a key pair are accepted. This node's keys that are unsigned or of an earlier life
+    /// are written anew.
     pub(crate) fn set_own_key_pair(&mut self, cx: &Cx<'_, P>, key: Option<KeyPair>) {
         let begins = key.is_some() && !self.own.are_signed();
         if self.own.born == 0 {
@@ -96,38 +105,71 @@ impl<P: Peer> KvState<P> {
         }
         self.own.key = key;
         if begins {
-            let mine = self.store.range(&Key::range(Scope::Own(cx.me.id), b""));
-            let unsigned = mine.filter(|(_, held)| held.is_visible()).map(|(key, held)| (key.clone(), held.open()));
-            let unsigned = unsigned.filter(|(_, item)| item.content().siblings().is_some());
-            self.own.lost = unsigned.collect();
-            self.own.due = cx.now;
+            self.relist_own_keys(cx);
         }
     }
 
+    /// Runs `restore`. The writes and deletions that it brings are this node's own, so none of them is undone.
+    pub(super) fn trusting(&mut self, cx: &mut Cx<'_, P>, restore: impl FnOnce(&mut Self, &mut Cx<'_, P>)) {
+        let key = self.own.key.take();
+        restore(self, cx);
+        self.own.key = key;
+        if self.own.born > 0 {
+            self.own.born = cx.me.generation;
+        }
+        if self.own.are_signed() {
+            self.relist_own_keys(cx);
+        }
+    }
+
+    fn relist_own_keys(&mut self, cx: &Cx<'_, P>) {
+        self.own.relist = self.store.range(&Key::range(Scope::Own(cx.me.id), b"")).next().is_some();
+        self.own.due = cx.now;
+    }
+
     /// Takes a key of this node that has to be written anew: others have deleted it, or it was written before all own keys
-    /// were signed.
-    pub(crate) fn take_lost(&mut self, now: Instant) -> Option<(Vec<u8>, Vec<u8>, WriteOptions)> {
-        let own = &mut self.own;
+    /// were signed, or by an earlier life.
+    pub(crate) fn take_lost(&mut self, now: Instant, me: NodeId) -> Option<(Vec<u8>, Vec<u8>, WriteOptions)> {
+        if core::mem::take(&mut self.own.relist) {
+            self.own.inherited =
+                self.store.range(&Key::range(Scope::Own(me), b"")).map(|(key, _)| key.clone()).collect();
+        }
         loop {
-            if now >= own.next {
-                (own.left, own.next) = (MAX_REPAIRS, now + MINUTE);
+            if now >= self.own.next {
+                (self.own.left, self.own.next) = (MAX_REPAIRS, now + MINUTE);
             }
-            let Some(left) = own.left.checked_sub(1) else {
-                own.due = own.next;
+            let Some(left) = self.own.left.checked_sub(1) else {
+                self.own.due = self.own.next;
                 return None;
             };
-            let (key, item) = own.lost.pop_front()?;
-            // This node may have set the key again meanwhile.
-            let last = |item: &Item| item.heads().iter().map(|head| (head.writer.generation, head.counter)).max();
-            if self.store.open(&key).is_some_and(|present| present.is_visible() && last(&present) > last(&item)) {
-                continue;
-            }
-            own.left = left;
+            let (key, item) = self.next_lost().or_else(|| self.next_inherited())?;
             let options = WriteOptions { expires: item.expires.map(|at| at.since(now)), expect: None };
             if let Some((_, _, value)) = item.content().siblings().and_then(|register| register.values().last()) {
+                self.own.left = left;
                 return Some((key.name().to_vec(), own::split(value).0.to_vec(), options));
             }
         }
+    }
+
+    fn next_lost(&mut self) -> Option<(Key, Item)> {
+        // This node may have set the key again meanwhile.
+        let last = |item: &Item| item.heads().iter().map(|head| (head.writer.generation, head.counter)).max();
+        core::iter::from_fn(|| self.own.lost.pop_front()).find(|(key, item)| {
+            !self.store.open(key).is_some_and(|present| present.is_visible() && last(&present) > last(item))
+        })
+    }
+
+    fn next_inherited(&mut self) -> Option<(Key, Item)> {
+        while let Some(key) = self.own.inherited.pop() {
+            let Some(item) = self.store.open(&key).filter(Item::is_visible) else { continue };
+            let mut values = item.content().siblings().into_iter().flat_map(|register| register.values());
+            let is_signed = values.all(|(_, _, value)| own::split(value).1.is_some());
+            drop(values);
+            if !(is_signed && self.own.is_mine(&item)) {
+                return Some((key, item));
+            }
+        }
+        None
     }
 
     /// Whether the owner of a key has made these writes, as far as they are new. Writes that nobody can check now count as

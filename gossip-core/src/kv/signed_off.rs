@@ -33,6 +33,10 @@ impl OwnKeys {
 
 #[allow(clippy::unused_self, reason = "as with the feature")]
 impl<P: Peer> KvState<P> {
+    pub(super) fn trusting(&mut self, cx: &mut Cx<'_, P>, restore: impl FnOnce(&mut Self, &mut Cx<'_, P>)) {
+        restore(self, cx);
+    }
+
     pub(super) fn is_by_owner(&self, _: &Cx<'_, P>, _: &Key, _: &Item) -> bool {
         true
     }

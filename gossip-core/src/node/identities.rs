@@ -13,7 +13,8 @@ impl<P: Peer> Node<P> {
     /// Sets the key pair by which this node signs its statements. From now on it believes members only if they sign
     /// theirs, too, and if `roster` accepts them.
     ///
-    /// Set it before [`Node::join`], on a node that was created with [`KeyPair::id`].
+    /// Set it before [`Node::join`], on a node that was created with [`KeyPair::id`]. It may come before, between
+    /// or after calls of [`Node::restore`].
     ///
     /// # Errors
     /// If the node has another id.
@@ -41,7 +42,7 @@ impl<P: Peer> Node<P> {
     #[cfg(feature = "kv")]
     pub(super) fn repair_own_keys(&mut self, now: Instant) {
         let own = Scope::Own(self.shared.me.id);
-        while let Some((key, value, options)) = self.kv.take_lost(now) {
+        while let Some((key, value, options)) = self.kv.take_lost(now, self.shared.me.id) {
             // If the node leaves, its keys need no defence any more.
             _ = self.kv_mut(now).set_with(own, &key, &value, &options);
         }
