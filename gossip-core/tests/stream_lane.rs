@@ -129,3 +129,31 @@ fn a_low_rate_keeps_frames_short_so_that_probes_go_on() {
     assert!(cluster.frames.iter().all(|(.., len)| *len <= 5000), "{:?}", cluster.frames);
     assert_eq!(cluster.nodes[&2].members().get(id(1)).map(|member| member.status), Some(Status::Alive));
 }
+
+#[test]
+#[cfg(feature = "direct")]
+fn a_long_direct_message_leaves_at_once_after_a_failed_dial() {
+    let mut cluster = Cluster::joined(2, &with_stream());
+    cluster.run(2);
+    let now = cluster.now;
+    cluster.node(1).handle_no_stream(now, &2);
+    cluster.node(1).send_to(now, id(2), 0, &[7; 3000]).unwrap();
+    cluster.run_for(core::time::Duration::from_millis(50));
+    assert_eq!(cluster.nodes[&2].stats().direct_received, 1);
+}
+
+#[test]
+fn a_member_that_restarts_after_a_failed_dial_catches_up_by_frames() {
+    let mut cluster = Cluster::joined(2, &with_stream());
+    cluster.run(2);
+    cluster.crash(2);
+    let now = cluster.now;
+    cluster.node(1).handle_no_stream(now, &2);
+    write(&mut cluster, 2000);
+    cluster.run(10);
+    cluster.start(2, 2, with_stream());
+    let now = cluster.now;
+    cluster.node(2).join(now, 1).unwrap();
+    cluster.until(15, "caught up", |cluster| cluster.nodes[&2].kv().len() == 2000);
+    assert!(cluster.frames.iter().any(|(from, _, len)| *from == 1 && *len > 2000));
+}

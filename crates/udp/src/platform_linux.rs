@@ -88,3 +88,8 @@ pub(crate) fn share_port(socket: &Socket) -> io::Result<()> {
 pub(crate) fn is_congestion(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::NOBUFS | Errno::NOMEM))
 }
+
+/// Ends a TCP connection whose bytes stay unacknowledged for this long (`TCP_USER_TIMEOUT`, RFC 5482).
+pub(crate) fn limit_retransmission(socket: &Socket, millis: u32) -> io::Result<()> {
+    Ok(sockopt::set_tcp_user_timeout(socket, millis)?)
+}

@@ -49,3 +49,8 @@ pub(crate) fn send_in_fragments(_: &Socket, _: bool, _: SocketAddr, _: &[u8]) ->
 pub(crate) fn share_port(_: &Socket) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "only Linux lets several sockets share a port: set `shards` to 1"))
 }
+
+/// Unsupported: connections retransmit for as long as the system chooses.
+pub(crate) fn limit_retransmission(_: &Socket, _: u32) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}

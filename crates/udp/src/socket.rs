@@ -107,6 +107,15 @@ impl<D: Datagrams> Socket<D> {
     }
 }
 
+/// Makes a connection give up soon when its path is cut. TCP doubles the wait between retransmissions, so a connection
+/// that outlives a partition stays silent for about as long again. A new one works at once.
+pub(crate) fn limit_retransmission(socket: &socket2::Socket) {
+    const MAX_UNACKNOWLEDGED_MS: u32 = 5000;
+    if let Err(error) = platform::limit_retransmission(socket, MAX_UNACKNOWLEDGED_MS) {
+        tracing::debug!("cannot limit the retransmissions of connections: {error}");
+    }
+}
+
 /// Opens a TCP listener at the address of a UDP socket.
 pub(crate) fn listen(addr: SocketAddr, scope: Scope) -> io::Result<TcpListener> {
     let socket = socket2::Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
@@ -117,7 +126,8 @@ pub(crate) fn listen(addr: SocketAddr, scope: Scope) -> io::Result<TcpListener> 
     // processes listen at the same address.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
-    // Connections inherit this limit on their unread bytes.
+    // Connections inherit both limits.
+    limit_retransmission(&socket);
     if let Err(error) = socket.set_recv_buffer_size(RECEIVE_BUFFER) {
         tracing::debug!("cannot set the buffer size of connections: {error}");
     }

@@ -236,13 +236,13 @@ impl<P: Peer> Outbox<P> {
     }
 }
 
-/// Returns where to send a message of this length. `None` if it needs a frame and the member takes none now.
+/// Returns where to send a message of this length. `None` if it needs a frame and the member takes none.
 fn target<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex, len: usize) -> Option<Target<P>> {
     let target = Target::member(cx.table, index);
     if len <= max_len(cx.config, Lane::Datagram) {
         return Some(target);
     }
-    cx.table.may_take_frames(index, cx.now).then_some(Target { lane: Lane::Stream, ..target })
+    (!cx.table.row(index).has_no_stream_lane()).then_some(Target { lane: Lane::Stream, ..target })
 }
 
 impl Receiver {

@@ -10,7 +10,8 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// How long a member gets datagrams after the transport could not reach it over the stream lane.
+/// How long a member gets datagrams after the transport could not reach it over the stream lane. Direct messages that
+/// fit no datagram have no other way, so they do not pause.
 const PAUSE: Duration = Duration::from_secs(30);
 
 impl<P: Peer> Membership<P> {
@@ -42,11 +43,5 @@ impl<P: Peer> Table<P> {
             Frames::Yes => true,
             Frames::Again => self.notes(index).trouble().is_none_or(|trouble| trouble.frames_again <= now),
         }
-    }
-
-    /// Whether to try a frame for content that does not fit a datagram.
-    #[cfg(feature = "direct")]
-    pub(crate) fn may_take_frames(&self, index: MemberIndex, now: Instant) -> bool {
-        self.row(index).frames == Frames::Unheard || self.takes_frames(index, now)
     }
 }

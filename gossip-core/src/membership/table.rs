@@ -11,7 +11,7 @@ use super::buckets::{self, Bucket, LOG_BUCKETS};
 use super::loss::Loss;
 use super::notes::Notes;
 use super::paths::Typical;
-use super::row::{ME, MemberIndex, NONE, Row};
+use super::row::{Frames, ME, MemberIndex, NONE, Row};
 use super::{Claim, Record, Status};
 use crate::identity::{Identity, NodeId};
 use crate::peer::Peer;
@@ -121,6 +121,11 @@ impl<P: Peer> Table<P> {
                 self.row_mut(index).knows_me = false;
                 self.notes_mut(index).drop_profile();
             }
+        }
+        let known = self.row(index);
+        if known.frames == Frames::Again && (known.member != record.member || !known.status.is_live()) {
+            // The member could not be reached because it was away.
+            self.row_mut(index).frames = Frames::Yes;
         }
         let known = self.row(index);
         let short = if known.member == record.member { known.short } else { self.key.short(record.member) };

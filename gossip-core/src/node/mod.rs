@@ -470,7 +470,8 @@ impl<P: Peer> Node<P> {
         self.membership.too_large(&mut self.shared.cx(now), peer, len);
     }
 
-    /// Hints that the transport cannot reach an address over the stream lane. It gets datagrams for 30 seconds.
+    /// Hints that the transport cannot reach an address over the stream lane. It gets datagrams for 30 seconds, or
+    /// until it is back from a restart or a failure. Direct messages that need a frame are still tried.
     pub fn handle_no_stream(&mut self, now: Instant, peer: &P) {
         self.membership.no_stream(&mut self.shared.cx(now), peer);
     }

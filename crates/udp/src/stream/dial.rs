@@ -13,6 +13,7 @@ use super::links::Reservation;
 use super::{End, Received};
 use crate::limit;
 use crate::runtime::Runtime;
+use crate::socket::limit_retransmission;
 
 /// Opens the reserved connection and carries frames over it.
 pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation) {
@@ -48,6 +49,7 @@ async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<R::
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     socket.set_tcp_nodelay(true)?;
+    limit_retransmission(&socket);
     if let Some(ip) = lane.bound_ip.filter(|ip: &IpAddr| ip.is_ipv4() == to.is_ipv4()) {
         socket.bind(&lane.scope.apply(SocketAddr::new(ip, 0)).into())?;
     }
