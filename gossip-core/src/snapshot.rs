@@ -6,6 +6,7 @@
 //!   | keys: count, (owner: 0, or 1 and id 16; key length 4, key, milliseconds to live 8, length 4, what is known of it)...
 //!   | SipHash-2-4 of all before it under the zero key, 8
 //! ```
+//! The members are the live ones, and then up to 64 that are down or were not met since the last restart.
 //! Counts are 4 bytes, and integers are big-endian. The milliseconds to live of a key without expiry have all bits set.
 //! The state of a key is encoded as in the wire format's full entries. Runs and keys belong to the map. A node without
 //! the map writes none, and skips them when it reads a snapshot.
@@ -18,17 +19,18 @@ use siphasher::sip::SipHasher24;
 
 #[cfg(feature = "kv")]
 use crate::kv::{KvState, SnapshotCursor};
-use crate::membership::{ME, Table};
+use crate::membership::{Membership, Table};
 use crate::peer::Peer;
 #[cfg(feature = "kv")]
 use crate::time::Instant;
 
 const MAGIC: &[u8; 16] = b"gossip-snapshot\x02";
 
-/// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses of live members, and the map.
+/// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses of members, and the map.
 #[derive(Debug)]
 pub struct Snapshot<'a, P: Peer> {
     pub(crate) table: &'a Table<P>,
+    pub(crate) membership: &'a Membership<P>,
     #[cfg(feature = "kv")]
     pub(crate) kv: (&'a KvState<P>, Instant),
 }
@@ -61,10 +63,9 @@ impl<P: Peer> Snapshot<'_, P> {
     }
 
     fn put_members(&self, out: &mut Vec<u8>) {
-        let me = self.table.row(ME).member.id;
-        list(out, self.table.rows().filter(|row| row.status.is_live() && row.member.id != me), |out, row| {
+        list(out, self.membership.to_remember(self.table), |out, addr| {
             let mut encoded = [0; 255];
-            let len = row.addr.encode(&mut encoded);
+            let len = addr.encode(&mut encoded);
             out.push(len as u8);
             out.extend_from_slice(&encoded[..len]);
         });

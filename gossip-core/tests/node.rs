@@ -34,6 +34,7 @@ mod ordered;
 mod overlay_hostile;
 mod own_keys;
 mod partition;
+mod restart;
 mod sealed;
 mod stream_lane;
 mod topics;

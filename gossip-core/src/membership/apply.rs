@@ -155,6 +155,8 @@ impl<P: Peer> Membership<P> {
     /// Follows up on a changed row. `change` is reported to the application.
     fn changed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, change: Option<MemberChange>) {
         let status = cx.table.row(index).status;
+        self.absent.remove(&record.addr);
+        self.joining.met(&record.addr);
         if !status.is_live() {
             let tombstone = Tombstone { member: record.member, incarnation: record.incarnation };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));

@@ -27,6 +27,8 @@ pub(super) struct Cluster {
     refused: Option<NodeId>,
     /// Whether a contact last saw this node at another address than the advertised one.
     seen: bool,
+    /// Whether the identity of a former life was restored.
+    resumed: bool,
 }
 
 /// The sender's cluster, and whether its application named this node as a contact.
@@ -45,6 +47,7 @@ impl<P: Peer> Membership<P> {
     /// Restores the identity that a former life of this node knew.
     pub(crate) fn resume_cluster(&mut self, id: u64) {
         self.learn_cluster(Some(id));
+        self.cluster.resumed = true;
     }
 
     /// Keeps the lower one of two identities, so that all members arrive at the same.
@@ -54,7 +57,7 @@ impl<P: Peer> Membership<P> {
 
     /// Adds the cluster's identity to a packet.
     pub(super) fn write_cluster(&self, to: &P, packet: &mut Writer<'_>) {
-        let flags = if self.joining.is_given(to) { ASKED_FOR } else { 0 };
+        let flags = if self.joining.merges(to) { ASKED_FOR } else { 0 };
         _ = packet.section(tag::CLUSTER, |w| {
             w.u8(flags)?;
             w.u64(self.cluster.id.unwrap_or_default())
@@ -106,7 +109,9 @@ impl<P: Peer> Membership<P> {
     pub(super) fn lets_in(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
         let Some((_, told)) = told else { return true };
-        let known = cx.table.find(from.sender.id).is_some();
+        // Parts of a cluster that restart without its identity each create a new one.
+        let remembered = !self.cluster.resumed && self.absent.contains(from.addr);
+        let known = remembered || cx.table.find(from.sender.id).is_some();
         if told.id == self.cluster.id || told.asked_for || known || self.joining.is_given(from.addr) {
             self.learn_cluster(told.id);
             return true;

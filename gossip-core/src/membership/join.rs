@@ -38,11 +38,33 @@ struct Contact<P> {
     passing: Option<Instant>,
     /// When the first question was sent that the contact has not answered with a cookie.
     asked: Option<Instant>,
+    /// End of the time in which a single question may be answered.
+    retried: Option<Instant>,
+    /// Whether a member was seen at this address since the application gave it.
+    met: bool,
+    /// Whether the questions ask to merge the contact's cluster with this one.
+    merges: bool,
 }
 
 impl<P> Contact<P> {
+    /// `passing` is `None` if the application gave the contact.
+    fn new(addr: P, asked_until: Option<Instant>, passing: Option<Instant>) -> Self {
+        let given = passing.is_none();
+        Self {
+            addr,
+            asked_until,
+            report: given,
+            failed: false,
+            passing,
+            asked: None,
+            retried: None,
+            met: false,
+            merges: given,
+        }
+    }
+
     fn may_answer(&self) -> bool {
-        self.asked_until.is_some() || self.passing.is_some()
+        self.asked_until.is_some() || self.passing.is_some() || self.retried.is_some()
     }
 }
 
@@ -81,7 +103,7 @@ impl<P: Peer> Joining<P> {
             passing.or_else(|| self.contacts.iter().position(over))
         };
         let known = if self.contacts.len() == MAX_CONTACTS { known.or_else(passing) } else { known };
-        let contact = Contact { addr, asked_until, report: true, failed: false, passing: None, asked: None };
+        let contact = Contact::new(addr, asked_until, None);
         match known {
             Some(at) => self.contacts[at] = contact,
             None if self.contacts.len() == MAX_CONTACTS => {
@@ -96,7 +118,7 @@ impl<P: Peer> Joining<P> {
     /// Asks a contact for the time `asked_for`, if there is room for it. The application does not hear of the outcome.
     pub(super) fn add_quietly(&mut self, now: Instant, asked_for: Duration, config: &MembershipConfig, addr: &P) {
         let (asked_until, passing) = (Some(now + asked_for), Some(now + config.join_timeout));
-        let contact = Contact { addr: addr.clone(), asked_until, report: false, failed: false, passing, asked: None };
+        let contact = Contact::new(addr.clone(), asked_until, passing);
         match self.contacts.iter().position(|known| known.addr == *addr) {
             Some(at) if self.contacts[at].passing.is_some() => self.contacts[at] = contact,
             None if self.contacts.len() < MAX_CONTACTS => self.contacts.push(contact),
@@ -105,13 +127,39 @@ impl<P: Peer> Joining<P> {
         self.next = Some(now);
     }
 
+    /// Asks an address once, unless it is being asked. The application's join ends when its contact is a member. Later
+    /// questions merge no clusters, because the address may belong to another one by then.
+    pub(super) fn ask_once(&mut self, now: Instant, config: &MembershipConfig, addr: &P, was_member: bool) {
+        match self.contacts.iter_mut().find(|contact| contact.addr == *addr) {
+            Some(contact) if contact.asked_until.is_some() => (),
+            Some(contact) if contact.passing.is_none() => {
+                contact.merges = !(contact.met || was_member);
+                contact.asked_until = Some(now + config.join_retry);
+                (contact.asked, contact.retried) = (None, Some(now + config.join_timeout));
+                self.next = Some(now);
+            }
+            _ => self.add_quietly(now, config.join_retry, config, addr),
+        }
+    }
+
+    /// Notes that the table has a row with this address.
+    pub(super) fn met(&mut self, addr: &P) {
+        self.contacts.iter_mut().filter(|contact| contact.addr == *addr).for_each(|contact| contact.met = true);
+    }
+
+    /// Whether a join at this address may merge two clusters.
+    pub(super) fn merges(&self, addr: &P) -> bool {
+        self.contacts.iter().any(|contact| contact.addr == *addr && contact.merges)
+    }
+
     /// Asks a contact again although its time was over, because the node is alone.
     pub(super) fn retry(&mut self, now: Instant, config: &MembershipConfig, rng: &mut Rng) {
         if self.next.is_some() || self.contacts.is_empty() {
             return;
         }
         let at = rng.below(self.contacts.len());
-        self.contacts[at].asked_until = Some(now + config.join_retry);
+        let contact = &mut self.contacts[at];
+        (contact.asked_until, contact.merges) = (Some(now + config.join_retry), contact.passing.is_none());
         self.next = Some(now);
     }
 
@@ -139,6 +187,7 @@ impl<P: Peer> Joining<P> {
     /// Returns a contact whose time is over, if the application has to hear of it.
     pub(super) fn expired(&mut self, now: Instant) -> Option<P> {
         self.contacts.retain(|contact| contact.passing.is_none_or(|until| until > now));
+        self.contacts.iter_mut().for_each(|contact| _ = contact.retried.take_if(|until| *until <= now));
         let over = |contact: &&mut Contact<P>| contact.asked_until.is_some_and(|until| until <= now);
         while let Some(contact) = self.contacts.iter_mut().find(over) {
             contact.asked_until = None;
@@ -202,7 +251,7 @@ impl<P: Peer> Joining<P> {
     /// Notes that a contact let this node in. Returns whether to report that to the application.
     pub(super) fn welcomed(&mut self, addr: &P) -> bool {
         let Some(contact) = self.contacts.iter_mut().find(|contact| contact.addr == *addr) else { return false };
-        contact.asked_until = None;
+        (contact.asked_until, contact.met) = (None, true);
         // An answer is still reported after a reported failure.
         core::mem::take(&mut contact.report)
     }

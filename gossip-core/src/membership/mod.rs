@@ -4,6 +4,7 @@
 //! This folder alone changes the member table. It also keeps the schedule of pings, the pings that others promised, the
 //! open checks, and the queue of updates to spread.
 
+mod absent;
 mod allowance;
 mod answer;
 mod apply;
@@ -56,6 +57,7 @@ pub(crate) use table::Table;
 
 use gossip_collections::{SmallVec, VecDeque};
 
+use self::absent::Absent;
 use self::apply::{Applied, Tombstone};
 use self::checks::Checks;
 use self::cluster::Cluster;
@@ -89,8 +91,6 @@ use crate::wire::{Item as _, Writer, tag};
 
 /// Maximum number of intents queued for datagrams.
 const MAX_INTENTS: usize = 4096;
-/// Maximum number of members of a snapshot that are asked to let this node in.
-const REMEMBERED: usize = 8;
 /// Maximum length of a member's hints, in bytes: room for a few multiaddresses.
 pub(crate) const MAX_HINTS: usize = 256;
 
@@ -117,6 +117,7 @@ pub(crate) struct Membership<P> {
     partition: Partition,
     namesakes: Namesakes<P>,
     joining: Joining<P>,
+    absent: Absent<P>,
     cluster: Cluster,
     narrow: Narrow<P>,
     cookies: Cookies,
@@ -151,6 +152,7 @@ impl<P: Peer> Membership<P> {
             partition: Partition::default(),
             namesakes: Namesakes::new(),
             joining: Joining::new(),
+            absent: Absent::new(),
             cluster: Cluster::default(),
             narrow: Narrow::new(),
             cookies: Cookies::new(rng),
@@ -252,15 +254,6 @@ impl<P: Peer> Membership<P> {
     fn follow_generation(&mut self, cx: &mut Cx<'_, P>) {
         if cx.table.row(ME).member != *cx.me {
             self.restate(cx, |_| ());
-        }
-    }
-
-    /// Asks a few of the members that a former life of this node knew to let it in.
-    pub(crate) fn remember(&mut self, cx: &mut Cx<'_, P>, members: &[P]) {
-        for _ in 0..members.len().min(REMEMBERED) {
-            let member = &members[cx.rng.below(members.len())];
-            let config = &cx.config.membership;
-            self.joining.add_quietly(cx.now, config.join_timeout, config, member);
         }
     }
 }

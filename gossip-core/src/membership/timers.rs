@@ -88,6 +88,7 @@ impl<P: Peer> Membership<P> {
         if cx.table.live().len() == 1 {
             self.joining.retry(cx.now, &cx.config.membership, cx.rng);
         }
+        self.ask_absent(cx);
     }
 
     fn gossip(&mut self, cx: &mut Cx<'_, P>) {

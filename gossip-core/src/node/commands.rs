@@ -33,6 +33,12 @@ impl<P: Peer> Node<P> {
         self.membership.join(&self.shared.cx(now), contact)
     }
 
+    /// Asks a contact of an earlier [`Node::join`] once more. A failure is not reported. The question merges two clusters
+    /// only if this node has never seen a member at that address.
+    pub fn retry_join(&mut self, now: Instant, contact: &P) {
+        self.membership.retry_join(&self.shared.cx(now), contact);
+    }
+
     /// Leaves the cluster. The node makes sure that another member holds the writes made here, and says goodbye.
     /// [`crate::Event::Left`] reports the end, within `membership.leave_timeout`. Keep driving the node until then; it
     /// takes no commands meanwhile.

@@ -224,13 +224,15 @@ impl<P: Peer> Node<P> {
     pub fn snapshot(&self) -> Snapshot<'_, P> {
         Snapshot {
             table: &self.shared.table,
+            membership: &self.membership,
             #[cfg(feature = "kv")]
             kv: (&self.kv, self.shared.now),
         }
     }
 
     /// Restores the state of an earlier run of this node, or of another node. The map is taken over as it was. The
-    /// members become contacts to try, since it is not known which of them are still alive.
+    /// members become contacts to try, since it is not known which of them are still alive. Those that do not
+    /// answer are tried now and then for `membership.forget_after`, so that a partition still heals.
     ///
     /// # Errors
     /// A snapshot that is damaged, cut short or of another version is refused as a whole.
