@@ -113,7 +113,7 @@ pub struct Stats {
     pub broadcast_fetches: u64,
     /// Ordered broadcast messages not delivered because a later one of their origin had already been delivered.
     pub broadcast_late: u64,
-    /// Gaps in broadcast messages reported to the application.
+    /// Gaps in broadcast messages reported to the application. It grows if and only if a loss is reported.
     pub broadcast_gaps: u64,
     /// Requests sent to neighbours for announced broadcast messages (Plumtree's graft).
     pub broadcast_grafts: u64,
@@ -139,7 +139,7 @@ pub struct Stats {
     pub bulk_unserved: u64,
     /// Parts received that this node had not requested, or that belong to no known payload.
     pub bulk_unasked: u64,
-    /// Large payloads refused because there was no room or because their manifest was invalid.
+    /// Large payloads not fetched at once. They wait for room, unless their manifest is invalid or they are too large.
     pub bulk_refused: u64,
     /// Large payloads whose parts did not match the checksum and were requested again.
     pub bulk_spoiled: u64,

@@ -15,6 +15,7 @@ mod broadcast;
 mod budget;
 mod bulk;
 mod bulk_hostile;
+mod bursts;
 mod coverage;
 mod detection;
 mod diff;

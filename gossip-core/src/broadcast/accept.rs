@@ -4,13 +4,13 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
+use super::gaps::report_gap;
 use super::log::{Accepted, Incoming, Keeping};
 use super::message::{Held, MessagePlace};
 use super::slots::{LinkSlot, Slots};
 use super::tree::MANY_MEMBERS;
 use super::{Broadcast, Intent, MessageId, timing};
 use crate::config::BroadcastMode;
-use crate::event::Event;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
@@ -46,13 +46,11 @@ impl<P: Peer> Broadcast<P> {
         let coming = Incoming { known, origin: short, age, patience };
         let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &coming, held)?;
         self.vain = 0;
-        let stats = &mut *cx.stats;
-        stats.broadcast_missed = stats.broadcast_missed.saturating_add(given_up);
-        stats.broadcast_gaps += u64::from(gap.is_some());
+        cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(given_up);
         if let Some((first, last)) = gap {
-            cx.events.push(Event::Gap { origin: id.origin(), first, last });
+            report_gap(cx, id.origin(), first, last);
         }
-        stats.broadcast_displaced += u64::from(placed.displaced);
+        cx.stats.broadcast_displaced += u64::from(placed.displaced);
         let named = ShortId::of(short, id.sequence);
         let mut have: Slots = came.and_then(|came| came.slot).into_iter().collect();
         // A neighbour has the messages that it sent itself.

@@ -34,7 +34,7 @@ pub enum BroadcastError {
     /// Too much is queued, or too many large payloads are held for others. Nothing was sent; the call may be repeated.
     Busy {
         /// Suggested wait: about as long as the queued messages have waited so far, or ten seconds if large payloads
-        /// that nobody requests any more have to make room.
+        /// of this node fill its store. They make room once no member has asked for them for that long.
         retry_after: Duration,
     },
     /// `broadcast.enabled` is off.

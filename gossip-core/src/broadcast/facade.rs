@@ -73,7 +73,7 @@ impl<'a> Broadcasts<'a> {
         self.history.bytes()
     }
 
-    /// Size of the payloads that are sent in parts, including parts still to come. At most `broadcast.bulk_bytes`.
+    /// Size of the payloads that are sent in parts, including parts still to come. `broadcast.bulk_bytes` limits it.
     pub fn bulk_bytes(&self) -> usize {
         self.bulk_bytes
     }

@@ -4,10 +4,10 @@
 use gossip_collections::{BTreeMap, SmallVec};
 
 use super::accept::Arrival;
+use super::gaps::report_gap;
 use super::message::{Held, MessagePlace};
 use super::slots::LinkSlot;
 use super::{Broadcast, Intent, MessageId};
-use crate::event::Event;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::stats::Fill;
@@ -171,9 +171,8 @@ impl<P: Peer> Broadcast<P> {
         if !self.topics.may_want(topic) {
             return;
         }
-        cx.stats.broadcast_missed += 1;
-        cx.stats.broadcast_gaps += 1;
-        cx.events.push(Event::Gap { origin: id.origin(), first: id.sequence, last: id.sequence });
+        cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(1);
+        report_gap(cx, id.origin(), id.sequence, id.sequence);
     }
 
     /// Handles another copy of a message whose content was left out here. Returns false if nothing in it is wanted.

@@ -1,10 +1,12 @@
 //! Messages received from each origin, and the history of those that are kept.
 
+use alloc::vec::Vec;
 use core::ops::Bound;
 use core::time::Duration;
 
 use gossip_collections::{BTreeMap, SmallVec};
 
+use super::gaps::CHECK_INTERVAL;
 use super::history::{History, Placed};
 use super::message::{Held, MessageId};
 use super::origin::Origin;
@@ -23,6 +25,10 @@ pub(super) struct Log {
     pub(super) history: History,
     /// The last origin that was written into a digest.
     announced: NodeId,
+    /// When to look for missing numbers next.
+    pub(super) holes_at: Option<Instant>,
+    /// Numbers that were given up and are still to be reported: the first, the last and their count.
+    pub(super) given_up: Vec<(Identity, (u64, u64, u64))>,
 }
 
 /// Limits of what is kept, and for how long.
@@ -69,7 +75,13 @@ pub(super) struct Accepted {
 impl Log {
     pub(super) fn new(rng: &mut Rng) -> Self {
         let history = History::new(MapHasher::new(rng));
-        Self { origins: BTreeMap::new(), history, announced: NodeId::from_bytes([0; 16]) }
+        Self {
+            origins: BTreeMap::new(),
+            history,
+            announced: NodeId::from_bytes([0; 16]),
+            holes_at: None,
+            given_up: Vec::new(),
+        }
     }
 
     /// Returns the number of origins.
@@ -101,6 +113,7 @@ impl Log {
         let first = origin.from.max(origin.floor().saturating_add(1));
         let heard = origin.from > 0;
         origin.begin(sequence);
+        let skips = sequence > origin.top.saturating_add(1).max(origin.from);
         // Messages from before the origin was first heard of do not count as missed.
         let given_up = origin.insert(sequence);
         let mut given_up = if heard { given_up.min(origin.floor().saturating_add(1).saturating_sub(first)) } else { 0 };
@@ -112,10 +125,30 @@ impl Log {
         origin.heard = now;
         origin.held += 1;
         origin.first_held = origin.first_held.min(sequence);
+        if skips {
+            self.holes_at.get_or_insert(now + CHECK_INTERVAL);
+        }
         let born = now.saturating_sub(Duration::from_millis(100) * u32::from(age));
         let placed = self.history.push(now, born, held, origin_short);
         self.forget_old(now, keeping);
         Some(Accepted { placed, given_up, gap })
+    }
+
+    /// Gives up numbers that have been missing for longer than `patience`.
+    pub(super) fn check_holes(&mut self, now: Instant, patience: Duration) {
+        self.holes_at = None;
+        for (id, origin) in self.origins.iter_mut().filter(|(_, origin)| origin.has_holes()) {
+            let life = Identity::new(*id, origin.generation);
+            self.given_up.extend(origin.look_for_holes(now, origin.top, patience).map(|numbers| (life, numbers)));
+            self.holes_at = Some(now + CHECK_INTERVAL);
+        }
+    }
+
+    /// Whether an ordered message lies in the last gap that was reported for its origin.
+    pub(super) fn is_in_ordered_gap(&self, id: MessageId) -> bool {
+        self.origins
+            .get(&id.origin)
+            .is_some_and(|origin| (origin.ordered_gap.0..=origin.ordered_gap.1).contains(&id.sequence))
     }
 
     /// Whether an ordered message comes too late, because a later one of its origin was delivered.
@@ -142,10 +175,14 @@ impl Log {
 
     /// Returns the last number before the gap, if `previous` is missing. Messages from before the origin was first
     /// heard of are no gap.
-    pub(super) fn ordered_gap(&self, id: MessageId, previous: MessageId) -> Option<u64> {
-        let origin = self.origins.get(&id.origin).filter(|origin| origin.generation == id.generation)?;
+    pub(super) fn ordered_gap(&mut self, id: MessageId, previous: MessageId) -> Option<u64> {
+        let is_known = self.knows(previous);
+        let origin = self.origins.get_mut(&id.origin).filter(|origin| origin.generation == id.generation)?;
         let last = origin.last_ordered.max(origin.from.saturating_sub(1));
-        (previous.sequence > last && !self.knows(previous)).then_some(last)
+        (previous.sequence > last && !is_known).then(|| {
+            origin.ordered_gap = (last + 1, previous.sequence);
+            last
+        })
     }
 
     /// Returns the record of one generation of an origin, unless that is over or there is no room for the origin.
@@ -161,6 +198,7 @@ impl Log {
             let life = Identity::new(of.id, origin.generation);
             let held = (origin.first_held..=u64::MAX).take(2 * origin.held);
             self.history.leave_out(held.map(|at| MessageId::new(life, at)));
+            self.given_up.extend(origin.give_up(origin.top).map(|numbers| (life, numbers)));
             *origin = Origin::new(of.generation, now);
         }
         (origin.generation == of.generation).then_some(origin)

@@ -14,6 +14,7 @@ mod estimate;
 mod facade;
 mod fetch;
 mod flights;
+mod gaps;
 mod history;
 mod interests;
 #[cfg(test)]
@@ -160,6 +161,8 @@ pub(crate) struct Broadcast<P> {
     order: Order,
     topics: Topics,
     fetches: Fetches,
+    /// When this node first had another live member.
+    joined: Option<Instant>,
     /// The last ordered message that this node sent.
     ordered: Option<MessageId>,
     /// Generation and sequence number of the last message that this node sent.
@@ -203,6 +206,7 @@ impl<P: Peer> Broadcast<P> {
             order: Order::default(),
             topics: Topics::new(),
             fetches: Fetches::default(),
+            joined: None,
             ordered: None,
             sent: (0, 0),
             differed: None,
@@ -342,11 +346,12 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
     }
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, _: Option<&Source<'_, P>>) {
+        self.tend_gaps(cx);
         self.follow_manifests(cx);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.next_timer(), self.bulk.poll_timeout()])
+        earliest([self.next_timer(), self.bulk.poll_timeout(), self.log.holes_at])
     }
 
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {

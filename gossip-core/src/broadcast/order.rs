@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
 
+use super::gaps::report_gap;
 use super::message::MessagePlace;
 use super::{Broadcast, Message, MessageId};
 use crate::event::Event;
@@ -98,6 +99,10 @@ impl<P: Peer> Broadcast<P> {
         };
         if self.log.is_after_its_successor(message.id) {
             cx.stats.broadcast_late += 1;
+            let is_news = self.log.history.born(place).is_some_and(|born| self.was_member_at(born));
+            if is_news && self.topics.wants(&message) && !self.log.is_in_ordered_gap(message.id) {
+                report_gap(cx, message.id.origin(), message.id.sequence, message.id.sequence);
+            }
             return self.settle(cx, short);
         }
         let mut missing: SmallVec<[ShortId; 1]> = SmallVec::new();
@@ -185,9 +190,7 @@ impl<P: Peer> Broadcast<P> {
             let previous = message.order().and_then(|(previous, _)| previous);
             let gap = previous.and_then(|previous| Some((previous, self.log.ordered_gap(first, previous)?)));
             if let Some((previous, last)) = gap {
-                let origin = first.origin();
-                cx.stats.broadcast_gaps += 1;
-                cx.events.push(Event::Gap { origin, first: last + 1, last: previous.sequence });
+                report_gap(cx, first.origin(), last + 1, previous.sequence);
             }
             self.deliver_now(cx, message, short);
         }

@@ -29,6 +29,10 @@ pub(crate) struct Origin {
     pub(crate) history: u64,
     /// Number of the last ordered message that was delivered.
     pub(crate) last_ordered: u64,
+    /// The last range of ordered messages that was reported as a gap.
+    pub(crate) ordered_gap: (u64, u64),
+    /// Highest number received.
+    pub(crate) top: u64,
     /// Since when messages are missing, and the last number that may be missing.
     hole: Option<(Instant, u64)>,
 }
@@ -46,6 +50,8 @@ impl Origin {
             from: 0,
             history: 0,
             last_ordered: 0,
+            ordered_gap: (0, 0),
+            top: 0,
             hole: None,
         }
     }
@@ -82,7 +88,17 @@ impl Origin {
             return None;
         }
         self.hole = None;
-        let mut missing = self.window.missing(first, last);
+        self.give_up(last)
+    }
+
+    /// Whether a number below the highest one is missing.
+    pub(crate) fn has_holes(&self) -> bool {
+        self.missing(self.from, self.top).next().is_some()
+    }
+
+    /// Gives up the missing numbers up to `last`, and returns the first number, the last number and the count.
+    pub(crate) fn give_up(&mut self, last: u64) -> Option<(u64, u64, u64)> {
+        let mut missing = self.window.missing(self.from, last);
         let first = missing.next()?;
         let (last, count) = missing.fold((first, 1), |(_, count), at| (at, count + 1));
         _ = self.window.give_up(last);
@@ -91,6 +107,7 @@ impl Origin {
 
     /// Notes a new number. Returns how many older ones were given up to make room for it.
     pub(crate) fn insert(&mut self, sequence: u64) -> u64 {
+        self.top = self.top.max(sequence);
         self.window.insert(sequence)
     }
 

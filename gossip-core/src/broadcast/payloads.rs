@@ -1,6 +1,8 @@
 //! Connects messages with payloads that are too long for one, which `bulk` sends in parts.
 
+use super::bulk::Circumstances;
 use super::estimate::Path;
+use super::gaps::report_gap;
 use super::{Broadcast, Intent, MessageId};
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
@@ -32,7 +34,10 @@ impl<P: Peer> Broadcast<P> {
             let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active());
             let bearer = self.bearer(head.id).filter(|_| origin.is_none());
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
-            self.bulk.begin(cx, head, bearer, near);
+            let born = self.log.history.find(head.id).and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
+            // Anti-entropy repairs the messages of the map.
+            let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
+            self.bulk.begin(cx, head, Circumstances { bearer, born, awaited }, near);
         }
         self.bulk.follow(cx, core::mem::take(&mut self.heralded), self.log.history.take_bodiless());
         self.report_complete(cx);
@@ -46,10 +51,15 @@ impl<P: Peer> Broadcast<P> {
         links.min_by_key(|link| link.member.id == id.origin).map(|link| (link.row, Path::of(&link.way)))
     }
 
-    /// Delivers messages whose payload is complete.
+    /// Delivers messages whose payload is complete, and reports those whose payload is lost.
     pub(super) fn report_complete(&mut self, cx: &mut Cx<'_, P>) {
         for message in core::mem::take(&mut self.bulk.complete) {
             self.report(cx, message);
+        }
+        let mut lost = core::mem::take(&mut self.bulk.lost);
+        lost.sort_unstable();
+        for run in lost.chunk_by(|a, b| a.origin() == b.origin() && b.sequence - a.sequence <= 1) {
+            report_gap(cx, run[0].origin(), run[0].sequence, run[run.len() - 1].sequence);
         }
     }
 }

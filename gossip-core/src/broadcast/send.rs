@@ -71,9 +71,7 @@ impl<P: Peer> Broadcast<P> {
         if payload.len() > max {
             return Err(BroadcastError::TooLarge { max });
         }
-        if !self.bulk.make_room(cx, payload.len()) {
-            return Err(busy(cx, Duration::from_secs(10)));
-        }
+        self.bulk.make_own_room(cx, payload.len()).map_err(|retry_after| busy(cx, retry_after))?;
         let manifest = Manifest::of(cx.hashes, part, payload);
         let id = self.send(cx, options, topic, &manifest.encode(), true);
         if let Some(head) = self.find(id).cloned() {

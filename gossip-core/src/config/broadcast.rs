@@ -92,7 +92,8 @@ pub struct BroadcastConfig {
     pub catch_up_bytes_per_second: u64,
     /// Maximum size of the payloads held that do not fit in a datagram, incomplete ones included: at least 64 KiB,
     /// default 64 MiB. A single payload may take half of it. At the limit payloads that nobody requested lately are
-    /// dropped. If there are none, payloads of others are ignored and the node's own are refused.
+    /// dropped. If there are none, payloads of others are fetched later. The node's own are refused then, and also once
+    /// they take seven eighths. One payload of another member is always fetched, even if it exceeds the limit.
     pub bulk_bytes: usize,
     /// Bytes of messages queued for one neighbour above which the application's messages are refused as busy: at least
     /// 16 KiB, default 1 MiB, and never more than half of `history_bytes`. Messages of others are still passed on.

@@ -1,14 +1,17 @@
 //! Fetches payloads: chooses the members to ask, the parts to ask for, and how many at a time.
 
+use core::time::Duration;
+
 use gossip_collections::SmallVec;
 
 use super::bits::Bits;
 use super::body::{Body, Completion};
-use super::partners::{Asked, Partner, PartnerSlot};
+use super::partners::{Asked, MAX_TOLD, Partner, PartnerSlot};
 use super::pushed::{alone, is_pushed};
 use super::telling::{INTEREST, MAX_WANTED};
 use super::waits::MAX_DOUBLINGS;
 use super::{ALL, Bulk, STALL, USELESS};
+use crate::identity::NodeId;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -42,9 +45,22 @@ impl<P: Peer> Bulk<P> {
         let Some(slot) = found else { return };
         if let Some(partner) = self.partners.get_mut(slot).filter(|partner| !partner.mine) {
             partner.mine = true;
-            partner.heard = cx.now;
-            partner.ask_at = cx.now;
+            (partner.heard, partner.engaged, partner.ask_at) = (cx.now, cx.now, cx.now);
         }
+    }
+
+    /// Makes the origin of a payload a partner. If there are enough, it replaces one that sent no part for `useless`.
+    pub(super) fn engage_origin(&mut self, cx: &mut Cx<'_, P>, origin: NodeId, useless: Duration) {
+        let Some(row) = cx.table.find(origin).filter(|row| cx.table.row(*row).status.is_live()) else { return };
+        let mine = || self.partners.iter().filter(|(_, partner)| partner.mine);
+        if mine().count() >= PARTNERS && mine().all(|(_, partner)| partner.row != row) {
+            let oldest = mine().map(|(slot, partner)| (partner.flowed.max(partner.engaged), slot)).min();
+            if let Some((_, slot)) = oldest.filter(|(used, _)| cx.now >= *used + useless) {
+                self.partners.get_mut(slot).into_iter().for_each(|partner| partner.mine = false);
+                self.release(slot);
+            }
+        }
+        self.engage(cx, row);
     }
 
     /// Adds random members as partners, and the origins of payloads that no partner has anything of.
@@ -129,7 +145,7 @@ impl<P: Peer> Bulk<P> {
         cx.rng.shuffle(&mut all);
         for slot in all {
             let Some(partner) = self.partners.get_mut(slot) else { continue };
-            if cx.now >= partner.ask_at {
+            if core::mem::take(&mut partner.ask_again) || cx.now >= partner.ask_at {
                 // Repeat this until the partner answers. From then on it reports new parts by itself.
                 partner.ask_at = cx.now + cx.table.patience(partner.row) * (1 << partner.unanswered);
                 partner.unanswered = (partner.unanswered + 1).min(MAX_DOUBLINGS);
@@ -146,6 +162,9 @@ impl<P: Peer> Bulk<P> {
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.mine) else { return };
         let mut room = partner.room();
         for at in 0..self.bodies.unsettled_len() {
+            if room == 0 {
+                break;
+            }
             let Some((short, body)) = self.bodies.unsettled_mut(at).filter(|(_, body)| body.may_ask(slot)) else {
                 continue;
             };
@@ -165,7 +184,11 @@ impl<P: Peer> Bulk<P> {
 
     pub(super) fn handle_have(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, have: &Have<'_>) {
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.mine) else { return };
+        let many = self.bodies.fetching() > MAX_WANTED;
         let Some(body) = self.bodies.get_mut(have.body).filter(|body| !body.is_whole()) else { return };
+        partner.ask_again |= many && body.answered >> slot & 1 == 0;
+        body.answered |= 1 << slot;
+        body.disowned |= have.is_nothing() && partner.member == body.head.id.origin();
         let parts = body.parts();
         let held = body.held_by_mut(slot);
         if have.is_nothing() {
@@ -253,6 +276,8 @@ impl<P: Peer> Bulk<P> {
             Completion::Whole(message) => {
                 self.add_news(short, ALL);
                 self.pass_on(cx, short, number);
+                self.bodies.cache(short);
+                self.awaited.remove(&message.id);
                 self.complete.push(message);
                 self.lenience.was_complete();
                 self.tell_news(cx);
@@ -270,8 +295,7 @@ impl<P: Peer> Bulk<P> {
                     body.spoilers.push(partner.row);
                 }
                 if body.spoilers.len() >= MAX_SPOILERS {
-                    cx.stats.broadcast_missed += 1;
-                    self.forget(short);
+                    self.remove(short).into_iter().for_each(|id| self.lose(cx, id));
                 }
             }
         }
@@ -281,12 +305,23 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn write_questions(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, packet: &mut Writer<'_>) {
         let Some(partner) = self.partners.get_mut(slot) else { return };
         if core::mem::take(&mut partner.to_want) {
-            let asked_for = |(short, body): (ShortId, &Body)| body.is_asked_for(cx.now).then_some(short);
-            let incomplete = || self.bodies.unsettled().filter_map(asked_for);
+            let incomplete = || self.bodies.unsettled().filter(|(_, body)| body.is_asked_for(cx.now));
             // Begin at a random one, because only some of many are answered.
-            let first = cx.rng.below(incomplete().count());
-            let mut wanted = incomplete().skip(first).chain(incomplete().take(first)).take(MAX_WANTED);
-            packet.list(tag::BODY_WANT, |w| wanted.next().map_or(Ok(false), |short| short.write(w).map(|()| true)));
+            let count = incomplete().count();
+            let first = cx.rng.below(count);
+            let circle = || incomplete().skip(first).chain(incomplete().take(first));
+            // Of many, those come first that the partner has not answered for.
+            let is_urgent = |(_, body): &(ShortId, &Body)| count <= MAX_WANTED || body.answered >> slot & 1 == 0;
+            let urgent = circle().filter(is_urgent).take(MAX_TOLD);
+            let others = circle().filter(|one| !is_urgent(one)).take(MAX_WANTED);
+            let mut wanted = urgent.chain(others).take(MAX_TOLD).map(|(short, _)| short);
+            for _ in 0..MAX_TOLD / MAX_WANTED {
+                let mut some = wanted.by_ref().take(MAX_WANTED);
+                let next = |w: &mut Writer<'_>| some.next().map_or(Ok(false), |short| short.write(w).map(|()| true));
+                if packet.list(tag::BODY_WANT, next) < MAX_WANTED {
+                    break;
+                }
+            }
         }
         partner.to_get.sort_unstable();
         while let Some((short, _)) = partner.to_get.first().copied() {

@@ -51,6 +51,14 @@ pub(super) struct Body {
     pub(super) since: Instant,
     /// When the payload was last requested, or a part came.
     pub(super) touched: Instant,
+    /// When the manifest or the last part came. Unlike `touched` it outlives a wait for room.
+    pub(super) progress: Instant,
+    /// Position of a whole payload in the order of eviction.
+    pub(super) rank: u64,
+    /// Partners that said what they have of it, one bit for each.
+    pub(super) answered: u32,
+    /// Whether the origin said that it has dropped the payload.
+    pub(super) disowned: bool,
     /// Members whose parts did not make up the payload. After the first failure, `only` one partner is asked for all
     /// parts, which shows who sends wrong ones.
     pub(super) spoilers: SmallVec<[MemberIndex; 0]>,
@@ -85,6 +93,10 @@ impl Body {
             open,
             since: now,
             touched: now,
+            progress: now,
+            rank: 0,
+            answered: 0,
+            disowned: false,
             spoilers,
             spoiled: false,
             only: None,
@@ -140,7 +152,7 @@ impl Body {
         let Content::Some(content) = &mut self.content else { return Completion::Missing };
         content[range].copy_from_slice(bytes);
         self.have.insert(part);
-        self.touched = now;
+        (self.touched, self.progress) = (now, now);
         if !self.have.is_full() {
             return Completion::Missing;
         }
@@ -212,6 +224,7 @@ impl Body {
             *held = None;
         }
         self.pushed_to &= !(1 << partner);
+        self.answered &= !(1 << partner);
         self.only.take_if(|(only, _)| *only == partner);
     }
 

@@ -6,14 +6,16 @@
 //!
 //! Payloads of a few parts are pushed along the tree instead (`pushed`).
 //!
-//! `asking` fetches payloads, `telling` serves them to others.
+//! `asking` fetches payloads, `telling` serves them to others, and `room` decides which are kept.
 
 mod asking;
+mod backlog;
 mod bits;
 mod bodies;
 mod body;
 mod partners;
 mod pushed;
+mod room;
 mod telling;
 mod waits;
 mod window;
@@ -21,16 +23,18 @@ mod window;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::VecDeque;
+use gossip_collections::{BTreeMap, VecDeque};
 
+use self::backlog::{Backlog, Deferred};
 use self::bodies::Bodies;
 use self::body::Body;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
+use self::room::{IDLE, MAX_FETCHING};
 use self::waits::{Jitter, Lenience, Slack};
 use self::window::Window;
 use super::estimate::Path;
-use super::message::Message;
+use super::message::{Message, MessageId};
 #[cfg(feature = "kv")]
 use crate::identity::NodeId;
 use crate::lane::Lane;
@@ -38,9 +42,9 @@ use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
 use crate::time::{Instant, earliest};
-use crate::wire::Writer;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::{Manifest, Section};
+use crate::wire::{Item as _, Writer, tag};
 
 const MAX_INTENTS: usize = 1024;
 /// Minimum time between two rounds of periodic work. Usually they are half a typical round trip apart.
@@ -53,8 +57,6 @@ const STALL: u32 = 16;
 const MAX_NEWS: usize = 8192;
 /// Stands for all parts in the news.
 const ALL: u32 = u32::MAX;
-/// Time after which an unused payload may be dropped to make room.
-const IDLE: Duration = Duration::from_secs(10);
 
 /// A queued packet, by its purpose.
 #[derive(Clone, Copy, Debug)]
@@ -63,12 +65,24 @@ pub(crate) enum Intent {
     Talk(PartnerSlot),
     /// A part for a partner.
     Part(PartnerSlot),
+    /// A reminder for the origin of a payload.
+    Keep(ShortId),
+}
+
+/// The circumstances in which a manifest came.
+pub(super) struct Circumstances {
+    /// The neighbour that sent it.
+    pub(super) bearer: Option<(MemberIndex, Path)>,
+    /// When the message was sent.
+    pub(super) born: Instant,
+    /// Whether the application has to get the message, or else a gap.
+    pub(super) awaited: bool,
 }
 
 impl Urgency for Intent {
     fn rank(&self) -> usize {
         match self {
-            Self::Talk(_) => 1,
+            Self::Talk(_) | Self::Keep(_) => 1,
             Self::Part(_) => 2,
         }
     }
@@ -79,6 +93,11 @@ impl Urgency for Intent {
 pub(super) struct Bulk<P> {
     intents: Intents<P, Intent>,
     bodies: Bodies,
+    backlog: Backlog,
+    /// Messages for the application whose payloads are incomplete or in the backlog, and when their manifests came.
+    awaited: BTreeMap<MessageId, (ShortId, Instant)>,
+    review_at: Instant,
+    remind_at: Instant,
     partners: Partners<P>,
     /// Parts that came, the oldest first. `first_news` is the number of the first.
     news: VecDeque<(ShortId, u32)>,
@@ -94,6 +113,8 @@ pub(super) struct Bulk<P> {
     early: Vec<Early>,
     /// Messages whose payload is complete and that are to be delivered.
     pub(super) complete: Vec<Message>,
+    /// Awaited messages whose payloads were given up.
+    pub(super) lost: Vec<MessageId>,
 }
 
 impl<P: Peer> Bulk<P> {
@@ -101,6 +122,10 @@ impl<P: Peer> Bulk<P> {
         Self {
             intents: Intents::new(MAX_INTENTS),
             bodies: Bodies::default(),
+            backlog: Backlog::default(),
+            awaited: BTreeMap::default(),
+            review_at: Instant::ZERO,
+            remind_at: Instant::ZERO,
             partners: Partners::new(),
             news: VecDeque::new(),
             first_news: 0,
@@ -112,6 +137,7 @@ impl<P: Peer> Bulk<P> {
             slack: Slack::default(),
             early: Vec::new(),
             complete: Vec::new(),
+            lost: Vec::new(),
         }
     }
 
@@ -134,27 +160,18 @@ impl<P: Peer> Bulk<P> {
         self.partners.iter().next().is_some()
     }
 
-    /// Makes room for a payload by dropping unused ones, the oldest first. Returns whether there is room.
-    pub(super) fn make_room(&mut self, cx: &mut Cx<'_, P>, len: usize) -> bool {
-        let max = cx.config.broadcast.bulk_bytes;
-        while !self.bodies.has_room(len, max) {
-            let Some((oldest, whole)) = self.bodies.oldest_idle(cx.now, IDLE) else { return false };
-            cx.stats.broadcast_missed += u64::from(!whole);
-            self.forget(oldest);
-        }
-        true
-    }
-
-    /// Offers a payload of this node. Call [`Self::make_room`] first.
+    /// Offers a payload of this node. Call [`Self::make_own_room`] first.
     pub(super) fn publish(
         &mut self,
-        cx: &Cx<'_, P>,
+        cx: &mut Cx<'_, P>,
         short: ShortId,
         head: Message,
         manifest: Manifest,
         payload: &[u8],
     ) {
-        self.insert(short, Body::own(cx.now, head, manifest, payload));
+        // Two messages may share a short id.
+        self.remove(short).into_iter().for_each(|other| self.lose(cx, other));
+        self.bodies.insert(short, Body::own(cx.now, head, manifest, payload));
         self.tick_soon(cx);
     }
 
@@ -169,34 +186,43 @@ impl<P: Peer> Bulk<P> {
             self.push_parts(cx, short, neighbour);
         }
         for short in withdrawn {
-            self.forget(short);
+            self.remove(short).into_iter().for_each(|id| _ = self.awaited.remove(&id));
         }
         self.watch(cx);
     }
 
-    /// Begins to fetch a payload. If the neighbour that sent the manifest pushes the parts as well, waits for them.
-    /// Otherwise asks the members in `near`, and others.
+    /// Begins to fetch a payload, or puts it into the backlog. If the neighbour that sent the manifest pushes the parts
+    /// as well, waits for them. Otherwise asks the members in `near`, and others.
     pub(super) fn begin(
         &mut self,
         cx: &mut Cx<'_, P>,
         head: Message,
-        bearer: Option<(MemberIndex, Path)>,
+        Circumstances { bearer, born, awaited }: Circumstances,
         near: impl Iterator<Item = MemberIndex>,
     ) {
-        let Ok(manifest) = Manifest::decode(head.payload()) else {
-            cx.stats.bulk_refused += 1;
-            return;
-        };
         let short = ShortId::of(cx.hashes.short(head.id.origin()), head.id.sequence);
-        // Senders limit their payloads to half of their own limit.
-        let len = manifest.len as usize;
-        let takes = len <= cx.config.broadcast.bulk_bytes / 2 && self.bodies.get(short).is_none();
-        if !takes || !self.make_room(cx, len) {
-            cx.stats.bulk_refused += 1;
-            return;
+        if awaited {
+            self.awaited.insert(head.id, (short, cx.now));
         }
-        self.insert(short, Body::wanted(cx.now, head, manifest));
-        if let Some(bearer) = bearer.filter(|_| is_pushed(&manifest)) {
+        // Senders limit their payloads to half of their own limit.
+        let max = cx.config.broadcast.bulk_bytes / 2;
+        let is_free = self.bodies.get(short).is_none() && !self.backlog.contains(short);
+        let manifest = Manifest::decode(head.payload()).ok();
+        let Some(manifest) = manifest.filter(|manifest| is_free && manifest.len as usize <= max) else {
+            cx.stats.bulk_refused += 1;
+            return self.lose(cx, head.id);
+        };
+        let stale = cx.now >= born + IDLE;
+        let bearer = bearer.filter(|_| is_pushed(&manifest));
+        // Pushed parts are on their way already, so they pass the backlog.
+        let is_next = if stale { self.backlog.is_empty() } else { bearer.is_some() || !self.backlog.has_fresh() };
+        let most = if stale { MAX_FETCHING } else { 2 * MAX_FETCHING };
+        if !(is_next && self.bodies.fetching() < most && self.make_room(cx, manifest.len as usize)) {
+            cx.stats.bulk_refused += 1;
+            return self.defer(cx, Deferred { short, head, manifest, progress: cx.now }, stale);
+        }
+        self.bodies.insert(short, Body::wanted(cx.now, head, manifest));
+        if let Some(bearer) = bearer {
             self.expect(cx, short, bearer);
             self.take_early(cx, short);
             self.tick_soon(cx);
@@ -209,23 +235,22 @@ impl<P: Peer> Bulk<P> {
         self.tick(cx);
     }
 
-    fn insert(&mut self, short: ShortId, body: Body) {
-        // Two messages may share a short id.
-        self.forget(short);
-        self.bodies.insert(short, body);
+    /// Removes a payload from the store or the backlog. Returns its message's id if it was incomplete.
+    fn remove(&mut self, short: ShortId) -> Option<MessageId> {
+        let incomplete = self.forget(short).filter(|body| !body.is_whole()).map(|body| body.head.id);
+        incomplete.or_else(|| self.backlog.remove(short).map(|deferred| deferred.head.id))
     }
 
-    fn forget(&mut self, short: ShortId) {
-        if self.bodies.remove(short).is_none() {
-            return;
-        }
+    fn forget(&mut self, short: ShortId) -> Option<Body> {
+        let body = self.bodies.remove(short)?;
         for (_, partner) in self.partners.iter_mut() {
             partner.asked.retain(|asked| asked.body != short);
             partner.to_get.retain(|(body, _)| *body != short);
             partner.hide(short);
             partner.to_tell.retain(|(body, _)| *body != short);
-            partner.served.retain(|(body, _)| *body != short);
+            partner.served.remove(&short);
         }
+        Some(body)
     }
 
     fn period(cx: &Cx<'_, P>) -> Duration {
@@ -245,6 +270,7 @@ impl<P: Peer> Bulk<P> {
         self.forget_old(cx);
         self.drop_early(cx);
         self.drop_partners(cx);
+        self.tend_backlog(cx);
         if self.is_asking(cx.now) {
             self.find_partners(cx);
             self.ask_all(cx);
@@ -252,20 +278,21 @@ impl<P: Peer> Bulk<P> {
         self.open_stuck(cx);
         self.tell_news(cx);
         self.bodies.settle();
-        let busy = !self.early.is_empty() || self.bodies.unsettled_len() > 0 || self.partners.iter().next().is_some();
+        let busy =
+            !self.early.is_empty() || !self.backlog.is_empty() || self.bodies.unsettled_len() > 0 || self.is_busy();
         self.next_tick =
             if busy { Some(cx.now + Self::period(cx)) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
 
-    /// Forgets payloads that were not used for as long as messages are kept. Checks this only now and then.
-    fn forget_old(&mut self, cx: &mut Cx<'_, P>) {
+    /// Forgets whole payloads that were not used for as long as messages are kept. Checks this only now and then.
+    fn forget_old(&mut self, cx: &Cx<'_, P>) {
         if cx.now < self.forget_at {
             return;
         }
         let history = cx.config.broadcast.history;
         self.forget_at = cx.now + (history / 16).max(SHORTEST_TICK);
-        while let Some((old, whole)) = self.bodies.oldest_idle(cx.now, history) {
-            cx.stats.broadcast_missed += u64::from(!whole);
+        while let Some(old) = self.bodies.idle_own(cx.now, history).or_else(|| self.bodies.idle_cached(cx.now, history))
+        {
             self.forget(old);
         }
     }
@@ -329,6 +356,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
         match (section, slot) {
             (Section::Want(bodies), _) => self.handle_want(cx, row, bodies),
             (Section::Have(have), Some(slot)) => self.handle_have(cx, slot, &have),
+            (Section::Get(get), _) if get.runs.bytes() == 0 && self.keep(cx, get.body) => (),
             (Section::Get(get), Some(slot)) => self.handle_get(cx, slot, &get),
             (Section::Part(part), _) => self.take_part(cx, row, &part),
             (_, None) => cx.stats.bulk_strangers += 1,
@@ -357,13 +385,12 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
     }
 
     fn write(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, intent: Intent, packet: &mut Writer<'_>) {
-        let (Intent::Talk(slot) | Intent::Part(slot)) = intent;
-        if self.partners.get_mut(slot).is_none_or(|partner| partner.addr != to.addr) {
-            return;
-        }
+        let is_partner = |slot| self.partners.get(slot).is_some_and(|partner| partner.addr == to.addr);
         match intent {
-            Intent::Talk(slot) => self.write_talk(cx, slot, packet),
-            Intent::Part(slot) => self.write_part(cx, slot, packet),
+            Intent::Talk(slot) if is_partner(slot) => self.write_talk(cx, slot, packet),
+            Intent::Part(slot) if is_partner(slot) => self.write_part(cx, slot, packet),
+            Intent::Talk(_) | Intent::Part(_) => return,
+            Intent::Keep(short) => _ = packet.section(tag::BODY_GET, |w| short.write(w)),
         }
         self.watch(cx);
     }

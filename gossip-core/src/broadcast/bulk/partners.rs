@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 use core::time::Duration;
-use gossip_collections::VecDeque;
+use gossip_collections::{BTreeMap, VecDeque};
 
 use super::window::Window;
 use crate::broadcast::estimate::Path;
@@ -23,7 +23,7 @@ const MAX_RECENT: usize = 32;
 /// Maximum number of parts queued for a partner.
 pub(super) const MAX_SERVED: usize = 256;
 /// Maximum number of payloads queued for a full report to a partner.
-const MAX_TOLD: usize = 64;
+pub(super) const MAX_TOLD: usize = 64;
 /// Number of recently offered blocks kept for each partner, so that a lost offer can be repeated.
 const MAX_BLOCKS: usize = 4;
 
@@ -73,6 +73,10 @@ pub(super) struct Partner<P> {
     /// When to tell the partner next what is wanted. `unanswered` counts these questions since its last answer.
     pub(super) ask_at: Instant,
     pub(super) unanswered: u8,
+    /// Whether to tell the partner before `ask_at`, because the last question did not name all payloads.
+    pub(super) ask_again: bool,
+    /// When this node began to request parts from the partner.
+    pub(super) engaged: Instant,
     /// Requested parts, in the order of the requests. `to_get` has the parts to request next.
     pub(super) asked: VecDeque<Asked>,
     pub(super) to_get: Vec<(ShortId, u32)>,
@@ -85,7 +89,7 @@ pub(super) struct Partner<P> {
     /// Number of offered parts that the partner has not requested.
     pub(super) shown: u32,
     /// Number of parts sent of each payload. Its limit keeps others from making this node send for ever.
-    pub(super) served: Vec<(ShortId, u32)>,
+    pub(super) served: BTreeMap<ShortId, u32>,
     /// Parts that were sent lately, and when they have left this node.
     pub(super) recent: VecDeque<(ShortId, u32, Instant)>,
     /// Parts to send.
@@ -115,6 +119,8 @@ impl<P: Peer> Partner<P> {
             used: None,
             ask_at: now,
             unanswered: 0,
+            ask_again: false,
+            engaged: now,
             asked: VecDeque::new(),
             to_get: Vec::new(),
             to_want: false,
@@ -122,7 +128,7 @@ impl<P: Peer> Partner<P> {
             blocks: VecDeque::new(),
             to_show: 0,
             shown: 0,
-            served: Vec::new(),
+            served: BTreeMap::default(),
             recent: VecDeque::new(),
             serve: VecDeque::new(),
             talks: false,
@@ -166,12 +172,9 @@ impl<P: Peer> Partner<P> {
     /// Whether the partner may have one more part of a payload. If so, counts it. The limit is twice the number of
     /// parts plus [`MAX_SERVED`].
     pub(super) fn may_have(&mut self, body: ShortId, parts: u32) -> bool {
-        let at = self.served.iter().position(|(of, _)| *of == body).unwrap_or_else(|| {
-            self.served.push((body, 0));
-            self.served.len() - 1
-        });
-        let may = self.served[at].1 < parts.saturating_mul(2).saturating_add(MAX_SERVED as u32);
-        self.served[at].1 += u32::from(may);
+        let served = self.served.entry(body).or_insert(0);
+        let may = *served < parts.saturating_mul(2).saturating_add(MAX_SERVED as u32);
+        *served += u32::from(may);
         may
     }
 

@@ -256,6 +256,7 @@ impl<P: Peer> Bulk<P> {
             }
             partner.note_sent(cx.uplink.backlog.leaves_at(cx.now, bytes.len()), short, number);
             cx.stats.bulk_served += 1;
+            self.keep(cx, short);
             break;
         }
         self.serve(cx, slot);

@@ -1,0 +1,65 @@
+//! Manifests whose payloads wait for room in the store.
+
+use gossip_collections::BTreeMap;
+
+use crate::broadcast::message::Message;
+use crate::time::Instant;
+use crate::wire::broadcast::ShortId;
+use crate::wire::bulk::Manifest;
+
+/// Maximum number of manifests that wait: the most that sixteen senders hold.
+const MAX_DEFERRED: usize = 1 << 16;
+
+/// A payload that is still to be fetched.
+#[derive(Debug)]
+pub(super) struct Deferred {
+    pub(super) short: ShortId,
+    pub(super) head: Message,
+    pub(super) manifest: Manifest,
+    /// When the manifest or the last part came.
+    pub(super) progress: Instant,
+}
+
+/// Whether a payload may be gone everywhere, and its number in the order of arrival. Such payloads come last.
+type Turn = (bool, u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    queue: BTreeMap<Turn, Deferred>,
+    turns: BTreeMap<ShortId, Turn>,
+    pushed: u64,
+}
+
+impl Backlog {
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    /// Whether a payload waits that its origin should still have.
+    pub(super) fn has_fresh(&self) -> bool {
+        self.queue.first_key_value().is_some_and(|((stale, _), _)| !stale)
+    }
+
+    pub(super) fn contains(&self, short: ShortId) -> bool {
+        self.turns.contains_key(&short)
+    }
+
+    pub(super) fn first(&self) -> Option<&Deferred> {
+        self.queue.first_key_value().map(|(_, deferred)| deferred)
+    }
+
+    /// Adds a payload whose short id is free. Returns whether there was room.
+    pub(super) fn push(&mut self, deferred: Deferred, stale: bool) -> bool {
+        let has_room = self.queue.len() < MAX_DEFERRED;
+        if has_room {
+            self.pushed += 1;
+            self.turns.insert(deferred.short, (stale, self.pushed));
+            self.queue.insert((stale, self.pushed), deferred);
+        }
+        has_room
+    }
+
+    pub(super) fn remove(&mut self, short: ShortId) -> Option<Deferred> {
+        self.queue.remove(&self.turns.remove(&short)?)
+    }
+}
