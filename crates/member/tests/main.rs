@@ -1,4 +1,5 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
+mod contacts;
 mod queries;
 mod reachability;

@@ -1,0 +1,332 @@
+//! Finds the cluster through contacts. Names may appear late, move, and stand for several addresses. A contact is asked
+//! for as long as it is no member, unless it has left.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_core::{Event, Instant, MemberChange, Node, Peer, Status};
+
+/// First and longest pause before names are resolved again.
+const FIRST_LOOKUP_PAUSE: Duration = Duration::from_millis(500);
+const MAX_LOOKUP_PAUSE: Duration = Duration::from_secs(30);
+/// The pause between two questions to an address is this part of the time for which it has been missing.
+const RETRY_SHARE: u32 = 16;
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// Maximum number of addresses of one name.
+const MAX_ADDRESSES: usize = 256;
+
+/// The contacts of a member. The driver resolves the names of [`Self::poll_lookup`], and passes in all events of the node.
+#[derive(Debug)]
+pub struct Contacts<P = SocketAddr> {
+    contacts: Vec<Contact<P>>,
+    lookup_at: Option<Instant>,
+    lookup_pause: Duration,
+    retry_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Contact<P> {
+    name: String,
+    since: Instant,
+    lookup: Lookup,
+    /// Since when look-ups fail, and the last error.
+    error: Option<(Instant, String)>,
+    /// `None` until a look-up has succeeded. This member's own address is left out.
+    addresses: Option<Vec<Address<P>>>,
+    /// Whether a member was ever seen at one of its addresses.
+    met: bool,
+    /// Whether one of its addresses was ever passed to [`Node::join`].
+    given: bool,
+    /// Whether one of its addresses sent a packet that is sealed by an unknown key.
+    foreign_key: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Lookup {
+    Idle,
+    Queued,
+    Running,
+}
+
+#[derive(Debug)]
+struct Address<P> {
+    addr: P,
+    /// Whether it was passed to [`Node::join`].
+    given: bool,
+    /// `None` while it needs no question: it is a member, has left, or has answered for a member at another address.
+    missing_since: Option<Instant>,
+    asked: Instant,
+}
+
+/// A contact that cannot be resolved, or that has never answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ContactTrouble {
+    /// The contact, as it was configured.
+    pub name: String,
+    /// When the trouble began.
+    pub since: Instant,
+    /// The most likely cause.
+    pub reason: ContactFault,
+    /// Whether this member has found nobody. Otherwise the cluster works without this contact.
+    pub alone: bool,
+}
+
+/// The cause of a [`ContactTrouble`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ContactFault {
+    /// The look-up failed with this message.
+    Unresolved(String),
+    /// No answer came.
+    Silent,
+    /// No answer came, and this member seals its packets. A contact with another keyring drops them in silence.
+    SilentSealed,
+    /// The contact seals its packets by a key that this member lacks.
+    ForeignKey,
+    /// This member is alone, and packets came that it could not read.
+    Unreadable,
+}
+
+impl ContactFault {
+    /// The next step for the user.
+    pub fn hint(&self) -> &'static str {
+        match self {
+            Self::Unresolved(_) => "check the spelling and the name server, or write its address as IP:PORT",
+            Self::Silent => {
+                "check that a member with the same cluster label runs there, and that no firewall blocks UDP"
+            }
+            Self::SilentSealed => "check that a member with the same keyring and cluster label runs there",
+            Self::ForeignKey | Self::Unreadable => "give all members the same keyring and cluster label",
+        }
+    }
+}
+
+impl fmt::Display for ContactFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unresolved(error) => error,
+            Self::Silent => "it has never answered",
+            Self::SilentSealed => "it has never answered, and may have another keyring",
+            Self::ForeignKey => "it seals its packets by a key that is not in this keyring",
+            Self::Unreadable => "it has never answered, and packets of another keyring or cluster label came",
+        })
+    }
+}
+
+impl<P: Peer> Contacts<P> {
+    /// Begins with a look-up of each name.
+    pub fn new(names: Vec<String>, now: Instant) -> Self {
+        let mut contacts = Self { contacts: Vec::new(), lookup_at: None, lookup_pause: Duration::ZERO, retry_at: None };
+        contacts.set(now, names);
+        contacts
+    }
+
+    /// Replaces the names and resolves them. Names that stay keep their state.
+    pub fn set(&mut self, now: Instant, names: Vec<String>) {
+        self.contacts.retain(|contact| names.contains(&contact.name));
+        for name in names {
+            if self.contacts.iter().all(|contact| contact.name != name) {
+                self.contacts.push(Contact::new(name, now));
+            }
+        }
+        self.contacts.iter_mut().for_each(Contact::look_up);
+        self.lookup_pause = FIRST_LOOKUP_PAUSE;
+        self.lookup_at = (!self.contacts.is_empty()).then(|| now + FIRST_LOOKUP_PAUSE);
+    }
+
+    /// Takes a name to resolve. It is not handed out again before [`Self::handle_resolved`] was called for it.
+    pub fn poll_lookup(&mut self) -> Option<String> {
+        let contact = self.contacts.iter_mut().find(|contact| contact.lookup == Lookup::Queued)?;
+        contact.lookup = Lookup::Running;
+        Some(contact.name.clone())
+    }
+
+    /// Whether [`Self::poll_lookup`] has a name.
+    pub fn has_lookups(&self) -> bool {
+        self.contacts.iter().any(|contact| contact.lookup == Lookup::Queued)
+    }
+
+    /// Handles the outcome of a look-up, and joins through new addresses. The node's advertised address is skipped. The
+    /// driver removes any other address that leads to this member.
+    pub fn handle_resolved(&mut self, node: &mut Node<P>, now: Instant, name: &str, found: Result<Vec<P>, String>) {
+        let Some(contact) = self.contacts.iter_mut().find(|contact| contact.name == name) else { return };
+        contact.lookup = Lookup::Idle;
+        match found {
+            Ok(found) => {
+                contact.take_addresses(node, now, found);
+                contact.join(node, now);
+            }
+            Err(error) => contact.error = Some((contact.error.as_ref().map_or(now, |(since, _)| *since), error)),
+        }
+        self.wake(node, now);
+    }
+
+    /// Follows the members at the contacts' addresses. Call it with every event of the node.
+    pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
+        if !matches!(event, Event::Members(_) | Event::Join { .. } | Event::ForeignKey { .. }) {
+            return;
+        }
+        for contact in &mut self.contacts {
+            match event {
+                Event::Members(changes) => {
+                    for member in changes {
+                        let is_down = member.change == MemberChange::Down && node.members().at(&member.addr).is_none();
+                        contact.saw(&member.addr, is_down.then_some(now));
+                    }
+                }
+                Event::Join { contact: addr, result: Ok(_) } => contact.saw(addr, None),
+                Event::ForeignKey { peer, .. } if contact.addresses().any(|at| at.addr == *peer) => {
+                    contact.foreign_key = true
+                }
+                _ => (),
+            }
+        }
+        self.wake(node, now);
+    }
+
+    /// Resolves names again, and asks one missing address in each `membership.reconnect_interval`.
+    pub fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
+        let alone = is_alone(node);
+        if self.lookup_at.take_if(|at| *at <= now).is_some() {
+            self.contacts.iter_mut().filter(|contact| alone || contact.is_missing()).for_each(Contact::look_up);
+            self.lookup_pause = (self.lookup_pause * 2).min(MAX_LOOKUP_PAUSE);
+        }
+        if self.retry_at.take_if(|at| *at <= now).is_some() {
+            self.contacts.iter_mut().for_each(|contact| contact.join(node, now));
+            // A node that is alone asks its contacts by itself.
+            if !alone {
+                self.retry(node, now);
+            }
+        }
+        self.wake(node, now);
+    }
+
+    /// The next time to call [`Self::handle_timeout`]. `None` while all contacts are members.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.lookup_at.into_iter().chain(self.retry_at).min()
+    }
+
+    /// The contacts that cannot be resolved, or have not answered within `membership.join_timeout` and since.
+    pub fn troubles(&self, node: &Node<P>, now: Instant) -> Vec<ContactTrouble> {
+        let (alone, stats) = (is_alone(node), node.stats());
+        let unread = [stats.dropped_checksum, stats.dropped_version, stats.dropped_unopened, stats.dropped_unsealed];
+        let trouble = |contact: &Contact<P>| {
+            let is_overdue = !contact.met && now >= contact.since + node.config().membership.join_timeout;
+            let (since, reason) = match &contact.error {
+                _ if !contact.is_missing() => return None,
+                Some((since, error)) => (*since, ContactFault::Unresolved(error.clone())),
+                None if !is_overdue => return None,
+                None if contact.addresses.is_none() => {
+                    (contact.since, ContactFault::Unresolved("the look-up of its name has not ended".into()))
+                }
+                None if contact.foreign_key => (contact.since, ContactFault::ForeignKey),
+                None if alone && unread != [0; 4] => (contact.since, ContactFault::Unreadable),
+                None if alone && node.keyring().is_some() => (contact.since, ContactFault::SilentSealed),
+                None => (contact.since, ContactFault::Silent),
+            };
+            Some(ContactTrouble { name: contact.name.clone(), since, reason, alone })
+        };
+        self.contacts.iter().filter_map(trouble).collect()
+    }
+
+    /// Asks the missing address whose pause has been over for longest.
+    fn retry(&mut self, node: &mut Node<P>, now: Instant) {
+        let is_due = |address: &&mut Address<P>| {
+            let pause = address.missing_since.map(|since| (now.since(since) / RETRY_SHARE).min(MAX_RETRY_PAUSE));
+            pause.is_some_and(|pause| now >= address.asked + pause)
+        };
+        let addresses = self.contacts.iter_mut().flat_map(|contact| contact.addresses.iter_mut().flatten());
+        if let Some(address) = addresses.filter(is_due).min_by_key(|address| address.asked) {
+            address.asked = now;
+            node.retry_join(now, &address.addr);
+        }
+    }
+
+    /// Starts the timers that have work, and stops the others.
+    fn wake(&mut self, node: &Node<P>, now: Instant) {
+        let alone = is_alone(node);
+        if self.contacts.iter().any(|contact| alone || contact.is_missing()) {
+            self.lookup_at.get_or_insert(now + self.lookup_pause);
+        } else {
+            (self.lookup_at, self.lookup_pause) = (None, FIRST_LOOKUP_PAUSE);
+        }
+        let lacks = self.contacts.iter().flat_map(Contact::addresses).any(|address| address.missing_since.is_some());
+        self.retry_at = lacks.then(|| self.retry_at.unwrap_or(now + node.config().membership.reconnect_interval));
+    }
+}
+
+impl<P: Peer> Contact<P> {
+    fn new(name: String, since: Instant) -> Self {
+        Self {
+            name,
+            since,
+            lookup: Lookup::Idle,
+            error: None,
+            addresses: None,
+            met: false,
+            given: false,
+            foreign_key: false,
+        }
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = &Address<P>> {
+        self.addresses.iter().flatten()
+    }
+
+    /// Whether the name is unresolved, or all its addresses are missing. A name of this member alone is not missing.
+    fn is_missing(&self) -> bool {
+        let missing = |all: &Vec<Address<P>>| !all.is_empty() && all.iter().all(|one| one.missing_since.is_some());
+        self.addresses.as_ref().is_none_or(missing)
+    }
+
+    fn look_up(&mut self) {
+        if self.lookup == Lookup::Idle {
+            self.lookup = Lookup::Queued;
+        }
+    }
+
+    /// Replaces the addresses. Those that stay keep their state.
+    fn take_addresses(&mut self, node: &Node<P>, now: Instant, mut found: Vec<P>) {
+        let members = node.members();
+        let me = members.get(node.identity().id).map(|me| me.addr);
+        found.retain(|addr| Some(addr) != me);
+        found.sort_unstable();
+        found.dedup();
+        found.truncate(MAX_ADDRESSES);
+        let mut addresses = self.addresses.take().unwrap_or_default();
+        addresses.retain(|address| found.contains(&address.addr));
+        found.retain(|addr| addresses.iter().all(|address| address.addr != *addr));
+        for addr in found {
+            let status =
+                members.at(&addr).or_else(|| members.iter().find(|row| *row.addr == addr)).map(|row| row.status);
+            self.met |= status.is_some();
+            let missing_since = status.is_none_or(|status| status == Status::Down).then_some(now);
+            addresses.push(Address { addr, given: false, missing_since, asked: now });
+        }
+        (self.addresses, self.error) = (Some(addresses), None);
+    }
+
+    /// Passes new addresses to the node, which takes a limited number at a time. A join merges clusters. So a name that
+    /// has led to this cluster once is not followed to a stranger, unless this member is alone.
+    fn join(&mut self, node: &mut Node<P>, now: Instant) {
+        let may_merge = !(self.met && self.given) || is_alone(node);
+        for address in self.addresses.iter_mut().flatten().filter(|address| may_merge && !address.given) {
+            address.given = node.join(now, address.addr.clone()).is_ok();
+            self.given |= address.given;
+        }
+    }
+
+    /// Notes a member at an address, and since when it is down, if it is.
+    fn saw(&mut self, addr: &P, down_since: Option<Instant>) {
+        if let Some(address) = self.addresses.iter_mut().flatten().find(|address| address.addr == *addr) {
+            address.missing_since = down_since;
+            self.met = true;
+        }
+    }
+}
+
+fn is_alone<P: Peer>(node: &Node<P>) -> bool {
+    node.members().live() <= 1
+}
