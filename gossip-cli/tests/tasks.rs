@@ -113,6 +113,16 @@ fn a_task_with_fewer_copies_than_promised_says_so() {
 }
 
 #[test]
+fn a_client_gets_the_result_at_the_agent_that_took_the_task_over() {
+    let site = Site::new();
+    let mut agents = start(&site, &["a", "b"]);
+    let id = agents[0].run(&["submit", "--can", "echo", "--text", "x"]).ok().stdout;
+    agents.remove(0).kill();
+    let _worker = agents[0].stream(&["work", "--can", "echo", "--", "cat"]);
+    assert_eq!(agents[0].run(&["task", "result", id.trim(), "--wait"]).ok().stdout, "x");
+}
+
+#[test]
 fn answers_fit_the_openapi_document() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);

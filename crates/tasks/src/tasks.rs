@@ -26,9 +26,9 @@ use crate::task::{MAX_PROGRESS, Permit, Record, Skill, Task, TaskId};
 use crate::wire::{Report, What};
 
 /// Port of the messages.
-pub(crate) const PORT: u8 = 3;
+pub(crate) const PORT: u8 = gossip_core::reserved::port::TASKS;
 /// Key of a worker's advert, in its own scope.
-pub(crate) const ADVERT: &[u8] = b"work";
+pub(crate) const ADVERT: &[u8] = gossip_core::reserved::key::WORK;
 
 /// The tasks that a member submits, keeps and runs: see the [crate documentation](crate).
 #[derive(Debug)]

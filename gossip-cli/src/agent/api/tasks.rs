@@ -172,7 +172,7 @@ pub(super) async fn show(state: &State, query: Option<&str>) -> Result<Answer, A
 /// Streams the states of a task until it has ended.
 pub(super) async fn watch(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
     let query = Query::parse(query, &["task"])?;
-    let (desk, text) = (state.tasks.clone(), query.required("task")?);
+    let (desk, me, text) = (state.tasks.clone(), state.me, query.required("task")?);
     let id = find(&desk, text)?;
     let mut changes = desk.watch(id);
     let mut is_elsewhere = fetch(&desk, id).await;
@@ -182,7 +182,8 @@ pub(super) async fn watch(state: &State, query: Option<&str>) -> Result<Answer, 
         while to.send(line(&last)).await.is_ok() && matches!(last["state"].as_str(), Some("waiting" | "running")) {
             last = loop {
                 tokio::select! {
-                    () = tokio::time::sleep(REFRESH), if is_elsewhere => (),
+                    // Only the origin of a task has news of it. An agent that has taken the task over has none.
+                    () = tokio::time::sleep(REFRESH), if is_elsewhere || id.origin.id != me => (),
                     () = changes.changed(), if !is_elsewhere => (),
                     () = to.closed() => return,
                 }
