@@ -39,10 +39,13 @@ impl<M: Machine> Committee<M> {
             self.announce();
         }
         self.drop_outdated();
-        let others = self.sources();
+        let mut others = self.sources();
         if self.is_outdated() {
             self.beat_at = now + BEAT / 4;
-            return self.send(others, &Message::Need(self.next()));
+            return self.send(others, &self.missing());
+        }
+        if self.consensus.is_none() && others.iter().any(|id| !self.down.contains(id)) {
+            others.retain(|id| !self.down.contains(id));
         }
         if others.is_empty() {
             if self.consensus.is_none() {
@@ -61,19 +64,22 @@ impl<M: Machine> Committee<M> {
             self.beat_at = Instant::FAR_FUTURE;
             return;
         }
-        if now.since(self.heard_at) > 2 * BEAT {
+        if now.since(self.heard_at) > 2 * BEAT || self.is_late(now) {
             self.turn += 1;
             self.incoming = None;
         }
         if self.state.is_none() {
             self.beat_at = now + BEAT / 4;
         }
-        let source = others[self.turn % others.len()];
-        let message = match &self.incoming {
+        self.send([others[self.turn % others.len()]], &self.missing());
+    }
+
+    /// The request for what this member needs next.
+    fn missing(&self) -> Message {
+        match &self.incoming {
             Some(incoming) => Message::NeedPart { height: incoming.height, part: incoming.missing },
             None => Message::Need(self.next()),
-        };
-        self.send([source], &message);
+        }
     }
 
     /// Asks a member for decisions that it seems to know.

@@ -361,13 +361,16 @@ impl<M: Machine> Committee<M> {
         } else {
             self.ask_at = now + ASK_AGAIN;
             self.ask_seats(now, &self.others(), true);
-            let is_late = self.waiting_since.is_some_and(|since| now.since(since) >= ASK_AGAIN);
-            if is_late && self.consensus.is_none() && self.incoming.is_none() {
-                // The seat that sends this member the decisions may have failed, and a lease cannot wait for a beat.
-                self.turn += 1;
+            if self.consensus.is_none() && self.is_late(now) {
                 self.beat_at = now;
             }
         }
+    }
+
+    /// Whether an answer is overdue. The seat that sends this member the decisions may have failed, and a lease cannot wait
+    /// for several beats.
+    pub(crate) fn is_late(&self, now: Instant) -> bool {
+        self.incoming.is_none() && self.waiting_since.is_some_and(|since| now.since(since) >= ASK_AGAIN)
     }
 
     /// Handles messages whose height has come, and begins a decision if there is a reason.

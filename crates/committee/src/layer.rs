@@ -105,11 +105,9 @@ impl<M: Machine> Committee<M> {
     /// Sends and reports what may leave, and brings the cluster's notice up to date.
     pub(crate) fn finish<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.note_mode(node, now);
-        if self.consensus.is_some() {
-            let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);
-            self.down = self.others().into_iter().filter(|id| !is_up(id)).collect();
-            self.note_down();
-        }
+        let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);
+        self.down = self.sources().into_iter().filter(|id| !is_up(id)).collect();
+        self.note_down();
         self.settle(now);
         let is_waiting = !self.own.is_empty() || self.consensus.as_ref().is_some_and(Consensus::is_started);
         self.waiting_since = is_waiting.then(|| self.waiting_since.unwrap_or(now));

@@ -24,13 +24,19 @@ fn a_member_that_was_away_finds_the_seats_that_replaced_all_it_knew() {
         world.run(2 * SECOND);
         world.write(2, 2 * SECOND);
         world.apart.borrow_mut().insert(2);
+        world.ask(2);
         world.set_members(0, &[1]);
         world.wait_for_votes(&[1]);
         world.run(10 * SECOND);
         world.crash(0);
         world.crash(3);
         world.apart.borrow_mut().clear();
-        world.write(2, 60 * SECOND);
+        let new = world.lab.id(1).to_string();
+        world.wait(60 * SECOND, |world| {
+            let notice = world.with(2, |_, node, _| node.kv().get(Scope::Shared, KEY).unwrap().value.to_vec());
+            String::from_utf8(notice).unwrap().contains(&new)
+        });
+        world.write(2, 8 * SECOND);
     }
 }
 
