@@ -30,7 +30,7 @@ use crate::state::{self, Answer, MAX_SEATS, Seat, State};
 use crate::transfer::{Incoming, Outgoing};
 
 /// Port of the committee's direct messages.
-pub const PORT: u8 = 4;
+pub const PORT: u8 = gossip_core::reserved::port::COMMITTEE;
 /// Maximum length of a command. Those over about 800 bytes need a stream lane at all seats.
 pub const MAX_COMMAND: usize = 16 << 10;
 
@@ -280,7 +280,7 @@ impl<M: Machine> Committee<M> {
         let founder = Seat { id: self.me, born: me.generation };
         let (high, low) = self.me.as_bytes().split_at(8);
         let half = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
-        let committee = half(high) ^ half(low).rotate_left(32) ^ me.generation ^ self.founding.attempts << 48;
+        let committee = half(high) ^ half(low).rotate_left(32) ^ me.generation ^ (self.founding.attempts << 48);
         self.state = Some(State::found(committee, faults, founder, members.to_vec()));
         self.born = Some(founder.born);
         (self.decided_at, self.clock_at) = (now, now);

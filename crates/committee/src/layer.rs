@@ -35,7 +35,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                     }
                     (Some(0), from) => match Note::read(&mut reader) {
                         Some(Note::Rival(other)) if other != self.name() && self.has_vote() => {
-                            self.meet_rival(now, from)
+                            self.meet_rival(now, from);
                         }
                         Some(note) => self.handle_note(node, now, from, note),
                         None => {}

@@ -10,7 +10,7 @@ use crate::signing::Faults;
 use crate::state::State;
 
 /// The shared key.
-pub const KEY: &[u8] = b"_committee";
+pub const KEY: &[u8] = gossip_core::reserved::key::COMMITTEE;
 
 /// The public facts about the committee, which all members of the cluster know.
 #[derive(Clone, Debug, PartialEq, Eq)]

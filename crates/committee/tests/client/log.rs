@@ -11,7 +11,7 @@ fn a_refused_write_is_repeated_and_the_member_goes_on_voting() {
     world.full.insert(1);
     let ticket = world.ask(0);
     world.run(6 * SECOND);
-    assert!(world.outcomes.get(&(0, ticket)).is_none(), "a vote left before it was on disk");
+    assert!(!world.outcomes.contains_key(&(0, ticket)), "a vote left before it was on disk");
     assert!(matches!(world.troubles(0)[..], [Trouble::Stalled { .. }]));
     assert!(matches!(world.troubles(1)[..], [Trouble::LogRefused { .. }]));
     world.full.clear();
