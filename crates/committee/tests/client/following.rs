@@ -61,7 +61,7 @@ fn a_new_committee_is_founded_after_the_majority_is_gone_for_good() {
         world.wait_for_votes(&[0, 3, 4]);
         world.run(2 * SECOND);
         assert_eq!(world.held(5, old), Held::Ended);
-        let new = world.claim(5, "door");
+        let new = world.claim(5, "gate");
         assert!(world.holds(5, new));
         world.wait_for_health(5 * SECOND);
     }

@@ -6,4 +6,5 @@ mod leases;
 mod log;
 mod mode;
 mod restart;
+mod storm;
 mod world;

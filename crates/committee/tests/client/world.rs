@@ -23,7 +23,11 @@ pub(crate) struct World {
     pub(crate) full: BTreeSet<usize>,
     pub(crate) outcomes: BTreeMap<(usize, Ticket), Outcome>,
     /// The locks of the claims that are not released.
-    claims: BTreeMap<(usize, u64), &'static str>,
+    pub(crate) claims: BTreeMap<(usize, u64), &'static str>,
+    /// The end of the lease of each lock whose holder has crashed.
+    orphans: BTreeMap<&'static str, Instant>,
+    /// The last token of each lock.
+    tokens: BTreeMap<&'static str, u64>,
     starts: u64,
 }
 
@@ -33,8 +37,8 @@ impl World {
         let (mut lab, apart) = (Lab::new(seed), Rc::new(RefCell::new(BTreeSet::new())));
         let sides = Rc::clone(&apart);
         lab.network.reaches = Box::new(move |from, to| sides.borrow().contains(&from) == sides.borrow().contains(&to));
-        let (logs, outcomes, claims) = Default::default();
-        let mut world = Self { lab, apart, logs, full: BTreeSet::new(), outcomes, claims, starts: 0 };
+        let (logs, outcomes, claims, orphans, tokens) = Default::default();
+        let mut world = Self { lab, apart, logs, full: BTreeSet::new(), outcomes, claims, orphans, tokens, starts: 0 };
         (0..members).for_each(|member| world.start(member));
         world.run(3 * SECOND);
         world
@@ -54,13 +58,24 @@ impl World {
     pub(crate) fn start(&mut self, member: usize) {
         self.crash(member);
         self.starts += 1;
-        let (contact, now, log) = (self.lab.running().first().copied(), self.lab.now(), self.logs.get(&member));
+        let (running, now, log) = (self.lab.running(), self.lab.now(), self.logs.get(&member));
+        let contact = running.first().copied();
         self.lab.start(member, self.starts, Config::lan(), contact, |node| {
             Client::open(node, now, log.map(Vec::as_slice), log.map_or(0, Vec::len), None)
         });
+        // The first contact may be beyond a split.
+        for other in running.into_iter().skip(1).filter(|_| !self.apart.borrow().is_empty()) {
+            self.lab.with(member, |_, node, now| node.join(now, other as u64).unwrap());
+        }
     }
 
     pub(crate) fn crash(&mut self, member: usize) {
+        for ((holder, number), lock) in self.claims.clone() {
+            if holder == member && self.holds(member, number) {
+                let until = self.with(member, |client, _, _| client.valid_until());
+                self.orphans.extend(until.map(|until| (lock, until)));
+            }
+        }
         self.lab.crash(member);
         self.outcomes.retain(|(other, _), _| *other != member);
         self.claims.retain(|(other, _), _| *other != member);
@@ -96,12 +111,21 @@ impl World {
         self.outcomes[&(member, ticket)].clone()
     }
 
+    pub(crate) fn ask_for_lock(&mut self, member: usize, lock: &'static str) -> Result<(u64, Ticket), Refused> {
+        let name = Name { kind: Kind::Lock, text: lock.into() };
+        let (number, ticket) = self.with(member, |client, node, now| client.claim(node, now, name, String::new()))?;
+        self.claims.insert((member, number), lock);
+        Ok((number, ticket))
+    }
+
+    pub(crate) fn release(&mut self, member: usize, number: u64) {
+        self.claims.remove(&(member, number));
+        self.with(member, |client, node, now| client.release(node, now, number));
+    }
+
     /// Claims a lock, and waits until the claim has its place.
     pub(crate) fn claim(&mut self, member: usize, lock: &'static str) -> u64 {
-        let name = Name { kind: Kind::Lock, text: lock.into() };
-        let claimed = self.with(member, |client, node, now| client.claim(node, now, name, String::new()));
-        let (number, ticket) = claimed.unwrap();
-        self.claims.insert((member, number), lock);
+        let (number, ticket) = self.ask_for_lock(member, lock).unwrap();
         let outcome = self.outcome(member, ticket, 2 * SECOND);
         assert!(matches!(outcome, Ok(Some(Answer::Machine(Reply::Done(_))))), "{member}: {outcome:?}");
         number
@@ -151,7 +175,7 @@ impl World {
                 match news {
                     ClientNews::Answer { ticket, answer } => _ = self.outcomes.insert((member, ticket), Ok(answer)),
                     ClientNews::Refused { ticket, why } => _ = self.outcomes.insert((member, ticket), Err(why)),
-                    ClientNews::Claim { .. } => self.check_holders(),
+                    ClientNews::Claim { number, held: Held::Granted(token) } => self.granted(member, number, token),
                     _ => {}
                 }
             }
@@ -169,10 +193,12 @@ impl World {
         }
     }
 
-    fn check_holders(&mut self) {
-        let mut held = BTreeSet::new();
-        for ((member, number), lock) in self.claims.clone() {
-            assert!(!self.holds(member, number) || held.insert(lock), "{lock} has two holders");
+    fn granted(&mut self, member: usize, number: u64, token: u64) {
+        let Some(&lock) = self.claims.get(&(member, number)) else { return };
+        for ((other, claim), _) in self.claims.clone().into_iter().filter(|(_, other)| *other == lock) {
+            assert!((other, claim) == (member, number) || !self.holds(other, claim), "{lock} has two holders");
         }
+        assert!(self.orphans.get(lock).is_none_or(|until| *until <= self.lab.now()), "{lock} has passed on early");
+        assert!(self.tokens.insert(lock, token) < Some(token), "the token of {lock} has not risen");
     }
 }

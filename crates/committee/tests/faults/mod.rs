@@ -1,7 +1,7 @@
 //! Committees under faults. `COMMITTEE_SEEDS=1000 cargo test --release -p gossip-committee --test committee faults` runs a thousand
 //! seeds of each test; by default there are a few.
 
-mod cluster;
+pub(crate) mod cluster;
 mod figures;
 mod key_pair;
 mod storm;
@@ -39,6 +39,13 @@ fn crashes_splits_and_losses_change_no_decision() {
 fn members_that_lose_their_logs_never_vote_twice() {
     for seed in seeds(4) {
         storm(seed, [3, 5][seed as usize % 2], Faults { disks: true, ..Faults::default() });
+    }
+}
+
+#[test]
+fn members_that_sign_decide_again_after_restarts() {
+    for seed in seeds(1) {
+        storm(seed, 4, Faults { signed: true, ..Faults::default() });
     }
 }
 

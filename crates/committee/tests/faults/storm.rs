@@ -13,6 +13,8 @@ pub(crate) struct Faults {
     pub(crate) disks: bool,
     /// Three to five of the members have seats, and not the same for long.
     pub(crate) roster: bool,
+    /// The committee tolerates liars, so its members sign.
+    pub(crate) signed: bool,
 }
 
 const ASK: u64 = 1;
@@ -22,7 +24,8 @@ const HEAL: u64 = 3;
 /// Runs a storm. Returns how long it took until a new command had reached everybody.
 pub(crate) fn storm(seed: u64, members: usize, faults: Faults) -> Duration {
     println!("seed {seed}");
-    let mut cluster = Cluster::new(seed, members, if faults.roster { 3 } else { members });
+    let tolerated = if faults.signed { gossip_committee::Faults::Lies } else { gossip_committee::Faults::Crashes };
+    let mut cluster = Cluster::with_faults(seed, members, if faults.roster { 3 } else { members }, tolerated);
     cluster.lab.after(Duration::from_secs(20), HEAL);
     cluster.lab.after(Duration::from_millis(50), ASK);
     cluster.lab.after(Duration::from_millis(500), FAULT);
