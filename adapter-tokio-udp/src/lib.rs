@@ -9,7 +9,7 @@ mod runtime;
 use std::io;
 use std::net::SocketAddr;
 
-pub use gossip_udp::{BindError, Events, Handle, JoinFailure, Options, StreamOptions, TransportStats, UdpNode};
+pub use gossip_udp::{BindError, Bound, Events, Handle, JoinFailure, Options, StreamOptions, TransportStats, UdpNode};
 
 use crate::runtime::Tokio;
 
@@ -24,8 +24,19 @@ pub async fn bind(addr: SocketAddr, options: Options) -> Result<UdpNode, BindErr
 
 /// Not `async`, because an `async fn` is compiled in the crate that awaits it.
 fn start(addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
-    let runtime = tokio::runtime::Handle::try_current().map_err(|_| BindError::NoRuntime {
+    gossip_udp::bind(&runtime()?, addr, options)
+}
+
+/// Opens the sockets as [`bind`] does, for a node that the application creates itself. Must be called inside a runtime.
+///
+/// # Errors
+/// See [`BindError`].
+pub fn open(addr: SocketAddr, options: &Options) -> Result<Bound, BindError> {
+    Bound::open(&runtime()?, addr, options)
+}
+
+fn runtime() -> Result<Tokio, BindError> {
+    tokio::runtime::Handle::try_current().map(Tokio).map_err(|_| BindError::NoRuntime {
         source: io::Error::other("`bind` must be called inside a tokio runtime with I/O and time enabled"),
-    })?;
-    gossip_udp::bind(&Tokio(runtime), addr, options)
+    })
 }

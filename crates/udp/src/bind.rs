@@ -1,8 +1,8 @@
 //! Starts a node from its options.
 
-use std::io;
 use std::net::SocketAddr;
 use std::time::Instant;
+use std::{fmt, io};
 
 use gossip_core::{Clock, Instant as Moment, Node};
 use gossip_handle::{Driver, Handle};
@@ -31,51 +31,102 @@ const START: Moment = Moment::from_micros(6_554_000_000);
 /// # Errors
 /// See [`BindError`]. Nothing is started then.
 pub fn bind<R: Runtime>(runtime: &R, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
-    let bind = canonical(addr);
-    options.config.validate().map_err(BindError::Config)?;
-    check_advertise(bind, options.advertise)?;
-
-    let scope = Scope::of([addr].into_iter().chain(options.advertise), options.scope_id);
-    let max_frame = options.config.transport.stream;
-    let (socket, listener) = open(runtime, bind, scope, options.socket_buffer, max_frame.is_some())?;
-    let refused = |source| BindError::Socket { bind, source };
-    let local_addr = socket.local_addr().map_err(refused)?;
-    let sockets = Sockets::new(socket, options.shards, |addr| {
-        Socket::open(addr, scope, options.socket_buffer, true, |socket| runtime.datagrams(socket))
-    });
-    let sockets = sockets.map_err(refused)?;
-    let advertised = advertised(local_addr, options.advertise);
-
-    let leave_timeout = options.config.membership.leave_timeout;
-    let datagram_mtu = options.config.transport.datagram_mtu;
-    let stream_options = options.stream.clone();
-    let (driver, handle) = start_node(options, advertised)?;
-    let (streams, lane) = listener
-        .zip(max_frame)
-        .map(|(listener, max_frame)| {
-            let setup = stream::Setup { options: stream_options, max_frame, bound: bind, advertised, scope };
-            Streams::start(runtime, setup, listener, handle.clone(), driver.transport())
-        })
-        .unzip();
-    let task = Running::start(runtime, task::run(runtime.clone(), driver, sockets, streams, datagram_mtu));
-    let timer = Box::new(runtime.timer(Instant::now()));
-    tracing::debug!(%local_addr, %advertised, "node started");
-    Ok(UdpNode::new(handle, scope.apply(local_addr), leave_timeout, timer, task, lane))
+    let bound = Bound::open(runtime, addr, &options)?;
+    let node = create_node(options, bound.advertised, bound.now())?;
+    Ok(bound.start(node, |_| ()).0)
 }
 
-/// Creates the node. Not generic, so that this crate compiles the code instead of each adapter.
-fn start_node(options: Options, advertised: SocketAddr) -> Result<(Driver<SocketAddr>, Handle<SocketAddr>), BindError> {
-    let clock = Clock::starting_at(START);
-    let mut node = Node::new(options.identity, advertised, options.config, options.seed, clock.now())
-        .map_err(BindError::Config)?;
+type Launch = Box<dyn FnOnce(Driver<SocketAddr>, Handle<SocketAddr>) -> UdpNode + Send>;
+
+/// Open sockets that wait for their node, for an application that creates the node itself. Nothing is read or sent yet.
+pub struct Bound {
+    advertised: SocketAddr,
+    clock: Clock,
+    launch: Launch,
+}
+
+impl Bound {
+    /// Opens the sockets as [`bind`] does. Identity, seed, snapshot and keyring of the options are not used.
+    ///
+    /// # Errors
+    /// See [`BindError`].
+    pub fn open<R: Runtime>(runtime: &R, addr: SocketAddr, options: &Options) -> Result<Self, BindError> {
+        let bind = canonical(addr);
+        options.config.validate().map_err(BindError::Config)?;
+        check_advertise(bind, options.advertise)?;
+
+        let scope = Scope::of([addr].into_iter().chain(options.advertise), options.scope_id);
+        let max_frame = options.config.transport.stream;
+        let (socket, listener) = open(runtime, bind, scope, options.socket_buffer, max_frame.is_some())?;
+        let refused = |source| BindError::Socket { bind, source };
+        let local_addr = socket.local_addr().map_err(refused)?;
+        let sockets = Sockets::new(socket, options.shards, |addr| {
+            Socket::open(addr, scope, options.socket_buffer, true, |socket| runtime.datagrams(socket))
+        });
+        let sockets = sockets.map_err(refused)?;
+        let advertised = advertised(local_addr, options.advertise);
+
+        let leave_timeout = options.config.membership.leave_timeout;
+        let datagram_mtu = options.config.transport.datagram_mtu;
+        let (runtime, stream_options) = (runtime.clone(), options.stream.clone());
+        let launch: Launch = Box::new(move |driver, handle| {
+            let (streams, lane) = listener
+                .zip(max_frame)
+                .map(|(listener, max_frame)| {
+                    let setup = stream::Setup { options: stream_options, max_frame, bound: bind, advertised, scope };
+                    Streams::start(&runtime, setup, listener, handle.clone(), driver.transport())
+                })
+                .unzip();
+            let task = Running::start(&runtime, task::run(runtime.clone(), driver, sockets, streams, datagram_mtu));
+            let timer = Box::new(runtime.timer(Instant::now()));
+            tracing::debug!(%local_addr, %advertised, "node started");
+            UdpNode::new(handle, scope.apply(local_addr), leave_timeout, timer, task, lane)
+        });
+        Ok(Self { advertised, clock: Clock::starting_at(START), launch })
+    }
+
+    /// The address with which to create the node.
+    pub fn advertised(&self) -> SocketAddr {
+        self.advertised
+    }
+
+    /// The time with which to create the node.
+    pub fn now(&self) -> Moment {
+        self.clock.now()
+    }
+
+    /// Runs a node that has the configuration of the options. `prepare` is called before the first packet, for example to
+    /// [attach](Handle::attach) a layer.
+    pub fn start<T>(self, node: Node<SocketAddr>, prepare: impl FnOnce(&Handle<SocketAddr>) -> T) -> (UdpNode, T) {
+        let (driver, handle) = drive(node, self.clock);
+        let prepared = prepare(&handle);
+        ((self.launch)(driver, handle), prepared)
+    }
+}
+
+impl fmt::Debug for Bound {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Bound").field("advertised", &self.advertised).finish_non_exhaustive()
+    }
+}
+
+/// Not generic and never inlined, so that this crate compiles the protocols instead of each adapter and application.
+#[inline(never)]
+fn drive(node: Node<SocketAddr>, clock: Clock) -> (Driver<SocketAddr>, Handle<SocketAddr>) {
+    Driver::new(node, clock)
+}
+
+fn create_node(options: Options, advertised: SocketAddr, now: Moment) -> Result<Node<SocketAddr>, BindError> {
+    let mut node =
+        Node::new(options.identity, advertised, options.config, options.seed, now).map_err(BindError::Config)?;
     #[cfg(feature = "sealed")]
     if let Some(keyring) = options.keyring {
-        node.set_keyring(clock.now(), keyring);
+        node.set_keyring(now, keyring);
     }
     if let Some(snapshot) = &options.snapshot {
-        node.restore(clock.now(), snapshot).map_err(BindError::Snapshot)?;
+        node.restore(now, snapshot).map_err(BindError::Snapshot)?;
     }
-    Ok(Driver::new(node, clock))
+    Ok(node)
 }
 
 type Opened<R> = (Socket<<R as Runtime>::Datagrams>, Option<<R as Runtime>::Listener>);

@@ -56,7 +56,7 @@ mod socket;
 mod stream;
 mod task;
 
-pub use bind::bind;
+pub use bind::{Bound, bind};
 pub use error::BindError;
 pub use gossip_handle::{Events, Handle, JoinFailure, TransportStats};
 pub use node::UdpNode;
