@@ -1,5 +1,10 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
+mod support;
+
 mod contacts;
+mod disk;
+mod growth;
+mod health;
 mod queries;
 mod reachability;

@@ -198,6 +198,11 @@ impl Tasks {
         self.advertise(node, now)
     }
 
+    /// The numbers of the seats.
+    pub fn seats(&self) -> impl Iterator<Item = u64> {
+        self.crew.seats.keys().copied()
+    }
+
     /// Removes a seat. The tasks that it runs are lost with it, and start elsewhere if they may.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use gossip_core::broadcast::{Message, MessageId};
 use gossip_core::kv::KvEvent;
-use gossip_core::{Event, JoinError, MemberChange, MemberEvent, NodeId};
+use gossip_core::{Event, JoinError, MemberChange, MemberEvent, NodeId, reserved};
 use gossip_handle::{Events, Handle};
 use serde_json::{Value, json};
 use tokio::sync::broadcast::error::RecvError;
@@ -18,7 +18,6 @@ use super::backlog::Backlog;
 use super::keyname::Shown;
 use super::line::{Line, key_line, message_id, message_line};
 use super::past::{Past, Recent};
-use super::topics;
 use crate::event_kind::EventKind;
 use crate::profile::Profile;
 
@@ -156,7 +155,7 @@ impl Subscription {
             Event::Members(changes) => self.members(changes),
             Event::Kv(change) => vec![line(self.key(change))],
             // Agents use reserved topics among themselves. Users do not see those messages.
-            Event::Broadcast(message) if topics::is_reserved(message.topic()) => Vec::new(),
+            Event::Broadcast(message) if message.topic().starts_with(reserved::topic::PREFIX) => Vec::new(),
             Event::Broadcast(message) => self.message(message),
             Event::Join { contact, result } => vec![line(join(*contact, *result))],
             Event::Lagged(missed) => vec![lagged(*missed)],

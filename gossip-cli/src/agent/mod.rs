@@ -18,20 +18,18 @@ mod keyname;
 mod line;
 mod logs;
 mod mail;
+mod member;
 mod past;
 mod query;
 mod reach;
 mod reload;
 mod remind;
 mod repeats;
-mod saver;
-mod seek;
 mod settings;
 mod setup;
 mod signals;
 mod stored;
 mod tasks;
-mod topics;
 mod watch;
 
 use std::path::PathBuf;
@@ -47,6 +45,7 @@ use crate::exit::Failure;
 use crate::{output, socket};
 use api::State;
 use feed::Feed;
+use member::Pump;
 use past::Past;
 use reload::Reloader;
 use settings::Settings;
@@ -70,37 +69,25 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
         Some(addr) => Some(addr.bind().await?),
         None => None,
     };
-    let (node, opened) = setup.start(&args, &settings).await?;
+    let (node, member, name) = setup.start(&args, &settings)?;
 
-    let (saver, saving) = match opened.disk {
-        Some((dir, journal)) => {
-            let (saver, task) = saver::spawn(node.handle().clone(), dir, journal, opened.name.clone());
-            (Some(saver), Some(task))
-        }
-        None => (None, None),
-    };
     let past = Arc::new(Past::new(node.handle().clone(), args.data_dir.as_deref())?);
     let mut watching = watch::spawn(node.handle(), Arc::clone(&past));
     let (history, on_history) = (settings.file.agent.watch_history, settings.file.agent.on_event_history);
     let feed = Feed::new(node.handle(), Arc::clone(&past));
     let paths = api::Paths { socket, data_dir: args.data_dir.clone() };
-    let state = State::new(&node, feed, opened.name, paths, saver, history);
-    args.data_dir.iter().try_for_each(|folder| state.tasks.keep_in(folder))?;
-    if let Some(key) = setup.key_pair() {
-        state.committee.set_key_pair(key);
-    }
-    let state = Arc::new(state);
+    let state = Arc::new(State::new(&node, feed, name, paths, member, history));
     let mut reloader = Reloader::start(args, Arc::clone(&state), settings, log, http);
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
     let handlers = hooks::spawn(state.feed.subscribe(on_history), reloader.hooks(), context, Arc::clone(&state.hooks));
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
-    let answering = query::spawn(Arc::clone(&state.queries), past, reloader.hooks(), context);
+    let queries = query::Handlers::new(Arc::clone(&state.queries), past, reloader.hooks(), context);
     let server = listener.serve(Arc::clone(&state));
     if let Err(failure) = announce(&state, &node, json) {
         tracing::warn!("the agent is ready, but could not announce it: {}", failure.message);
     }
     remind::spawn(node.handle().clone());
-    seek::spawn(node.handle().clone(), setup.own_address(&node), reloader.contacts());
+    let pump = Pump::spawn(node.handle(), &state, queries, setup.own_address(&node));
 
     let outcome = loop {
         tokio::select! {
@@ -121,7 +108,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
         }
     };
     tokio::select! {
-        () = stop(node, server, reloader, [handlers, answering], state, saving) => outcome,
+        () = stop(node, server, reloader, handlers, &state, pump) => outcome,
         name = signals.recv() => Err(Failure::failed(format!("received {name} again: stopped without leaving the cluster"))),
     }
 }
@@ -151,28 +138,22 @@ async fn stop(
     node: UdpNode,
     server: api::Server,
     reloader: Reloader,
-    handlers: [JoinHandle<()>; 2],
-    state: Arc<State>,
-    saving: Option<JoinHandle<()>>,
+    handlers: JoinHandle<()>,
+    state: &State,
+    pump: Pump,
 ) {
-    state.tasks.leave().await;
+    state.member.hand_over().await;
     let limit = node.handle().with(|node, _| node.config().membership.leave_timeout) + LEAVE_GRACE;
     if tokio::time::timeout(limit, node.shutdown()).await.is_err() {
         tracing::warn!("leaving took longer than {limit:?}: other members will see a failure");
     }
-    // The handler tasks end soon after the node, at the latest at their own time limit.
-    for task in handlers {
-        if let Err(error) = task.await {
-            tracing::error!("the task that runs handlers failed: {error}");
-        }
+    // Locks are not released from here on, so that their commands get their time to stop.
+    state.committee.close();
+    // The task of the handlers ends soon after the node, at the latest at their time limit.
+    if let Err(error) = handlers.await {
+        tracing::error!("the task that runs handlers failed: {error}");
     }
     reloader.stop().await;
     server.stop().await;
-    // The state holds the last handle of the saver. Once it is dropped, the saver writes for the last time and ends.
-    drop(state);
-    if let Some(saving) = saving
-        && let Err(error) = saving.await
-    {
-        tracing::error!("the task that writes the data folder failed: {error}");
-    }
+    pump.stop().await;
 }

@@ -1,25 +1,23 @@
 //! Queries of this agent: clients wait for replies, and handlers run for questions.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::{Instant, Node};
-use gossip_handle::{Attached, Handle};
 use gossip_member::query::{self, AskError, Dropped, Limits, News, Query, Question};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 
 use super::hooks::{Context, Counts, Hooks, Job, Outcome, check_name};
+use super::member::MemberHandle;
 use super::past::Past;
 use crate::exit::Failure;
-use crate::task;
 
 /// The queries that this agent asks and answers.
 pub(super) struct Queries {
-    layer: Attached<SocketAddr, query::Queries>,
+    member: MemberHandle,
     /// Clients that wait for replies. Each gets at most two from a member.
     clients: Mutex<HashMap<u64, mpsc::UnboundedSender<News>>>,
     handlers: Counts,
@@ -42,20 +40,13 @@ impl Drop for Asked {
     }
 }
 
-/// Returns a random number.
-pub(super) fn seed() -> u64 {
-    RandomState::new().hash_one(())
-}
-
 impl Queries {
-    /// Attaches the protocol to a node.
-    pub(super) fn attach(handle: &Handle<SocketAddr>) -> Arc<Self> {
-        let layer = handle.attach(query::Queries::new(seed())).expect("nothing else uses the port");
-        Arc::new(Self { layer, clients: Mutex::default(), handlers: Counts::default() })
+    pub(super) fn new(member: MemberHandle) -> Arc<Self> {
+        Arc::new(Self { member, clients: Mutex::default(), handlers: Counts::default() })
     }
 
     fn with<R>(&self, f: impl FnOnce(&mut query::Queries, &mut Node<SocketAddr>, Instant) -> R) -> R {
-        self.layer.with(f)
+        self.member.with(|services, node, now| f(services.queries(), node, now))
     }
 
     /// Checks a query and sends it to all members.
@@ -92,26 +83,8 @@ impl Queries {
     }
 }
 
-/// Starts the task that passes replies to clients and runs handlers. It ends with the node.
-pub(super) fn spawn(
-    queries: Arc<Queries>,
-    past: Arc<Past>,
-    hooks: watch::Receiver<Hooks>,
-    context: Context,
-) -> JoinHandle<()> {
-    let mut pump = Pump { queries, past, hooks, context: Arc::new(context), running: JoinSet::new() };
-    task::spawn(async move {
-        while pump.queries.layer.news().await {
-            while let Some(news) = pump.queries.with(|queries, _, _| queries.poll_news()) {
-                pump.handle(news);
-            }
-        }
-        // Dropping the running handlers kills them. Nobody could receive their answers.
-        pump.queries.clients().clear();
-    })
-}
-
-struct Pump {
+/// Passes replies to clients, and runs the handlers of questions.
+pub(super) struct Handlers {
     queries: Arc<Queries>,
     past: Arc<Past>,
     hooks: watch::Receiver<Hooks>,
@@ -119,8 +92,18 @@ struct Pump {
     running: JoinSet<()>,
 }
 
-impl Pump {
-    fn handle(&mut self, news: News) {
+impl Handlers {
+    pub(super) fn new(queries: Arc<Queries>, past: Arc<Past>, hooks: watch::Receiver<Hooks>, context: Context) -> Self {
+        Self { queries, past, hooks, context: Arc::new(context), running: JoinSet::new() }
+    }
+
+    /// Ends all waiting, and kills the running handlers. Nobody could receive their answers.
+    pub(super) fn close(&mut self) {
+        self.running.abort_all();
+        self.queries.clients().clear();
+    }
+
+    pub(super) fn deliver(&mut self, news: News) {
         match news {
             News::Question(question) if question.message.as_ref().is_none_or(|message| self.past.is_news(message)) => {
                 self.offer(question);

@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::{Instant, Node};
-use gossip_handle::{Attached, Handle};
 use gossip_member::reach::{AskError, Findings, Reach};
 use tokio::sync::oneshot;
 
+use super::member::MemberHandle;
 use crate::exit::Failure;
-use crate::task;
 
 /// The reachability tests of this agent.
 pub(super) struct Tests {
-    layer: Attached<SocketAddr, Reach>,
+    member: MemberHandle,
     /// The client that waits, and its round.
     client: Mutex<Option<(u64, oneshot::Sender<Findings>)>>,
 }
@@ -30,28 +29,21 @@ impl Drop for Waiting<'_> {
 }
 
 impl Tests {
-    /// Attaches the protocol to a node.
-    pub(super) fn spawn(handle: &Handle<SocketAddr>) -> Arc<Self> {
-        let layer = handle.attach(Reach::new(super::query::seed())).expect("nothing else uses the port");
-        let tests = Arc::new(Self { layer, client: Mutex::default() });
-        let pump = Arc::clone(&tests);
-        task::spawn(async move {
-            while pump.layer.news().await {
-                if let Some((round, findings)) = pump.with(|reach, _, _| reach.poll_news()) {
-                    pump.deliver(round, findings);
-                }
-            }
-            pump.client().take();
-        });
-        tests
+    pub(super) fn new(member: MemberHandle) -> Arc<Self> {
+        Arc::new(Self { member, client: Mutex::default() })
+    }
+
+    /// Ends the waiting of a client.
+    pub(super) fn close(&self) {
+        self.client().take();
     }
 
     fn with<R>(&self, f: impl FnOnce(&mut Reach, &mut Node<SocketAddr>, Instant) -> R) -> R {
-        self.layer.with(f)
+        self.member.with(|services, node, now| f(services.reach(), node, now))
     }
 
     /// Passes findings to the client that waits for them.
-    fn deliver(&self, round: u64, findings: Findings) {
+    pub(super) fn deliver(&self, round: u64, findings: Findings) {
         // A client that is gone needs no findings.
         _ = self.client().take_if(|(waits_for, _)| *waits_for == round).map(|(_, to)| to.send(findings));
     }

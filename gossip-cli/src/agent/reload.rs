@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::api::{HttpListener, Server, State};
-use super::contact::Contact;
 use super::hooks::Hooks;
 use super::line::Line;
 use super::logs;
@@ -27,7 +26,6 @@ pub(super) struct Reloader {
     current: Settings,
     log: logs::Control,
     hooks: watch::Sender<Hooks>,
-    contacts: watch::Sender<Vec<Contact>>,
     http: Option<Server>,
 }
 
@@ -41,10 +39,8 @@ impl Reloader {
         http: Option<HttpListener>,
     ) -> Self {
         let hooks = watch::Sender::new(settings.hooks.clone());
-        let contacts = watch::Sender::new(settings.contacts.clone());
         state.set_config(settings.to_json());
-        state.tasks.with(|tasks, _, _| tasks.set_weights(settings.file.agent.task_weights));
-        let mut reloader = Self { args, state, current: settings, log, hooks, contacts, http: None };
+        let mut reloader = Self { args, state, current: settings, log, hooks, http: None };
         reloader.follow();
         reloader.serve(http);
         reloader
@@ -53,11 +49,6 @@ impl Reloader {
     /// The handlers and their limits, updated by each reload.
     pub(super) fn hooks(&self) -> watch::Receiver<Hooks> {
         self.hooks.subscribe()
-    }
-
-    /// The contacts to join through, updated by each reload.
-    pub(super) fn contacts(&self) -> watch::Receiver<Vec<Contact>> {
-        self.contacts.subscribe()
     }
 
     /// Reads the configuration again. The log, the event stream and the counters report the outcome.
@@ -119,9 +110,7 @@ impl Reloader {
         self.state.changes.set_max(new.file.agent.watch_history);
         self.state.tasks.with(|tasks, _, _| tasks.set_weights(new.file.agent.task_weights));
         self.hooks.send_replace(new.hooks.clone());
-        if new.contacts != self.current.contacts {
-            self.contacts.send_replace(new.contacts.clone());
-        }
+        self.state.member.with(|services, _, now| services.set_contacts(now, new.contact_names()));
         self.state.set_config(new.to_json());
         self.current = new;
         self.follow();

@@ -57,6 +57,11 @@ impl Settings {
         profile.encode(self.file.node.membership.max_metadata).map_err(profile::refused)
     }
 
+    /// The contacts as the member names them.
+    pub(super) fn contact_names(&self) -> Vec<String> {
+        self.contacts.iter().map(Contact::to_string).collect()
+    }
+
     /// The answer of `/v1/config`.
     pub(super) fn to_json(&self) -> Value {
         json!({ "config": self.file, "command_line": self.command_line })

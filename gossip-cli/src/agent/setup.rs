@@ -1,21 +1,22 @@
-//! Starts a node as the command line and the settings say.
+//! Starts the member as the command line and the settings say.
 
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use gossip_adapter_tokio_udp::{BindError, Options, UdpNode};
 use gossip_core::{Identity, KeyPair, Keyring, NodeId, Roster};
-use gossip_store::{DataDir, Journal, Log, Start};
+use gossip_member::{Member, OpenError};
+use gossip_store::DataDir;
 
 use super::address;
 use super::advertise::{self, Advertised};
 use super::contact::Contact;
-use super::seek::OwnAddress;
+use super::member::{Files, MemberHandle, OwnAddress};
 use super::settings::Settings;
-use super::{stored, topics};
+use super::stored;
 use crate::args::AgentArgs;
 use crate::exit::Failure;
-use crate::profile;
+use crate::profile::{self, Profile};
 use crate::{identity, keyring};
 
 /// The addresses to bind and to advertise, and the keyring, checked before anything is opened.
@@ -24,13 +25,6 @@ pub(super) struct Setup {
     advertise: Advertised,
     keyring: Option<Keyring>,
     signing: Option<(KeyPair, Roster)>,
-}
-
-/// Name and storage of a started member.
-pub(super) struct Opened {
-    pub(super) name: String,
-    /// The data folder and the journal of local writes; none without `--data-dir`.
-    pub(super) disk: Option<(DataDir, Journal)>,
 }
 
 impl Setup {
@@ -47,72 +41,46 @@ impl Setup {
         Ok(Self { bind, advertise, keyring, signing: identity::read(args)? })
     }
 
-    /// The key pair of this agent, if it has one.
-    pub(super) fn key_pair(&self) -> Option<KeyPair> {
-        self.signing.as_ref().map(|(key, _)| key.clone())
-    }
-
     /// The bound address of the started member, and whether its advertised address is a guess.
     pub(super) fn own_address(&self, node: &UdpNode) -> OwnAddress {
         OwnAddress { bound: node.local_addr(), guessed: self.advertise.guessed }
     }
 
-    /// Opens the data folder, the socket and the node on it.
-    pub(super) async fn start(&self, args: &AgentArgs, settings: &Settings) -> Result<(UdpNode, Opened), Failure> {
+    /// Opens the data folder and the socket, and starts the member on them. Returns its name, too.
+    pub(super) fn start(
+        &self,
+        args: &AgentArgs,
+        settings: &Settings,
+    ) -> Result<(UdpNode, MemberHandle, String), Failure> {
         let now_ms = unix_ms();
-        let disk = match &args.data_dir {
+        let (name, generation, disk) = match &args.data_dir {
             Some(folder) => {
-                Some(DataDir::open(folder, args.name.as_deref(), generated_name, now_ms).map_err(stored::failure)?)
+                let opened = DataDir::open(folder, args.name.as_deref(), generated_name, now_ms);
+                let (dir, start) = opened.map_err(stored::failure)?;
+                let (name, generation) = (start.name.clone(), start.identity.generation);
+                (name, generation, Some(Files::open(folder, dir, start).map_err(stored::failure)?))
             }
-            None => None,
+            None => (args.name.clone().unwrap_or_else(generated_name), now_ms, None),
         };
-        // The committee opens its log later, where it cannot refuse the start.
-        args.data_dir.as_deref().map(Log::open).transpose().map_err(stored::failure)?;
-        let (name, identity) = match &disk {
-            Some((_, start)) => (start.name.clone(), start.identity),
-            None => {
-                let name = args.name.clone().unwrap_or_else(generated_name);
-                let identity = Identity::new(NodeId::from_name(&name), now_ms);
-                (name, identity)
-            }
-        };
-        // The id of a member with a key pair follows from the key, not from the name.
-        let id = self.signing.as_ref().map_or(identity.id, |(key, _)| key.id());
-        let identity = Identity::new(id, identity.generation);
-        let metadata = settings.metadata(&name)?;
+        let (files, stored) = disk.unzip();
+        let profile = Profile::new(&name, settings.file.agent.tags.clone()).map_err(profile::refused)?;
 
-        let mut options = Options::new(identity, settings.file.node.clone());
+        let config = settings.file.node.clone();
+        let mut options = Options::new(Identity::new(NodeId::from_name(&name), generation), config.clone());
         // `Options::new` turns the stream lane on. The settings may have turned it off.
-        options.config.transport = settings.file.node.transport.clone();
-        topics::add_own(&mut options.config.broadcast.topics);
+        options.config.transport = config.transport.clone();
         options.advertise = self.advertise.addr;
-        options.keyring = self.keyring.clone();
-        if self.signing.as_ref().and_then(|(key, _)| key.is_admitted(&options.config.cluster)) == Some(false) {
-            return Err(Failure::input("the pass in the file of --identity is for another member or cluster")
-                .hint("`gossip admit --cluster LABEL FILE ID` makes a new one"));
-        }
-        let (dir, mut start) = disk.unzip();
-        options.snapshot = start.as_mut().and_then(|start| start.state.take());
-        let bound = gossip_adapter_tokio_udp::bind(self.bind, options).await;
-        let node = bound.map_err(|error| refused(&error, dir.as_ref()))?;
-        if let Some((key, roster)) = self.signing.clone() {
-            let set = node.handle().with(|node, now| node.set_key_pair(now, key, roster));
-            set.map_err(|error| Failure::failed(format!("cannot use the identity: {error}")))?;
-        }
-        if let Some(cluster) = start.as_ref().and_then(|start| start.cluster) {
-            node.handle().with(|node, _| node.resume_cluster(cluster));
-        }
-        let disk = match dir.zip(start) {
-            Some((dir, start)) => {
-                let journal = restore(&node, &dir, start)?;
-                Some((dir, journal))
-            }
-            None => None,
-        };
-        node.handle()
-            .with(|node, now| node.set_metadata(now, &metadata))
-            .map_err(|error| Failure::input(format!("cannot set name and tags: {error}")))?;
-        Ok((node, Opened { name, disk }))
+        let bound = gossip_adapter_tokio_udp::open(self.bind, &options).map_err(|error| unbound(&error))?;
+
+        let mut wanted = gossip_member::Settings::new(profile, generation, bound.advertised(), config, unix_ms());
+        wanted.keyring.clone_from(&self.keyring);
+        wanted.signing.clone_from(&self.signing);
+        wanted.contacts = settings.contact_names();
+        wanted.tasks.weights = settings.file.agent.task_weights;
+        let opened = Member::open(wanted, stored, options.seed, bound.now());
+        let Member { node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
+        let (node, services) = bound.start(node, |handle| handle.attach(services).expect("a new node has no layers"));
+        Ok((node, MemberHandle::new(services, files), name))
     }
 }
 
@@ -133,28 +101,23 @@ pub(super) fn read_keyring(args: &AgentArgs) -> Result<Option<Keyring>, Failure>
     Ok(keyring)
 }
 
-/// Restores the journal's writes, which follow the last snapshot, into the node.
-fn restore(node: &UdpNode, dir: &DataDir, start: Start) -> Result<Journal, Failure> {
-    if start.state_missing {
-        tracing::warn!("the data folder has no snapshot of the last run: starting without its older keys");
+fn refused(error: OpenError, files: Option<&Files>) -> Failure {
+    match (files.and_then(|files| files.damage(&error)), error) {
+        (Some(damage), _) => stored::failure(damage),
+        (_, OpenError::Profile(error)) => profile::refused(error),
+        (_, OpenError::Certificate) => {
+            Failure::input("the pass in the file of --identity is for another member or cluster")
+                .hint("`gossip admit --cluster LABEL FILE ID` makes a new one")
+        }
+        (_, error) => Failure::failed(error),
     }
-    node.handle()
-        .with(|node, now| {
-            let mut batches = start.batches.iter();
-            batches.try_for_each(|batch| node.restore(now, &batch.writes)).map_err(|error| dir.damaged_journal(error))
-        })
-        .map_err(stored::failure)?;
-    Ok(start.journal)
 }
 
-fn refused(error: &BindError, dir: Option<&DataDir>) -> Failure {
-    match (error, dir) {
-        (BindError::Snapshot(error), Some(dir)) => stored::failure(dir.damaged_state(error)),
-        (BindError::Socket { source, .. }, _) if source.kind() == std::io::ErrorKind::AddrInUse => {
-            Failure::failed(error)
-                .hint("--bind IP:0 picks a free port; `gossip info` shows whether an agent is running")
-        }
-        (BindError::Listener { source, .. }, _) if source.kind() == std::io::ErrorKind::AddrInUse => {
+fn unbound(error: &BindError) -> Failure {
+    match error {
+        BindError::Socket { source, .. } if source.kind() == std::io::ErrorKind::AddrInUse => Failure::failed(error)
+            .hint("--bind IP:0 picks a free port; `gossip info` shows whether an agent is running"),
+        BindError::Listener { source, .. } if source.kind() == std::io::ErrorKind::AddrInUse => {
             Failure::failed(error).hint("--bind IP:0 picks a free port; --no-stream works without TCP")
         }
         _ => Failure::failed(error),

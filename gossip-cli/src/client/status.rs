@@ -59,6 +59,9 @@ fn lines(answer: &Value) -> Vec<String> {
     for problem in answer["problems"].as_array().into_iter().flatten() {
         let kind = if problem["failure"] == true { "failure" } else { "warning" };
         lines.push(format!("{kind}: {}", text(&problem["problem"])));
+        if problem["age_ms"].is_u64() {
+            lines.push(format!("  began: {} ago", seconds(&problem["age_ms"])));
+        }
         lines.push(format!("  next: {}", text(&problem["next"])));
     }
     lines

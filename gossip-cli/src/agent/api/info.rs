@@ -12,13 +12,13 @@ use super::guard::{Refusal, Refused};
 use super::members::status_name;
 use super::state::State;
 use crate::agent::hooks::{Counts, Outcome};
-use crate::agent::saver::DiskState;
+use crate::agent::member::DiskState;
 use crate::agent::tasks::counts;
 use crate::profile::Profile;
 
 pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
     // This comes before the lock, since it asks the file system.
-    let disk = state.saver.as_ref().map(|saver| disk(&saver.disk()));
+    let disk = state.member.disk().as_ref().map(disk);
     let transport = state.handle.transport();
     let seen_at = state.past.seen_at();
     let tasks: Value = state.tasks.with(|tasks, _, _| counts(tasks)).into_iter().collect();
@@ -75,11 +75,11 @@ pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
 fn disk(disk: &DiskState) -> Value {
     json!({
         "bytes": disk.bytes,
-        "writes_waiting": disk.waiting,
-        "commits": disk.commits,
-        "snapshots": disk.snapshots,
-        "refusing": disk.refusing,
-        "last_error": disk.last_error,
+        "writes_waiting": disk.stats.waiting,
+        "commits": disk.stats.commits,
+        "snapshots": disk.stats.snapshots,
+        "refusing": disk.refusal.is_some(),
+        "last_error": disk.refusal.as_ref().or(disk.stats.last_error.as_ref()),
     })
 }
 

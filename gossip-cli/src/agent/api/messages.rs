@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Class, MessageId, SendOptions};
+use gossip_core::reserved;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -11,7 +12,6 @@ use super::error::{ApiError, of_cancel, of_message, of_survey};
 use super::request::{Body, bytes, whole};
 use super::state::State;
 use crate::agent::line::message_id;
-use crate::agent::topics;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -103,7 +103,7 @@ pub(super) async fn publish(state: &State, body: Body) -> Result<Answer, ApiErro
     let mut publish: Publish = body.json_or(|longest| too_long(state, longest)).await?;
     let payload = bytes("payload", publish.payload.take(), publish.payload_hex.take())?;
     let (topic, payload) = (publish.topic.as_bytes(), payload.as_slice());
-    if topics::is_reserved(topic) {
+    if topic.starts_with(reserved::topic::PREFIX) {
         return Err(ApiError::input(format!("the topic {:?} is reserved for agents", publish.topic))
             .hint("choose a topic that does not begin with @gossip/; to ask members, use `gossip query`"));
     }

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use gossip_core::Status;
+use gossip_member::Kind;
 
 use super::aggregates;
 use super::answer::Answer;
@@ -12,7 +13,7 @@ use super::members::status_name;
 use super::prometheus::Page;
 use super::state::State;
 use crate::agent::hooks::Outcome;
-use crate::agent::saver::DiskState;
+use crate::agent::member::DiskState;
 use crate::agent::tasks::counts;
 
 pub(super) fn show(state: &State) -> Answer {
@@ -24,8 +25,9 @@ pub(super) fn show(state: &State) -> Answer {
     node(&mut page, state);
     agent(&mut page, state);
     tasks(&mut page, state);
-    if let Some(saver) = &state.saver {
-        disk(&mut page, &saver.disk());
+    problems(&mut page, state);
+    if let Some(state) = state.member.disk() {
+        disk(&mut page, &state);
     }
     page.into_answer()
 }
@@ -128,20 +130,28 @@ fn tasks(page: &mut Page, state: &State) {
     }
 }
 
+fn problems(page: &mut Page, state: &State) {
+    let problems = state.member.problems();
+    page.family("problems", "gauge", "Problems that `gossip status` shows, by kind.");
+    for kind in Kind::ALL {
+        page.sample("problems", Some(("kind", kind.name())), problems.iter().filter(|it| it.kind == *kind).count());
+    }
+}
+
 fn disk(page: &mut Page, disk: &DiskState) {
     page.gauge("disk_bytes", "Size of the files in the data folder, in bytes.", disk.bytes);
-    page.gauge("disk_writes_waiting", "Local writes that are waiting for the disk.", disk.waiting);
+    page.gauge("disk_writes_waiting", "Local writes that are waiting for the disk.", disk.stats.waiting);
     page.gauge(
         "disk_refusing",
         "1 if writes are refused because the disk does not accept them, otherwise 0.",
-        u8::from(disk.refusing),
+        u8::from(disk.refusal.is_some()),
     );
     page.family(
         "disk_commits_total",
         "counter",
         "Writes to the journal, each with all local writes that were waiting.",
     );
-    page.sample("disk_commits_total", None, disk.commits);
+    page.sample("disk_commits_total", None, disk.stats.commits);
     page.family("disk_snapshots_total", "counter", "Snapshots written.");
-    page.sample("disk_snapshots_total", None, disk.snapshots);
+    page.sample("disk_snapshots_total", None, disk.stats.snapshots);
 }

@@ -18,10 +18,10 @@ use crate::agent::committee::Committee;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
 use crate::agent::mail::Mail;
+use crate::agent::member::MemberHandle;
 use crate::agent::past::Past;
 use crate::agent::query::Queries;
 use crate::agent::reach::Tests;
-use crate::agent::saver::Saver;
 use crate::agent::tasks::Desk;
 use crate::exit::Failure;
 
@@ -33,7 +33,7 @@ pub(in crate::agent) struct State {
     pub(super) me: NodeId,
     pub(super) bound: SocketAddr,
     pub(super) data_dir: Option<PathBuf>,
-    pub(super) saver: Option<Saver>,
+    pub(in crate::agent) member: MemberHandle,
     pub(super) started: Instant,
     /// Time of the start, counted from the Unix epoch.
     pub(super) started_unix: Duration,
@@ -50,7 +50,7 @@ pub(in crate::agent) struct State {
     pub(super) mail: Mail,
     pub(in crate::agent) committee: Committee,
     pub(in crate::agent) queries: Arc<Queries>,
-    pub(super) reach: Arc<Tests>,
+    pub(in crate::agent) reach: Arc<Tests>,
     pub(in crate::agent) tasks: Desk,
     pub(super) leave: Notify,
 }
@@ -67,10 +67,9 @@ impl State {
         feed: Feed,
         name: String,
         paths: Paths,
-        saver: Option<Saver>,
+        member: MemberHandle,
         watch_history: usize,
     ) -> Self {
-        let committee = Committee::start(node.handle(), paths.data_dir.as_deref(), feed.clone());
         Self {
             me: node.handle().with(|node, _| node.identity().id),
             handle: node.handle().clone(),
@@ -78,7 +77,6 @@ impl State {
             name,
             socket: paths.socket,
             data_dir: paths.data_dir,
-            saver,
             started: Instant::now(),
             started_unix: SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
             reloads: Reloads::default(),
@@ -86,14 +84,15 @@ impl State {
             http: Refused::default(),
             http_addr: Mutex::new(None),
             past: Arc::clone(feed.past()),
-            feed,
             changes: Changes::spawn(node.handle(), watch_history),
             hooks: Arc::default(),
             mail: Mail::new(node.handle()),
-            queries: Queries::attach(node.handle()),
-            reach: Tests::spawn(node.handle()),
-            tasks: Desk::spawn(node.handle(), committee.clone()),
-            committee,
+            queries: Queries::new(member.clone()),
+            reach: Tests::new(member.clone()),
+            tasks: Desk::new(member.clone()),
+            committee: Committee::start(&member, feed.clone()),
+            feed,
+            member,
             leave: Notify::new(),
         }
     }

@@ -9,7 +9,7 @@ use gossip_handle::Awaited;
 use super::error::{ApiError, of_key};
 use super::state::State;
 use super::terms::Terms;
-use crate::agent::saver::Ticket;
+use crate::agent::member::Ticket;
 
 /// A write that is in the map, and on its way to the disk if there is a data folder.
 #[derive(Debug)]
@@ -65,15 +65,12 @@ impl State {
             return Err(of_key(shown, KvError::Leaving));
         }
         // Use one lock, so that the journal gets the writes in the order of their versions.
-        let (version, ticket) = self.handle.with(|node, now| {
-            if let Some(saver) = &self.saver {
-                saver.ready()?;
-            }
+        let (version, ticket) = self.member.write(|services, node, now| {
             let refused = |error| of_key(shown, error);
             // Check this before the write: one that cannot be awaited must not be made.
             quorum.map_or(Ok(0), |quorum| node.kv_mut(now).check_await(quorum)).map_err(refused)?;
             let version = change(node, now)?;
-            let ticket = self.saver.as_ref().map(|saver| saver.record(node.kv(), version));
+            let ticket = self.member.save(services, node, version);
             quorum.map_or(Ok(()), |quorum| node.kv_mut(now).await_acks(version, quorum)).map_err(refused)?;
             Ok::<_, ApiError>((version, ticket))
         })?;

@@ -1,22 +1,20 @@
-//! This agent's part in the cluster's committee: questions with a time limit, events, and growth.
+//! This agent's part in the cluster's committee: questions with a time limit, and events.
 
-mod growth;
 mod report;
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
-use gossip_committee::registry::{Command, Condition, Name, Registry, Reply};
+use gossip_committee::registry::{Command, Name, Registry, Reply};
 use gossip_committee::{Faults, Mode, Refused};
 use gossip_committee_handle::{Claim, CommitteeHandle, Error};
 use gossip_core::{Members, NodeId};
-use gossip_handle::Handle;
+pub(super) use gossip_member::Growth;
 
 use crate::agent::feed::Feed;
+use crate::agent::member::MemberHandle;
 use crate::exit::Failure;
 use crate::task;
-pub(super) use growth::Growth;
 pub(super) use report::{mode_name, outcome_name};
 
 /// The committee as the agent sees it.
@@ -32,11 +30,11 @@ impl std::ops::Deref for Committee {
 }
 
 impl Committee {
-    /// Starts this agent's part. `folder` is the data folder.
-    pub(in crate::agent) fn start(handle: &Handle<SocketAddr>, folder: Option<&Path>, feed: Feed) -> Self {
-        let committee = CommitteeHandle::start(handle, folder).expect("nothing else uses the committee's port");
+    pub(in crate::agent) fn start(member: &MemberHandle, feed: Feed) -> Self {
+        let member = member.clone();
+        let committee =
+            CommitteeHandle::hosted(move |f| member.with(|services, node, now| f(services.committee(), node, now)));
         task::spawn(report::run(committee.clone(), feed));
-        task::spawn(growth::run(committee.clone()));
         Self(committee)
     }
 
@@ -81,10 +79,8 @@ impl Committee {
                 .hint("only a new committee can be made to tolerate liars"));
         }
         self.within(timeout, self.set_members(members, faults)).await?;
-        let value = growth.map(|growth| serde_json::to_vec(growth).unwrap_or_default());
-        let key = growth::KEY.to_owned();
         // Without a wish there is nothing to delete in most cases, which is no error.
-        self.decide(&Command::Write { key, value, condition: Condition::Always }, timeout).await?;
+        self.decide(&Growth::command(growth), timeout).await?;
         let seated = tokio::time::timeout(timeout, self.seated(members)).await.map_err(|_| {
             Failure::unacknowledged("decided, but not all new members have joined the committee yet")
                 .hint("they join as soon as they can be reached: `gossip committee` shows them")

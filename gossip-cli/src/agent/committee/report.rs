@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use gossip_committee::Mode;
 use gossip_committee::registry::{Kind, Outcome, Poll, Registry};
+use gossip_committee::{Mode, Trouble};
 use gossip_committee_handle::CommitteeHandle;
 use gossip_core::{Members, NodeId};
 use serde_json::{Value, json};
@@ -18,7 +18,9 @@ use crate::profile::Profile;
 pub(super) async fn run(committee: CommitteeHandle<SocketAddr>, feed: Feed) {
     let mut changes = committee.changes();
     let mut reporter = Reporter { feed, leaders: BTreeMap::new(), open: None, mode: Mode::None };
+    let mut logged = log_grave(committee.troubles(), &[]);
     while changes.next().await {
+        logged = log_grave(committee.troubles(), &logged);
         committee.with(|layer, node, _| {
             reporter.mode(layer.mode(node));
             if let Some(registry) = layer.machine() {
@@ -27,6 +29,13 @@ pub(super) async fn run(committee: CommitteeHandle<SocketAddr>, feed: Feed) {
             }
         });
     }
+}
+
+/// Logs the new troubles that an operator must not miss, and returns all of them.
+fn log_grave(mut troubles: Vec<Trouble>, logged: &[Trouble]) -> Vec<Trouble> {
+    troubles.retain(|it| matches!(it, Trouble::LogDamaged { .. } | Trouble::SecondCommittee { .. }));
+    troubles.iter().filter(|it| !logged.contains(it)).for_each(|it| tracing::error!("{it}; see `gossip status`"));
+    troubles
 }
 
 /// The state as reported last.

@@ -1,31 +1,19 @@
 //! Tasks of this agent: what clients submit, and what programs on this machine run.
 
-mod disk;
-mod permit;
 mod row;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
 use gossip_core::Node;
 use gossip_core::kv::KvError;
-use gossip_handle::{Attached, Handle};
-use gossip_tasks::{News, Skill, SubmitError, Task, TaskId, Tasks, TasksConfig};
+use gossip_tasks::{News, Skill, SubmitError, Task, TaskId, Tasks};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::agent::committee::Committee;
+use crate::agent::member::MemberHandle;
 use crate::exit::Failure;
-use crate::task;
-use disk::Disk;
 pub(super) use row::{counts, row, worker};
-
-/// Maximum time for tasks that run here to end before the agent leaves. After that they start elsewhere.
-const LEAVE: Duration = Duration::from_secs(5);
-/// Interval at which a leaving agent looks whether other members have everything.
-const LOOK: Duration = Duration::from_millis(20);
 
 /// Something for a program that runs tasks.
 #[derive(Debug)]
@@ -37,8 +25,7 @@ pub(super) enum Order {
 /// The tasks of this agent. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Desk {
-    tasks: Attached<SocketAddr, Tasks>,
-    committee: Committee,
+    member: MemberHandle,
     clients: Arc<Mutex<Clients>>,
 }
 
@@ -51,29 +38,16 @@ struct Clients {
     submitters: HashMap<TaskId, oneshot::Sender<Result<(), Failure>>>,
     /// Notified when the task has changed.
     watched: HashMap<TaskId, watch::Sender<()>>,
-    disk: Option<Disk>,
 }
 
 impl Desk {
-    /// Attaches the tasks to a node.
-    pub(super) fn spawn(handle: &Handle<SocketAddr>, committee: Committee) -> Self {
-        let tasks = handle.with(|node, _| Tasks::new(node, TasksConfig::default()));
-        let tasks = handle.attach(tasks).expect("nothing else uses the port");
-        let desk = Self { tasks, committee, clients: Arc::default() };
-        task::spawn(desk.clone().pass_on());
-        desk
-    }
-
-    /// Restores the tasks in the data folder, and keeps them there from now on.
-    pub(super) fn keep_in(&self, data_dir: &Path) -> Result<(), Failure> {
-        let disk = Disk::open(data_dir, &self.tasks)?;
-        self.clients().disk = Some(disk);
-        Ok(())
+    pub(super) fn new(member: MemberHandle) -> Self {
+        Self { member, clients: Arc::default() }
     }
 
     /// Locks the tasks and the node. `f` must not call the desk.
     pub(super) fn with<R>(&self, f: impl FnOnce(&mut Tasks, &mut Node<SocketAddr>, gossip_core::Instant) -> R) -> R {
-        self.tasks.with(f)
+        self.member.with(|services, node, now| f(services.tasks(), node, now))
     }
 
     /// Submits a task. The channel tells when it is safe.
@@ -109,79 +83,39 @@ impl Desk {
         Watch { desk: self.clone(), id, changes }
     }
 
-    /// Hands the tasks of this member over, before it leaves.
-    pub(super) async fn leave(&self) {
-        self.with(|tasks, node, now| tasks.leave(node, now));
-        let end = Instant::now() + LEAVE;
-        let settled = || self.with(|tasks, _, _| tasks.is_settled());
-        while !settled() && Instant::now() < end {
-            tokio::time::sleep(LOOK).await;
+    /// Passes news to the client that waits for them. A client that is gone needs none.
+    pub(super) fn deliver(&self, news: News) {
+        let mut clients = self.clients();
+        match news {
+            News::Run { seat, id, start, task } => {
+                clients.seats.get(&seat).map(|to| to.send(Order::Run { id, start, task }));
+            }
+            News::Stop { seat, id } => _ = clients.seats.get(&seat).map(|to| to.send(Order::Stop(id))),
+            News::Kept(id) => _ = clients.submitters.remove(&id).map(|to| to.send(Ok(()))),
+            News::Changed(id) | News::Progress(id) | News::Ended(id) | News::Fetched(id) => {
+                if let Some(to) = clients.watched.get(&id) {
+                    to.send_replace(());
+                }
+            }
+            // The member obtains permits by itself.
+            News::MayStart { .. } => (),
         }
-        let seats: Vec<u64> = self.clients().seats.keys().copied().collect();
-        seats.into_iter().for_each(|seat| self.stop_work(seat));
-        let end = Instant::now() + Duration::from_secs(1);
-        while !settled() && Instant::now() < end {
-            tokio::time::sleep(LOOK).await;
-        }
+    }
+
+    /// Tells a submitter that its task is not on this agent's disk.
+    pub(super) fn refuse(&self, id: TaskId, reason: &str) {
+        let failure = Failure::failed(format!("the task {id} is in the cluster but not on this disk: {reason}"))
+            .hint("make room or repair the data folder: the agent keeps trying to write it");
+        _ = self.clients().submitters.remove(&id).map(|to| to.send(Err(failure)));
+    }
+
+    /// Ends the streams of all programs that run tasks.
+    pub(super) fn dismiss_workers(&self) {
+        self.clients().seats.clear();
     }
 
     fn clients(&self) -> MutexGuard<'_, Clients> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Passes news on until the node ends. Changes go to disk first.
-    async fn pass_on(self) {
-        while self.tasks.news().await {
-            let (news, changes) = self.with(|tasks, _, now| {
-                let news: Vec<News> = std::iter::from_fn(|| tasks.poll_news()).collect();
-                (news, tasks.save_changes(now))
-            });
-            let saved = match changes {
-                Some(changes) => self.save(changes).await,
-                None => Ok(()),
-            };
-            let mut clients = self.clients();
-            for news in news {
-                match news {
-                    News::MayStart { id, start } => _ = task::spawn(permit::obtain(self.clone(), id, start)),
-                    news => clients.pass_on(news, &saved),
-                }
-            }
-        }
-    }
-
-    async fn save(&self, changes: Vec<u8>) -> Result<(), Failure> {
-        let Some(mut disk) = self.clients().disk.take() else { return Ok(()) };
-        let tasks = self.tasks.clone();
-        let written = tokio::task::spawn_blocking(move || {
-            let written = disk.write(changes, &tasks);
-            (disk, written)
-        });
-        let (disk, written) = written.await.map_err(|error| {
-            tracing::error!("the task that writes tasks to disk failed: {error}");
-            Failure::failed("tasks are not saved any more").hint("see the log, and restart the agent")
-        })?;
-        self.clients().disk = Some(disk);
-        written
-    }
-}
-
-impl Clients {
-    fn pass_on(&mut self, news: News, saved: &Result<(), Failure>) {
-        // A client that is gone needs no news. Its seat is removed by whoever notices that.
-        match news {
-            News::Run { seat, id, start, task } => {
-                self.seats.get(&seat).map(|to| to.send(Order::Run { id, start, task }));
-            }
-            News::Stop { seat, id } => _ = self.seats.get(&seat).map(|to| to.send(Order::Stop(id))),
-            News::Kept(id) => _ = self.submitters.remove(&id).map(|to| to.send(saved.clone())),
-            News::Changed(id) | News::Progress(id) | News::Ended(id) | News::Fetched(id) => {
-                if let Some(to) = self.watched.get(&id) {
-                    to.send_replace(());
-                }
-            }
-            News::MayStart { .. } => (),
-        }
     }
 }
 

@@ -1,0 +1,180 @@
+//! Every part reports its health in one shape: the problem, its beginning, and the next step.
+
+pub(crate) mod node;
+mod symptoms;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use crate::contacts::{ContactFault, ContactTrouble};
+use crate::disk::{Disk, Refusal};
+use crate::profile::Profile;
+pub(crate) use symptoms::Symptoms;
+
+/// Maximum number of members that a problem names.
+const MAX_NAMED: usize = 20;
+
+/// Something that is wrong, from [`Services::problems`](crate::Services::problems).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Problem {
+    /// The kind, for programs.
+    pub kind: Kind,
+    /// Whether this member cannot do its work. Any other problem is a warning.
+    pub is_failure: bool,
+    /// One sentence for people.
+    pub message: String,
+    /// The next step.
+    pub next: String,
+    /// The beginning, if it is known.
+    pub since: Option<Instant>,
+}
+
+macro_rules! kinds {
+    ($($kind:ident = $name:literal: $doc:literal,)*) => {
+        /// The kind of a [`Problem`].
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[non_exhaustive]
+        pub enum Kind {
+            $(#[doc = $doc] $kind,)*
+        }
+
+        impl Kind {
+            /// All kinds.
+            pub const ALL: &[Self] = &[$(Self::$kind,)*];
+
+            /// The name in JSON and in metrics.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$kind => $name,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    Isolated = "isolated": "This member hears none of the others.",
+    MembersDown = "members_down": "Other members are down.",
+    SlowPaths = "slow_paths": "Round trips take longer than the configuration expects.",
+    Contact = "contact": "A contact has never answered.",
+    Keyring = "keyring": "A contact or a member uses another keyring.",
+    Lagging = "lagging": "This member lacks writes.",
+    OthersLagging = "others_lagging": "Other live members lack writes.",
+    KeysFull = "keys_full": "The key-value store has no room for new keys.",
+    Coverage = "coverage": "Recent messages have not reached many members.",
+    MessagesLost = "messages_lost": "Messages are gone that this member never received.",
+    Disk = "disk": "The disk refuses keys or tasks.",
+    Snapshot = "snapshot": "The disk refuses a snapshot.",
+    CommitteeReadOnly = "committee_read_only": "This member reaches no majority of the committee.",
+    CommitteeStalled = "committee_stalled": "The committee has a majority, and does not decide.",
+    CommitteeLog = "committee_log": "The committee's log is damaged here, or the disk refuses it.",
+    CommitteeVote = "committee_vote": "This member is named for the committee, and has no vote.",
+    CommitteeFounding = "committee_founding": "A new committee waits for the consent of its members.",
+    SecondCommittee = "second_committee": "The cluster has two committees.",
+    Liar = "liar": "A member of the committee is proven to lie.",
+    Worker = "worker": "A worker cannot be reached.",
+    TaskCopies = "task_copies": "Tasks have fewer copies than promised.",
+}
+
+impl Problem {
+    fn warning(kind: Kind, since: Option<Instant>, message: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { kind, is_failure: false, message: message.into(), next: next.into(), since }
+    }
+
+    fn failure(kind: Kind, since: Option<Instant>, message: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { is_failure: true, ..Self::warning(kind, since, message, next) }
+    }
+}
+
+pub(crate) fn contact(trouble: &ContactTrouble) -> Problem {
+    let ContactTrouble { name, since, reason, alone } = trouble;
+    let is_keyring = matches!(reason, ContactFault::ForeignKey | ContactFault::Unreadable);
+    let kind = if is_keyring { Kind::Keyring } else { Kind::Contact };
+    let effect = if *alone { "this agent has found no cluster" } else { "this agent has joined through others" };
+    Problem::warning(kind, Some(*since), format!("the contact {name}: {reason}; {effect}"), reason.hint())
+}
+
+pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
+    const NEXT: &str = "free space on the disk of the data directory, or repair it; `gossip info` shows its path";
+    let refusal = disk.key_refusal().or(disk.tasks.refusal()).map(|Refusal { reason, since }| {
+        let message = format!("the disk does not accept writes, so this agent refuses them: {reason}");
+        Problem::failure(Kind::Disk, Some(*since), message, NEXT)
+    });
+    let snapshot = disk.keys.snapshot_refusal().or(disk.tasks.snapshot_refusal()).map(|Refusal { reason, since }| {
+        let message = format!("the disk does not accept a snapshot, so the journal grows: {reason}");
+        Problem::warning(Kind::Snapshot, Some(*since), message, NEXT)
+    });
+    refusal.into_iter().chain(snapshot)
+}
+
+pub(crate) fn committee<P: Peer>(node: &Node<P>, trouble: &gossip_committee::Trouble) -> Problem {
+    use gossip_committee::Trouble;
+    let text = || trouble.to_string();
+    let (kind, message, next) = match trouble {
+        Trouble::NoMajority { .. } => (
+            Kind::CommitteeReadOnly,
+            "the committee cannot decide: this agent does not reach a majority of its members".into(),
+            "`gossip committee` shows who is missing; locks, votes and agreed keys wait until they are back",
+        ),
+        Trouble::LogDamaged { .. } => {
+            (Kind::CommitteeLog, text(), "check the disk; a majority of the other members gives this one a new seat")
+        }
+        Trouble::LogRefused { .. } => {
+            (Kind::CommitteeLog, text(), "free space on the disk of the data directory; the write is repeated")
+        }
+        Trouble::NoVote { .. } => (
+            Kind::CommitteeVote,
+            text(),
+            "a majority of the other members gives it a seat; with --byzantine this agent needs --identity",
+        ),
+        Trouble::SecondCommittee { members, .. } => (
+            Kind::SecondCommittee,
+            format!("there is a second committee, so a lock can have two holders: {}", names(node, members)),
+            "stop the members of one of them, and delete their committee.log; docs/committee.md has the steps",
+        ),
+        Trouble::Founding { waits_for, .. } => (
+            Kind::CommitteeFounding,
+            format!("the new committee waits for the consent of {}", names(node, waits_for)),
+            "start these members, or upgrade them; `gossip members` shows whether they are alive",
+        ),
+        Trouble::Liar { member, .. } => (
+            Kind::Liar,
+            format!("{} has signed votes that exclude each other", names(node, &[*member])),
+            "take its seat away: `gossip committee NAME NAME ...` without it",
+        ),
+        _ => (
+            Kind::CommitteeStalled,
+            text(),
+            "run `gossip status` on its members; `gossip reachability` names the links that do not work",
+        ),
+    };
+    Problem::warning(kind, Some(trouble.since()), message, next)
+}
+
+pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) -> Problem {
+    let since = Some(trouble.since());
+    if let gossip_tasks::Trouble::UnreachableWorker { worker, .. } = trouble {
+        let message = format!("the worker {} is alive, but tasks do not reach it", names(node, &[*worker]));
+        return Problem::warning(
+            Kind::Worker,
+            since,
+            message,
+            "`gossip reachability` names the links that do not work",
+        );
+    }
+    let message = "unfinished tasks have fewer copies than promised, and may be lost with this agent";
+    let next = "start the missing members; for one that will not come back, run `gossip force-leave NAME`";
+    Problem::warning(Kind::TaskCopies, since, message, next)
+}
+
+fn count(number: usize, one: &str, many: &str) -> String {
+    format!("{number} {}", if number == 1 { one } else { many })
+}
+
+fn names<P: Peer>(node: &Node<P>, ids: &[NodeId]) -> String {
+    let mut names: Vec<String> = ids.iter().take(MAX_NAMED).map(|id| Profile::of(&node.members(), *id).name).collect();
+    if ids.len() > MAX_NAMED {
+        names.push("and others".into());
+    }
+    names.join(", ")
+}

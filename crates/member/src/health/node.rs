@@ -1,0 +1,124 @@
+//! Problems that the node's own state shows.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer, Status};
+
+use super::{Kind, Problem, count, names};
+
+/// Minimum number of members whose answers show a problem with messages.
+const MIN_SAMPLE: usize = 8;
+
+pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
+    let (members, me) = (node.members(), node.identity().id);
+    let others = members.iter().filter(|member| member.id != me && member.status.is_live());
+    let round_trips = others.filter_map(|member| members.rtt(me, member.id)).collect();
+    let slow = slow_paths(round_trips, node.config().membership.probe_timeout);
+    [down(node), own_lag(node, now), lag_of_others(node, now), coverage(node), full(node), slow]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
+    let members = node.members();
+    let down: Vec<NodeId> = members.iter().filter(|it| it.status == Status::Down).map(|it| it.id).collect();
+    let verdicts = down.iter().filter_map(|id| Some(members.why(*id)?.at));
+    if down.is_empty() {
+        None
+    } else if members.live() == 1 {
+        Some(Problem::failure(
+            Kind::Isolated,
+            verdicts.max(),
+            format!("this agent hears none of the {} other members", down.len()),
+            "check its network; if the others have other addresses now, run `gossip join ADDR`",
+        ))
+    } else {
+        Some(Problem::warning(
+            Kind::MembersDown,
+            verdicts.min(),
+            format!("{} down: {}", count(down.len(), "member is", "members are"), names(node, &down)),
+            "`gossip members --why --status down` shows why; for a member that will not come back, run `gossip \
+             force-leave NAME`",
+        ))
+    }
+}
+
+fn own_lag<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
+    let lag = node.monitor().lag(node.identity().id)?;
+    Some(Problem::warning(
+        Kind::Lagging,
+        Some(ago(now, lag.time)),
+        format!("this agent lacks {} for {} s", count(lag.writes as usize, "write", "writes"), lag.time.as_secs()),
+        "`gossip diff NAME` shows what another member has; a new agent may still be copying the map",
+    ))
+}
+
+fn lag_of_others<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
+    let is_alive = |id| node.members().get(id).is_some_and(|member| member.status == Status::Alive);
+    let mut lags: Vec<_> = node.monitor().lags().filter(|(id, _)| *id != node.identity().id && is_alive(*id)).collect();
+    lags.sort_by_key(|(id, lag)| (Reverse(lag.time), *id));
+    let longest = lags.first()?.1.time;
+    let ids: Vec<NodeId> = lags.iter().map(|(id, _)| *id).collect();
+    let (who, first) = (count(ids.len(), "live member lacks", "live members lack"), names(node, &ids[..1]));
+    Some(Problem::warning(
+        Kind::OthersLagging,
+        Some(ago(now, longest)),
+        format!("{who} writes, for up to {} s: {}", longest.as_secs(), names(node, &ids)),
+        format!("run `gossip status` on {first}, or `gossip diff {first}` here"),
+    ))
+}
+
+fn ago(now: Instant, time: Duration) -> Instant {
+    Instant::from_micros(now.as_micros().saturating_sub(u64::try_from(time.as_micros()).unwrap_or(u64::MAX)))
+}
+
+fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
+    let coverage = node.broadcasts().coverage().filter(|it| it.asked >= MIN_SAMPLE && it.estimate() < 0.9)?;
+    Some(Problem::warning(
+        Kind::Coverage,
+        None,
+        format!("only {} of {} members that were asked had a recent message", coverage.have, coverage.asked),
+        "`gossip reachability` names the links that do not work",
+    ))
+}
+
+fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
+    let max = node.config().kv.max_entries;
+    (node.kv().len() + node.kv().tombstones() >= max).then(|| {
+        Problem::failure(
+            Kind::KeysFull,
+            None,
+            format!("the map is full: it has {max} keys, deleted ones included"),
+            "delete keys, or raise kv.max_entries in the configuration of every member",
+        )
+    })
+}
+
+/// Warns if most members answer later than the configuration expects.
+fn slow_paths(mut round_trips: Vec<Duration>, probe_timeout: Duration) -> Option<Problem> {
+    round_trips.sort_unstable();
+    let usual = round_trips.get(round_trips.len().checked_sub(1)? / 2).filter(|usual| **usual > probe_timeout)?;
+    Some(Problem::warning(
+        Kind::SlowPaths,
+        None,
+        format!("crashes are detected later than configured, since round trips take {} ms", usual.as_millis()),
+        "`gossip rtt` shows them; if that is normal here, use the preset `wan` or raise membership.probe_timeout",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_are_slow_if_most_take_longer_than_the_probe_timeout() {
+        let warning = |millis: &[u64]| {
+            let round_trips = millis.iter().copied().map(Duration::from_millis).collect();
+            slow_paths(round_trips, Duration::from_millis(400)).map(|problem| problem.message)
+        };
+        assert_eq!([&[][..], &[400], &[900, 10]].map(warning), [None, None, None]);
+        assert!(warning(&[900, 10, 500]).unwrap().ends_with("500 ms"));
+    }
+}

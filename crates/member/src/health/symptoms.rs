@@ -1,0 +1,78 @@
+//! Problems that only an event shows. Each is reported until its events have stopped for some time.
+
+use std::time::Duration;
+
+use gossip_core::{Event, Instant, Node, Peer};
+
+use super::{Kind, Problem, count};
+
+/// Time for which a loss of messages is reported.
+const LOSS_SHOWN: Duration = Duration::from_secs(300);
+/// Time for which another keyring is reported. The node repeats its event each minute.
+const FOREIGN_KEY_SHOWN: Duration = Duration::from_secs(90);
+
+/// Events of one kind: the first one's time, the end of their report, and a fact about them.
+#[derive(Debug)]
+struct Symptom<T> {
+    since: Instant,
+    until: Instant,
+    fact: T,
+}
+
+impl<T> Symptom<T> {
+    fn current(symptom: Option<&Self>, now: Instant) -> Option<&Self> {
+        symptom.filter(|symptom| symptom.until > now)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Symptoms<P> {
+    /// The number of gaps in the messages.
+    gaps: Option<Symptom<usize>>,
+    /// The address of a member that seals by an unknown key.
+    foreign_key: Option<Symptom<P>>,
+}
+
+impl<P> Default for Symptoms<P> {
+    fn default() -> Self {
+        Self { gaps: None, foreign_key: None }
+    }
+}
+
+impl<P: Peer> Symptoms<P> {
+    pub(crate) fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
+        match event {
+            Event::Gap { .. } => {
+                let (since, gaps) =
+                    Symptom::current(self.gaps.as_ref(), now).map_or((now, 0), |it| (it.since, it.fact));
+                self.gaps = Some(Symptom { since, until: now + LOSS_SHOWN, fact: gaps.saturating_add(1) });
+            }
+            // Anybody can send such a packet, so only the addresses of members count.
+            Event::ForeignKey { peer, .. } if node.members().iter().any(|member| member.addr == peer) => {
+                let since = Symptom::current(self.foreign_key.as_ref(), now).map_or(now, |it| it.since);
+                self.foreign_key = Some(Symptom { since, until: now + FOREIGN_KEY_SHOWN, fact: peer.clone() });
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn problems(&self, now: Instant) -> impl Iterator<Item = Problem> {
+        let gaps = Symptom::current(self.gaps.as_ref(), now).map(|gaps| {
+            Problem::warning(
+                Kind::MessagesLost,
+                Some(gaps.since),
+                format!("messages were lost: subscribers here were told of {}", count(gaps.fact, "gap", "gaps")),
+                "`gossip reachability` tests the links; a larger broadcast.history keeps messages for longer",
+            )
+        });
+        let foreign_key = Symptom::current(self.foreign_key.as_ref(), now).map(|foreign| {
+            Problem::warning(
+                Kind::Keyring,
+                Some(foreign.since),
+                format!("the member at {:?} encrypts by a key that is not in this keyring", foreign.fact),
+                "give all members the same keyring; `gossip keyring` shows the keys in use",
+            )
+        });
+        gaps.into_iter().chain(foreign_key)
+    }
+}

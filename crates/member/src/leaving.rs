@@ -1,0 +1,57 @@
+//! The hand-over of tasks before a member leaves.
+
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, Peer};
+use gossip_tasks::Tasks;
+
+use crate::output::Output;
+
+/// Maximum time for the tasks that run here to end. After that they start elsewhere.
+const DRAIN_TIME: Duration = Duration::from_secs(5);
+/// Maximum time to tell other members about the tasks that did not end.
+const REPORT_TIME: Duration = Duration::from_secs(1);
+
+/// The step of the hand-over, and its deadline.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Leaving {
+    #[default]
+    No,
+    Draining(Instant),
+    Reporting(Instant),
+}
+
+impl Leaving {
+    pub(crate) fn begin<P: Peer>(tasks: &mut Tasks, node: &mut Node<P>, now: Instant) -> Self {
+        tasks.leave(node, now);
+        Self::Draining(now + DRAIN_TIME)
+    }
+
+    pub(crate) fn poll_timeout(self) -> Option<Instant> {
+        match self {
+            Self::No => None,
+            Self::Draining(end) | Self::Reporting(end) => Some(end),
+        }
+    }
+
+    /// Whether the step can end before its deadline.
+    pub(crate) fn is_done(self, tasks: &Tasks) -> bool {
+        self.poll_timeout().is_some() && tasks.is_settled()
+    }
+
+    /// Takes the next step, if this one is done or its time is over.
+    pub(crate) fn poll<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
+        if self.poll_timeout()? > now && !self.is_done(tasks) {
+            return None;
+        }
+        if let Self::Reporting(_) = std::mem::take(self) {
+            return Some(Output::HandedOver);
+        }
+        for worker in tasks.seats().collect::<Vec<_>>() {
+            // An advert that cannot be withdrawn goes when the node leaves.
+            _ = tasks.stop_work(node, now, worker);
+        }
+        *self = Self::Reporting(now + REPORT_TIME);
+        Some(Output::WorkStopped)
+    }
+}

@@ -1,0 +1,190 @@
+//! The one way in which a member comes to life.
+
+use std::fmt;
+
+use gossip_committee::registry::Client;
+use gossip_core::reserved::topic;
+use gossip_core::wire::direct::PORTS;
+use gossip_core::{
+    Config, ConfigError, Identity, Instant, KeyPair, Keyring, Layer as _, Node, NodeId, Peer, Roster, SnapshotError,
+};
+use gossip_tasks::{Tasks, TasksConfig};
+use siphasher::sip::SipHasher24;
+
+use crate::contacts::Contacts;
+use crate::disk::{Disk, Stored};
+use crate::output::Output;
+use crate::profile::{Profile, ProfileError};
+use crate::services::Services;
+
+/// Everything that a member needs besides its disk. Create it with [`Settings::new`], and change fields as needed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings<P> {
+    /// Name and tags. The member's id follows from the name, unless it has a key pair.
+    pub profile: Profile,
+    /// The generation. It must be higher than in every earlier run, and than every one that the disk has.
+    pub generation: u64,
+    /// The address at which others reach the member.
+    pub addr: P,
+    /// The node's configuration.
+    pub config: Config,
+    /// The Unix time in milliseconds.
+    pub unix_ms: u64,
+    /// The keys that encrypt and authenticate all packets.
+    pub keyring: Option<Keyring>,
+    /// The member's key pair, and the members that it accepts.
+    pub signing: Option<(KeyPair, Roster)>,
+    /// Members to join through. The driver resolves these names: see [`Output::Lookup`].
+    pub contacts: Vec<String>,
+    /// The limits of tasks.
+    pub tasks: TasksConfig,
+}
+
+impl<P> Settings<P> {
+    /// Settings without keys and contacts.
+    pub fn new(profile: Profile, generation: u64, addr: P, config: Config, unix_ms: u64) -> Self {
+        let (contacts, tasks) = (Vec::new(), TasksConfig::default());
+        Self { profile, generation, addr, config, unix_ms, keyring: None, signing: None, contacts, tasks }
+    }
+}
+
+/// Why a member cannot start. Damage to the committee's log is no such reason: the member starts without its vote.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OpenError {
+    /// The configuration is invalid.
+    Config(ConfigError),
+    /// Name and tags are too long.
+    Profile(ProfileError),
+    /// The certificate of the key pair is for another member or cluster.
+    Certificate,
+    /// [`Stored::node`] is damaged.
+    Snapshot(SnapshotError),
+    /// A batch of [`Stored::keys`] is damaged.
+    Journal(SnapshotError),
+    /// The stored tasks are damaged.
+    Tasks,
+}
+
+impl fmt::Display for OpenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Config(error) => write!(f, "invalid configuration: {error}"),
+            Self::Profile(error) => error.fmt(f),
+            Self::Certificate => f.write_str("the certificate of the key pair is for another member or cluster"),
+            Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
+            Self::Journal(error) => write!(f, "cannot restore the journal: {error}"),
+            Self::Tasks => f.write_str("the stored tasks are damaged"),
+        }
+    }
+}
+
+impl std::error::Error for OpenError {}
+
+/// A whole member: a node and the services above it.
+///
+/// Packets go to and from the node. A driver that runs a node with a [`Layer`](gossip_core::Layer) already takes the two
+/// apart. Any other one calls the methods here, and opens no inbox at the [reserved ports](gossip_core::reserved::port).
+#[derive(Debug)]
+pub struct Member<P: Peer> {
+    /// Membership, broadcasts, direct messages and the key-value store.
+    pub node: Node<P>,
+    /// Everything above them.
+    pub services: Services<P>,
+}
+
+impl<P: Peer> Member<P> {
+    /// Restores a member from its disk, or starts one without a disk. It has its keys and all that it stored before it
+    /// sends or handles a packet. `now` may have any origin.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open(
+        settings: Settings<P>,
+        stored: Option<Stored>,
+        seed: [u8; 32],
+        now: Instant,
+    ) -> Result<Self, OpenError> {
+        let Settings { profile, generation, addr, mut config, unix_ms, keyring, signing, contacts, tasks } = settings;
+        let key = signing.as_ref().map(|(key, _)| key.clone());
+        if key.as_ref().and_then(|key| key.is_admitted(&config.cluster)) == Some(false) {
+            return Err(OpenError::Certificate);
+        }
+        let metadata = profile.encode(config.membership.max_metadata).map_err(OpenError::Profile)?;
+        let id = key.as_ref().map_or_else(|| NodeId::from_name(&profile.name), KeyPair::id);
+        add_reserved(&mut config.broadcast.topics);
+        let mut node = Node::new(Identity::new(id, generation), addr, config, seed, now).map_err(OpenError::Config)?;
+        node.handle_wall_clock(now, unix_ms);
+        if let Some(keyring) = keyring {
+            node.set_keyring(now, keyring);
+        }
+        if let Some(stored) = &stored {
+            restore(&mut node, now, stored)?;
+        }
+        if let Some((key, roster)) = signing {
+            node.set_key_pair(now, key, roster).expect("the id is that of the key pair");
+        }
+        node.set_metadata(now, &metadata).expect("the length is checked");
+
+        let log = stored.as_ref().and_then(|stored| stored.committee.as_deref());
+        let committee = Client::open(&node, now, log, stored.as_ref().map_or(0, |it| it.committee_synced), key);
+        let mut tasks = Tasks::new(&node, tasks);
+        let disk = stored.map(|stored| Disk::open(&mut node, now, &mut tasks, &stored));
+        let disk = disk.transpose().map_err(|_| OpenError::Tasks)?;
+        let services = Services::new(Contacts::new(contacts, now), committee, tasks, disk, query_seed(seed));
+        Ok(Self { node, services })
+    }
+
+    /// Returns the next thing for the driver or the application. Call it until `None` after every other call.
+    pub fn poll(&mut self, now: Instant) -> Option<Output<P>> {
+        let Self { node, services } = self;
+        (0..PORTS).filter(|port| services.uses_port(*port)).for_each(|port| node.set_inbox_room(port, usize::MAX));
+        loop {
+            while let Some(event) = node.poll_event() {
+                if !services.handle_event(node, now, &event) {
+                    return Some(Output::Event(event));
+                }
+            }
+            if !services.has_news() {
+                return None;
+            }
+            if let Some(output) = services.poll(node, now) {
+                return Some(output);
+            }
+        }
+    }
+
+    /// Acts on every deadline that has passed.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.node.handle_timeout(now);
+        self.services.handle_timeout(&mut self.node, now);
+    }
+
+    /// The next deadline.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.node.poll_timeout().into_iter().chain(self.services.poll_timeout()).min()
+    }
+}
+
+/// Derives the seed of query ids, which other members see. It must not give the node's seed away.
+fn query_seed(seed: [u8; 32]) -> u64 {
+    let (key, rest) = seed.split_first_chunk().expect("32 bytes begin with 16");
+    SipHasher24::new_with_key(key).hash(rest)
+}
+
+fn restore<P: Peer>(node: &mut Node<P>, now: Instant, stored: &Stored) -> Result<(), OpenError> {
+    if let Some(cluster) = stored.cluster {
+        node.resume_cluster(cluster);
+    }
+    stored.node.iter().try_for_each(|snapshot| node.restore(now, snapshot)).map_err(OpenError::Snapshot)?;
+    stored.keys.iter().try_for_each(|batch| node.restore(now, &batch.bytes)).map_err(OpenError::Journal)
+}
+
+/// Adds the member's own topics to a restricted list, so that queries and reachability tests still reach it.
+fn add_reserved(topics: &mut Vec<String>) {
+    if !topics.is_empty() {
+        let reserved = [topic::QUERY, topic::REACH, topic::REACH_REPORT];
+        topics.extend(reserved.map(|topic| String::from_utf8_lossy(topic).into_owned()));
+    }
+}

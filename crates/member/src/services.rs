@@ -1,0 +1,270 @@
+//! Everything above the node, as one layer.
+
+use std::collections::VecDeque;
+
+use gossip_committee::registry::{Client, ClientNews};
+use gossip_core::kv::Version;
+use gossip_core::reserved::port;
+use gossip_core::{Event, Instant, Layer, Node, Peer};
+use gossip_tasks::{News, Tasks};
+
+use crate::contacts::Contacts;
+use crate::disk::{Disk, DiskStats, File, Write};
+use crate::growth::Growing;
+use crate::health::{self, Problem, Symptoms};
+use crate::leaving::Leaving;
+use crate::output::Output;
+use crate::permits::{Cx, Permits};
+use crate::query::Queries;
+use crate::reach::Reach;
+
+/// The parts of a member above its node, and the rules between them. It is one [`Layer`], from
+/// [`Member::open`](crate::Member::open). Whenever it [has news](Layer::has_news), call [`Services::poll`] until `None`.
+#[derive(Debug)]
+pub struct Services<P: Peer> {
+    contacts: Contacts<P>,
+    queries: Queries,
+    reach: Reach,
+    committee: Client,
+    growing: Growing,
+    tasks: Tasks,
+    permits: Permits,
+    leaving: Leaving,
+    disk: Option<Disk>,
+    /// The number of the committee's write in flight.
+    logging: Option<u64>,
+    symptoms: Symptoms<P>,
+    outputs: VecDeque<Output<P>>,
+}
+
+impl<P: Peer> Services<P> {
+    pub(crate) fn new(contacts: Contacts<P>, committee: Client, tasks: Tasks, disk: Option<Disk>, seed: u64) -> Self {
+        Self {
+            contacts,
+            queries: Queries::new(seed),
+            reach: Reach::new(seed),
+            committee,
+            growing: Growing::default(),
+            tasks,
+            permits: Permits::default(),
+            leaving: Leaving::No,
+            disk,
+            logging: None,
+            symptoms: Symptoms::default(),
+            outputs: VecDeque::new(),
+        }
+    }
+
+    /// The queries, for commands. Their news come from [`Self::poll`].
+    pub fn queries(&mut self) -> &mut Queries {
+        &mut self.queries
+    }
+
+    /// The reachability tests, for commands. Their findings come from [`Self::poll`].
+    pub fn reach(&mut self) -> &mut Reach {
+        &mut self.reach
+    }
+
+    /// The committee, for commands. Its news and writes come from [`Self::poll`].
+    pub fn committee(&mut self) -> &mut Client {
+        &mut self.committee
+    }
+
+    /// The tasks, for commands. Their news and writes come from [`Self::poll`]. Permits are obtained without the caller.
+    pub fn tasks(&mut self) -> &mut Tasks {
+        &mut self.tasks
+    }
+
+    /// Replaces the contacts.
+    pub fn set_contacts(&mut self, now: Instant, names: Vec<String>) {
+        self.contacts.set(now, names);
+    }
+
+    /// Handles the outcome of an [`Output::Lookup`].
+    pub fn handle_resolved(&mut self, node: &mut Node<P>, now: Instant, name: &str, found: Result<Vec<P>, String>) {
+        self.contacts.handle_resolved(node, now, name, found);
+    }
+
+    /// The reason why the disk cannot store a write of a key now. The application must not make one then.
+    pub fn disk_refusal(&self) -> Option<&str> {
+        Some(&self.disk.as_ref()?.key_refusal()?.reason)
+    }
+
+    /// Tells whether the disk has room. A driver that can know this calls it before [`Self::disk_refusal`], so that a write
+    /// is refused as a whole, before the disk is really full.
+    pub fn handle_room(&mut self, now: Instant, room: Result<(), String>) {
+        self.disk.iter_mut().for_each(|disk| disk.handle_room(now, room.clone()));
+    }
+
+    /// Queues a local write of a key for the disk. Call it right after the write, before the node does anything else.
+    /// Returns the ticket that [`Output::Saved`] names, or `None` if the member has no disk.
+    pub fn save(&mut self, node: &Node<P>, version: Version) -> Option<u64> {
+        Some(self.disk.as_mut()?.keys.save(node, version))
+    }
+
+    /// The counters of the disk, if the member has one.
+    pub fn disk_stats(&self) -> Option<DiskStats> {
+        Some(self.disk.as_ref()?.keys.stats())
+    }
+
+    /// Handles the outcome of an [`Output::Write`]: the number of the last batch for a journal, 0 for any other file, or
+    /// the reason of a failure.
+    pub fn handle_written(&mut self, node: &mut Node<P>, now: Instant, file: File, result: Result<u64, String>) {
+        let Some(disk) = &mut self.disk else { return };
+        match file {
+            File::Keys => {
+                let through = disk.keys.handle_appended(now, &result);
+                self.outputs.push_back(Output::Saved { through, result: result.map(drop) });
+            }
+            File::Node => disk.keys.handle_snapshot(now, &result),
+            File::Tasks => {
+                let held = disk.tasks.handle_appended(now, &result);
+                held.into_iter().for_each(|news| self.handle_task_news(node, now, news));
+            }
+            File::TaskSnapshot => disk.tasks.handle_snapshot(now, &result),
+            File::Committee => match self.logging.take() {
+                Some(number) if result.is_ok() => self.committee.written(node, now, number),
+                Some(number) => self.committee.write_failed(now, number),
+                None => {}
+            },
+        }
+    }
+
+    /// Begins to hand the tasks over to other members. [`Output::WorkStopped`] and [`Output::HandedOver`] follow.
+    pub fn leave(&mut self, node: &mut Node<P>, now: Instant) {
+        self.leaving = Leaving::begin(&mut self.tasks, node, now);
+    }
+
+    /// Asks for the last writes, after the node has left. The member may end when [`Self::poll`] returns `None` and no write
+    /// is in flight.
+    pub fn close(&mut self) {
+        self.disk.iter_mut().for_each(Disk::close);
+    }
+
+    /// Everything that is wrong with this member or its cluster. The list is empty if all parts work.
+    pub fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
+        let mut problems = health::node::problems(node, now);
+        problems.extend(self.symptoms.problems(now));
+        problems.extend(self.contacts.troubles(node, now).iter().map(health::contact));
+        problems.extend(self.disk.iter().flat_map(health::disk));
+        problems.extend(self.committee.troubles(node, now).iter().map(|trouble| health::committee(node, trouble)));
+        problems.extend(self.tasks.troubles(node, now).iter().map(|trouble| health::tasks(node, trouble)));
+        problems
+    }
+
+    /// Returns the next job or news.
+    pub fn poll(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
+        loop {
+            if let Some(output) = self.outputs.pop_front() {
+                return Some(output);
+            }
+            if let Some(news) = self.committee.poll_news() {
+                self.handle_committee_news(node, now, news);
+            } else if let Some(write) = self.committee.take_write() {
+                if self.disk.is_some() {
+                    self.logging = Some(write.number);
+                    return Some(Output::Write(Write::Committee { bytes: write.bytes, replace: write.replace }));
+                }
+                self.committee.written(node, now, write.number);
+            } else if let Some(write) = self.disk.as_mut().and_then(|disk| disk.poll_write(node, now, &mut self.tasks))
+            {
+                return Some(Output::Write(write));
+            } else if let Some(news) = self.are_tasks_saved().then(|| self.tasks.poll_news()).flatten() {
+                self.handle_task_news(node, now, news);
+            } else {
+                return (self.contacts.poll_lookup().map(Output::Lookup))
+                    .or_else(|| self.queries.poll_news().map(Output::Query))
+                    .or_else(|| self.reach.poll_news().map(|(round, findings)| Output::Reach(round, findings)))
+                    .or_else(|| self.leaving.poll(&mut self.tasks, node, now));
+            }
+        }
+    }
+
+    fn layers(&mut self) -> [&mut dyn Layer<P>; 4] {
+        [&mut self.committee, &mut self.tasks, &mut self.queries, &mut self.reach]
+    }
+
+    /// Whether no change of the tasks is on its way to the disk.
+    fn are_tasks_saved(&self) -> bool {
+        self.disk.as_ref().is_none_or(|disk| !disk.tasks.is_writing())
+    }
+
+    fn handle_committee_news(&mut self, node: &mut Node<P>, now: Instant, news: ClientNews) {
+        self.growing.plan(&self.committee, now);
+        let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
+        let is_own = match &news {
+            ClientNews::Answer { ticket, .. } | ClientNews::Refused { ticket, .. } => {
+                self.permits.handle_answer(cx, *ticket)
+            }
+            _ => false,
+        };
+        self.outputs.extend((!is_own).then_some(Output::Committee(news)));
+    }
+
+    fn handle_task_news(&mut self, node: &mut Node<P>, now: Instant, news: News) {
+        match (news, self.disk.as_ref().and_then(|disk| disk.tasks.refusal())) {
+            (News::MayStart { id, start }, _) => {
+                let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
+                self.permits.obtain(cx, id, start);
+            }
+            (News::Kept(id), Some(refusal)) => {
+                self.outputs.push_back(Output::TaskNotSaved { id, reason: refusal.reason.clone() });
+            }
+            (news, _) => self.outputs.push_back(Output::Task(news)),
+        }
+    }
+}
+
+impl<P: Peer> Layer<P> for Services<P> {
+    fn port(&self) -> u8 {
+        port::COMMITTEE
+    }
+
+    fn uses_port(&self, port: u8) -> bool {
+        [port::QUERIES, port::REACHABILITY, port::TASKS, port::COMMITTEE].contains(&port)
+    }
+
+    fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
+        self.contacts.handle_event(node, now, event);
+        self.symptoms.handle_event(node, now, event);
+        self.layers().into_iter().any(|layer| layer.handle_event(node, now, event))
+    }
+
+    fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
+        let due = self.layers().into_iter().filter(|layer| layer.poll_timeout().is_some_and(|at| at <= now));
+        due.for_each(|layer| layer.handle_timeout(node, now));
+        if self.contacts.poll_timeout().is_some_and(|at| at <= now) {
+            self.contacts.handle_timeout(node, now);
+        }
+        self.growing.handle_timeout(&mut self.committee, node, now);
+        self.permits.handle_timeout(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee });
+        self.outputs.extend(self.leaving.poll(&mut self.tasks, node, now));
+        self.disk.iter_mut().for_each(|disk| disk.handle_timeout(node, now));
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let deadlines = [
+            Layer::<P>::poll_timeout(&self.committee),
+            Layer::<P>::poll_timeout(&self.tasks),
+            Layer::<P>::poll_timeout(&self.queries),
+            Layer::<P>::poll_timeout(&self.reach),
+            self.contacts.poll_timeout(),
+            self.growing.poll_timeout(),
+            self.permits.poll_timeout(),
+            self.leaving.poll_timeout(),
+            self.disk.as_ref().and_then(Disk::poll_timeout),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    fn has_news(&self) -> bool {
+        !self.outputs.is_empty()
+            || Layer::<P>::has_news(&self.committee)
+            || (self.are_tasks_saved() && Layer::<P>::has_news(&self.tasks))
+            || self.disk.as_ref().is_some_and(Disk::has_write)
+            || Layer::<P>::has_news(&self.queries)
+            || Layer::<P>::has_news(&self.reach)
+            || self.contacts.has_lookups()
+            || self.leaving.is_done(&self.tasks)
+    }
+}

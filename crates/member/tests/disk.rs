@@ -1,0 +1,153 @@
+//! The member's side of the contract with the disk.
+
+use std::time::Duration;
+
+use gossip_member::{File, Kind, Member, OpenError, Output, Stored, Write};
+use gossip_tasks::{News, Task, TaskId};
+
+use crate::support::{Alone, settings};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Takes the outcomes of writes: the last ticket of each, and whether it is on disk.
+fn saved(alone: &mut Alone) -> Vec<(u64, bool)> {
+    let outcome =
+        |news| if let Output::Saved { through, result } = news { Some((through, result.is_ok())) } else { None };
+    alone.news.drain(..).filter_map(outcome).collect()
+}
+
+fn submit(alone: &mut Alone, input: &[u8]) -> TaskId {
+    let Member { node, services } = &mut alone.member;
+    let id = services.tasks().submit(node, alone.now, Task::new("wait".parse().unwrap(), input)).unwrap();
+    alone.poll();
+    id
+}
+
+fn is_kept(alone: &Alone, id: TaskId) -> bool {
+    alone.news.iter().any(|news| matches!(news, Output::Task(News::Kept(kept)) if *kept == id))
+}
+
+#[test]
+fn a_write_is_answered_when_it_is_on_disk_and_not_before() {
+    let mut alone = Alone::new();
+    let ticket = alone.set("a");
+    alone.pass(5 * SECOND);
+    assert_eq!(saved(&mut alone), []);
+    alone.finish(File::Keys);
+    assert_eq!(saved(&mut alone), [(ticket, true)]);
+    assert_eq!(alone.restarted().member.node.kv().len(), 1);
+}
+
+#[test]
+fn writes_that_meet_a_busy_disk_share_the_next_append() {
+    let mut alone = Alone::new();
+    let tickets = ["a", "b", "c", "d"].map(|key| alone.set(key));
+    alone.finish(File::Keys);
+    assert_eq!(saved(&mut alone), [(tickets[0], true)]);
+    alone.finish(File::Keys);
+    assert_eq!(saved(&mut alone), [(tickets[3], true)]);
+    assert_eq!((alone.disk.keys.len(), alone.restarted().member.node.kv().len()), (2, 4));
+}
+
+#[test]
+fn a_full_disk_refuses_until_it_has_room_and_loses_nothing() {
+    let mut alone = Alone::new();
+    let ticket = alone.set("a");
+    for _ in 0..3 {
+        alone.fail(File::Keys);
+        assert_eq!(saved(&mut alone), [(ticket, false)]);
+        assert_eq!((alone.member.services.disk_refusal(), alone.problems()), (Some("no room"), vec![Kind::Disk]));
+        assert!(!alone.in_flight.contains_key(&File::Keys), "there is a pause");
+        alone.pass(SECOND);
+    }
+    alone.finish(File::Keys);
+    assert_eq!((alone.member.services.disk_refusal(), alone.problems()), (None, vec![]));
+    assert_eq!(alone.restarted().member.node.kv().len(), 1);
+}
+
+#[test]
+fn the_journal_may_forget_only_the_batches_before_a_good_snapshot() {
+    let mut alone = Alone::new();
+    let covered = |alone: &mut Alone, key| {
+        alone.set(key);
+        let Write::Keys { covered, .. } = alone.in_flight[&File::Keys] else { unreachable!() };
+        alone.finish(File::Keys);
+        covered
+    };
+    assert_eq!(covered(&mut alone, "a"), 0);
+    alone.finish(File::Node);
+    assert_eq!(covered(&mut alone, "b"), 0, "that snapshot began before the first batch");
+    alone.pass(SECOND);
+    alone.fail(File::Node);
+    assert_eq!((covered(&mut alone, "c"), alone.problems()), (0, vec![Kind::Snapshot]));
+    alone.pass(SECOND);
+    alone.finish(File::Node);
+    assert_eq!((covered(&mut alone, "d"), alone.problems()), (3, vec![]));
+}
+
+#[test]
+fn an_idle_member_writes_nothing_and_a_closing_one_writes_its_last_changes() {
+    let mut alone = Alone::new();
+    alone.finish(File::Node);
+    alone.pass(60 * SECOND);
+    assert!(alone.in_flight.is_empty());
+    alone.set("a");
+    alone.pass(SECOND);
+    alone.fail(File::Keys);
+    alone.set("b");
+    alone.fail(File::Keys);
+    alone.member.services.close();
+    alone.poll();
+    for file in [File::Keys, File::Node, File::Node] {
+        alone.finish(file);
+    }
+    assert!(alone.in_flight.is_empty());
+    assert_eq!(alone.restarted().member.node.kv().len(), 2);
+}
+
+#[test]
+fn a_task_counts_as_kept_only_once_it_is_on_disk() {
+    let mut alone = Alone::new();
+    let [first, second] = [b"1", b"2"].map(|input| submit(&mut alone, input));
+    assert!(!is_kept(&alone, first));
+    alone.finish(File::Tasks);
+    assert_eq!([first, second].map(|id| is_kept(&alone, id)), [true, false]);
+    alone.fail(File::Tasks);
+    assert!(!is_kept(&alone, second));
+    assert!(alone.news.iter().any(|news| matches!(news, Output::TaskNotSaved { id, .. } if *id == second)));
+    assert!(alone.restarted().member.services.tasks().get(first).is_some());
+}
+
+#[test]
+fn refused_tasks_take_bounded_memory_and_reach_the_disk_in_a_snapshot() {
+    let mut alone = Alone::new();
+    for _ in 0..60 {
+        submit(&mut alone, &[7; 50_000]);
+        let Write::Tasks { batches } = &alone.in_flight[&File::Tasks] else { unreachable!() };
+        assert!(batches.iter().map(|batch| batch.bytes.len()).sum::<usize>() < 1_200_000);
+        alone.fail(File::Tasks);
+    }
+    alone.pass(SECOND);
+    alone.finish(File::Tasks);
+    assert_eq!(alone.problems(), [Kind::Disk], "the journal lacks tasks");
+    alone.finish(File::TaskSnapshot);
+    assert_eq!(alone.problems(), []);
+    assert_eq!(alone.restarted().member.services.tasks().iter().count(), 60);
+}
+
+#[test]
+fn damage_is_named_by_its_file() {
+    let mut alone = Alone::new();
+    alone.set("a");
+    submit(&mut alone, b"1");
+    [File::Keys, File::Node, File::Tasks].into_iter().for_each(|file| alone.finish(file));
+    let open = |damage: fn(&mut Stored)| {
+        let mut disk = alone.disk.clone();
+        damage(&mut disk);
+        Member::open(settings("a", 1, 2), Some(disk), [1; 32], alone.now).err()
+    };
+    assert_eq!(open(|_| ()), None);
+    assert!(matches!(open(|disk| disk.node.as_mut().unwrap()[20] ^= 1), Some(OpenError::Snapshot(_))));
+    assert!(matches!(open(|disk| disk.keys[0].bytes[20] ^= 1), Some(OpenError::Journal(_))));
+    assert_eq!(open(|disk| disk.tasks[0].bytes.truncate(5)), Some(OpenError::Tasks));
+}

@@ -1,0 +1,57 @@
+//! Problems appear when a part fails, and go when it works again.
+
+use std::time::Duration;
+
+use gossip_core::{Event, Identity, Layer as _, NodeId};
+use gossip_member::{Kind, Member, Output, Stored};
+
+use crate::support::{Alone, settings};
+
+#[test]
+fn a_member_that_was_never_in_a_cluster_is_all_right() {
+    let mut alone = Alone::new();
+    alone.pass(Duration::from_secs(120));
+    assert_eq!(alone.problems(), []);
+}
+
+#[test]
+fn a_contact_that_never_answers_is_a_problem_until_it_is_removed() {
+    let mut settings = settings("a", 1, 1);
+    settings.contacts = vec!["seed".into()];
+    let mut alone = Alone::open(settings, Stored::default());
+    assert!(matches!(&alone.news[..], [Output::Lookup(name)] if name == "seed"));
+    let Member { node, services } = &mut alone.member;
+    services.handle_resolved(node, alone.now, "seed", Ok(vec![2]));
+    alone.pass(Duration::from_secs(30));
+    assert_eq!(alone.problems(), [Kind::Contact]);
+    alone.member.services.set_contacts(alone.now, Vec::new());
+    assert_eq!(alone.problems(), []);
+}
+
+#[test]
+fn lost_messages_are_a_problem_for_five_minutes() {
+    let mut alone = Alone::new();
+    let gap = Event::Gap { origin: Identity::new(NodeId::from_name("b"), 1), first: 3, last: 4 };
+    let Member { node, services } = &mut alone.member;
+    assert!(!services.handle_event(node, alone.now, &gap), "subscribers get the event, too");
+    alone.pass(Duration::from_secs(299));
+    assert_eq!(alone.problems(), [Kind::MessagesLost]);
+    alone.pass(Duration::from_secs(2));
+    assert_eq!(alone.problems(), []);
+}
+
+#[test]
+fn a_disk_without_room_is_a_failure_with_its_beginning() {
+    let mut alone = Alone::new();
+    let began = alone.now;
+    for _ in 0..2 {
+        alone.member.services.handle_room(alone.now, Err("10 KiB are free".into()));
+        alone.pass(Duration::from_secs(1));
+    }
+    let problems = alone.member.services.problems(&alone.member.node, alone.now);
+    let [problem] = &problems[..] else { panic!("{problems:?}") };
+    assert_eq!((problem.kind, problem.is_failure, problem.since), (Kind::Disk, true, Some(began)));
+    assert!(problem.message.contains("10 KiB are free"), "{problem:?}");
+    alone.member.services.handle_room(alone.now, Ok(()));
+    assert_eq!(alone.problems(), []);
+}
