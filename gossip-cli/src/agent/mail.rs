@@ -7,7 +7,7 @@ use gossip_handle::{Handle, Inbox};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 /// Port of the direct messages that `gossip send` sends.
-pub(super) const PORT: u8 = 0;
+pub(super) const PORT: u8 = gossip_core::reserved::port::MESSAGES;
 /// Maximum number of messages that wait for a reader. Senders are refused beyond it: the inbox is full.
 const CAPACITY: usize = 1024;
 

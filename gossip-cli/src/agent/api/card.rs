@@ -10,7 +10,7 @@ use super::answer::Answer;
 use super::error::ApiError;
 use super::state::State;
 
-const KEY: &[u8] = b"card";
+const KEY: &[u8] = gossip_core::reserved::key::CARD;
 
 /// Shows the card of this agent.
 pub(super) fn show(state: &State) -> Result<Answer, ApiError> {

@@ -132,9 +132,9 @@ fn tasks(page: &mut Page, state: &State) {
 
 fn problems(page: &mut Page, state: &State) {
     let problems = state.member.problems();
-    page.family("problems", "gauge", "Problems that `gossip status` shows, by kind.");
+    page.family("problems", "gauge", "Problems that `gossip status` shows, by reason.");
     for kind in Kind::ALL {
-        page.sample("problems", Some(("kind", kind.name())), problems.iter().filter(|it| it.kind == *kind).count());
+        page.sample("problems", Some(("reason", kind.name())), problems.iter().filter(|it| it.kind == *kind).count());
     }
 }
 
