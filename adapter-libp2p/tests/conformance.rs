@@ -44,6 +44,11 @@ impl Adapter for Libp2p {
         runtime.expect("a runtime").block_on(future)
     }
 
+    /// The handshakes of 64 nodes take a minute.
+    fn largest_cluster(&self) -> usize {
+        if std::env::var_os("GOSSIP_LONG").is_some() { 64 } else { 16 }
+    }
+
     fn identity(&self, name: &str, generation: u64) -> Identity {
         let peer = Libp2pPeer::try_from(key_of(name).public().to_peer_id()).unwrap();
         Identity::new(peer.node_id(), generation)

@@ -82,7 +82,7 @@ fn all_agree(agents: &[Agent], count: u32) {
 }
 
 #[test]
-#[ignore = "needs a binary of the released version: run .ci/mixed"]
+#[ignore = "needs a binary of the released version: run .ci/mixed VERSION"]
 fn agents_of_two_versions_share_keys_messages_and_members_through_crashes() {
     let site = Site::unlabelled();
     let mut agents: Vec<Agent> = Vec::new();
@@ -125,7 +125,7 @@ fn keyring(site: &Site, lines: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "needs a binary of the released version: run .ci/mixed"]
+#[ignore = "needs a binary of the released version: run .ci/mixed VERSION"]
 fn agents_with_keys_accept_released_ones_until_the_lines_for_them_are_removed() {
     let site = Site::unlabelled();
     gossip(&["keygen", &site.arg("key")]).ok();

@@ -146,7 +146,9 @@ fn no_log_file_or_answer_shows_a_secret() {
         [secret, in_file.as_bytes(), hex.as_bytes(), format!("{secret:?}").as_bytes()].map(|form| form[..16].to_vec())
     });
     let forms: Vec<_> = forms.collect();
-    let shows = |bytes: &[u8]| forms.iter().any(|form| bytes.windows(16).any(|part| part == form));
+    // Most bytes of a data folder are zeros, which no form has.
+    assert!(forms.iter().all(|form| !form.contains(&0)));
+    let shows = |bytes: &[u8]| bytes.windows(16).any(|part| part[0] != 0 && forms.iter().any(|form| part == form));
     assert!(shows(&fs::read(&ring).unwrap()), "the search finds a key where there is one");
     for bytes in texts.into_iter().map(String::into_bytes).chain(files) {
         assert!(!shows(&bytes), "{}", String::from_utf8_lossy(&bytes));

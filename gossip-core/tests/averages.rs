@@ -72,6 +72,10 @@ fn members_average_new_numbers_until_the_map_has_them_and_no_answer_jumps() {
             let deviation = numbers.deviation().unwrap();
             assert!((deviation - 13.844).abs() < 0.1, "{deviation}");
         }
+        // The short form does not wait for the map.
+        if averaged >= crate::size(10 * MEMBERS, u64::MAX) {
+            return;
+        }
     }
     assert_eq!(aggregate(&cluster, 1).0.mean(), Some(25.0), "the map has all numbers");
 }

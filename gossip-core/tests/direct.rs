@@ -308,7 +308,7 @@ fn a_node_that_does_not_take_part_neither_sends_nor_takes() {
 #[test]
 fn messages_flow_on_past_one_that_is_never_taken() {
     let mut config = Config::lan();
-    config.direct.timeout = Duration::from_secs(20);
+    config.direct.timeout = Duration::from_secs(crate::size(10, 20));
     let mut cluster = Cluster::joined(2, &config);
     cluster.node(2).set_inbox_room(1, 0);
     let now = cluster.now;

@@ -165,8 +165,14 @@ impl Run {
     }
 }
 
+fn config() -> ProptestConfig {
+    let usual = ProptestConfig::default();
+    let cases = crate::size(usual.cases / 8, usual.cases);
+    ProptestConfig { cases, max_shrink_iters: 2000, failure_persistence: None, ..usual }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { max_shrink_iters: 2000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(config())]
 
     #[test]
     fn all_that_was_written_and_not_outlived_is_there_in_the_end_and_nothing_else(

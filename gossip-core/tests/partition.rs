@@ -71,7 +71,7 @@ fn the_crash_of_one_is_no_split() {
 #[test]
 fn members_that_crash_one_by_one_are_no_split() {
     let mut cluster = Cluster::joined(12, &Config::lan());
-    for at in 6..=12 {
+    for at in 6..=crate::size(8, 12) {
         cluster.crash(at);
         cluster.run(90);
     }
@@ -82,7 +82,7 @@ fn members_that_crash_one_by_one_are_no_split() {
 fn loss_is_no_split() {
     let mut cluster = Cluster::joined(24, &Config::lan());
     cluster.lost = |number| cluster::is_lost(number, 300);
-    cluster.run(600);
+    cluster.run(crate::size(60, 600));
     assert!(cluster.nodes.keys().all(|at| told(&cluster, *at).is_empty()));
 }
 
@@ -90,7 +90,7 @@ fn loss_is_no_split() {
 fn members_that_stay_suspected_for_long_do_no_harm() {
     let mut cluster = Cluster::joined(20, &Config::lan());
     cluster.cut = |a, b| (a <= 2) != (b <= 2);
-    cluster.run(600);
+    cluster.run(crate::size(60, 600));
     cluster.cut = |_, _| false;
     cluster.run(40);
     assert!((1..=20).all(|at| cluster.nodes[&at].members().live() == 20));

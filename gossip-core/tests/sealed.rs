@@ -127,7 +127,7 @@ fn a_node_that_restarts_without_a_contact_is_found_before_it_is_held_down() {
 fn forged_and_damaged_packets_get_no_answer() {
     let mut lab = busy(4);
     let (tape, before, mut random) = (lab.heard.clone(), state(&lab), Random(1));
-    for number in 0..1_000_000_usize {
+    for number in 0..crate::size(20_000, 1_000_000_usize) {
         let len = 10 + random.number() as usize % 100;
         // Half of them have the header of a real packet.
         let real = &tape[random.number() as usize % tape.len()].2;
@@ -135,7 +135,7 @@ fn forged_and_damaged_packets_get_no_answer() {
         let bytes = [header, random.bytes(len)].concat();
         assert!(lab.forge(STRANGER, 1 + number as u64 % 4, &bytes).is_err());
     }
-    for (from, to, packet) in tape.iter().rev().take(100) {
+    for (from, to, packet) in tape.iter().rev().take(crate::size(10, 100)) {
         for bit in 0..packet.len() * 8 {
             let mut bent = packet.clone();
             bent[bit / 8] ^= 1 << (bit % 8);

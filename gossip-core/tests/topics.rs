@@ -168,7 +168,7 @@ fn held_after_a_cut(size: u64) -> usize {
 #[test]
 fn who_missed_messages_pulls_the_content_of_those_it_wants_alone() {
     // A node on the way to others holds some of their messages, so a cluster of one size tells little.
-    let held: Vec<usize> = (8..40).step_by(2).map(held_after_a_cut).collect();
+    let held: Vec<usize> = (8..40).step_by(crate::size(9, 2)).map(held_after_a_cut).collect();
     assert!(held.iter().sum::<usize>() < held.len() * 14 * BYTES, "{held:?}");
 }
 

@@ -61,7 +61,7 @@ fn spread(cluster: &mut Cluster) -> (u128, u64) {
 #[test]
 fn zones_take_a_third_of_the_bytes_off_the_way_between_them_and_everything_arrives_nearly_as_soon() {
     let all = |zoned| {
-        let runs = (1..=RUNS).map(|generation| spread(&mut cluster(zoned, generation)));
+        let runs = (1..=crate::size(2, RUNS)).map(|generation| spread(&mut cluster(zoned, generation)));
         runs.fold((0, 0), |sum, (took, bytes)| (sum.0 + took, sum.1 + bytes))
     };
     let (plain_took, plain_bytes) = all(false);

@@ -6,3 +6,8 @@ mod damage;
 mod faults;
 mod registry;
 mod solo;
+
+/// Returns the size of a simulation: the short one, or the long one if `GOSSIP_LONG` is set.
+fn size<T>(short: T, long: T) -> T {
+    if std::env::var_os("GOSSIP_LONG").is_some() { long } else { short }
+}

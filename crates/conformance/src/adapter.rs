@@ -27,6 +27,11 @@ pub trait Adapter: Debug {
         Identity::new(NodeId::from_name(name), generation)
     }
 
+    /// Returns the number of nodes in the largest cluster. An adapter with costly connections may take fewer by default.
+    fn largest_cluster(&self) -> usize {
+        64
+    }
+
     /// Starts a node, without joining others.
     fn start(&self, start: Start<'_, Self::Place>) -> impl Future<Output = Result<Self::Node, Self::Error>>;
 

@@ -66,12 +66,13 @@ fn broken((name, values): (&str, &[(&str, &str)]), without: &'static [Safeguard]
 }
 
 fn holds(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) {
-    let broken = broken(row, without, &SEEDS);
+    let broken = broken(row, without, &SEEDS[..crate::size(1, SEEDS.len())]);
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
 fn breaks(row: (&str, &[(&str, &str)]), without: &'static [Safeguard]) {
-    assert!(!broken(row, without, &SEEDS).is_empty(), "{} holds without {without:?}, seeds {SEEDS:?}", row.0);
+    let breaks = SEEDS.iter().any(|seed| !broken(row, without, &[*seed]).is_empty());
+    assert!(breaks, "{} holds without {without:?}, seeds {SEEDS:?}", row.0);
 }
 
 #[test]
@@ -84,7 +85,12 @@ fn with_all_safeguards_the_rows_hold() {
 #[test]
 fn at_heavy_loss_live_nodes_are_killed_without_vetoes_and_confirmations() {
     breaks(LOSS, &[Veto, Confirmations]);
-    // Confirmations alone suffice in most runs: 37 of the first 40.
+}
+
+/// They suffice in 37 of the first 40 seeds.
+#[test]
+#[ignore = "long: ten seeds of heavy loss"]
+fn at_heavy_loss_confirmations_alone_suffice_in_most_runs() {
     let failed: Vec<u64> = (1..=10).filter(|seed| !broken(LOSS, &[Veto], &[*seed]).is_empty()).collect();
     assert!(failed.len() <= 1, "seeds {failed:?}");
 }

@@ -107,7 +107,7 @@ fn replaced(members: usize, replaced: usize, pause: Duration, leaves: bool, seed
 
 #[test]
 fn all_members_soon_compute_the_same() {
-    for seed in 1..=3 {
+    for seed in 1..=crate::size(1, 3) {
         let time = at_once(40, seed);
         assert!(time <= Duration::from_millis(1500), "seed {seed}: {time:?}");
         let time = replaced(40, 4, Duration::from_secs(2), false, seed);
@@ -120,7 +120,7 @@ fn all_members_soon_compute_the_same() {
 /// The causal context of so many writers fits no packet.
 #[test]
 fn members_that_are_replaced_in_a_large_cluster_do_not_hold_up_the_answer() {
-    for seed in 1..=4 {
+    for seed in 1..=crate::size(1, 4) {
         let time = replaced(250, 6, Duration::from_millis(1200), true, seed);
         assert!(time <= Duration::from_secs(4), "seed {seed}: {time:?}");
     }

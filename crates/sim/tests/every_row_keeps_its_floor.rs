@@ -5,13 +5,18 @@ use gossip_sim::{Report, Row, floors, run};
 /// Too large for a test in this profile. Another test runs it shortened, and `gossip sim floors` runs it in full.
 const LARGEST: &str = "scale-1000";
 
+/// The short form runs the first row of each of these.
+const SHORT: [&str; 5] = ["join-256", "partition-64", "cliffs/broadcast", "kv-64-loss10-corrupt1", "sealed/changes"];
+
 #[test]
 fn every_row_keeps_its_floor() {
     let is_run = |row: &&Row| row.table == "basic" && row.scenario != LARGEST || row.scenario == "cliffs/broadcast";
-    for row in floors().iter().filter(is_run) {
+    let all = floors();
+    let short = SHORT.map(|name| all.iter().find(|row| row.scenario == name).expect(name));
+    for row in crate::size(short.to_vec(), all.iter().filter(is_run).collect()) {
         let scenario = row.scenario().unwrap_or_else(|error| panic!("{error}"));
         let run = |seed| run(&scenario, seed, &mut |_| ()).unwrap_or_else(|error| panic!("{error}"));
-        let report = Report::new(&scenario, vec![run(1), run(2)]);
+        let report = Report::new(&scenario, (1..=crate::size(1, 2)).map(run).collect());
         for floor in &row.floors {
             let judgement = floor.judge(&report);
             assert!(judgement.holds, "{floor:?}: {judgement:?} in {report}");

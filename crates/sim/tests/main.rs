@@ -15,3 +15,8 @@ mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;
 mod slow_uplinks_keep_members_alive;
 mod time_goes_in_rounds;
+
+/// Returns the size of a simulation: the short one, or the long one if `GOSSIP_LONG` is set.
+fn size<T>(short: T, long: T) -> T {
+    if std::env::var_os("GOSSIP_LONG").is_some() { long } else { short }
+}

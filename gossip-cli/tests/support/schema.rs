@@ -1,5 +1,7 @@
 //! Checks answers of the agent against the schemas of its OpenAPI document.
 
+use std::cell::RefCell;
+
 use boon::{Compiler, Draft, Schemas};
 use serde_json::Value;
 
@@ -15,11 +17,20 @@ pub(crate) fn fits(document: &Value, method: &str, path: &str, kind: &str, answe
 #[track_caller]
 pub(crate) fn fits_at(document: &Value, pointer: &str, value: &Value) {
     const URL: &str = "urn:gossip:openapi";
-    let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
-    compiler.set_default_draft(Draft::V2020_12);
-    compiler.add_resource(URL, document.clone()).expect("the URL is valid");
-    let schema = compiler.compile(&format!("{URL}#{pointer}"), &mut schemas).expect("the document has this schema");
-    if let Err(problems) = schemas.validate(value, schema) {
-        panic!("{pointer}: {problems:#} in {value}");
+    thread_local! {
+        /// All agents have the same document, so each test compiles it once.
+        static COMPILED: RefCell<Option<(Compiler, Schemas)>> = const { RefCell::new(None) };
     }
+    COMPILED.with_borrow_mut(|compiled| {
+        let (compiler, schemas) = compiled.get_or_insert_with(|| {
+            let mut compiler = Compiler::new();
+            compiler.set_default_draft(Draft::V2020_12);
+            compiler.add_resource(URL, document.clone()).expect("the URL is valid");
+            (compiler, Schemas::new())
+        });
+        let schema = compiler.compile(&format!("{URL}#{pointer}"), schemas).expect("the document has this schema");
+        if let Err(problems) = schemas.validate(value, schema) {
+            panic!("{pointer}: {problems:#} in {value}");
+        }
+    });
 }

@@ -34,6 +34,7 @@ pub struct Cluster {
     /// Packets on their way, by arrival time and then in the order of sending.
     packets: BTreeMap<(Instant, u64), Carried>,
     carried: u64,
+    buf: Vec<u8>,
     sent: u64,
     /// Bytes of datagrams, by sender and receiver.
     pub bytes: BTreeMap<(u64, u64), u64>,
@@ -78,6 +79,7 @@ impl Cluster {
             sent_to: BTreeMap::new(),
             packets: BTreeMap::new(),
             carried: 0,
+            buf: vec![0; 70_000],
             sent: 0,
             bytes: BTreeMap::new(),
         }
@@ -138,12 +140,12 @@ impl Cluster {
     }
 
     fn step(&mut self) {
-        let mut buf = vec![0; 70_000];
+        let buf = &mut self.buf;
         for (at, node) in self.nodes.iter_mut().filter(|(at, _)| !self.paused.contains(at)) {
             if node.poll_timeout().is_some_and(|deadline| deadline <= self.now) {
                 node.handle_timeout(self.now);
             }
-            while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Datagram, &mut buf) {
+            while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Datagram, buf) {
                 self.sent += 1;
                 *self.sent_to.entry(to).or_default() += 1;
                 *self.bytes.entry((*at, to)).or_default() += len as u64;
@@ -157,7 +159,7 @@ impl Cluster {
                     }
                 }
             }
-            while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Stream, &mut buf) {
+            while let Some(Transmit { to, len }) = node.poll_transmit(self.now, Lane::Stream, buf) {
                 self.frames.push((*at, to, len));
                 if !(self.cut)(*at, to) && !(self.lost_frame)(to) {
                     self.carried += 1;

@@ -1,11 +1,14 @@
-//! The cost of a decision. `cargo test -p gossip-committee --test committee figures -- --nocapture` prints the figures.
+//! The cost of a decision. `GOSSIP_LONG=1 cargo test --workspace --test committee figures -- --nocapture` prints the
+//! figures.
 
 use std::time::Duration;
 
 use super::cluster::Cluster;
 
-/// Number of decisions of each figure.
-const DECISIONS: usize = 100;
+/// Returns the number of decisions of each figure.
+fn decisions() -> usize {
+    crate::size(10, 100)
+}
 
 #[derive(Debug)]
 struct Figures {
@@ -25,11 +28,11 @@ fn percentile(sorted: &[Duration], percent: usize) -> u128 {
 fn measure(cluster: &mut Cluster, members: &[usize]) -> Figures {
     const PAUSE: Duration = Duration::from_secs(1);
     let idle = cluster.lab.packets();
-    cluster.run(DECISIONS as u32 * PAUSE);
+    cluster.run(decisions() as u32 * PAUSE);
     let (mut asker, mut all) = (Vec::new(), Vec::new());
     let start = cluster.lab.packets();
     let idle = start - idle;
-    for _ in 0..DECISIONS {
+    for _ in 0..decisions() {
         let member = members[cluster.lab.below(members.len())];
         let asked = cluster.lab.now();
         let command = cluster.ask(member).expect("there is a committee");
@@ -46,7 +49,7 @@ fn measure(cluster: &mut Cluster, members: &[usize]) -> Figures {
     let packets = (cluster.lab.packets() - start) as f64 - idle as f64;
     asker.sort_unstable();
     all.sort_unstable();
-    Figures { asker, all, packets: packets / DECISIONS as f64 }
+    Figures { asker, all, packets: packets / decisions() as f64 }
 }
 
 fn report(name: &str, figures: &Figures) {
@@ -74,10 +77,11 @@ fn figures() {
     println!("5 seats, 100 commands at once: {} ms", took.as_millis());
     assert!(took < Duration::from_millis(600), "{took:?}");
     for (name, limit, is_cut) in LINKS {
-        let mut pauses: Vec<Duration> = (1..=RUNS).map(|seed| broken_links(seed, is_cut)).collect();
+        let mut pauses: Vec<Duration> = (1..=crate::size(2, RUNS)).map(|seed| broken_links(seed, is_cut)).collect();
         pauses.sort_unstable();
         let (median, longest) = (percentile(&pauses, 50), percentile(&pauses, 100));
         println!("{name}: median of the longest pauses {median} ms, the longest {longest} ms");
+        // The median of the short form is the shorter of its two pauses.
         assert!(median < limit, "{name}: {pauses:?}");
     }
 }
@@ -126,7 +130,7 @@ fn broken_links(seed: u64, is_cut: IsCut) -> Duration {
 fn without_proposer() -> Figures {
     let (mut asker, mut all) = (Vec::new(), Vec::new());
     let mut cluster = Cluster::new(1, 5, 5);
-    for _ in 0..DECISIONS {
+    for _ in 0..decisions() {
         let leader = cluster.lab.with(0, |committee, _, _| committee.leader()).flatten();
         let proposer = (0..5).find(|member| Some(cluster.lab.id(*member)) == leader).expect("it has a seat");
         cluster.crash(proposer, true);
