@@ -163,3 +163,23 @@ fn the_first_ordered_message_of_a_sender_is_a_gap_if_it_comes_too_late() {
     cluster.run(10);
     assert_eq!(missing(&cluster, 2, &accepted), (1, 0));
 }
+
+#[test]
+fn messages_that_overflow_the_history_during_a_short_cut_are_a_gap_soon() {
+    for sent_before in [0, 1] {
+        let mut cluster = linked(3, 1 << 20, |config| config.broadcast.history_bytes = 64 << 10);
+        let mut accepted = burst(&mut cluster, 1, 10, sent_before);
+        cluster.run(1);
+        cluster.cut = |a, b| a == 3 || b == 3;
+        for _ in 0..10 {
+            accepted.extend(burst(&mut cluster, 1, 1000, 15));
+            cluster.run_for(Duration::from_millis(100));
+        }
+        cluster.run(1);
+        cluster.cut = |_, _| false;
+        cluster.run(25);
+        let (lost, untold) = missing(&cluster, 3, &accepted);
+        assert!(lost > 0 && untold == 0, "{sent_before} before: {lost} lost, {untold} untold");
+        assert_eq!(missing(&cluster, 2, &accepted), (0, 0));
+    }
+}

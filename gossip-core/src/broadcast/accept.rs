@@ -43,7 +43,9 @@ impl<P: Peer> Broadcast<P> {
         let agrees = self.differed.is_none() && cx.now >= self.compared + GONE;
         let patience = if agrees { GONE } else { timing::kept_for(cx) };
         let known = own || cx.table.find(id.origin).is_some();
-        let coming = Incoming { known, origin: short, age, patience };
+        let time = Duration::from_millis(100) * u32::from(age);
+        let late = time >= timing::settled_after(cx) && self.was_member_at(cx.now.saturating_sub(time));
+        let coming = Incoming { known, origin: short, age, late, patience };
         let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &coming, held)?;
         self.vain = 0;
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(given_up);
@@ -62,7 +64,6 @@ impl<P: Peer> Broadcast<P> {
         self.lazy.came(cx.now, named, came.and_then(|came| came.slot));
         came.filter(|_| !own).into_iter().for_each(|came| self.fetch_if_wanted(cx, placed.place, came));
         let pulled = came.is_some_and(|came| !came.pushed);
-        let time = Duration::from_millis(100) * u32::from(age);
         let settled = pulled && time >= timing::settled_after(cx);
         self.flights.get_mut(placed.place).into_iter().for_each(|flight| flight.settled = settled);
         if cx.config.broadcast.mode != BroadcastMode::Tree {

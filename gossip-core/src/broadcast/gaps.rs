@@ -2,15 +2,20 @@
 
 use core::time::Duration;
 
-use super::{Broadcast, timing};
+use super::log::Keeping;
+use super::{Broadcast, Intent};
 use crate::event::Event;
 use crate::identity::Identity;
 use crate::peer::Peer;
-use crate::protocol::Cx;
+use crate::protocol::{Cx, Target};
 use crate::time::Instant;
 
 /// Interval at which missing numbers are checked, while there are any.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Time for which other members may still offer a message that its origin has dropped.
+pub(super) const DROPPED_PATIENCE: Duration = Duration::from_secs(10);
+/// Maximum number of origins that are asked for their digests in one check.
+const MAX_ASKED: usize = 4;
 
 pub(super) fn report_gap<P>(cx: &mut Cx<'_, P>, origin: Identity, first: u64, last: u64) {
     cx.stats.broadcast_gaps += 1;
@@ -30,7 +35,15 @@ impl<P: Peer> Broadcast<P> {
             self.joined = Some(cx.now);
         }
         if self.log.holes_at.is_some_and(|at| at <= cx.now) {
-            self.log.check_holes(cx.now, timing::kept_for(cx));
+            let mut origins = self.log.check_holes(cx.now, &Keeping::new(cx));
+            if origins.len() > MAX_ASKED {
+                cx.rng.shuffle(&mut origins);
+            }
+            let rows = origins.iter().filter_map(|of| cx.table.find(of.id).filter(|row| cx.table.is_member(*row, *of)));
+            let live = rows.filter(|row| cx.config.broadcast.repair && cx.table.row(*row).status.is_live());
+            for row in live.take(MAX_ASKED) {
+                self.intents.push(cx.stats, Target::member(cx.table, row), Intent::Digest { wants_answer: true });
+            }
         }
         for (origin, (first, last, count)) in core::mem::take(&mut self.log.given_up) {
             cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(count);

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, SmallVec};
 
-use super::gaps::CHECK_INTERVAL;
+use super::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
 use super::history::{History, Placed};
 use super::message::{Held, MessageId};
 use super::origin::Origin;
@@ -59,6 +59,8 @@ pub(super) struct Incoming {
     pub(super) origin: u32,
     /// Age in tenths of a second.
     pub(super) age: u16,
+    /// Whether it comes late, and was sent while this node was a member.
+    pub(super) late: bool,
     /// Earlier messages that have been missing for longer than this are given up.
     pub(super) patience: Duration,
 }
@@ -104,7 +106,7 @@ impl Log {
         coming: &Incoming,
         held: Held,
     ) -> Option<Accepted> {
-        let Incoming { known, origin: origin_short, age, patience } = *coming;
+        let Incoming { known, origin: origin_short, age, late, patience } = *coming;
         let MessageId { origin: id, generation, sequence } = held.id();
         let origin = self.origin(now, keeping, known, Identity::new(id, generation))?;
         if origin.contains(sequence) {
@@ -113,6 +115,7 @@ impl Log {
         let first = origin.from.max(origin.floor().saturating_add(1));
         let heard = origin.from > 0;
         origin.begin(sequence);
+        let starts_late = origin.note_arrival(now, sequence, late);
         let skips = sequence > origin.top.saturating_add(1).max(origin.from);
         // Messages from before the origin was first heard of do not count as missed.
         let given_up = origin.insert(sequence);
@@ -125,7 +128,7 @@ impl Log {
         origin.heard = now;
         origin.held += 1;
         origin.first_held = origin.first_held.min(sequence);
-        if skips {
+        if skips || starts_late {
             self.holes_at.get_or_insert(now + CHECK_INTERVAL);
         }
         let born = now.saturating_sub(Duration::from_millis(100) * u32::from(age));
@@ -134,14 +137,21 @@ impl Log {
         Some(Accepted { placed, given_up, gap })
     }
 
-    /// Gives up numbers that have been missing for longer than `patience`.
-    pub(super) fn check_holes(&mut self, now: Instant, patience: Duration) {
+    /// Gives up numbers that their origin has dropped, or that have been missing for longer than messages are kept.
+    /// Returns origins whose digests would show whether they still hold missing messages.
+    pub(super) fn check_holes(&mut self, now: Instant, keeping: &Keeping) -> Vec<Identity> {
+        let mut to_ask = Vec::new();
+        let overflows = self.history.bytes() >= keeping.history_bytes / 4 * 3;
         self.holes_at = None;
         for (id, origin) in self.origins.iter_mut().filter(|(_, origin)| origin.has_holes()) {
             let life = Identity::new(*id, origin.generation);
-            self.given_up.extend(origin.look_for_holes(now, origin.top, patience).map(|numbers| (life, numbers)));
+            let dropped = origin.give_up_dropped(now, DROPPED_PATIENCE.max(keeping.settled_after * 25), overflows);
+            let old = origin.look_for_holes(now, origin.top, keeping.history);
+            self.given_up.extend(dropped.into_iter().chain(old).map(|numbers| (life, numbers)));
             self.holes_at = Some(now + CHECK_INTERVAL);
+            to_ask.extend(origin.needs_digest(now.saturating_sub(CHECK_INTERVAL)).then_some(life));
         }
+        to_ask
     }
 
     /// Whether an ordered message lies in the last gap that was reported for its origin.

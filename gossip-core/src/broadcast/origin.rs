@@ -31,6 +31,11 @@ pub(crate) struct Origin {
     pub(crate) last_ordered: u64,
     /// The last range of ordered messages that was reported as a gap.
     pub(crate) ordered_gap: (u64, u64),
+    /// Lowest number received, and when that message came, if it came late.
+    lowest: u64,
+    late_start: Option<Instant>,
+    /// The origin's own history begins after this number, and since when that is known.
+    dropped: Option<(u64, Instant)>,
     /// Highest number received.
     pub(crate) top: u64,
     /// Since when messages are missing, and the last number that may be missing.
@@ -51,6 +56,9 @@ impl Origin {
             history: 0,
             last_ordered: 0,
             ordered_gap: (0, 0),
+            lowest: u64::MAX,
+            late_start: None,
+            dropped: None,
             top: 0,
             hole: None,
         }
@@ -91,9 +99,49 @@ impl Origin {
         self.give_up(last)
     }
 
-    /// Whether a number below the highest one is missing.
+    /// Notes a message that is `late` although this node was a member when it was sent. Returns whether it is the
+    /// lowest one, so that earlier ones may have been missed as well.
+    pub(crate) fn note_arrival(&mut self, now: Instant, sequence: u64, late: bool) -> bool {
+        if sequence < self.lowest {
+            (self.lowest, self.late_start) = (sequence, (late && sequence > 1).then_some(now));
+        }
+        self.late_start.is_some()
+    }
+
+    /// Notes the first number that the origin itself still holds.
+    pub(crate) fn note_first_kept(&mut self, now: Instant, first: u64) {
+        let last = first.saturating_sub(1).min(self.top);
+        if self.missing(self.from, last).next().is_some() {
+            self.dropped.get_or_insert((last, now));
+        }
+    }
+
+    /// Gives up missing numbers that the origin has dropped, once no member has offered any for `patience`. `overflows`
+    /// says that the history is full. After a late start, the numbers before the lowest have probably left it unseen.
+    pub(crate) fn give_up_dropped(
+        &mut self,
+        now: Instant,
+        patience: Duration,
+        overflows: bool,
+    ) -> Option<(u64, u64, u64)> {
+        let asked = self.asked.unwrap_or(Instant::ZERO);
+        let is_over = |since: Instant| now >= asked.max(since) + patience;
+        if self.late_start.take_if(|since| is_over(*since)).is_some() && overflows {
+            self.from = self.from.max(self.lowest);
+            return Some((1, self.lowest - 1, self.lowest - 1));
+        }
+        let (last, _) = self.dropped.take_if(|(_, since)| is_over(*since))?;
+        self.give_up(last)
+    }
+
+    /// Whether a number below the highest one is missing, or may be.
     pub(crate) fn has_holes(&self) -> bool {
-        self.missing(self.from, self.top).next().is_some()
+        self.late_start.is_some() || self.missing(self.from, self.top).next().is_some()
+    }
+
+    /// Whether a number has been missing since before `before`, and it is not known that the origin has dropped it.
+    pub(crate) fn needs_digest(&self, before: Instant) -> bool {
+        self.dropped.is_none() && self.hole.is_some_and(|(since, _)| since <= before)
     }
 
     /// Gives up the missing numbers up to `last`, and returns the first number, the last number and the count.

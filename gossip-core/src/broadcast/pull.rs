@@ -177,6 +177,9 @@ impl<P: Peer> Broadcast<P> {
                 origin.begin(first);
                 origin.history = last;
             }
+            if cx.table.find_addr(from).is_some_and(|row| cx.table.row(row).member == of) {
+                origin.note_first_kept(now, first);
+            }
             let mut holes = origin.missing(first, last).peekable();
             let Some(first) = holes.peek().copied() else { continue };
             // Messages that another member was asked for may be on their way.
