@@ -46,6 +46,23 @@ fn a_lock_has_one_holder_and_gives_its_command_a_rising_token() {
 }
 
 #[test]
+fn the_same_founding_at_all_agents_gives_one_committee() {
+    let site = Site::new();
+    let a = start(&site, "a", None);
+    let [b, c] = ["b", "c"].map(|name| start(&site, name, Some(&a)));
+    let agents = [a, b, c];
+    agents.iter().for_each(|agent| agent.wait_for_alive(&["a", "b", "c"]));
+    let codes = std::thread::scope(|scope| {
+        let found = |agent: &Agent| {
+            agent.run(&["committee", "a", "b", "c"]).ok();
+            agent.run(&["set", "--agreed", "k", "v", "--if-absent"]).code
+        };
+        agents.each_ref().map(|agent| scope.spawn(move || found(agent))).map(|thread| thread.join().unwrap())
+    });
+    assert_eq!(codes.iter().sum::<i32>(), 2 * 7, "one write wins: {codes:?}");
+}
+
+#[test]
 fn one_member_leads_and_every_agent_hears_of_a_change() {
     let site = Site::new();
     let agents = committee(&site, &["a", "b", "c"]);
