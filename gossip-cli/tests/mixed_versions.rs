@@ -1,5 +1,7 @@
 //! Agents of the released version and of this one form one cluster.
 
+mod rolling;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
