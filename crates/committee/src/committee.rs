@@ -96,8 +96,8 @@ pub struct Committee<M: Machine> {
     #[cfg(test)]
     pub(crate) lies: Option<crate::liars::Lies>,
     pub(crate) is_announced: bool,
-    /// Messages under way.
-    pub(crate) sent: BTreeSet<DirectId>,
+    /// Messages under way, with the checksums of their content.
+    pub(crate) sent: BTreeMap<DirectId, u64>,
     pub(crate) links: Links,
     /// The mode that the application knows.
     pub(crate) reported: Mode,
@@ -180,7 +180,7 @@ impl<M: Machine> Committee<M> {
             #[cfg(test)]
             lies: None,
             is_announced: true,
-            sent: BTreeSet::new(),
+            sent: BTreeMap::new(),
             links: Links::default(),
             reported: Mode::None,
             read_only_since: None,

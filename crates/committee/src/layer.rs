@@ -1,5 +1,6 @@
 //! The connection of a committee to its node: messages and events come in, messages and news go out.
 
+use gossip_core::direct::DirectId;
 use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer, Status};
 
 use crate::bytes::{Put, Reader};
@@ -9,9 +10,12 @@ use crate::machine::Machine;
 use crate::message::Message;
 use crate::note::Note;
 use crate::notice::{KEY, Notice};
+use crate::record::sum;
 
 /// Length of a message from which on nothing more is added.
 const FULL: usize = 1000;
+/// Maximum number of equal datagrams that are under way to one member.
+const COPIES: usize = 3;
 
 impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
     fn port(&self) -> u8 {
@@ -45,7 +49,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 self.finish(node, now);
                 true
             }
-            Event::Sent { id, result } if self.sent.remove(id) => {
+            Event::Sent { id, result } if self.sent.remove(id).is_some() => {
                 self.note_link(node, now, id.to, *result);
                 self.note_mode(node, now);
                 true
@@ -120,9 +124,6 @@ impl<M: Machine> Committee<M> {
         }
         let mut open: Vec<(NodeId, Vec<u8>)> = Vec::new();
         let committee = self.name();
-        // A receiver that is not live gets everything again once it is back.
-        let mut send =
-            |node: &mut Node<P>, to: NodeId, bytes: &[u8]| self.sent.extend(node.send_to(now, to, PORT, bytes));
         while let Some(item) = self.journal.release() {
             let (to, message) = match item {
                 Item::News(news) => {
@@ -134,7 +135,7 @@ impl<M: Machine> Committee<M> {
                     continue;
                 }
                 Item::Datagram(to, bytes) => {
-                    send(node, to, &bytes);
+                    self.transmit(node, now, to, &bytes);
                     continue;
                 }
                 Item::Send(to, message) => (to, message),
@@ -145,7 +146,7 @@ impl<M: Machine> Committee<M> {
             });
             let bytes = &mut open[index].1;
             if !bytes.is_empty() && bytes.len() + message.len() > FULL {
-                send(node, to, bytes);
+                self.transmit(node, now, to, bytes);
                 bytes.clear();
             }
             if bytes.is_empty() {
@@ -153,6 +154,20 @@ impl<M: Machine> Committee<M> {
             }
             bytes.extend_from_slice(&message);
         }
-        open.iter().for_each(|(to, bytes)| send(node, *to, bytes));
+        open.iter().for_each(|(to, bytes)| self.transmit(node, now, *to, bytes));
+    }
+
+    /// Sends a datagram, unless enough copies of it are under way. The node repeats those by itself, and more of them
+    /// would only make a slow receiver slower.
+    fn transmit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, bytes: &[u8]) {
+        let content = sum(bytes);
+        let earlier = self.sent.range(DirectId { to, sequence: 0 }..=DirectId { to, sequence: u64::MAX });
+        let copies = earlier.filter(|(id, other)| **other == content && node.directs().is_pending(**id)).count();
+        // A receiver that is not live gets everything again once it is back.
+        if copies < COPIES
+            && let Ok(id) = node.send_to(now, to, PORT, bytes)
+        {
+            self.sent.insert(id, content);
+        }
     }
 }

@@ -87,7 +87,7 @@ fn body(bytes: &[u8], max: usize) -> Option<(&[u8], usize)> {
     (sum(body) == expected).then(|| (body, bytes.len() - reader.len()))
 }
 
-fn sum(bytes: &[u8]) -> u64 {
+pub(crate) fn sum(bytes: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(bytes);
     hasher.finish()

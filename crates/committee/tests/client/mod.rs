@@ -3,6 +3,7 @@
 mod following;
 mod founding;
 mod leases;
+mod load;
 mod log;
 mod mode;
 mod restart;
