@@ -132,6 +132,10 @@ impl Tasks {
             Some(Message::Refuse(ids)) => {
                 for id in ids {
                     self.acknowledge(from.id, id, false);
+                    // A keeper also refuses a question about a task whose copy is still on its way.
+                    if self.recovery.has_asked(from.id, id) {
+                        self.share(id);
+                    }
                     self.note_answer(from.id, id);
                     self.fetched(from.id, id);
                 }

@@ -58,6 +58,11 @@ impl Recovery {
         self.tasks.remove(&id);
     }
 
+    /// Whether a question about a task to this keeper has no answer yet.
+    pub(crate) fn has_asked(&self, keeper: NodeId, id: TaskId) -> bool {
+        self.questions.get(&keeper).is_some_and(|questions| questions.sent.contains(&id))
+    }
+
     /// Drops the questions to a member that failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.questions.remove(&member);
