@@ -20,6 +20,7 @@
 //! ```
 //!
 //! [`builtin`] has ready scenarios, [`floors`] the results that they must reach, and [`weather`] random networks.
+//! With the section `[member]` the nodes of a scenario are whole [`gossip_member::Member`]s, with disks and workloads.
 //! [`lab`] runs protocols above the node, for their own tests.
 //!
 //! # How it works

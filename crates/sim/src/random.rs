@@ -35,6 +35,8 @@ pub(crate) enum Stream {
     Weather,
     /// Node seeds and random numbers of a [`crate::lab::Lab`].
     Lab,
+    /// Clocks, disks and workloads of whole members.
+    Members,
     /// Choices of the event with this index in the scenario.
     Event(usize),
 }
@@ -57,6 +59,7 @@ impl Random {
             Stream::Frames => 8,
             Stream::Weather => 9,
             Stream::Lab => 10,
+            Stream::Members => 11,
             Stream::Event(index) => (1 << 32) + index as u64,
             Stream::Process { node, starts } => (1 << 62) + ((starts as u64) << 32) + node as u64,
         });

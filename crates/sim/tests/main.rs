@@ -15,6 +15,7 @@ mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;
 mod slow_uplinks_keep_members_alive;
 mod time_goes_in_rounds;
+mod whole_members_keep_their_promises;
 
 /// Returns the size of a simulation: the short one, or the long one if `GOSSIP_LONG` is set.
 fn size<T>(short: T, long: T) -> T {

@@ -18,6 +18,7 @@ const WEATHER_EXAMPLES: &str = "\
 Examples:
   gossip sim weather --seeds 1..100
   gossip sim weather --seeds 1..1000 --save findings
+  gossip sim weather --members --seeds 1..200
   gossip sim weather findings/weather-17.toml --seeds 17";
 const LIST_EXAMPLES: &str = "Examples:\n  gossip sim list\n  gossip sim list --json";
 
@@ -44,6 +45,10 @@ pub(crate) struct SimWeatherArgs {
     /// Check this scenario against the same bounds, instead of randomly drawn networks
     #[arg(value_name = "FILE|NAME")]
     pub(crate) scenario: Option<String>,
+    /// Draw whole members, with disks, committees, locks and tasks. Exit code 1 only if a promise is broken; runs that
+    /// are slower than their bound are listed
+    #[arg(long, conflicts_with = "scenario")]
+    pub(crate) members: bool,
     /// Seeds to draw networks from: N, or A..B with B included
     #[arg(long, value_name = "A..B", default_value = "1..20")]
     pub(crate) seeds: Seeds,

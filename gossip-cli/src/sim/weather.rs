@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use gossip_sim::weather::{Bound, Examination, draw, examine, judge};
+use gossip_sim::weather::{Bound, Examination, draw, draw_members, examine, judge};
 use serde_json::{Value, json};
 
 use super::{for_each_seed, open};
@@ -18,6 +18,7 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     if let Some(name) = &args.scenario {
         return judge_scenario(name, &args.seeds, json);
     }
+    let draw = if args.members { draw_members } else { draw };
     let examined = for_each_seed(&args.seeds, |seed, progress| examine(draw(seed), progress), |_| false)?;
     let count = examined.len();
     let mut outside = examined.into_iter().filter(|run| !run.holds()).collect::<Vec<_>>();
@@ -44,7 +45,10 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
             output::bytes(format!("\n{text}").as_bytes())?;
         }
     }
-    if outside.is_empty() {
+    let broken = outside.iter().filter(|run| run.outcome.is_err()).count();
+    if args.members && broken > 0 {
+        Err(Failure::failed(format!("{broken} of {count} runs broke a promise")))
+    } else if args.members || outside.is_empty() {
         Ok(())
     } else {
         Err(Failure::failed(format!("{} of {count} networks missed a bound", outside.len())))
@@ -71,7 +75,8 @@ fn judge_scenario(name: &str, seeds: &Seeds, json: bool) -> Result<(), Failure> 
             &rows,
         )?;
     }
-    let missed = judged.iter().filter(|(_, bound)| !bound.holds()).count();
+    // Whole members that break a promise end their run with an error. Their bounds are about speed alone.
+    let missed = judged.iter().filter(|(_, bound)| !bound.holds() && !scenario.has_members()).count();
     if missed > 0 { Err(Failure::failed(format!("{missed} of {} bounds are missed", judged.len()))) } else { Ok(()) }
 }
 

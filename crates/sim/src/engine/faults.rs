@@ -69,6 +69,7 @@ impl World<'_> {
             // Nodes that churn has added take the time of an original one.
             let offsets = &self.memories[event].offsets;
             let after = offsets[*node % offsets.len()];
+            self.doom(event, *node);
             self.stage.schedule(after, Step::Stop { event, node: *node });
         }
         let memories = &mut self.memories[event];
@@ -88,10 +89,10 @@ impl World<'_> {
     pub(super) fn stop(&mut self, event: usize, node: usize) {
         let Action::Restart(restart) = &self.spec.events[event].action else { return };
         // Something else may have stopped the node since it was chosen.
-        if !self.hosts[node].is_live() {
+        if !self.cut_power(event, node) || !self.hosts[node].is_live() {
             return;
         }
-        if restart.state == State::Kept {
+        if restart.state == State::Kept && self.spec.member.is_none() {
             self.remember(event, node);
         }
         self.hosts[node].stop(&mut self.stage, Cause::Restart);
@@ -99,6 +100,9 @@ impl World<'_> {
     }
 
     pub(super) fn restart(&mut self, event: usize, node: usize, state: State) -> Result<(), String> {
+        if self.spec.member.is_some() {
+            return self.open(node, state);
+        }
         let via = Meets::Contacts(&self.spec.join.via);
         // Nodes that did not run when the old snapshot was due have none.
         let Some((generation, snapshot)) = self.memories[event].snapshots.remove(&node) else {

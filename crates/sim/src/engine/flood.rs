@@ -69,6 +69,7 @@ fn planned_packets(action: &Action, nodes: u64) -> u64 {
         Action::Broadcast(load) => load.times as u64 * actors(&load.from) * pieces(load.bytes),
         // A race makes up to five writes.
         Action::Kv(load) => 5 * (load.times * load.keys) as u64 * actors(&load.on) * pieces(load.values),
+        Action::Work(work) => work.times as u64 * actors(&work.on) * pieces(work.bytes),
         _ => 0,
     }
 }

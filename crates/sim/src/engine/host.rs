@@ -3,22 +3,22 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gossip_core::{Config, Identity, Instant, Lane, Layer, Node, NodeId};
+use gossip_core::{Config, Identity, Instant, Keyring, Lane, Layer, Node, NodeId};
 
 use super::clock::Clock;
 use super::inbox::Inbox;
 use super::keys::Keys;
+use super::members::Above;
 use super::network::Leg;
 use super::process::{Process, last_changes, live_writes};
 use super::stage::{Due, Input, Stage, Trace};
-use crate::lab::NoLayer;
 use crate::scenario::Spec;
 use crate::trace::{Cause, Memory, Observation};
 
 /// Maximum number of timer calls at one instant. A node that wants more would never stop.
 const SPINS: u32 = 1000;
 
-pub(crate) struct Host<L = NoLayer> {
+pub(crate) struct Host<L = Above> {
     number: usize,
     process: Option<Box<Process<L>>>,
     /// Number of processes that have started here.
@@ -52,8 +52,8 @@ impl Host {
         let (now, number) = (self.clock.now(stage.now), self.number);
         let me = Identity::new(stage.id(number), start.generation);
         let mut node = Node::new(me, number as u64, config.clone(), start.seed, now).map_err(|e| e.to_string())?;
-        if !self.keys.0.is_empty() {
-            node.set_keyring(now, self.keys.keyring()?);
+        if let Some(keyring) = self.keyring()? {
+            node.set_keyring(now, keyring);
         }
         node.handle_wall_clock(now, self.clock.wall(stage.wall_clock()));
         if let Some(snapshot) = start.snapshot {
@@ -75,7 +75,7 @@ impl Host {
         }
         let peer = |peer: usize| (Identity::new(stage.id(peer), start.generation), peer as u64);
         node.assume(now, (0..start.peers).map(peer));
-        self.launch(stage, Process::new(node, NoLayer, generation))
+        self.launch(stage, Process::new(node, Above::default(), generation))
     }
 }
 
@@ -106,7 +106,7 @@ impl<L: Layer<u64>> Host<L> {
         self.buffer.resize(transport.stream.unwrap_or(0).max(transport.datagram_mtu), 0);
         self.halted = false;
         self.starts += 1;
-        if stage.trace != Trace::Nothing {
+        if stage.trace == Trace::All {
             process.rescan(self.number, stage);
         }
         self.process = Some(Box::new(process));
@@ -174,6 +174,11 @@ impl<L: Layer<u64>> Host<L> {
         let keyring = self.keys.keyring()?;
         self.command(stage, |node, now| node.set_keyring(now, keyring));
         self.drain(stage)
+    }
+
+    /// The keyring that a new process gets.
+    pub(super) fn keyring(&self) -> Result<Option<Keyring>, String> {
+        (!self.keys.0.is_empty()).then(|| self.keys.keyring()).transpose()
     }
 
     pub(super) fn wants(&self, topic: &[u8]) -> bool {

@@ -29,6 +29,12 @@ impl World<'_> {
                 self.write_all(event, round, kv)?;
                 (kv.times, kv.every)
             }
+            Action::Work(work) => {
+                for node in self.actors(event, &work.on) {
+                    self.work(node, work)?;
+                }
+                (work.times, work.every)
+            }
             Action::Churn(churn) => {
                 let times = churn.steps(spec.nodes);
                 self.churn(event, round)?;

@@ -15,6 +15,7 @@ pub(crate) mod latency;
 mod ledger;
 mod links;
 mod load;
+mod members;
 pub(crate) mod network;
 mod pipe;
 mod process;
@@ -24,6 +25,7 @@ mod slow;
 pub(crate) mod stage;
 mod streams;
 mod typed;
+mod workloads;
 
 use std::fmt;
 use std::time::Duration;
@@ -32,6 +34,8 @@ use faults::Memories;
 use gossip_core::Instant;
 use host::{Host, Start};
 use ledger::Ledger;
+use members::Members;
+pub(crate) use members::{PARTS, PATIENCE, PROBE};
 use stage::{Due, Input, Stage, Step, Trace};
 
 use crate::random::{Random, Stream, mix};
@@ -52,7 +56,8 @@ pub struct Progress {
 }
 
 /// An invalid run: a node broke a promise that holds in every scenario. For example, it reported another member table
-/// than it holds, delivered a message that nobody sent, or asked for its timer endlessly.
+/// than it holds, delivered a message that nobody sent, or asked for its timer endlessly. Whole members also break a
+/// promise if a check of their workloads fails, or if a part does not work again after the last event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunError {
     /// The scenario's name.
@@ -93,7 +98,9 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -
     };
     let end = Instant::ZERO + spec.duration;
     let mut percent = 0;
-    while let Some((at, due)) = world.stage.queue.pop_until(end) {
+    while !world.members.recovery.is_over
+        && let Some((at, due)) = world.stage.queue.pop_until(end)
+    {
         world.stage.advance(at, matches!(due, Due::At(_, Input::Wake)));
         let passed = at.as_micros() / (end.as_micros() / 100).max(1);
         if passed > percent {
@@ -103,6 +110,10 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -
         world.handle(due).map_err(|what| error(at, what))?;
     }
     world.stage.now = end;
+    if spec.member.is_some() {
+        progress(Progress { seed, at: spec.duration, of: spec.duration });
+        return Ok(SeedReport { seed, metrics: world.recovery_times() });
+    }
     world.audit().map_err(|what| error(end, what))?;
     world.estimate();
     progress(Progress { seed, at: spec.duration, of: spec.duration });
@@ -138,6 +149,7 @@ struct World<'a> {
     seed: u64,
     stage: Stage,
     hosts: Vec<Host>,
+    members: Members,
     /// By event: the source of its random choices.
     randoms: Vec<Random>,
     /// By event: saved state of the nodes that it restarts.
@@ -152,7 +164,7 @@ impl<'a> World<'a> {
     fn new(spec: &'a Spec, seed: u64) -> Self {
         let mut randoms =
             (0..spec.events.len()).map(|event| Random::new(seed, Stream::Event(event))).collect::<Vec<_>>();
-        let mut stage = Stage::new(spec, seed, Trace::All);
+        let mut stage = Stage::new(spec, seed, if spec.member.is_some() { Trace::Floods } else { Trace::All });
         let mut after = Duration::ZERO;
         for node in 0..spec.nodes {
             stage.schedule(after, Step::Join(node));
@@ -163,23 +175,31 @@ impl<'a> World<'a> {
             stage.schedule(spec.events[event].at, Step::Begin { event });
             memories.push(Memories::plan(&mut stage, spec, event, random));
         }
+        if spec.member.is_some() {
+            stage.schedule(Duration::ZERO, Step::Watch);
+        }
         let hosts = (0..spec.slots()).map(|node| Host::new(node, spec)).collect();
         let (targets, touched) = (vec![Vec::new(); spec.events.len()], vec![false; spec.slots()]);
-        Self { spec, seed, stage, hosts, randoms, memories, targets, touched }
+        Self { spec, seed, stage, hosts, members: Members::new(spec, seed), randoms, memories, targets, touched }
     }
 
     fn handle(&mut self, due: Due) -> Result<(), String> {
         match due {
             Due::Step(step) => self.step(step),
-            Due::At(node, input) => self.hosts[node].handle(&mut self.stage, input),
+            Due::At(node, input) => {
+                self.hosts[node].handle(&mut self.stage, input)?;
+                if self.hosts[node].has_news() { self.serve(node) } else { Ok(()) }
+            }
         }
     }
 
     fn step(&mut self, step: Step) -> Result<(), String> {
         match step {
+            Step::Join(node) if self.spec.member.is_some() => self.open(node, State::Kept),
             Step::Join(node) if self.spec.join.warm => self.start(node, Memory::Lost, None, Meets::All),
             Step::Join(node) => self.start(node, Memory::Lost, None, Meets::Contacts(&self.spec.join.via)),
-            Step::Alarm(_) => Ok(()),
+            Step::Alarm(number) => self.ring(number),
+            Step::Watch => self.watch(),
             Step::Begin { event } => self.begin(event),
             Step::Snapshot { event, node } => {
                 self.remember(event, node);
@@ -220,7 +240,8 @@ impl<'a> World<'a> {
             }
             Action::Subscribe(subscribe) => self.subscribe(event, subscribe)?,
             Action::Keyring(rekey) => self.begin_rekey(event, rekey),
-            Action::Broadcast(_) | Action::Kv(_) => self.round(event, 0)?,
+            Action::Full { who, lasts } => self.fill_disks(event, who, *lasts),
+            Action::Broadcast(_) | Action::Kv(_) | Action::Work(_) => self.round(event, 0)?,
         }
         Ok(())
     }
@@ -283,7 +304,7 @@ impl<'a> World<'a> {
 fn memory_of(state: State) -> Memory {
     match state {
         State::Lost => Memory::Lost,
-        State::Kept => Memory::Kept,
+        State::Kept | State::Damaged => Memory::Kept,
         State::Old(_) => Memory::Old,
     }
 }

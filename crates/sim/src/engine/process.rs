@@ -55,7 +55,7 @@ impl<L: Layer<u64>> Process<L> {
 
     /// Hands all events of the node to the trace and to the layer. Returns whether there were any.
     pub(super) fn take_events(&mut self, number: usize, stage: &mut Stage, now: Instant) -> Result<bool, String> {
-        let (is_traced, mut any) = (stage.trace != Trace::Nothing, false);
+        let (is_traced, mut any) = (stage.trace == Trace::All, false);
         while let Some(event) = self.node.poll_event() {
             any = true;
             if is_traced {

@@ -12,7 +12,7 @@ impl World<'_> {
         for node in &chosen {
             let phase = self.randoms[event].between(std::time::Duration::ZERO, pause.stop + pause.run);
             if phase < pause.stop {
-                self.hosts[*node].halt(&mut self.stage);
+                self.suspend(*node);
                 self.stage.schedule(pause.stop - phase, Step::Resume { event, node: *node });
             } else {
                 self.stage.schedule(pause.stop + pause.run - phase, Step::Halt { event, node: *node });
@@ -25,7 +25,7 @@ impl World<'_> {
     pub(super) fn halt(&mut self, event: usize, node: usize) {
         let Action::Pause(pause) = &self.spec.events[event].action else { return };
         if self.targets[event].contains(&node) {
-            self.hosts[node].halt(&mut self.stage);
+            self.suspend(node);
             self.stage.schedule(pause.stop, Step::Resume { event, node });
         }
     }
@@ -36,12 +36,12 @@ impl World<'_> {
             return Ok(());
         }
         self.stage.schedule(pause.run, Step::Halt { event, node });
-        self.hosts[node].resume(&mut self.stage).map_err(|what| format!("n{node} {what}"))
+        self.wake_up(node)
     }
 
     pub(super) fn end_pause(&mut self, event: usize) -> Result<(), String> {
         for node in self.targets[event].clone() {
-            self.hosts[node].resume(&mut self.stage).map_err(|what| format!("n{node} {what}"))?;
+            self.wake_up(node)?;
         }
         self.release(event, Fault::Pause);
         Ok(())

@@ -53,6 +53,8 @@ pub(crate) struct Stage {
 pub(crate) enum Trace {
     /// All that nodes say and hold. They have no layers.
     All,
+    /// Nothing, but a flood of packets ends the run. Workloads watch the whole members.
+    Floods,
     /// Nothing: a test watches the nodes and their layers.
     Nothing,
 }
@@ -87,6 +89,8 @@ pub(crate) enum Step {
     Join(usize),
     /// An alarm of a test or a workload, with its number.
     Alarm(u64),
+    /// The regular checks of whole members.
+    Watch,
     Begin {
         event: usize,
     },
@@ -218,15 +222,15 @@ impl Stage {
         packet: &[u8],
         plain: &[u8],
     ) -> Result<(), String> {
-        let is_traced = self.trace != Trace::Nothing;
-        if is_traced {
+        let is_planned = self.trace != Trace::Nothing;
+        if is_planned {
             self.flood.count(self.now)?;
         }
         let kv = if self.plan.kv { inspect::kv_bytes(plain) } else { 0 };
         let broadcast = if self.plan.broadcast { self.observe_broadcast(from, to, plain) } else { 0 };
         let broadcast = if broadcast == plain.len() { packet.len() } else { broadcast };
         self.observe(&Observation::Sent { node: from, bytes: packet.len(), of: Parts { kv, broadcast } });
-        let Some(to) = usize::try_from(to).ok().filter(|to| !is_traced || *to < self.ids.len()) else { return Ok(()) };
+        let Some(to) = usize::try_from(to).ok().filter(|to| !is_planned || *to < self.ids.len()) else { return Ok(()) };
         if self.has_newcomer() {
             self.observe(&Observation::Exchanged { between: [from, to], bytes: packet.len() });
         }
@@ -276,7 +280,7 @@ impl Stage {
     }
 
     pub(super) fn observe(&mut self, seen: &Observation<'_>) {
-        if self.trace != Trace::Nothing {
+        if self.trace == Trace::All {
             self.metrics.observe(self.now, seen);
         }
     }

@@ -5,6 +5,7 @@ mod error;
 mod read;
 mod read_event;
 mod read_fault;
+mod read_member;
 mod reader;
 mod shorten;
 pub(crate) mod spec;
@@ -100,6 +101,11 @@ impl Scenario {
     /// Number of nodes at the beginning, without those that churn adds.
     pub fn nodes(&self) -> usize {
         self.spec.nodes
+    }
+
+    /// Whether its nodes are whole members, as the section `[member]` says.
+    pub fn has_members(&self) -> bool {
+        self.spec.member.is_some()
     }
 
     /// Duration of a run, in virtual time.

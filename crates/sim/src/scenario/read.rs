@@ -8,6 +8,7 @@ use gossip_core::config::TransportConfig;
 use super::document::Document;
 use super::error::{ScenarioError, suggestion};
 use super::read_event::read_events;
+use super::read_member::read_member;
 use super::reader::{Field, Section};
 use super::spec::{Bursts, Join, Latency, Network, Order, Spec};
 use crate::config;
@@ -32,7 +33,11 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
     let round = driver.rounds.then_some(config.broadcast.gossip_interval);
     let join = read_join(&mut root, nodes, &config)?;
     let keyring = root.optional("keyring").map_or(Ok(Vec::new()), |field| read_keyring(&field))?;
-    let events = read_events(&mut root, nodes, duration)?;
+    let member = root.optional("member").map(|field| read_member(&field)).transpose()?;
+    if member.is_some() {
+        config.transport.stream.get_or_insert(TransportConfig::FRAME);
+    }
+    let events = read_events(&mut root, nodes, duration, member.as_ref())?;
     let Driver { order, processing, receive_buffer, .. } = driver;
     let spec = Spec {
         name,
@@ -46,6 +51,7 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
         round,
         join,
         keyring,
+        member,
         events,
     };
     if spec.last_join() > duration {

@@ -5,10 +5,11 @@ use std::time::Duration;
 use super::error::{ScenarioError, suggestion};
 use super::read::{read_keyring, read_node, read_nodes};
 use super::read_fault::{read_fault, read_who};
+use super::read_member::{WORKS, misfit, read_work};
 use super::reader::{Field, Section};
-use super::spec::{Action, Broadcast, Class, Event, From, Kv, Op, Rekey, Subscribe};
+use super::spec::{Action, Broadcast, Class, Event, From, Kv, Member, Op, Rekey, Subscribe};
 
-const ACTIONS: [&str; 15] = [
+const ACTIONS: [&str; 23] = [
     "crash",
     "restart",
     "leave",
@@ -24,6 +25,14 @@ const ACTIONS: [&str; 15] = [
     "keyring",
     "broadcast",
     "kv",
+    "full",
+    "committee",
+    "lock",
+    "agreed",
+    "proposal",
+    "task",
+    "write",
+    "message",
 ];
 const NOT_BUILT: [&str; 1] = ["aggregate"];
 
@@ -37,14 +46,21 @@ pub(super) fn read_events(
     root: &mut Section<'_>,
     nodes: usize,
     duration: Duration,
+    member: Option<&Member>,
 ) -> Result<Vec<Event>, ScenarioError> {
     let Some(field) = root.optional("event") else { return Ok(Vec::new()) };
-    let mut events = field.items()?.map(|item| read_event(&item, nodes, duration)).collect::<Result<Vec<_>, _>>()?;
+    let mut events =
+        field.items()?.map(|item| read_event(&item, nodes, duration, member)).collect::<Result<Vec<_>, _>>()?;
     events.sort_by_key(|event| event.at);
     Ok(events)
 }
 
-fn read_event(field: &Field<'_>, nodes: usize, duration: Duration) -> Result<Event, ScenarioError> {
+fn read_event(
+    field: &Field<'_>,
+    nodes: usize,
+    duration: Duration,
+    member: Option<&Member>,
+) -> Result<Event, ScenarioError> {
     let mut section = field.section()?;
     let at_field = section.required("at")?;
     let at = at_field.duration()?;
@@ -67,8 +83,8 @@ fn read_event(field: &Field<'_>, nodes: usize, duration: Duration) -> Result<Eve
         return Err(field.error(format!("an event cannot be both `{key}` and `{other}`: write two events")));
     }
     section.finish()?;
-    let action = read_action(key, &action, nodes, at)?;
-    Ok(Event { at, action })
+    let event = Event { at, action: read_action(key, &action, nodes, at)? };
+    misfit(&event.action, member).map_or(Ok(event), |why| Err(action.error(why)))
 }
 
 fn read_action(key: &str, field: &Field<'_>, nodes: usize, at: Duration) -> Result<Action, ScenarioError> {
@@ -85,7 +101,10 @@ fn read_action(key: &str, field: &Field<'_>, nodes: usize, at: Duration) -> Resu
         }
         "broadcast" => Action::Broadcast(read_broadcast(&mut section, nodes)?),
         "kv" => Action::Kv(read_kv(&mut section, nodes)?),
-        fault => read_fault(fault, &mut section, nodes, at)?,
+        other => match WORKS.iter().find(|(name, _)| *name == other) {
+            Some((_, kind)) => Action::Work(read_work(*kind, &mut section, nodes)?),
+            None => read_fault(other, &mut section, nodes, at)?,
+        },
     };
     section.finish()?;
     Ok(action)
@@ -101,12 +120,7 @@ fn read_subscribe(section: &mut Section<'_>, nodes: usize) -> Result<Subscribe, 
 }
 
 fn read_broadcast(section: &mut Section<'_>, nodes: usize) -> Result<Broadcast, ScenarioError> {
-    let from = section.optional("from").map_or(Ok(From::Random), |field| {
-        if field.is_list() {
-            return read_nodes(&field, nodes).map(From::OneOf);
-        }
-        if field.text()? == "all" { Ok(From::All) } else { read_actor(&field, nodes) }
-    })?;
+    let from = section.optional("from").map_or(Ok(From::Random), |field| read_actors(&field, nodes))?;
     let (times, every) = read_repetition(section)?;
     let bytes = section.optional("bytes").map_or(Ok(256), |field| field.count(1..=LONGEST))?;
     let class = section.optional("class").map_or(Ok(Class::Normal), |field| read_class(&field))?;
@@ -149,6 +163,13 @@ fn read_kv(section: &mut Section<'_>, nodes: usize) -> Result<Kv, ScenarioError>
     Ok(Kv { on, op, keys, prefix, key_bytes, values, times, every, shared })
 }
 
+pub(super) fn read_actors(field: &Field<'_>, nodes: usize) -> Result<From, ScenarioError> {
+    if field.is_list() {
+        return read_nodes(field, nodes).map(From::OneOf);
+    }
+    if field.text()? == "all" { Ok(From::All) } else { read_actor(field, nodes) }
+}
+
 fn read_actor(field: &Field<'_>, nodes: usize) -> Result<From, ScenarioError> {
     match field.text()? {
         "random" => Ok(From::Random),
@@ -156,7 +177,7 @@ fn read_actor(field: &Field<'_>, nodes: usize) -> Result<From, ScenarioError> {
     }
 }
 
-fn read_repetition(section: &mut Section<'_>) -> Result<(usize, Duration), ScenarioError> {
+pub(super) fn read_repetition(section: &mut Section<'_>) -> Result<(usize, Duration), ScenarioError> {
     let times = section.optional("times").map_or(Ok(1), |field| field.count(1..=MANY))?;
     let every = section.optional("every").map_or(Ok(Duration::ZERO), |field| field.duration())?;
     Ok((times, every))

@@ -28,6 +28,7 @@ pub(super) fn read_fault(
         "lag" => Action::Lag(read_lag(section, nodes)?),
         "link" => Action::Link(read_link(section, nodes)?),
         "clock" => Action::Clock(read_clock(section, nodes, at)?),
+        "full" => Action::Full { who: read_who(section, nodes)?, lasts: section.required("lasts")?.duration()? },
         "churn" => Action::Churn(read_churn(section)?),
         _ => Action::Byzantine(read_byzantine(section, nodes)?),
     })
@@ -66,6 +67,7 @@ fn read_restart(section: &mut Section<'_>, nodes: usize, at: Duration) -> Result
         Some(field) => match field.text()? {
             "lost" => State::Lost,
             "kept" => State::Kept,
+            "damaged" => State::Damaged,
             "old" if at < OLD => return Err(field.error("a snapshot 60 s old does not exist before 60 s")),
             "old" => State::Old(OLD),
             other => return Err(field.error(format!("unknown state `{other}`: use lost, kept or old"))),

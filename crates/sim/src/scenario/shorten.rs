@@ -76,6 +76,15 @@ pub(super) fn shortened(spec: &Spec) -> Spec {
                 byzantine.lasts = byzantine.lasts.map(|lasts| lasts.mul_f64(pace));
             }
             Action::Loss(_) => {}
+            Action::Full { who: hit, lasts } => {
+                who(hit);
+                *lasts = lasts.mul_f64(pace);
+            }
+            Action::Work(work) => {
+                actor(&mut work.on);
+                wrap(&mut work.seats);
+                work.times = fewer(work.times, pace);
+            }
             Action::Subscribe(subscribe) => who(&mut subscribe.who),
             Action::Keyring(rekey) => rekey.spread = rekey.spread.mul_f64(pace),
             Action::Broadcast(broadcast) => {

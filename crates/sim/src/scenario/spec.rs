@@ -23,6 +23,8 @@ pub(crate) struct Spec {
     pub(crate) join: Join,
     /// Lines of the keyring that nodes start with: numbers of keys, and 0 for `unsealed`. Without any they have none.
     pub(crate) keyring: Vec<u8>,
+    /// The settings of whole members. Without them the nodes are plain ones.
+    pub(crate) member: Option<Member>,
     /// Sorted by time. Events at the same time keep the order of the file.
     pub(crate) events: Vec<Event>,
 }
@@ -37,6 +39,16 @@ impl Spec {
         self.nodes + newcomers.sum::<usize>()
     }
 
+    /// The workloads of all events.
+    pub(crate) fn works(&self) -> impl Iterator<Item = &Work> {
+        self.events.iter().filter_map(|event| if let Action::Work(work) = &event.action { Some(work) } else { None })
+    }
+
+    /// Time at which all nodes have started, and all faults and workloads of whole members are over.
+    pub(crate) fn calm(&self) -> Duration {
+        self.events.iter().map(Event::end).fold(self.last_join(), Duration::max)
+    }
+
     /// Time at which the last of the initial nodes starts.
     pub(crate) fn last_join(&self) -> Duration {
         if self.join.warm {
@@ -44,6 +56,16 @@ impl Spec {
         }
         self.join.every * u32::try_from(self.nodes - 1).unwrap_or(u32::MAX)
     }
+}
+
+/// The machines of whole members.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Member {
+    pub(crate) key_pairs: bool,
+    /// Longest time of a write.
+    pub(crate) disk: Duration,
+    /// Largest share by which a clock is fast or slow.
+    pub(crate) drift: f64,
 }
 
 /// How the network treats packets.
@@ -124,6 +146,28 @@ pub(crate) struct Event {
     pub(crate) action: Action,
 }
 
+impl Event {
+    /// Time at which a fault or a workload is over. The load of plain nodes disturbs nothing.
+    pub(crate) fn end(&self) -> Duration {
+        let lasts = match &self.action {
+            Action::Partition(Partition { lasts, .. })
+            | Action::Churn(Churn { lasts, .. })
+            | Action::Pause(Pause { lasts, .. })
+            | Action::Lag(Lag { lasts, .. })
+            | Action::Link(Link { lasts, .. })
+            | Action::Full { lasts, .. } => *lasts,
+            Action::Restart(restart) => restart.spread + restart.down,
+            Action::Keyring(rekey) => rekey.spread,
+            Action::Work(work) => work.every.saturating_mul(work.times as u32 - 1),
+            Action::Crash(_) | Action::Leave(_) | Action::Loss(_) | Action::Clock(_) | Action::Byzantine(_) => {
+                Duration::ZERO
+            }
+            Action::Subscribe(_) | Action::Broadcast(_) | Action::Kv(_) => return Duration::ZERO,
+        };
+        self.at.saturating_add(lasts)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
     Crash(Who),
@@ -142,6 +186,50 @@ pub(crate) enum Action {
     Keyring(Rekey),
     Broadcast(Broadcast),
     Kv(Kv),
+    /// The disks of whole members refuse all writes for this time.
+    Full {
+        who: Who,
+        lasts: Duration,
+    },
+    Work(Work),
+}
+
+/// Calls of an application on whole members.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Work {
+    pub(crate) kind: Kind,
+    pub(crate) on: From,
+    pub(crate) times: usize,
+    pub(crate) every: Duration,
+    /// Longest value, payload or input.
+    pub(crate) bytes: usize,
+    /// Number of different locks or keys.
+    pub(crate) names: usize,
+    /// Longest time for which a lock is held, a proposal is open, or a task runs.
+    pub(crate) lasts: Duration,
+    /// Whether a task needs the committee's permit.
+    pub(crate) once: bool,
+    /// The members that the committee shall have, and whether it tolerates liars.
+    pub(crate) seats: Vec<usize>,
+    pub(crate) byzantine: bool,
+}
+
+impl Work {
+    pub(crate) fn needs_committee(&self) -> bool {
+        self.once || matches!(self.kind, Kind::Committee | Kind::Lock | Kind::Agreed | Kind::Proposal)
+    }
+}
+
+/// The kind of a workload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    Committee,
+    Lock,
+    Agreed,
+    Proposal,
+    Task,
+    Write,
+    Message,
 }
 
 /// The nodes that an event affects.
@@ -176,6 +264,8 @@ pub(crate) enum State {
     Kept,
     /// A snapshot that was this old when the node stopped, with the generation of that time.
     Old(Duration),
+    /// The disk of a whole member, with a flipped bit in the committee's log.
+    Damaged,
 }
 
 #[derive(Clone, Debug, PartialEq)]

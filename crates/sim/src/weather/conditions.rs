@@ -12,11 +12,14 @@ pub struct Conditions {
     pub(super) seconds: u64,
     pub(super) preset: &'static str,
     pub(super) latency: String,
+    /// Whether the nodes have a keyring.
+    pub(super) is_sealed: bool,
     /// Keys and values of these sections of the scenario file.
     pub(super) network: Vec<(&'static str, String)>,
     pub(super) driver: Vec<(&'static str, String)>,
     pub(super) join: Vec<(&'static str, String)>,
     pub(super) config: Vec<(&'static str, String)>,
+    pub(super) member: Vec<(&'static str, String)>,
     pub(super) events: Vec<Event>,
 }
 
@@ -28,6 +31,24 @@ pub(super) struct Event {
 }
 
 impl Conditions {
+    pub(super) fn new(seed: u64, nodes: usize, preset: &'static str, latency: String) -> Self {
+        let [network, driver, join, config, member] = Default::default();
+        Self {
+            seed,
+            nodes,
+            seconds: 0,
+            preset,
+            latency,
+            is_sealed: false,
+            network,
+            driver,
+            join,
+            config,
+            member,
+            events: Vec::new(),
+        }
+    }
+
     /// The seed from which the conditions were drawn. Their scenario reproduces a result with the same seed.
     pub fn seed(&self) -> u64 {
         self.seed
@@ -47,6 +68,9 @@ impl fmt::Display for Conditions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { seed, nodes, seconds, preset, latency, .. } = self;
         writeln!(f, "name = \"weather-{seed}\"\nnodes = {nodes}\nduration = \"{seconds}s\"\npreset = \"{preset}\"")?;
+        if self.is_sealed {
+            writeln!(f, "keyring = [1]")?;
+        }
         let network = [("latency", latency.clone())];
         let network = network.iter().chain(&self.network);
         for (table, entries) in [
@@ -54,6 +78,7 @@ impl fmt::Display for Conditions {
             ("network", network.collect()),
             ("driver", self.driver.iter().collect()),
             ("join", self.join.iter().collect()),
+            ("member", self.member.iter().collect()),
         ] {
             if !entries.is_empty() {
                 writeln!(f, "\n[{table}]")?;

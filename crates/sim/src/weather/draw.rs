@@ -41,18 +41,7 @@ pub fn draw(seed: u64) -> Conditions {
     let nodes = dice.nodes();
     let (latency, far_ms) = dice.latency();
     let preset = dice.preset(far_ms);
-    let mut drawn = Conditions {
-        seed,
-        nodes,
-        seconds: 0,
-        preset,
-        latency,
-        network: Vec::new(),
-        driver: Vec::new(),
-        join: Vec::new(),
-        config: Vec::new(),
-        events: Vec::new(),
-    };
+    let mut drawn = Conditions::new(seed, nodes, preset, latency);
     let rate = dice.network(&mut drawn, far_ms);
     if nodes > 200 || dice.chance(0.2) {
         drawn.join.push(("warm", "true".to_owned()));
@@ -70,7 +59,7 @@ pub fn draw(seed: u64) -> Conditions {
     drawn
 }
 
-struct Dice(Random);
+pub(super) struct Dice(pub(super) Random);
 
 impl Dice {
     /// Draws a number from 0 to 1.
@@ -78,16 +67,16 @@ impl Dice {
         (self.0.number() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    fn chance(&mut self, probability: f64) -> bool {
+    pub(super) fn chance(&mut self, probability: f64) -> bool {
         self.share() < probability
     }
 
-    fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
+    pub(super) fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
         all[self.0.below(all.len())]
     }
 
     /// Draws a number between two bounds, uniformly on a logarithmic scale.
-    fn scale(&mut self, from: f64, to: f64) -> f64 {
+    pub(super) fn scale(&mut self, from: f64, to: f64) -> f64 {
         from * (to / from).powf(self.share())
     }
 
@@ -289,7 +278,7 @@ impl Dice {
 }
 
 /// Formats milliseconds as a duration, rounded to the microsecond.
-fn millis(millis: f64) -> String {
+pub(super) fn millis(millis: f64) -> String {
     format!("\"{}us\"", (millis * 1000.0).round())
 }
 

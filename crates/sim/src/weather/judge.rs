@@ -52,6 +52,9 @@ pub fn judge(scenario: &Scenario, report: &SeedReport) -> Vec<Bound> {
     let spec = &scenario.spec;
     let judge =
         Judge { spec, physics: Physics::new(spec, report.seed), disturbed_until: last_disturbance(spec), report };
+    if spec.member.is_some() {
+        return super::members::judge(spec, report, judge.heal_time());
+    }
     let mut bounds = Vec::new();
     judge.data(&mut bounds);
     if !is_limited(&spec.config) {
@@ -85,13 +88,17 @@ impl Judge<'_> {
         }
     }
 
+    /// Seconds after the last disturbance in which all nodes know each other again, as down members are still contacted.
+    fn heal_time(&self) -> f64 {
+        let (physics, reconnect) = (&self.physics, self.spec.config.membership.reconnect_interval.as_secs_f64());
+        (10.0 + 3.0 * reconnect + 10.0 * (physics.round_trip + physics.jitter)) * (1.0 + 4.0 * physics.loss)
+    }
+
     fn members(&self, bounds: &mut Vec<Bound>) {
         let (physics, config) = (&self.physics, &self.spec.config.membership);
         let secs = |duration: Duration| duration.as_secs_f64();
-        // Some time after the last disturbance all nodes know each other again, as down members are still contacted.
-        let back = 10.0 + 3.0 * secs(config.reconnect_interval) + 10.0 * (physics.round_trip + physics.jitter);
         let slower = 1.0 + 4.0 * physics.loss;
-        if secs(self.spec.duration) > self.disturbed_until + back * slower {
+        if secs(self.spec.duration) > self.disturbed_until + self.heal_time() {
             if let Some(Some(up)) = self.report.metrics.get("accuracy.pairs_up_end") {
                 let apart = Some(1.0 - up.as_f64());
                 bounds.push(Bound { metric: "accuracy.pairs_apart_end", measured: apart, limit: 0.0 });
@@ -102,7 +109,7 @@ impl Judge<'_> {
             });
             // It counts from the end of the partition. Nodes may restart or join after that.
             let later = self.disturbed_until - ends.fold(0.0, f64::max);
-            self.at_most(bounds, "heal_s", back * slower + later);
+            self.at_most(bounds, "heal_s", self.heal_time() + later);
         }
         if physics.loss < HEAVY_LOSS && !self.any(|action| matches!(action, Action::Loss(_))) {
             self.at_most(bounds, "accuracy.live_killed", 0.0);

@@ -1,17 +1,19 @@
 //! Weather: randomly drawn networks, and runs judged by bounds that follow from the network itself.
 //!
 //! [`draw`] creates the conditions for a seed, [`judge`] compares a run with the bounds of its network, and
-//! [`Examination::shrink`] removes all conditions that a finding does not need.
+//! [`Examination::shrink`] removes all conditions that a finding does not need. [`draw_members`] draws whole members.
 
 mod conditions;
 mod draw;
 mod judge;
+mod members;
 mod physics;
 mod shrink;
 
 pub use conditions::Conditions;
 pub use draw::draw;
 pub use judge::{Bound, judge};
+pub use members::draw_members;
 
 use crate::{Progress, RunError, run};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::engine::latency::Distances;
 use crate::random::{Random, Stream};
 use crate::scenario::Spec;
-use crate::scenario::spec::{Action, Latency};
+use crate::scenario::spec::{Event, Latency};
 
 /// Number of senders whose paths are computed.
 const SENDERS: usize = 5;
@@ -124,18 +124,7 @@ fn paths(sender: usize, links: &[Vec<usize>], latency: &dyn Fn(usize, usize) -> 
 
 /// Time in seconds at which the last disturbance of the cluster or the network is over.
 pub(super) fn last_disturbance(spec: &Spec) -> f64 {
-    let over = spec.events.iter().map(|event| match &event.action {
-        Action::Partition(partition) => event.at + partition.lasts,
-        Action::Churn(churn) => event.at + churn.lasts,
-        Action::Restart(restart) => event.at + restart.spread + restart.down,
-        Action::Pause(pause) => event.at + pause.lasts,
-        Action::Lag(lag) => event.at + lag.lasts,
-        Action::Link(link) => event.at + link.lasts,
-        Action::Crash(_) | Action::Leave(_) | Action::Loss(_) | Action::Clock(_) | Action::Byzantine(_) => event.at,
-        Action::Keyring(rekey) => event.at + rekey.spread,
-        Action::Subscribe(_) | Action::Broadcast(_) | Action::Kv(_) => Duration::ZERO,
-    });
-    over.max().unwrap_or_default().as_secs_f64()
+    spec.events.iter().map(Event::end).max().unwrap_or_default().as_secs_f64()
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@ use super::{Conditions, Examination, examine};
 
 /// Maximum number of runs for shrinking.
 const RUNS: usize = 24;
+/// The same for whole members, whose runs are shorter and have more events.
+const MEMBER_RUNS: usize = 60;
 
 impl Examination {
     /// Returns the smallest network found that still breaks the worst bound of this one, or also ends with an error.
@@ -16,7 +18,7 @@ impl Examination {
         while std::mem::take(&mut changed) {
             let mut step = 0;
             while let Some(smaller) = smaller(&smallest.conditions, step) {
-                if runs == RUNS {
+                if runs == if self.conditions.member.is_empty() { RUNS } else { MEMBER_RUNS } {
                     return smallest;
                 }
                 if smaller.scenario().is_err() {
@@ -38,7 +40,10 @@ impl Examination {
 
     fn is_found_in(&self, other: &Self) -> bool {
         match (&self.outcome, &other.outcome) {
-            (Err(_), Err(_)) => true,
+            // The errors of whole members begin with the name of the part.
+            (Err(found), Err(error)) => {
+                self.conditions.member.is_empty() || found.what.split(':').next() == error.what.split(':').next()
+            }
             (Ok(_), Ok(bounds)) => {
                 let worst = self.worst().map(|worst| worst.metric);
                 bounds.iter().any(|bound| !bound.holds() && Some(bound.metric) == worst)

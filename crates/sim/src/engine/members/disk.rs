@@ -1,0 +1,121 @@
+//! A virtual disk. Writes take time, a full disk refuses them, and a kill loses or tears those in flight.
+
+use std::collections::BTreeMap;
+
+use gossip_core::Instant;
+use gossip_member::{Batch, File, Stored, Write};
+
+use crate::random::Random;
+
+#[derive(Debug, Default)]
+pub(super) struct Disk {
+    pub(super) stored: Stored,
+    /// The end of the time in which the disk is full.
+    pub(super) full_until: Instant,
+    /// Numbers of the last batches in the journals of keys and of tasks.
+    last: (u64, u64),
+    /// The writes in flight. That of the node has its snapshot.
+    flying: BTreeMap<File, (Write, Option<Vec<u8>>)>,
+}
+
+impl Disk {
+    pub(super) fn begin(&mut self, write: Write, snapshot: Option<Vec<u8>>) -> Result<(), String> {
+        let file = write.file();
+        let other = self.flying.insert(file, (write, snapshot));
+        other.map_or(Ok(()), |_| Err(format!("disk: two writes of {file:?} are in flight")))
+    }
+
+    /// Syncs the write in flight, and returns the outcome that the member is told.
+    pub(super) fn finish(&mut self, now: Instant, file: File, random: &mut Random) -> Result<u64, String> {
+        let flying = self.flying.remove(&file).filter(|_| now >= self.full_until);
+        let (write, snapshot) = flying.ok_or("no space left on the device")?;
+        let last = self.store(write, snapshot, random);
+        if file == File::Committee {
+            self.stored.committee_synced = self.stored.committee.as_ref().map_or(0, Vec::len);
+        }
+        Ok(last)
+    }
+
+    /// Ends the writes in flight: each is lost or whole, and an append may also be torn.
+    pub(super) fn lose_power(&mut self, now: Instant, random: &mut Random) {
+        for (mut write, snapshot) in std::mem::take(&mut self.flying).into_values() {
+            if now < self.full_until || random.chance(0.4) {
+                continue;
+            }
+            match &mut write {
+                _ if random.chance(0.5) => {}
+                Write::Keys { batches, .. } | Write::Tasks { batches } => batches.truncate(random.below(batches.len())),
+                Write::Committee { bytes, replace: false } => bytes.truncate(random.below(bytes.len().max(1))),
+                _ => {}
+            }
+            self.store(write, snapshot, random);
+        }
+    }
+
+    /// Flips one bit in the synced part of the committee's log.
+    pub(super) fn flip(&mut self, random: &mut Random) {
+        let synced = self.stored.committee_synced;
+        if let Some(log) = self.stored.committee.as_mut().filter(|_| synced > 0) {
+            log[random.below(synced)] ^= 1 << random.below(8);
+        }
+    }
+
+    /// Returns the number of the journal's last batch, or 0 for any other file.
+    fn store(&mut self, write: Write, snapshot: Option<Vec<u8>>, random: &mut Random) -> u64 {
+        let stored = &mut self.stored;
+        match write {
+            Write::Keys { batches, covered } => {
+                // A journal may keep batches that the snapshot holds, too.
+                if random.chance(0.3) {
+                    forget(&mut stored.keys, self.last.0, covered);
+                }
+                self.last.0 += batches.len() as u64;
+                stored.keys.extend(batches);
+                return self.last.0;
+            }
+            Write::Tasks { batches } => {
+                self.last.1 += batches.len() as u64;
+                stored.tasks.extend(batches);
+                return self.last.1;
+            }
+            Write::Node { cluster, .. } => (stored.cluster, stored.node) = (cluster, snapshot),
+            Write::TaskSnapshot { bytes, covered } => {
+                stored.task_snapshot = Some(bytes);
+                forget(&mut stored.tasks, self.last.1, covered);
+            }
+            Write::Committee { bytes, replace: true } => {
+                (stored.committee_synced, stored.committee) = (bytes.len(), Some(bytes));
+            }
+            Write::Committee { bytes, replace: false } => stored.committee.get_or_insert_default().extend(bytes),
+        }
+        0
+    }
+}
+
+/// Removes the batches up to the number `covered` from a journal that ends with the number `last`.
+fn forget(journal: &mut Vec<Batch>, last: u64, covered: u64) {
+    journal.drain(..journal.len().saturating_sub(last.saturating_sub(covered) as usize));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::random::Stream;
+
+    #[test]
+    fn a_kill_keeps_synced_bytes_and_any_beginning_of_an_append() {
+        let random = &mut Random::new(1, Stream::Members);
+        let log = |_| {
+            let mut disk = Disk::default();
+            disk.begin(Write::Committee { bytes: b"ab".to_vec(), replace: true }, None).unwrap();
+            assert_eq!(disk.finish(Instant::ZERO, File::Committee, random), Ok(0));
+            disk.begin(Write::Committee { bytes: b"cd".to_vec(), replace: false }, None).unwrap();
+            disk.lose_power(Instant::ZERO, random);
+            assert_eq!(disk.stored.committee_synced, 2);
+            String::from_utf8(disk.stored.committee.unwrap()).unwrap()
+        };
+        assert_eq!((0..100).map(log).collect::<BTreeSet<_>>(), ["ab", "abc", "abcd"].map(String::from).into());
+    }
+}

@@ -1,0 +1,277 @@
+//! Whole members: the driver of [`Services`], with their disks, their clocks and the workloads above them.
+
+mod disk;
+mod recovery;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use disk::Disk;
+use gossip_core::wire::direct::PORTS;
+use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId, Roster};
+use gossip_member::{File, Member, Output, Profile, Services, Settings};
+use recovery::Recovery;
+pub(crate) use recovery::{PARTS, PATIENCE, PROBE};
+
+use super::World;
+use super::workloads::{self, Check, Cx, Facts, Workload};
+use crate::random::{Random, Stream};
+use crate::scenario::Spec;
+use crate::scenario::spec::{Kind, State, Who, Work};
+
+/// Time after which a suspended process is asked again to handle an alarm.
+const POSTPONED: Duration = Duration::from_millis(50);
+
+/// The layer of a scenario's process. A plain node has no services.
+#[derive(Default)]
+pub(crate) struct Above {
+    pub(super) services: Option<Box<Services<u64>>>,
+    /// Events that the services have left to the application.
+    events: VecDeque<Event<u64>>,
+}
+
+impl Layer<u64> for Above {
+    fn port(&self) -> u8 {
+        0
+    }
+
+    fn handle_event(&mut self, node: &mut Node<u64>, now: Instant, event: &Event<u64>) -> bool {
+        if self.services.as_mut().is_some_and(|services| !services.handle_event(node, now, event)) {
+            self.events.push_back(event.clone());
+        }
+        true
+    }
+
+    fn handle_timeout(&mut self, node: &mut Node<u64>, now: Instant) {
+        self.services.iter_mut().for_each(|services| services.handle_timeout(node, now));
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        self.services.as_ref()?.poll_timeout()
+    }
+
+    fn has_news(&self) -> bool {
+        !self.events.is_empty() || self.services.as_ref().is_some_and(|services| services.has_news())
+    }
+}
+
+/// Something that a member is told later, if it has not been killed by then.
+#[derive(Debug)]
+pub(super) enum Alarm {
+    Written(File),
+    Resolved(String),
+    Workload(Kind, u64),
+}
+
+/// The state of a run with whole members.
+pub(super) struct Members {
+    facts: Facts,
+    machines: Vec<Machine>,
+    /// The workloads that the scenario uses.
+    workloads: BTreeMap<Kind, Box<dyn Workload>>,
+    pub(super) recovery: Recovery,
+}
+
+/// The things of a member that outlast its process.
+#[derive(Default)]
+struct Machine {
+    key: Option<KeyPair>,
+    disk: Disk,
+    generation: u64,
+    /// The restart event that is about to kill the process, and whether it may do so early, at a write.
+    doom: Option<(usize, bool)>,
+}
+
+impl Members {
+    pub(super) fn new(spec: &Spec, seed: u64) -> Self {
+        let mut random = Random::new(seed, Stream::Members);
+        let nodes = spec.member.as_ref().map_or(0, |_| spec.nodes);
+        let signs = spec.member.as_ref().is_some_and(|member| member.key_pairs);
+        let machine = |_| Machine { key: signs.then(|| KeyPair::new(&random.seed())), ..Machine::default() };
+        let machines = (0..nodes).map(machine).collect::<Vec<_>>();
+        let id = |(node, machine): (usize, &Machine)| {
+            machine.key.as_ref().map_or_else(|| NodeId::from_name(&name(node, seed)), KeyPair::id)
+        };
+        let facts = Facts::new(machines.iter().enumerate().map(id).collect(), random);
+        let workloads = spec.works().map(|work| (work.kind, workloads::new(work.kind))).collect();
+        Self { facts, machines, workloads, recovery: Recovery::new(nodes) }
+    }
+}
+
+/// The name of a member. It differs by seed, because many decisions follow from the id.
+fn name(node: usize, seed: u64) -> String {
+    format!("n{node}.{seed}")
+}
+
+impl World<'_> {
+    /// Calls each workload.
+    fn each(&mut self, mut call: impl FnMut(Kind, &mut dyn Workload, &mut Cx<'_>) -> Check) -> Check {
+        let Members { facts, workloads, .. } = &mut self.members;
+        let cx = &mut Cx { spec: self.spec, stage: &mut self.stage, hosts: &mut self.hosts, facts };
+        workloads.iter_mut().try_for_each(|(kind, workload)| call(*kind, workload.as_mut(), cx))
+    }
+
+    fn cx(&mut self) -> Cx<'_> {
+        Cx { spec: self.spec, stage: &mut self.stage, hosts: &mut self.hosts, facts: &mut self.members.facts }
+    }
+
+    /// Starts a member from its disk, with a new clock.
+    pub(super) fn open(&mut self, node: usize, state: State) -> Check {
+        let Some(spec) = &self.spec.member else { return Ok(()) };
+        let (host, machine, facts) = (&mut self.hosts[node], &mut self.members.machines[node], &mut self.members.facts);
+        match state {
+            State::Lost => machine.disk = Disk::default(),
+            State::Damaged => machine.disk.flip(&mut facts.random),
+            State::Kept | State::Old(_) => {}
+        }
+        facts.wiped[node] += usize::from(state == State::Lost);
+        facts.damaged[node] |= state != State::Kept;
+        host.clock.renew(self.stage.now, spec.drift, &mut facts.random);
+        let (now, unix_ms) = (host.clock.now(self.stage.now), host.clock.wall(self.stage.wall_clock()));
+        machine.generation = unix_ms.max(machine.generation + 1);
+        let profile = Profile::new(&name(node, self.seed), BTreeMap::new()).map_err(|error| error.to_string())?;
+        let mut settings = Settings::new(profile, machine.generation, node as u64, self.spec.config.clone(), unix_ms);
+        settings.keyring = host.keyring()?;
+        settings.signing = machine.key.clone().map(|key| (key, Roster::default()));
+        settings.contacts = self.spec.join.via.iter().filter(|via| **via != node).map(usize::to_string).collect();
+        let opened = Member::open(settings, Some(machine.disk.stored.clone()), facts.random.seed(), now);
+        let Member { node: mut core, services } =
+            opened.map_err(|error| format!("disk: n{node} cannot start: {error}"))?;
+        (0..PORTS).filter(|port| services.uses_port(*port)).for_each(|port| core.set_inbox_room(port, usize::MAX));
+        host.run(&mut self.stage, core, Above { services: Some(Box::new(services)), events: VecDeque::new() })?;
+        self.members.recovery.excuse(node, self.stage.now);
+        self.each(|_, workload, cx| workload.opened(cx, node))?;
+        self.serve(node)
+    }
+
+    /// Plans the kill of a member by a restart event. Every second kill waits for a write, where most can go wrong.
+    pub(super) fn doom(&mut self, event: usize, node: usize) {
+        if let Some(machine) = self.members.machines.get_mut(node) {
+            machine.doom = Some((event, self.members.facts.random.chance(0.5)));
+        }
+    }
+
+    /// Prepares the kill of a member. Returns false if this event has killed it already.
+    pub(super) fn cut_power(&mut self, event: usize, node: usize) -> bool {
+        let Some(machine) = self.members.machines.get_mut(node) else { return true };
+        if machine.doom.take_if(|(by, _)| *by == event).is_none() {
+            return false;
+        }
+        machine.disk.lose_power(self.stage.now, &mut self.members.facts.random);
+        machine.generation = machine.generation.max(self.hosts[node].identity().map_or(0, |me| me.generation));
+        true
+    }
+
+    /// Suspends a process. The clock of every second member stands still meanwhile, as in a machine that sleeps.
+    pub(super) fn suspend(&mut self, node: usize) {
+        self.hosts[node].halt(&mut self.stage);
+        if self.spec.member.is_some() && self.members.facts.random.chance(0.5) {
+            self.hosts[node].clock.stop(self.stage.now);
+        }
+    }
+
+    /// Resumes a suspended process.
+    pub(super) fn wake_up(&mut self, node: usize) -> Check {
+        if let Some(slept) = self.hosts[node].clock.go_on(self.stage.now) {
+            let unix_ms = self.hosts[node].clock.wall(self.stage.wall_clock());
+            self.cx().with(node, |services, core, now| {
+                services.committee().suspended(now, slept);
+                core.handle_wall_clock(now, unix_ms);
+            });
+        }
+        self.hosts[node].resume(&mut self.stage).map_err(|what| format!("n{node} {what}"))?;
+        if self.hosts[node].has_news() { self.serve(node) } else { Ok(()) }
+    }
+
+    pub(super) fn fill_disks(&mut self, event: usize, who: &Who, lasts: Duration) {
+        for node in self.draw(event, who) {
+            let disk = &mut self.members.machines[node].disk;
+            disk.full_until = disk.full_until.max(self.stage.now + lasts);
+        }
+    }
+
+    /// Makes one call of a workload at a member. Returns whether the member took it.
+    pub(super) fn work(&mut self, node: usize, work: &Work) -> Result<bool, String> {
+        let mut is_taken = false;
+        self.each(|kind, workload, cx| {
+            is_taken |= kind == work.kind && workload.act(cx, node, work);
+            Ok(())
+        })?;
+        self.serve(node).map(|()| is_taken)
+    }
+
+    pub(super) fn ring(&mut self, number: u64) -> Check {
+        let Some((node, life, alarm)) = self.members.facts.alarms.remove(&number) else { return Ok(()) };
+        if !self.cx().runs(node, life) {
+            return Ok(());
+        }
+        match alarm {
+            alarm if self.hosts[node].is_halted() => self.cx().after(POSTPONED, node, alarm),
+            Alarm::Written(file) => return self.finish_write(node, file),
+            Alarm::Resolved(name) => {
+                let found = Ok(name.parse::<u64>().into_iter().collect());
+                self.cx().with(node, |services, core, now| services.handle_resolved(core, now, &name, found));
+            }
+            Alarm::Workload(of, number) => self.each(|kind, workload, cx| {
+                if kind == of {
+                    workload.alarm(cx, node, number);
+                }
+                Ok(())
+            })?,
+        }
+        self.serve(node)
+    }
+
+    /// Tells a member the outcome of a write. One that is doomed may be killed right before that, or right after it.
+    fn finish_write(&mut self, node: usize, file: File) -> Check {
+        let (machine, random) = (&mut self.members.machines[node], &mut self.members.facts.random);
+        let kill = machine.doom.filter(|(_, at_write)| *at_write && random.chance(0.3));
+        if kill.is_none() || random.chance(0.5) {
+            let result = machine.disk.finish(self.stage.now, file, random);
+            let is_silent = self.cx().with(node, |services, core, now| {
+                let is_refused = result.is_err();
+                services.handle_written(core, now, file, result);
+                is_refused && services.problems(core, now).is_empty()
+            });
+            if is_silent == Some(true) {
+                return Err(format!("health: n{node} reports no problem after its disk refused a write of {file:?}"));
+            }
+            self.serve(node)?;
+        }
+        kill.into_iter().for_each(|(event, _)| self.stop(event, node));
+        Ok(())
+    }
+
+    /// Takes all outputs of a member: jobs for the disk and the resolver, and news for the workloads.
+    pub(super) fn serve(&mut self, node: usize) -> Check {
+        while !self.hosts[node].is_halted() {
+            while let Some(output) = self.hosts[node].with(&self.stage, next_output).flatten() {
+                self.take_output(node, output)?;
+            }
+            self.hosts[node].drain(&mut self.stage).map_err(|what| format!("n{node} {what}"))?;
+            if !self.hosts[node].has_news() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn take_output(&mut self, node: usize, output: Output<u64>) -> Check {
+        match output {
+            Output::Write(write) => {
+                let (file, slowest) = (write.file(), self.spec.member.as_ref().map_or(Duration::ZERO, |it| it.disk));
+                let snapshot = (file == File::Node).then(|| self.hosts[node].snapshot()).flatten();
+                self.members.machines[node].disk.begin(write, snapshot.map(|(_, bytes)| bytes))?;
+                let takes = self.members.facts.random.between(slowest / 10, slowest);
+                self.cx().after(takes, node, Alarm::Written(file));
+            }
+            Output::Lookup(name) => self.cx().after(Duration::from_millis(1), node, Alarm::Resolved(name)),
+            output => self.each(|_, workload, cx| workload.hear(cx, node, &output))?,
+        }
+        Ok(())
+    }
+}
+
+fn next_output(above: &mut Above, node: &mut Node<u64>, now: Instant) -> Option<Output<u64>> {
+    above.events.pop_front().map(Output::Event).or_else(|| above.services.as_mut()?.poll(node, now))
+}

@@ -1,0 +1,202 @@
+//! Regular checks: health has to agree with the facts, and everything has to work again after the last event.
+//!
+//! First all work that has begun must end by itself, since new traffic could hide a stall. Then each member makes one
+//! more call of each workload, and these must end, too. The run is over at that moment.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, Status};
+use gossip_member::{Kind as Problem, Services};
+
+use crate::engine::World;
+use crate::engine::stage::Step;
+use crate::engine::workloads::{Check, Cx};
+use crate::report::Value;
+use crate::scenario::spec::Work;
+
+/// Interval of the checks.
+const EVERY: Duration = Duration::from_millis(500);
+/// Time for which a member may report no problem while a call of it waits, or while it cannot reach another member.
+const SILENCE: Duration = Duration::from_secs(25);
+/// Time in which the members notice the last fault. The last calls come no earlier.
+const NOTICE: Duration = Duration::from_secs(8);
+/// Time after the last event after which a part that does not work has broken its promise.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The metrics of the parts: the cluster, the workloads in the order of their kinds, and health.
+pub(crate) const PARTS: [&str; 9] = [
+    "member.cluster_s",
+    "member.committee_s",
+    "member.locks_s",
+    "member.agreed_s",
+    "member.proposals_s",
+    "member.tasks_s",
+    "member.keys_s",
+    "member.messages_s",
+    "member.health_s",
+];
+/// The metric of the last calls.
+pub(crate) const PROBE: &str = "member.probe_s";
+
+#[derive(Debug)]
+pub(in crate::engine) struct Recovery {
+    /// By member: the last time at which it reported a problem or had a reason not to, and at which it reached all others.
+    warned: Vec<Instant>,
+    reached: Vec<Instant>,
+    /// By part: the time since which it works, or the reason why it does not.
+    parts: BTreeMap<&'static str, Result<Instant, String>>,
+    /// The beginning of the last calls, and those that no member has taken yet.
+    probe: Option<(Instant, Vec<(usize, Work)>)>,
+    pub(in crate::engine) is_over: bool,
+}
+
+impl Recovery {
+    pub(super) fn new(nodes: usize) -> Self {
+        let times = vec![Instant::ZERO; nodes];
+        Self { warned: times.clone(), reached: times, parts: BTreeMap::new(), probe: None, is_over: false }
+    }
+
+    /// Notes that a member has just begun to run, and cannot know of problems yet.
+    pub(super) fn excuse(&mut self, node: usize, now: Instant) {
+        self.warned[node] = now;
+    }
+}
+
+impl World<'_> {
+    pub(in crate::engine) fn watch(&mut self) -> Check {
+        self.stage.schedule(EVERY, Step::Watch);
+        for node in self.live() {
+            self.check_warning(node)?;
+        }
+        let (now, calm) = (self.stage.now, Instant::ZERO + self.spec.calm());
+        if now < calm {
+            return Ok(());
+        }
+        let (mut waiting, mut parts) = (self.probe()?, self.examine_parts()?);
+        let recovery = &mut self.members.recovery;
+        if recovery.probe.is_some() {
+            waiting = waiting.or_else(|| parts.into_iter().find_map(|(_, pending)| pending));
+            parts = vec![(PROBE, waiting)];
+        }
+        for (part, pending) in parts {
+            let since = recovery.parts.get(part).and_then(|state| state.as_ref().ok().copied());
+            recovery.parts.insert(part, pending.map_or(Ok(since.unwrap_or(now)), Err));
+        }
+        let begin = recovery.probe.as_ref().map_or(calm, |(since, _)| *since);
+        let mut names = PARTS.into_iter().chain([PROBE]);
+        if let Some((part, why)) = names.find_map(|part| Some((part, recovery.parts.get(part)?.as_ref().err()?))) {
+            if now >= begin + PATIENCE {
+                return Err(format!("{part}: {why}, after {PATIENCE:?} without a fault"));
+            }
+        } else if now >= calm + NOTICE {
+            recovery.is_over = recovery.probe.is_some();
+            let works = self.spec.works().map(|work| (work.kind, work.clone())).collect::<BTreeMap<_, _>>();
+            let calls = self.live().into_iter().flat_map(|node| works.values().map(move |work| (node, work.clone())));
+            self.members.recovery.probe.get_or_insert((now, calls.collect()));
+        }
+        Ok(())
+    }
+
+    /// Makes the last calls. Returns a description of one that its member has refused.
+    fn probe(&mut self) -> Result<Option<String>, String> {
+        let Some((since, calls)) = self.members.recovery.probe.take() else { return Ok(None) };
+        let mut refused = Vec::new();
+        for (node, work) in calls {
+            let is_possible = !work.needs_committee() || self.cx().can_decide();
+            if is_possible && !self.work(node, &work)? {
+                refused.push((node, work));
+            }
+        }
+        let first = refused.first().map(|(node, work)| format!("n{node} refuses a call of {:?}", work.kind));
+        self.members.recovery.probe = Some((since, refused));
+        Ok(first)
+    }
+
+    /// Returns each part with the reason why it does not work, if there is one.
+    fn examine_parts(&mut self) -> Result<Vec<(&'static str, Option<String>)>, String> {
+        let mut parts = vec![(PARTS[0], split(&mut self.cx())), (PARTS[8], wrong_health(&mut self.cx()))];
+        self.each(|kind, workload, cx| {
+            parts.push((PARTS[1 + kind as usize], workload.pending(cx)));
+            Ok(())
+        })?;
+        Ok(parts)
+    }
+
+    /// Fails if a member has reported no problem for too long while it had one.
+    fn check_warning(&mut self, node: usize) -> Check {
+        let (now, is_halted) = (self.stage.now, self.hosts[node].is_halted());
+        let mut cx = self.cx();
+        let is_away = |other: &usize| !cx.hosts[*other].is_live() || !cx.stage.network.connects(node, *other);
+        let away = (0..cx.hosts.len()).filter(is_away).collect::<Vec<_>>();
+        let away = away.into_iter().find(|other| cx.status(node, *other).is_some());
+        let is_silent = cx.with(node, |services, core, now| services.problems(core, now).is_empty());
+        let waits =
+            self.members.workloads.values().filter_map(|it| it.waits_since(node, self.hosts[node].starts)).min();
+        let Recovery { warned, reached, .. } = &mut self.members.recovery;
+        if is_halted || is_silent == Some(false) {
+            warned[node] = now;
+        }
+        let is_late = |since: Instant| now.since(since.max(warned[node])) > SILENCE;
+        match away {
+            Some(other) if is_late(reached[node]) => {
+                return Err(format!(
+                    "health: n{node} reports no problem, and has not reached n{other} for {SILENCE:?}"
+                ));
+            }
+            Some(_) => {}
+            None => reached[node] = now,
+        }
+        if waits.is_some_and(is_late) {
+            return Err(format!("health: n{node} reports no problem, and has had no decision for {SILENCE:?}"));
+        }
+        Ok(())
+    }
+
+    /// Returns the times that the parts needed. A part that does not work at the end of the scenario has none.
+    pub(in crate::engine) fn recovery_times(&self) -> BTreeMap<&'static str, Option<Value>> {
+        let (Recovery { parts, probe, .. }, calm) = (&self.members.recovery, Instant::ZERO + self.spec.calm());
+        let begin = |part: &str| probe.as_ref().filter(|_| part == PROBE).map_or(calm, |(since, _)| *since);
+        let time = |part: &str| {
+            let since = parts.get(part)?.as_ref().ok()?;
+            Some(Value::Real(since.since(begin(part)).as_secs_f64()))
+        };
+        parts.keys().copied().chain([PROBE]).map(|part| (part, time(part))).collect()
+    }
+}
+
+/// Finds a running member that does not hold another one alive.
+fn split(cx: &mut Cx<'_>) -> Option<String> {
+    let live = cx.live();
+    let mut pairs = live.iter().flat_map(|a| live.iter().map(move |b| (*a, *b)));
+    pairs.find_map(|(a, b)| {
+        let status = cx.status(a, b);
+        (status != Some(Status::Alive)).then(|| format!("n{a} holds n{b} for {status:?}"))
+    })
+}
+
+/// Finds a member that reports a problem although all works, or none although something cannot work again.
+fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
+    let live = cx.live();
+    let (has_crashed, is_lost) = (live.len() < cx.hosts.len(), cx.facts.committee.is_some() && !cx.can_decide());
+    let mut warned = false;
+    for node in live {
+        // These are about the last minutes, not about the present.
+        let is_quiet = cx.is_quiet(Instant::ZERO, true);
+        let is_current = |problem: &gossip_member::Problem| match problem.kind {
+            Problem::SlowPaths => false,
+            Problem::Coverage => is_quiet,
+            Problem::MessagesLost => !cx.facts.has_gaps,
+            _ => true,
+        };
+        let all = cx.hosts[node].with(cx.stage, |above, core, now| {
+            above.services.as_deref().map(|services: &Services<u64>| services.problems(core, now))
+        });
+        let problem = all.flatten().into_iter().flatten().find(is_current);
+        warned |= problem.is_some();
+        if let Some(problem) = problem.filter(|_| !has_crashed && !is_lost) {
+            return Some(format!("n{node} reports \"{}\"", problem.message));
+        }
+    }
+    (is_lost && !warned).then(|| "the committee has lost its majority, and nobody reports a problem".to_owned())
+}

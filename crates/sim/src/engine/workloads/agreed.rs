@@ -1,0 +1,137 @@
+//! Agreed keys: reads, writes and compare-and-set. They are linearizable.
+//!
+//! Versions name the order of the writes, so the check needs no search. A version has one value, no answer is older than
+//! one that was given before its call, and no version lies between a compare-and-set and the version that it expected.
+
+use std::collections::BTreeMap;
+
+use gossip_committee::registry::{ClientNews, Command, Condition, Reply};
+use gossip_committee::{Answer, Ticket};
+use gossip_core::Instant;
+use gossip_member::Output;
+
+use super::{Check, Cx, Workload, serial_of};
+use crate::scenario::spec::Work;
+
+#[derive(Default)]
+pub(super) struct AgreedKeys {
+    /// The calls without an answer, by member, life and ticket.
+    calls: BTreeMap<(usize, usize, Ticket), Call>,
+    /// By key: the versions that answers have shown.
+    keys: BTreeMap<usize, BTreeMap<u64, Version>>,
+}
+
+#[derive(Debug)]
+struct Call {
+    key: usize,
+    at: Instant,
+    /// The highest version that any member was told before the call.
+    floor: u64,
+    /// The number of the value, if the call writes.
+    value: Option<u64>,
+    expects: Option<u64>,
+}
+
+#[derive(Default)]
+struct Version {
+    value: Option<u64>,
+    /// The version that a compare-and-set has replaced by this one.
+    replaces: Option<u64>,
+}
+
+impl Workload for AgreedKeys {
+    fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
+        let key = cx.facts.random.below(work.names);
+        let floor = self.keys.entry(key).or_default().last_key_value().map_or(0, |(version, _)| *version);
+        let (name, mut call) = (format!("a{key}"), Call { key, at: cx.stage.now, floor, value: None, expects: None });
+        let command = if cx.facts.random.chance(0.3) {
+            Command::Read { key: name }
+        } else {
+            let (serial, value) = cx.value(work.bytes);
+            (call.value, call.expects) = (Some(serial), cx.facts.random.chance(0.5).then_some(floor));
+            let condition = call.expects.map_or(Condition::Always, Condition::Version);
+            Command::Write { key: name, value: Some(value), condition }
+        };
+        let ticket = cx.ask(node, &command);
+        ticket.map(|ticket| self.calls.insert((node, cx.life(node), ticket), call)).is_some()
+    }
+
+    fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check {
+        let (ticket, answer) = match output {
+            Output::Committee(ClientNews::Answer { ticket, answer }) => (ticket, answer.as_ref()),
+            Output::Committee(ClientNews::Refused { ticket, .. }) => (ticket, None),
+            _ => return Ok(()),
+        };
+        let (Some(call), Some(answer)) = (self.calls.remove(&(node, cx.life(node), *ticket)), answer) else {
+            return Ok(());
+        };
+        let versions = self.keys.entry(call.key).or_default();
+        check(versions, &call, answer).map_err(|why| format!("agreed: n{node} got {why} for {call:?}"))
+    }
+
+    fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
+        let ((node, ..), call) = self.calls.iter().find(|((node, life, _), _)| cx.runs(*node, *life))?;
+        cx.can_decide().then(|| format!("n{node} has no answer to {call:?}"))
+    }
+
+    fn waits_since(&self, node: usize, life: usize) -> Option<Instant> {
+        self.calls.iter().filter(|((at, of, _), _)| (*at, *of) == (node, life)).map(|(_, call)| call.at).min()
+    }
+}
+
+/// Adds an answer to the history of its key.
+fn check(versions: &mut BTreeMap<u64, Version>, call: &Call, answer: &Answer<Reply>) -> Check {
+    let (version, value, replaces) = match (answer, call.value) {
+        (Answer::Machine(Reply::Done(version)), Some(value)) if *version > call.floor => {
+            (*version, Some(value), call.expects)
+        }
+        (Answer::Machine(Reply::Conflict(version)), Some(_)) if call.expects.is_some_and(|it| it != *version) => {
+            (*version, None, None)
+        }
+        (Answer::Machine(Reply::Value(read)), None) => {
+            (read.version, Some(serial_of(&read.value).ok_or("a value that nobody wrote")?), None)
+        }
+        (Answer::Machine(Reply::Unknown), None) => (0, None, None),
+        (Answer::Machine(Reply::Full), Some(_)) => return Ok(()),
+        _ => return Err(format!("the answer {answer:?}")),
+    };
+    if version < call.floor {
+        return Err(format!("the old version {version}"));
+    }
+    if value.is_some() && versions.iter().any(|(other, known)| *other != version && known.value == value) {
+        return Err(format!("a value that was written twice, in version {version}"));
+    }
+    let known = versions.entry(version).or_default();
+    if value.is_some_and(|value| *known.value.get_or_insert(value) != value) {
+        return Err(format!("a second value for version {version}"));
+    }
+    known.replaces = known.replaces.or(replaces);
+    let mut pairs = versions.keys().zip(versions.iter().skip(1));
+    match pairs.find(|(before, (_, next))| next.replaces.is_some_and(|expected| expected < **before)) {
+        Some((before, (next, _))) => Err(format!("a compare-and-set to version {next} that missed version {before}")),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks writes, each as its floor, the version that it expects, and the version that it got.
+    fn history(writes: &[(u64, Option<u64>, u64)]) -> Check {
+        let mut versions = BTreeMap::new();
+        writes.iter().zip(1..).try_for_each(|(&(floor, expects, version), value)| {
+            let call = Call { key: 0, at: Instant::ZERO, floor, value: Some(value), expects };
+            check(&mut versions, &call, &Answer::Machine(Reply::Done(version)))
+        })
+    }
+
+    #[test]
+    fn only_linearizable_histories_pass() {
+        assert_eq!(history(&[(0, None, 5), (0, Some(0), 3), (5, Some(5), 9)]), Ok(()));
+        assert!(history(&[(0, Some(0), 3), (0, Some(0), 5)]).is_err(), "both replace version 0");
+        assert!(history(&[(0, Some(0), 5), (0, None, 3)]).is_err(), "version 3 came between");
+        assert!(history(&[(0, None, 5), (5, None, 3)]).is_err(), "the later call is ordered first");
+        assert!(history(&[(0, None, 5), (0, None, 5)]).is_err(), "one version has two values");
+    }
+}

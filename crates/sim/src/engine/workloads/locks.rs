@@ -1,0 +1,117 @@
+//! Locks. Each has one holder in real time, tokens rise, no lease ends before its time, and waiters are served.
+//!
+//! A holder works until it releases the lock or its lease ends. It goes on to the end of its lease if its member is killed
+//! or suspended, like the slowest command that `gossip lock` allows.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_committee::registry::{self, Change, ClaimId, ClientNews, Held, Name};
+use gossip_core::Instant;
+use gossip_member::Output;
+
+use super::{Alarm, Check, Cx, Workload};
+use crate::scenario::spec::{Kind, Work};
+
+#[derive(Default)]
+pub(super) struct Locks {
+    /// The claims that were not released, by member, life and number.
+    claims: BTreeMap<(usize, usize, u64), Claim>,
+    /// By lock: the token of its last holder.
+    tokens: BTreeMap<usize, u64>,
+}
+
+struct Claim {
+    lock: usize,
+    lasts: Duration,
+    /// Once it has held the lock: its id, and the end of its lease in real time.
+    hold: Option<(Option<ClaimId>, Instant)>,
+}
+
+impl Claim {
+    fn holds(&self, now: Instant) -> bool {
+        self.hold.is_some_and(|(_, until)| until > now)
+    }
+}
+
+impl Workload for Locks {
+    fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
+        let (lock, life) = (cx.facts.random.below(work.names), cx.life(node));
+        if self.claims.range((node, life, 0)..(node, life + 1, 0)).any(|(_, claim)| claim.lock == lock) {
+            return true;
+        }
+        let name = Name { kind: registry::Kind::Lock, text: format!("l{lock}") };
+        let claimed = cx.with(node, |services, core, now| services.committee().claim(core, now, name, String::new()));
+        let Some(Ok((number, _))) = claimed else { return false };
+        self.claims.insert((node, life, number), Claim { lock, lasts: work.lasts, hold: None });
+        true
+    }
+
+    fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check {
+        let Output::Committee(news) = output else { return Ok(()) };
+        let (now, life) = (cx.stage.now, cx.life(node));
+        self.claims.retain(|(node, life, _), claim| claim.holds(now) || cx.runs(*node, *life));
+        let own = self.claims.range((node, life, 0)..(node, life + 1, 0)).map(|((.., number), _)| *number);
+        own.collect::<Vec<_>>().into_iter().try_for_each(|number| self.follow(cx, (node, life, number)))?;
+        match news {
+            ClientNews::Claim { number, held: Held::Ended }
+                if self.claims.get(&(node, life, *number)).is_some_and(|claim| claim.hold.is_none()) =>
+            {
+                self.alarm(cx, node, *number);
+            }
+            ClientNews::Decided(_, changes) => {
+                let has_expired = |id| {
+                    changes
+                        .iter()
+                        .any(|it| matches!(it, Change::Ended { claim, expired: true, .. } if Some(*claim) == id))
+                };
+                for ((holder, ..), claim) in &self.claims {
+                    if let Some((_, until)) = claim.hold.filter(|(id, until)| *until > now && has_expired(*id)) {
+                        let early = until.since(now);
+                        return Err(format!("locks: the lease of n{holder} for l{} ends {early:?} early", claim.lock));
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn alarm(&mut self, cx: &mut Cx<'_>, node: usize, number: u64) {
+        self.claims.remove(&(node, cx.life(node), number));
+        cx.with(node, |services, core, now| services.committee().release(core, now, number));
+    }
+
+    fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
+        let ((node, ..), claim) = self.claims.iter().find(|((node, life, _), _)| cx.runs(*node, *life))?;
+        cx.can_decide().then(|| format!("n{node} waits for l{}", claim.lock))
+    }
+}
+
+impl Locks {
+    /// Notes the lease of a claim that its member holds for granted.
+    fn follow(&mut self, cx: &mut Cx<'_>, key @ (node, _, number): (usize, usize, u64)) -> Check {
+        let state = cx.with(node, |services, _, now| {
+            let client = services.committee();
+            (client.held(number, now), client.valid_until(), client.claim_id(number))
+        });
+        let Some((Held::Granted(token), Some(until), id)) = state else { return Ok(()) };
+        let (now, until, lock) = (cx.stage.now, cx.hosts[node].clock.shared(until), self.claims[&key].lock);
+        if until <= now {
+            return Ok(());
+        }
+        let mut others = self.claims.iter().filter(|(other, claim)| **other != key && claim.lock == lock);
+        if let Some(((other, ..), _)) = others.find(|(_, claim)| claim.holds(now)) {
+            return Err(format!("locks: n{node} and n{other} hold l{lock} at the same time"));
+        }
+        let Some(claim) = self.claims.get_mut(&key) else { return Ok(()) };
+        if claim.hold.replace((id, until)).is_none() {
+            if let Some(last) = self.tokens.insert(lock, token).filter(|last| *last >= token) {
+                return Err(format!("locks: n{node} holds l{lock} with the token {token}, after {last}"));
+            }
+            let time = cx.work_time(claim.lasts);
+            cx.after(time, node, Alarm::Workload(Kind::Lock, number));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,90 @@
+//! Broadcast messages. One that was accepted reaches every member once, or that member is told of a gap. A gap needs a fault.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gossip_core::broadcast::MessageId;
+use gossip_core::{Event, Instant, Status};
+use gossip_member::Output;
+
+use super::{Check, Cx, Workload, serial_of};
+use crate::scenario::spec::Work;
+
+const TOPIC: &[u8] = b"t";
+
+#[derive(Default)]
+pub(super) struct Messages {
+    sent: BTreeMap<MessageId, Sent>,
+    /// Bytes of all accepted messages.
+    bytes: usize,
+}
+
+struct Sent {
+    serial: u64,
+    at: Instant,
+    /// The bytes of the messages before it.
+    offset: usize,
+    /// Members with their lives: the sender, those that wait for the message, and those that have it.
+    sender: (usize, usize),
+    due: BTreeSet<(usize, usize)>,
+    delivered: BTreeSet<(usize, usize)>,
+}
+
+impl Workload for Messages {
+    fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
+        let (serial, payload) = cx.value(work.bytes);
+        let sent = cx.with(node, |_, core, now| core.broadcasts_mut(now).send(TOPIC, &payload));
+        let Some(Ok(id)) = sent else { return false };
+        let mut due = cx.live();
+        due.retain(|other| *other != node && cx.status(*other, node).is_some_and(Status::is_live));
+        let (sender, due) = ((node, cx.life(node)), due.into_iter().map(|other| (other, cx.life(other))).collect());
+        let (at, offset) = (cx.stage.now, self.bytes);
+        self.sent.insert(id, Sent { serial, at, offset, sender, due, delivered: BTreeSet::new() });
+        self.bytes += payload.len();
+        true
+    }
+
+    fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check {
+        let me = (node, cx.life(node));
+        match output {
+            Output::Event(Event::Broadcast(message)) if message.topic() == TOPIC => {
+                let id = message.id;
+                let sent = self.sent.get_mut(&id).filter(|sent| Some(sent.serial) == serial_of(message.payload()));
+                let sent = sent.ok_or_else(|| format!("messages: n{node} delivers {id:?} as nobody sent it"))?;
+                sent.due.remove(&me);
+                if !sent.delivered.insert(me) {
+                    return Err(format!("messages: n{node} delivers {id:?} twice"));
+                }
+            }
+            Output::Event(Event::Gap { origin, first, last }) => {
+                cx.facts.has_gaps = true;
+                let id = |sequence: &u64| MessageId {
+                    origin: origin.id,
+                    generation: origin.generation,
+                    sequence: *sequence,
+                };
+                for (id, sent) in self.sent.range_mut(id(first)..=id(last.max(first))) {
+                    if sent.due.remove(&me) && cx.is_quiet(sent.at, true) {
+                        return Err(format!("messages: n{node} has lost {id:?} without a fault"));
+                    }
+                }
+            }
+            // The application has dropped events, and knows it.
+            Output::Event(Event::Lagged(_)) => self.sent.values_mut().for_each(|sent| _ = sent.due.remove(&me)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
+        let config = &cx.spec.config.broadcast;
+        self.sent.iter().find_map(|(id, sent)| {
+            let (node, _) = sent.due.iter().find(|(node, life)| cx.runs(*node, *life))?;
+            // A member that was cut off never hears of messages that have left every history meanwhile.
+            let is_kept = sent.at + config.history > Instant::ZERO + cx.spec.calm()
+                && self.bytes - sent.offset < config.history_bytes / 2;
+            let (sender, life) = sent.sender;
+            let is_promised = cx.runs(sender, life) && (is_kept || cx.is_quiet(sent.at, true));
+            is_promised.then(|| format!("n{node} lacks message {} of n{sender}, sent at {:?}", id.sequence, sent.at))
+        })
+    }
+}

@@ -1,0 +1,183 @@
+//! The applications of whole members. Each file has one workload, and the checks of the promises that it relies on.
+
+mod agreed;
+mod committee;
+mod keys;
+mod locks;
+mod messages;
+mod proposals;
+mod tasks;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_committee::Ticket;
+use gossip_committee::registry::Command;
+use gossip_core::{Instant, Node, NodeId, Status};
+use gossip_member::{Output, Services};
+
+use super::host::Host;
+use super::ledger::Ledger;
+use super::members::Alarm;
+use super::stage::{Stage, Step};
+use crate::random::Random;
+use crate::scenario::Spec;
+use crate::scenario::spec::{Action, Kind, Work};
+
+/// Time for which the cluster may still be wrong about its members after a fault.
+const AFTERMATH: Duration = Duration::from_secs(15);
+/// Share of lost packets from which on the network counts as faulty.
+const LOSSY: f64 = 0.1;
+
+/// The error describes a broken promise. It begins with the name of the part, and a colon.
+pub(super) type Check = Result<(), String>;
+
+/// An application on every member. It may call only the member that it is given, and may look at all.
+pub(super) trait Workload {
+    /// Makes one call. Returns false if the member refused it.
+    fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool;
+
+    /// Handles an output of a member.
+    fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check;
+
+    /// Describes something that has not ended as promised yet.
+    fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String>;
+
+    /// Handles the start of a member.
+    fn opened(&mut self, _: &mut Cx<'_>, _node: usize) -> Check {
+        Ok(())
+    }
+
+    /// Handles an [`Alarm::Workload`].
+    fn alarm(&mut self, _: &mut Cx<'_>, _node: usize, _number: u64) {}
+
+    /// The time of the oldest call of this life of a member that waits for a decision.
+    fn waits_since(&self, _node: usize, _life: usize) -> Option<Instant> {
+        None
+    }
+}
+
+pub(super) fn new(kind: Kind) -> Box<dyn Workload> {
+    match kind {
+        Kind::Committee => Box::<committee::Seats>::default(),
+        Kind::Lock => Box::<locks::Locks>::default(),
+        Kind::Agreed => Box::<agreed::AgreedKeys>::default(),
+        Kind::Proposal => Box::<proposals::Proposals>::default(),
+        Kind::Task => Box::<tasks::Jobs>::default(),
+        Kind::Write => Box::<keys::Keys>::default(),
+        Kind::Message => Box::<messages::Messages>::default(),
+    }
+}
+
+/// Knowledge that the driver and the workloads share.
+pub(super) struct Facts {
+    pub(super) ids: Vec<NodeId>,
+    pub(super) random: Random,
+    /// By number: the member, its life, and the alarm.
+    pub(super) alarms: BTreeMap<u64, (usize, usize, Alarm)>,
+    /// By member: the number of disks that it has lost, and whether its log was ever lost or damaged.
+    pub(super) wiped: Vec<usize>,
+    pub(super) damaged: Vec<bool>,
+    /// The id of the committee, once it has decided something.
+    pub(super) committee: Option<u64>,
+    /// Whether a member was told of a gap in the messages.
+    pub(super) has_gaps: bool,
+    serial: u64,
+}
+
+impl Facts {
+    pub(super) fn new(ids: Vec<NodeId>, random: Random) -> Self {
+        let (wiped, damaged) = (vec![0; ids.len()], vec![false; ids.len()]);
+        Self { ids, random, alarms: BTreeMap::new(), wiped, damaged, committee: None, has_gaps: false, serial: 0 }
+    }
+}
+
+/// The cluster, as a workload sees it.
+pub(super) struct Cx<'a> {
+    pub(super) spec: &'a Spec,
+    pub(super) stage: &'a mut Stage,
+    pub(super) hosts: &'a mut [Host],
+    pub(super) facts: &'a mut Facts,
+}
+
+impl Cx<'_> {
+    /// Calls a running member, with the time on its own clock.
+    pub(super) fn with<T>(
+        &mut self,
+        node: usize,
+        call: impl FnOnce(&mut Services<u64>, &mut Node<u64>, Instant) -> T,
+    ) -> Option<T> {
+        self.hosts[node].with(self.stage, |above, core, now| Some(call(above.services.as_mut()?, core, now)))?
+    }
+
+    /// Sets an alarm for the present life of a member.
+    pub(super) fn after(&mut self, delay: Duration, node: usize, alarm: Alarm) {
+        let number = self.serial();
+        self.facts.alarms.insert(number, (node, self.life(node), alarm));
+        self.stage.schedule(delay, Step::Alarm(number));
+    }
+
+    /// The number of a member's present or last life.
+    pub(super) fn life(&self, node: usize) -> usize {
+        self.hosts[node].starts
+    }
+
+    pub(super) fn runs(&self, node: usize, life: usize) -> bool {
+        self.hosts[node].is_live() && self.life(node) == life
+    }
+
+    pub(super) fn live(&self) -> Vec<usize> {
+        (0..self.hosts.len()).filter(|node| self.hosts[*node].is_live()).collect()
+    }
+
+    /// The status of one member in the table of another. `None` if it is missing, or of an earlier life than the running one.
+    pub(super) fn status(&mut self, at: usize, of: usize) -> Option<Status> {
+        let (id, generation) = (self.facts.ids[of], self.hosts[of].identity().map_or(0, |it| it.generation));
+        self.with(at, |_, core, _| core.members().get(id).filter(|it| it.generation >= generation).map(|it| it.status))?
+    }
+
+    /// A number that no other call returns.
+    fn serial(&mut self) -> u64 {
+        self.facts.serial += 1;
+        self.facts.serial
+    }
+
+    /// A unique value: its number, and more bytes up to a random length.
+    fn value(&mut self, longest: usize) -> (u64, Vec<u8>) {
+        let serial = self.serial();
+        let rest = longest.saturating_sub(8);
+        let filler = Ledger::content(rest - self.facts.random.below(rest / 2 + 1), serial);
+        (serial, [&serial.to_be_bytes()[..], &filler].concat())
+    }
+
+    /// Asks the committee for a decision.
+    fn ask(&mut self, node: usize, command: &Command) -> Option<Ticket> {
+        self.with(node, |services, core, now| services.committee().ask(core, now, command))?.ok()
+    }
+
+    /// A random time of work, up to `longest`. It is short after the last event, so that queues drain.
+    fn work_time(&mut self, longest: Duration) -> Duration {
+        let is_calm = self.stage.now >= Instant::ZERO + self.spec.calm();
+        self.facts
+            .random
+            .between(Duration::ZERO, if is_calm { longest.min(Duration::from_millis(50)) } else { longest })
+    }
+
+    /// Whether no fault of the network has had an effect since this time. Kills count only if `with_kills` is set.
+    pub(super) fn is_quiet(&self, since: Instant, with_kills: bool) -> bool {
+        let disturbs = |action: &Action| match action {
+            Action::Restart(_) | Action::Crash(_) => with_kills,
+            Action::Partition(_) | Action::Pause(_) | Action::Lag(_) | Action::Link(_) | Action::Loss(_) => true,
+            _ => false,
+        };
+        let begun = self.spec.events.iter().filter(|event| Instant::ZERO + event.at <= self.stage.now);
+        let mut faults = begun.filter(|event| disturbs(&event.action));
+        self.stage.network.spec.loss < LOSSY && faults.all(|event| Instant::ZERO + event.end() + AFTERMATH < since)
+    }
+}
+
+/// The number of a value from [`Cx::value`]. `None` if the value is not whole.
+fn serial_of(value: &[u8]) -> Option<u64> {
+    let (serial, filler) = value.split_first_chunk()?;
+    Some(u64::from_be_bytes(*serial)).filter(|serial| filler == Ledger::content(filler.len(), *serial))
+}

@@ -1,0 +1,76 @@
+//! Reads the section and the events of scenarios with whole members.
+
+use std::time::Duration;
+
+use super::error::ScenarioError;
+use super::read::read_nodes;
+use super::read_event::{read_actors, read_repetition};
+use super::reader::{Field, Section};
+use super::spec::{Action, From, Kind, Member, State, Work};
+
+/// The keys of the workloads' events.
+pub(super) const WORKS: [(&str, Kind); 7] = [
+    ("committee", Kind::Committee),
+    ("lock", Kind::Lock),
+    ("agreed", Kind::Agreed),
+    ("proposal", Kind::Proposal),
+    ("task", Kind::Task),
+    ("write", Kind::Write),
+    ("message", Kind::Message),
+];
+/// Maximum drift of a clock. Leases allow for rates that differ by 2 %.
+const MAX_DRIFT: f64 = 0.01;
+
+pub(super) fn read_member(field: &Field<'_>) -> Result<Member, ScenarioError> {
+    let mut section = field.section()?;
+    let key_pairs = section.optional("key_pairs").map_or(Ok(false), |field| field.boolean())?;
+    let disk = section.optional("disk").map_or(Ok(Duration::from_millis(5)), |field| field.duration())?;
+    let drift = section.optional("drift").map_or(Ok(0.0), |field| match field.share()? {
+        drift if drift < MAX_DRIFT => Ok(drift),
+        _ => Err(field.error(format!("must be below {MAX_DRIFT}: leases are not safe with a larger drift"))),
+    })?;
+    section.finish()?;
+    Ok(Member { key_pairs, disk, drift })
+}
+
+pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> Result<Work, ScenarioError> {
+    let on = section.optional("on").map_or(Ok(From::Random), |field| read_actors(&field, nodes))?;
+    let (times, every) = read_repetition(section)?;
+    let seats = if kind == Kind::Committee { read_nodes(&section.required("seats")?, nodes)? } else { Vec::new() };
+    let mut field = |key, kinds: &[Kind]| kinds.contains(&kind).then(|| section.optional(key)).flatten();
+    let longest = if kind == Kind::Agreed { 8192 } else { 60_000 };
+    let bytes = field("bytes", &[Kind::Agreed, Kind::Task, Kind::Write, Kind::Message]);
+    let names = field("names", &[Kind::Lock, Kind::Agreed, Kind::Write]);
+    let lasts = field("lasts", &[Kind::Lock, Kind::Proposal, Kind::Task]);
+    Ok(Work {
+        kind,
+        on,
+        times,
+        every,
+        seats,
+        bytes: bytes.map_or(Ok(32), |field| field.count(8..=longest))?,
+        names: names.map_or(Ok(2), |field| field.count(1..=1000))?,
+        lasts: lasts.map_or(Ok(Duration::from_secs(2)), |field| field.duration())?,
+        once: field("once", &[Kind::Task]).map_or(Ok(false), |field| field.boolean())?,
+        byzantine: field("byzantine", &[Kind::Committee]).map_or(Ok(false), |field| field.boolean())?,
+    })
+}
+
+/// Returns why an event does not suit the kind of the scenario's nodes.
+pub(super) fn misfit(action: &Action, member: Option<&Member>) -> Option<&'static str> {
+    let state = if let Action::Restart(restart) = action { Some(restart.state) } else { None };
+    match (action, member) {
+        (Action::Work(_) | Action::Full { .. }, None) => Some("needs whole members: add the section [member]"),
+        (_, None) => {
+            (state == Some(State::Damaged)).then_some("`damaged` needs whole members: add the section [member]")
+        }
+        (Action::Work(work), Some(member)) if work.byzantine && !member.key_pairs => Some("needs member.key_pairs"),
+        (Action::Broadcast(_) | Action::Kv(_), _) => {
+            Some("is for plain nodes: whole members have `message` and `write`")
+        }
+        (Action::Leave(_) | Action::Churn(_) | Action::Byzantine(_) | Action::Subscribe(_), _) => {
+            Some("is for plain nodes: remove the section [member]")
+        }
+        _ => matches!(state, Some(State::Old(_))).then_some("`old` is for plain nodes: remove the section [member]"),
+    }
+}

@@ -1,0 +1,85 @@
+//! Random runs of whole members break no promise, and a scenario file replays each of them.
+
+use gossip_sim::weather::{draw_members, examine};
+use gossip_sim::{Scenario, run};
+
+/// The seeds to run: a few, or those of `MEMBER_SEEDS`, which is a range such as `1..200`.
+fn seeds() -> std::ops::RangeInclusive<u64> {
+    let chosen = std::env::var("MEMBER_SEEDS").unwrap_or_else(|_| "1..6".to_owned());
+    let (first, last) = chosen.split_once("..").expect("MEMBER_SEEDS is a range");
+    first.parse().unwrap()..=last.parse().unwrap()
+}
+
+#[test]
+fn random_runs_break_no_promise() {
+    let outcomes = seeds().map(|seed| examine(draw_members(seed), &mut |_| ()).outcome);
+    let broken = outcomes.filter_map(Result::err).map(|error| error.to_string()).collect::<Vec<_>>();
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn every_seed_draws_a_scenario_and_each_event_is_drawn() {
+    let all = (0..500).map(draw_members).inspect(|drawn| _ = drawn.scenario().unwrap());
+    let text = all.map(|drawn| drawn.to_string()).collect::<String>();
+    let words = "committee lock agreed proposal task write message restart partition pause link full clock lines once";
+    for word in words.split(' ').map(|key| format!("{key} = ")) {
+        assert!(text.contains(&word), "{word}");
+    }
+    assert!(["\"damaged\"", "\"lost\"", "byzantine = true"].iter().all(|word| text.contains(word)));
+}
+
+#[test]
+fn a_printed_scenario_replays_its_run() {
+    let drawn = draw_members(2);
+    let replay = || run(&Scenario::parse(&drawn.to_string(), "t").unwrap(), 2, &mut |_| ()).unwrap();
+    let report = replay();
+    assert!(report.metrics["member.probe_s"].is_some(), "{report:?}");
+    assert_eq!(report, replay());
+}
+
+const THREE: &str = r#"
+    name = "t"
+    nodes = 3
+    duration = "300s"
+    network = { latency = { fixed = "5ms" } }
+"#;
+
+#[test]
+fn a_cluster_that_stays_split_breaks_a_promise() {
+    let text = format!("{THREE}member = {{}}\nevent = [{{ at = \"5s\", loss = 1.0 }}]");
+    let error = run(&Scenario::parse(&text, "t").unwrap(), 1, &mut |_| ()).unwrap_err();
+    assert!(error.what.starts_with("member.cluster_s: n0 holds n1 for"), "{error}");
+}
+
+#[test]
+fn events_need_their_kind_of_nodes() {
+    for (member, event, hint) in [
+        ("", "lock = {}", "add the section [member]"),
+        ("", "restart = { count = 1, down = \"1s\", state = \"damaged\" }", "add the section [member]"),
+        ("member = {}", "broadcast = {}", "`message`"),
+        ("member = {}", "lock = { once = true }", "unknown key"),
+        ("member = {}", "committee = { seats = [\"n0\"], byzantine = true }", "key_pairs"),
+    ] {
+        let error =
+            Scenario::parse(&format!("{THREE}{member}\nevent = [{{ at = \"1s\", {event} }}]"), "t").unwrap_err();
+        assert!(error.to_string().contains(hint), "{error}");
+    }
+}
+
+#[test]
+fn restored_tasks_get_their_copies_although_a_question_overtakes_them() {
+    let text = r#"
+        name = "t"
+        nodes = 4
+        duration = "200s"
+        network = { latency = { uniform = ["170us", "1357us"] } }
+        member = { disk = "23233us", drift = 0.009 }
+        event = [
+            { at = "3s", restart = { count = 3, down = "19490742us", spread = "1248131us", state = "kept" } },
+            { at = "4s", task = { times = 13, every = "1445441us", once = true } },
+            { at = "15s", restart = { count = 1, down = "212548us", spread = "1870414us", state = "kept" } },
+        ]
+    "#;
+    let report = run(&Scenario::parse(text, "t").unwrap(), 161, &mut |_| ()).unwrap();
+    assert!(report.metrics["member.health_s"].unwrap().as_f64() < 5.0, "{report:?}");
+}
