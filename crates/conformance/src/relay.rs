@@ -5,7 +5,7 @@
 //! refuses connections, so everything is sent in datagrams.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -50,6 +50,8 @@ struct State {
     endpoints: BTreeMap<SocketAddr, Endpoint>,
     /// The relay's address for each node.
     nodes: HashMap<SocketAddr, SocketAddr>,
+    /// The directions that are cut, by the relay's addresses for sender and receiver.
+    blocked: HashSet<(SocketAddr, SocketAddr)>,
     under_way: BinaryHeap<Reverse<Datagram>>,
     sent: u64,
     ended: bool,
@@ -81,6 +83,7 @@ impl Relay {
             random: fastrand::Rng::with_seed(seed),
             endpoints: BTreeMap::new(),
             nodes: HashMap::new(),
+            blocked: HashSet::new(),
             under_way: BinaryHeap::new(),
             sent: 0,
             ended: false,
@@ -121,6 +124,11 @@ impl Relay {
         if let Some(endpoint) = self.shared.lock().endpoints.get_mut(&address) {
             endpoint.cut = cut;
         }
+    }
+
+    /// Drops all further datagrams from the node that advertises `from` to the one that advertises `to`.
+    pub fn cut_one_way(&self, from: SocketAddr, to: SocketAddr) {
+        self.shared.lock().blocked.insert((from, to));
     }
 }
 
@@ -185,7 +193,7 @@ impl State {
     /// Decides the fate of a datagram.
     fn accept(&mut self, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
         let is_cut = |address| self.endpoints.get(&address).is_none_or(|endpoint| endpoint.cut);
-        if is_cut(from) || is_cut(to) || self.random.f64() < self.faults.loss {
+        if is_cut(from) || is_cut(to) || self.blocked.contains(&(from, to)) || self.random.f64() < self.faults.loss {
             return;
         }
         let copies = if self.random.f64() < self.faults.repeated { 2 } else { 1 };
