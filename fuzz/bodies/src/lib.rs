@@ -12,6 +12,7 @@ mod identity;
 mod input;
 mod liar;
 mod limits;
+mod member;
 mod node;
 mod reconcile;
 mod restore;
@@ -20,6 +21,7 @@ mod sealed;
 mod secrets;
 mod sections;
 mod snapshot;
+mod tasks;
 
 pub use committee::committee;
 pub use config::config;
@@ -28,12 +30,14 @@ pub use decode::{Packets, decode};
 pub use frames::frames;
 pub use identity::identity;
 pub use liar::liar;
+pub use member::member;
 pub use node::node;
 pub use reconcile::reconcile;
 pub use restore::restore;
 pub use scenario::scenario;
 pub use sealed::sealed;
 pub use secrets::secrets;
+pub use tasks::tasks;
 
 /// Cluster labels that inputs choose from.
 const LABELS: [&str; 3] = ["", "demo", "a label as long as a label may be, which is sixty-four bytes ...."];

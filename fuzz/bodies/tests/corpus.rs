@@ -52,6 +52,11 @@ fn liar_stands_its_corpus() {
 }
 
 #[test]
+fn member_stands_its_corpus_and_answers() {
+    replay("member", |input| assert!(gossip_fuzz_bodies::member(input) > 0));
+}
+
+#[test]
 fn node_stands_its_corpus_and_does_the_same_twice() {
     replay("node", |input| assert_eq!(gossip_fuzz_bodies::node(input), gossip_fuzz_bodies::node(input)));
 }
@@ -79,4 +84,9 @@ fn sealed_stands_its_corpus() {
 #[test]
 fn secrets_stands_its_corpus() {
     replay("secrets", gossip_fuzz_bodies::secrets);
+}
+
+#[test]
+fn tasks_stands_its_corpus_and_starts_some() {
+    replay("tasks", |input| assert!(gossip_fuzz_bodies::tasks(input) > 0));
 }
