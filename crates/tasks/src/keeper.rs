@@ -171,7 +171,9 @@ impl Tasks {
         }
         let starts = mine.starts.max(theirs.starts);
         let is_later = (theirs.starts, theirs.state == State::Waiting) > (mine.starts, mine.state == State::Waiting);
-        let claims = matches!(theirs.state, State::Running(worker) if self.cluster.lives(worker));
+        // A copy may be older than the end of a run here.
+        let may_run = |worker| if worker == self.me { self.is_running(id) } else { self.cluster.lives(worker) };
+        let claims = matches!(theirs.state, State::Running(worker) if may_run(worker));
         if is_owner {
             if mine.state == State::Waiting && claims {
                 self.unline(id);

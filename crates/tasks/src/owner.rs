@@ -383,12 +383,15 @@ impl Tasks {
         for id in self.store.running() {
             let Some(record) = self.store.get(id).filter(|_| self.store.owns(id.origin)) else { continue };
             is_idle = false;
-            let worker = record.worker().filter(|worker| *worker != self.me && record.since + CHECK <= self.now);
+            let worker = record.worker().filter(|_| record.since + CHECK <= self.now);
             if let Some(worker) = worker {
                 overdue.entry(worker.id).or_default().push((id, record.starts));
             }
         }
         self.check = (!is_idle).then_some(self.now + CHECK);
+        if let Some(own) = overdue.remove(&self.me.id) {
+            self.handle_check(own);
+        }
         for (worker, ids) in overdue {
             for ids in ids.chunks(16) {
                 self.say(worker, &Message::Check(ids.into()), Sent::Note);
