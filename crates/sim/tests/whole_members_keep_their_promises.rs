@@ -83,3 +83,24 @@ fn restored_tasks_get_their_copies_although_a_question_overtakes_them() {
     let report = run(&Scenario::parse(text, "t").unwrap(), 161, &mut |_| ()).unwrap();
     assert!(report.metrics["member.health_s"].unwrap().as_f64() < 5.0, "{report:?}");
 }
+
+#[test]
+fn an_old_copy_does_not_make_an_owner_wait_for_its_own_ended_run() {
+    let text = r#"
+        name = "t"
+        nodes = 3
+        duration = "200s"
+        network = { latency = { uniform = ["4469us", "35756us"] } }
+        member = { disk = "833us", drift = 0.009 }
+        event = [
+            { at = "3s", committee = { seats = ["n1", "n2", "n0"] } },
+            { at = "4s", agreed = { times = 10, every = "586241us", bytes = 3000 } },
+            { at = "4s", proposal = { times = 2, every = "4372941us", lasts = "15s" } },
+            { at = "4s", task = { times = 30, every = "281064us", bytes = 3000, lasts = "4s" } },
+            { at = "4s", message = { times = 14, every = "392715us", bytes = 200 } },
+            { at = "8s", restart = { count = 2, down = "51360us", spread = "161373us", state = "kept" } },
+        ]
+    "#;
+    let report = run(&Scenario::parse(text, "t").unwrap(), 73, &mut |_| ()).unwrap();
+    assert!(report.metrics["member.probe_s"].is_some(), "{report:?}");
+}

@@ -186,6 +186,8 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
             Problem::SlowPaths => false,
             Problem::Coverage => is_quiet,
+            // A damaged consent stays on the disk until there is a committee.
+            Problem::CommitteeLog => cx.facts.committee.is_some() || !cx.facts.damaged[node],
             Problem::MessagesLost => !cx.facts.has_gaps,
             _ => true,
         };
