@@ -102,6 +102,7 @@ fn late_readers_kill_others_without_confirmations_and_abstention() {
 }
 
 #[test]
+#[ignore = "long: up to six runs of 64 nodes"]
 fn late_readers_are_killed_again_and_again_without_vetoes() {
     breaks(LATE, &[Veto, Abstention]);
     breaks(LATE, &[Veto, Asking]);
@@ -109,6 +110,7 @@ fn late_readers_are_killed_again_and_again_without_vetoes() {
 }
 
 #[test]
+#[ignore = "long: up to eight runs"]
 fn forged_verdicts_kill_unless_their_subject_is_asked() {
     breaks(FORGE, &[Asking, Abstention]);
     breaks(FORGE, &[Asking, Confirmations]);

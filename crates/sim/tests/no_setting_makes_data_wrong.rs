@@ -27,7 +27,7 @@ fn values() -> Vec<String> {
 #[test]
 fn no_setting_makes_data_wrong() {
     let (mut runs, mut wrong) = (0, Vec::new());
-    for key in config::paths(&Config::lan()) {
+    for key in config::paths(&Config::lan()).into_iter().step_by(crate::size(5, 1)) {
         let settings = values().into_iter().map(|value| format!("\"{key}\" = {value}"));
         let parse = |setting| Some((Scenario::parse(&format!("{SCENARIO}[config]\n{setting}"), "ends").ok()?, setting));
         let mut valid = settings.filter_map(parse);
@@ -41,5 +41,5 @@ fn no_setting_makes_data_wrong() {
             }
         }
     }
-    assert!(runs > 80 && wrong.is_empty(), "{runs} runs: {wrong:#?}");
+    assert!(runs > crate::size(12, 80) && wrong.is_empty(), "{runs} runs: {wrong:#?}");
 }

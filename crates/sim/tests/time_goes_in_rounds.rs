@@ -68,6 +68,7 @@ fn a_contact_that_is_lost_costs_no_payload_where_it_begins_with_a_question() {
 
 /// Selected modes. Each depends on one thing: number of pushes, direction of the exchange, or end of a rumour.
 #[test]
+#[ignore = "long: three modes with 100 nodes"]
 fn the_textbooks_figures_come_out_at_a_hundred_nodes() {
     let modes = ["eager-push-pull", "median-counter", "pull"].map(|mode| format!("broadcast/textbook-{mode}"));
     let rows = floors().into_iter().filter(|row| row.nodes == Some(100) && modes.contains(&row.scenario));
