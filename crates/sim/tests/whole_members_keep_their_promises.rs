@@ -104,3 +104,22 @@ fn an_old_copy_does_not_make_an_owner_wait_for_its_own_ended_run() {
     let report = run(&Scenario::parse(text, "t").unwrap(), 73, &mut |_| ()).unwrap();
     assert!(report.metrics["member.probe_s"].is_some(), "{report:?}");
 }
+
+#[test]
+fn members_with_a_keyring_and_key_pairs_are_one_cluster_again_after_a_split() {
+    for (nodes, seed) in [(2, 1), (3, 2)] {
+        let text = format!(
+            r#"
+            name = "t"
+            nodes = {nodes}
+            duration = "284s"
+            keyring = [1]
+            network = {{ latency = {{ uniform = ["863us", "6903us"] }} }}
+            member = {{ key_pairs = true }}
+            event = [{{ at = "8s", partition = {{ groups = [["n0"]], lasts = "11s" }} }}]
+            "#
+        );
+        let report = run(&Scenario::parse(&text, "t").unwrap(), seed, &mut |_| ()).unwrap();
+        assert!(report.metrics["member.cluster_s"].unwrap().as_f64() < 30.0, "{report:?}");
+    }
+}

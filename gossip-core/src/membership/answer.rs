@@ -203,10 +203,14 @@ impl<P: Peer> Membership<P> {
                 self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Notices(cx.table.newest()));
             }
         }
+        self.tell_verdict(cx, from);
+    }
+
+    /// Tells the sender at once if it is declared down, so that it can refute that (Lifeguard's buddy system, §IV-C).
+    pub(super) fn tell_verdict(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let Some(index) = from.row else { return };
         let row = cx.table.row(index);
         if row.member == from.sender && row.status == Status::Down {
-            // A member that is held down learns of it at once (Lifeguard's buddy system, §IV-C).
             let to = Target::to(from.addr.clone());
             self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
         }

@@ -124,6 +124,10 @@ impl<P: Peer> Membership<P> {
             Section::Ping(_) => {
                 self.ask_for_signature(cx, from);
                 self.handle_question(cx, from, section);
+                // After a split, pings go by the key of the cluster. Without the verdict the sender would stay down.
+                if self.is_running() && from.row.is_some_and(|row| cx.table.row(row).addr == *from.addr) {
+                    self.tell_verdict(cx, from);
+                }
             }
             Section::Ack(probe) => self.handle_ack(cx, from, probe),
             Section::PingReply(reply) => self.handle_ping_reply(cx, from, reply),
