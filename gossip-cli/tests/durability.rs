@@ -274,7 +274,7 @@ fn agent_on_a_small_disk(site: &Site) -> Option<Agent> {
 fn a_full_disk_refuses_writes_answers_reads_and_recovers() {
     let site = Site::new();
     let Some(agent) = agent_on_a_small_disk(&site) else {
-        println!("no file system of one's own can be mounted here: the unit tests of the saver show the same");
+        println!("no file system of one's own can be mounted here: the unit tests of gossip-member show the same");
         return;
     };
     agent.run(&["set", "before", "1"]).ok();

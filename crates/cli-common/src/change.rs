@@ -258,6 +258,7 @@ impl Stored {
     }
 
     /// Returns the length in bytes: exact for text, an estimate for typed values.
+    #[allow(clippy::len_without_is_empty, reason = "it is a size, not a number of elements")]
     pub fn len(&self) -> usize {
         match self {
             Self::Text(text) => text.len(),

@@ -69,10 +69,11 @@ impl<L: ?Sized> Slot<L> {
     }
 }
 
+type Ports = Vec<u8>;
 type AnyLayer<P> = dyn Layer<P> + Send;
 
 /// The protocols above a node, each with its ports. A port has at most one protocol.
-pub(crate) struct Layers<P: Peer>(Vec<(Vec<u8>, Arc<Slot<AnyLayer<P>>>)>);
+pub(crate) struct Layers<P: Peer>(Vec<(Ports, Arc<Slot<AnyLayer<P>>>)>);
 
 impl<P: Peer> Default for Layers<P> {
     fn default() -> Self {
@@ -81,7 +82,7 @@ impl<P: Peer> Default for Layers<P> {
 }
 
 impl<P: Peer> Layers<P> {
-    pub(crate) fn add<L: Layer<P> + Send + 'static>(&mut self, ports: Vec<u8>, layer: L) -> Arc<Slot<L>> {
+    pub(crate) fn add<L: Layer<P> + Send + 'static>(&mut self, ports: Ports, layer: L) -> Arc<Slot<L>> {
         let slot = Slot { reader: AtomicWaker::new(), closed: AtomicBool::new(false), layer: Mutex::new(layer) };
         let slot = Arc::new(slot);
         self.0.push((ports, Arc::clone(&slot) as _));

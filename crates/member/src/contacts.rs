@@ -178,7 +178,7 @@ impl<P: Peer> Contacts<P> {
                 }
                 Event::Join { contact: addr, result: Ok(_) } => contact.saw(addr, None),
                 Event::ForeignKey { peer, .. } if contact.addresses().any(|at| at.addr == *peer) => {
-                    contact.foreign_key = true
+                    contact.foreign_key = true;
                 }
                 _ => (),
             }

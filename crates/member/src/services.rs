@@ -93,7 +93,9 @@ impl<P: Peer> Services<P> {
     /// Tells whether the disk has room. A driver that can know this calls it before [`Self::disk_refusal`], so that a write
     /// is refused as a whole, before the disk is really full.
     pub fn handle_room(&mut self, now: Instant, room: Result<(), String>) {
-        self.disk.iter_mut().for_each(|disk| disk.handle_room(now, room.clone()));
+        if let Some(disk) = &mut self.disk {
+            disk.handle_room(now, room);
+        }
     }
 
     /// Queues a local write of a key for the disk. Call it right after the write, before the node does anything else.

@@ -111,7 +111,9 @@ impl Handlers {
             News::Run(question) => self.run(question),
             // A client that is gone needs no replies.
             News::Reply { query, .. } | News::Ended { query, .. } => {
-                _ = self.queries.clients().get(&query).map(|to| to.send(news));
+                if let Some(to) = self.queries.clients().get(&query) {
+                    _ = to.send(news);
+                }
             }
             _ => {}
         }

@@ -45,7 +45,9 @@ impl Tests {
     /// Passes findings to the client that waits for them.
     pub(super) fn deliver(&self, round: u64, findings: Findings) {
         // A client that is gone needs no findings.
-        _ = self.client().take_if(|(waits_for, _)| *waits_for == round).map(|(_, to)| to.send(findings));
+        if let Some((_, to)) = self.client().take_if(|(waits_for, _)| *waits_for == round) {
+            _ = to.send(findings);
+        }
     }
 
     /// Asks all members, and waits until all have reported or the time is over.

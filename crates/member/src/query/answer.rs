@@ -66,11 +66,13 @@ impl Queries {
     }
 
     /// Replies that this member has no handler for a question.
+    #[allow(clippy::needless_pass_by_value, reason = "a question gets one reply")]
     pub fn decline<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: Question) {
         self.refuse(node, now, &question, &Reply::NoHandler);
     }
 
     /// Sends the output of a handler, or the reason why there is none. An output that is too long is a failure.
+    #[allow(clippy::needless_pass_by_value, reason = "a question gets one reply")]
     pub fn answer<P: Peer>(
         &mut self,
         node: &mut Node<P>,
