@@ -225,21 +225,22 @@ fn a_member_that_leaves_hands_its_tasks_over() {
 
 #[test]
 fn an_idle_cluster_pays_nothing_for_its_workers() {
+    let members = if std::env::var_os("GOSSIP_LONG").is_some() { 256 } else { 48 };
     let mut world = World::empty(1);
-    for member in 0..256 {
+    for member in 0..members {
         world.start(member, 0);
         world.run(10 * MS);
     }
     // Members compare new keys for 150 s.
     world.run(180 * S);
     let bytes_per_second = |world: &mut World| {
-        let sent = |world: &World| (0..256).map(|member| world.lab.bytes(member)).sum::<u64>() as f64;
+        let sent = |world: &World| (0..members).map(|member| world.lab.bytes(member)).sum::<u64>() as f64;
         let before = sent(world);
         world.run(60 * S);
-        (sent(world) - before) / 60.0 / 256.0
+        (sent(world) - before) / 60.0 / members as f64
     };
     let without = bytes_per_second(&mut world);
-    for member in 0..256 {
+    for member in 0..members {
         world.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 1)).expect("the map has room");
     }
     world.run(180 * S);
@@ -247,7 +248,7 @@ fn an_idle_cluster_pays_nothing_for_its_workers() {
     println!("{without:.1} B/s a member without workers, {with:.1} B/s with them");
     assert!(with < without + 2.0, "{without:.1} B/s became {with:.1}");
     let mut messages = |member| world.with(member, |_, node, _| node.stats().direct_sent);
-    assert_eq!((0..256).map(&mut messages).sum::<u64>(), 0);
+    assert_eq!((0..members).map(&mut messages).sum::<u64>(), 0);
 }
 
 #[test]
