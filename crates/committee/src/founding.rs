@@ -1,7 +1,7 @@
 //! Founding by consent. A founder invites all named members, and founds once each has stored its consent.
 //!
 //! A member consents to one attempt at a time, and only the founder can release it. So two foundings that share a member
-//! never both succeed. Of two founders that block each other, the one with the higher id gives way. An attempt that takes
+//! never both succeed. If two founders block each other, the one with the higher id gives way. An attempt that takes
 //! long gives way to any other.
 
 use std::time::Duration;

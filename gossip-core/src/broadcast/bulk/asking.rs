@@ -310,7 +310,7 @@ impl<P: Peer> Bulk<P> {
             let count = incomplete().count();
             let first = cx.rng.below(count);
             let circle = || incomplete().skip(first).chain(incomplete().take(first));
-            // Of many, those come first that the partner has not answered for.
+            // If there are many payloads, those that the partner has not answered for come first.
             let is_urgent = |(_, body): &(ShortId, &Body)| count <= MAX_WANTED || body.answered >> slot & 1 == 0;
             let urgent = circle().filter(is_urgent).take(MAX_TOLD);
             let others = circle().filter(|one| !is_urgent(one)).take(MAX_WANTED);
