@@ -49,7 +49,7 @@ fn every_line_is_a_sample_with_help_and_type_by_the_conventions() {
 fn the_documentation_names_every_metric() {
     let site = Site::new();
     let agent = site.start("a", &["--http", "127.0.0.1:0"]);
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/agent.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference.md");
     let page = std::fs::read_to_string(page).unwrap();
     for sample in scrape(&agent).1 {
         let name = &sample.metric;
