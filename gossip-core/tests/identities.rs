@@ -455,6 +455,33 @@ fn a_sealed_member_that_restarts_under_an_older_generation_is_back_at_once() {
     assert!(all_alive(&lab, 4) && lab.identity(3).generation > 5);
 }
 
+#[test]
+fn a_node_without_a_key_pair_is_not_heard_while_it_is_asked_to_join() {
+    for has_keyring in [true, false] {
+        let mut lab = if has_keyring { sealed(3, "") } else { cluster(3) };
+        let mut stranger = Node::new(Identity::new(id(9), 5), 9, Config::lan(), [9; 32], lab.now).unwrap();
+        if has_keyring {
+            stranger.set_keyring(lab.now, keyring());
+        }
+        stranger.join(lab.now, 1).unwrap();
+        stranger.assume(lab.now, [(lab.identity(1), 1)].into_iter());
+        lab.nodes.insert(9, stranger);
+        for _ in 0..5 {
+            let now = lab.now;
+            lab.node(1).join(now, 9).unwrap();
+            lab.node(9).broadcasts_mut(now).send(b"topic", b"lie").unwrap();
+            _ = lab.node(9).send_to(now, id(1), 0, b"lie");
+            #[cfg(feature = "kv")]
+            lab.node(9).kv_mut(now).set(gossip_core::kv::Scope::Shared, b"k", b"lie").unwrap();
+            lab.run(2);
+        }
+        for at in 1..=3 {
+            let heard = events(&mut lab, at).concat();
+            assert!(!["Broadcast", "Direct", "Kv"].iter().any(|kind| heard.contains(kind)), "{has_keyring}: {heard}");
+        }
+    }
+}
+
 /// The events of a node, as text.
 fn events(lab: &mut Lab, at: u64) -> Vec<String> {
     std::iter::from_fn(|| lab.node(at).poll_event()).map(|event: Event<u64>| format!("{event:?}")).collect()

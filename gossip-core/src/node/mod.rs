@@ -160,6 +160,9 @@ struct Worth {
     known: bool,
     /// Whether all protocols listen to its sender.
     heard: bool,
+    /// Whether its sender has yet to show a key pair. Only membership listens to it then, which checks signatures.
+    #[cfg(feature = "identities")]
+    is_unsigned: bool,
 }
 
 impl<P: Peer> Node<P> {
@@ -345,6 +348,8 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "kv")]
             known,
             heard,
+            #[cfg(feature = "identities")]
+            is_unsigned: row.is_none() && self.membership.takes_unsigned() == Some(false),
         };
         for section in packet.sections::<P>(source.sender.id) {
             self.handle_section(now, &source, worth, section);
@@ -383,6 +388,8 @@ impl<P: Peer> Node<P> {
                 self.membership.handle_cluster(cx, source, tag, body);
             }
             _ if !worth.heard => cx.stats.ignored_sections += 1,
+            #[cfg(feature = "identities")]
+            _ if worth.is_unsigned => cx.stats.ignored_sections += 1,
             #[cfg(feature = "direct")]
             Section::Direct(section) => self.direct.handle(cx, source, section),
             #[cfg(feature = "broadcast")]
