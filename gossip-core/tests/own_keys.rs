@@ -211,3 +211,24 @@ fn a_key_that_is_deleted_while_it_waits_for_its_signature_stays_deleted() {
     node.handle_timeout(now + core::time::Duration::from_secs(61));
     assert_eq!(node.kv().len(), 0);
 }
+
+#[test]
+fn a_deleted_key_stays_deleted_when_the_new_signature_of_an_earlier_life_arrives() {
+    let (mut lab, own) = (cluster(3), Scope::Own(id(OWNER)));
+    write(&mut lab, "v");
+    lab.run(5);
+    let snapshot = lab.node(OWNER).snapshot().to_vec();
+    // Each life signs the keys anew. The others have those writes of the first one, and its disk does not.
+    for generation in [6, 7] {
+        let now = lab.now;
+        let mut owner = node(OWNER, generation, "", now);
+        owner.restore(now, &snapshot).unwrap();
+        if generation == 7 {
+            owner.kv_mut(now).delete(own, b"k0").unwrap();
+        }
+        lab.nodes.insert(OWNER, owner);
+        lab.run(10);
+    }
+    assert!(lab.nodes.keys().all(|at| value(&lab, *at, "k0").is_none() && value(&lab, *at, "k1").is_some()));
+    assert!(lab.nodes.values().all(|node| node.kv().fingerprint() == lab.nodes[&1].kv().fingerprint()));
+}

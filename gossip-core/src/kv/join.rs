@@ -44,7 +44,8 @@ impl<P: Peer> KvState<P> {
     pub(super) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
         let before = self.store.open(key);
         let known = before.is_some();
-        let before = before.unwrap_or_default();
+        let mut before = before.unwrap_or_default();
+        self.own.keep_deleted(cx.me.id, key, &mut before, other);
         for stamp in other.stamps() {
             self.observe(cx, stamp);
         }

@@ -68,6 +68,15 @@ impl OwnKeys {
         item.heads().iter().all(|dot| generation_of(dot.writer.generation) >= self.born)
     }
 
+    /// Lets this node's deletion of a key cover the writes of its earlier lives. Such a life may have written the key anew
+    /// by itself, and ended before its disk had that write.
+    pub(super) fn keep_deleted(&self, me: NodeId, key: &Key, known: &mut Item, other: &Item) {
+        if self.are_signed() && key.scope() == Scope::Own(me) && known.is_deletion() {
+            let last = known.heads().last().map_or(0, |head| head.writer.generation);
+            other.dots().iter().filter(|dot| dot.writer.generation < last).for_each(|dot| known.outlived(dot));
+        }
+    }
+
     /// Notes a key of this node that others have changed. A member without a key pair cannot tell who wrote. Neither can
     /// this node for the writes of its earlier lives.
     pub(super) fn defend(&mut self, (now, me): (Instant, NodeId), key: &Key, before: &Item, after: &Item) {

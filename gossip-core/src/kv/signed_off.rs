@@ -28,6 +28,8 @@ impl OwnKeys {
         None
     }
 
+    pub(super) fn keep_deleted(&self, _: NodeId, _: &Key, _: &mut Item, _: &Item) {}
+
     pub(super) fn defend(&mut self, _: (Instant, NodeId), _: &Key, _: &Item, _: &Item) {}
 }
 
