@@ -178,7 +178,7 @@ impl Tasks {
             if mine.state == State::Waiting && claims {
                 self.unline(id);
                 self.store.change(id, |record| (record.state, record.starts) = (theirs.state, starts));
-                self.check.get_or_insert(self.now + DROP);
+                self.checks.doubt(self.now, id);
             }
         } else if is_later {
             self.store.change(id, |record| {
@@ -200,7 +200,7 @@ impl Tasks {
             }
             State::Waiting => self.wait(id),
             State::Running(worker) if !self.cluster.lives(worker) => self.lose(id, worker.id),
-            State::Running(_) => _ = self.check.get_or_insert(self.now + DROP),
+            State::Running(_) => self.checks.doubt(self.now, id),
             State::Ended { .. } => (),
         }
     }

@@ -73,6 +73,7 @@ impl<P: Peer> Layer<P> for Tasks {
         }
         self.store.forget(now);
         self.crew.forget_silent(now);
+        self.handle_retries();
         self.award();
         self.check_runs();
         self.probe_workers();
@@ -99,7 +100,8 @@ impl Tasks {
             self.store.poll_timeout(),
             self.crew.poll_timeout(self.now),
             self.outbox.poll_timeout(),
-            self.check,
+            self.checks.poll_timeout(),
+            self.retries.poll_timeout(),
             self.probe,
             self.recovery.deadline,
             self.greetings.poll_timeout(),

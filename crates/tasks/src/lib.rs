@@ -8,6 +8,7 @@ extern crate alloc;
 extern crate std;
 
 mod auction;
+mod checks;
 mod cluster;
 mod config;
 mod copies;
@@ -22,6 +23,7 @@ mod news;
 mod outbox;
 mod owner;
 mod recovery;
+mod retries;
 mod save;
 mod send;
 mod store;

@@ -1,6 +1,5 @@
 //! The owner's side: it decides who runs the tasks, and how they end.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,8 +14,6 @@ use crate::task::{Outcome, Permit, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Given, Message, Report, What};
 
-/// The owner asks for a run that it has not heard of for this time.
-const CHECK: Duration = Duration::from_secs(30);
 /// A report that has passed this many members without finding its owner is dropped.
 const MAX_HOPS: u8 = 20;
 /// From this number of members on, a report waits before it goes on, because they disagree about its owner.
@@ -34,6 +31,13 @@ pub(crate) enum NotGiven {
 impl Tasks {
     /// Puts a task into its line.
     pub(crate) fn wait(&mut self, id: TaskId) {
+        if self.begin_waiting(id) {
+            self.enqueue(id);
+        }
+    }
+
+    /// Notes that a task waits. Returns false if it may not be queued, because it is held or has expired.
+    pub(crate) fn begin_waiting(&mut self, id: TaskId) -> bool {
         let now = self.now;
         let changed = self.store.change(id, |record| {
             record.state = State::Waiting;
@@ -43,15 +47,16 @@ impl Tasks {
             record.expiry.is_none_or(|at| at > now)
         });
         if self.hold(id) {
-            return;
+            return false;
         }
         if changed == Some(false) {
-            return self.finish(id, Outcome::Expired, self.me.id, [][..].into());
+            self.finish(id, Outcome::Expired, self.me.id, [][..].into());
+            return false;
         }
         if self.store.get(id).is_some_and(|record| record.starts > 0) {
             self.note_change(id);
         }
-        self.enqueue(id);
+        true
     }
 
     fn note_change(&mut self, id: TaskId) {
@@ -60,7 +65,8 @@ impl Tasks {
         }
     }
 
-    fn enqueue(&mut self, id: TaskId) {
+    pub(crate) fn enqueue(&mut self, id: TaskId) {
+        self.retries.remove(id);
         let Some(record) = self.store.get(id) else { return };
         let skill = record.task.skill.clone();
         self.lines.entry(skill.clone()).or_default().push(id, record);
@@ -70,6 +76,7 @@ impl Tasks {
 
     /// Takes a task out of its line.
     pub(crate) fn unline(&mut self, id: TaskId) {
+        self.retries.remove(id);
         let Some(record) = self.store.get(id) else { return };
         if let Some(line) = self.lines.get_mut(&record.task.skill) {
             line.remove(id, record);
@@ -99,7 +106,7 @@ impl Tasks {
             // One permission for each free slot, because a task is lost if its owner fails before it uses it.
             has_asked = true;
         };
-        self.check.get_or_insert(self.now + CHECK);
+        self.checks.watch(self.now);
         self.recovery.end(id);
         self.note_change(id);
         let now = self.now;
@@ -316,6 +323,7 @@ impl Tasks {
                         (record.state, record.since) = (State::Running(worker), now);
                         record.starts = starts.max(start);
                     });
+                    self.checks.watch(now);
                 }
                 State::Running(running) if running == worker => {
                     self.store.change(id, |record| record.progress = Some(text).filter(|text| !text.is_empty()));
@@ -345,7 +353,7 @@ impl Tasks {
                 self.store.change(id, |record| record.avoid = Some(worker.id));
                 if self.store.get(id).is_some_and(|record| record.has_tries()) {
                     self.counters.again += 1;
-                    self.wait(id);
+                    self.retry(id);
                 } else {
                     self.finish(id, Outcome::Failed, worker.id, reason);
                 }
@@ -368,33 +376,6 @@ impl Tasks {
             let mut others = self.evidence.iter().filter(|(other, _)| **other != worker);
             if others.any(|(_, other)| other.done() > 0 && !other.is_failing()) {
                 self.evidence.entry(worker).and_modify(|evidence| evidence.rest(self.now));
-            }
-        }
-    }
-
-    /// Asks workers for tasks that have run for long. Usually they still do. If not, a report was lost with a member that
-    /// should have passed it on.
-    pub(crate) fn check_runs(&mut self) {
-        if self.check.is_none_or(|at| at > self.now) {
-            return;
-        }
-        let mut overdue: BTreeMap<NodeId, Vec<(TaskId, u32)>> = BTreeMap::new();
-        let mut is_idle = true;
-        for id in self.store.running() {
-            let Some(record) = self.store.get(id).filter(|_| self.store.owns(id.origin)) else { continue };
-            is_idle = false;
-            let worker = record.worker().filter(|_| record.since + CHECK <= self.now);
-            if let Some(worker) = worker {
-                overdue.entry(worker.id).or_default().push((id, record.starts));
-            }
-        }
-        self.check = (!is_idle).then_some(self.now + CHECK);
-        if let Some(own) = overdue.remove(&self.me.id) {
-            self.handle_check(own);
-        }
-        for (worker, ids) in overdue {
-            for ids in ids.chunks(16) {
-                self.say(worker, &Message::Check(ids.into()), Sent::Note);
             }
         }
     }

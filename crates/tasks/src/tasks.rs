@@ -11,6 +11,7 @@ use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 use siphasher::sip::SipHasher13;
 
 use crate::auction::Auction;
+use crate::checks::Checks;
 use crate::cluster::{Advert, Cluster};
 use crate::config::TasksConfig;
 use crate::counters::Counters;
@@ -21,6 +22,7 @@ use crate::line::Line;
 use crate::news::{News, SubmitError, Why};
 use crate::outbox::Outbox;
 use crate::recovery::Recovery;
+use crate::retries::Retries;
 use crate::store::Store;
 use crate::task::{MAX_PROGRESS, Permit, Record, Skill, Task, TaskId};
 use crate::wire::{Report, What};
@@ -46,8 +48,8 @@ pub struct Tasks {
     pub(crate) stirred: BTreeSet<Skill>,
     pub(crate) auctions: BTreeMap<Skill, Auction>,
     pub(crate) evidence: BTreeMap<NodeId, Evidence>,
-    /// When the owner asks for runs that it has not heard of for long.
-    pub(crate) check: Option<Instant>,
+    pub(crate) checks: Checks,
+    pub(crate) retries: Retries,
     pub(crate) crew: Crew,
     pub(crate) outbox: Outbox,
     pub(crate) greetings: Greetings,
@@ -84,7 +86,8 @@ impl Tasks {
             stirred: BTreeSet::new(),
             auctions: BTreeMap::new(),
             evidence: BTreeMap::new(),
-            check: None,
+            checks: Checks::default(),
+            retries: Retries::default(),
             crew: Crew::default(),
             outbox: Outbox::default(),
             greetings: Greetings::default(),
@@ -320,8 +323,8 @@ impl Tasks {
         if owner != self.me.id {
             return Some(Why::Elsewhere(owner));
         }
-        // The workers are not the reason while this member is still taking the task over.
-        let is_offered = self.store.owns(id.origin) && !self.is_held(id);
+        // The workers are not the reason while this member is still taking the task over, or before a retry.
+        let is_offered = self.store.owns(id.origin) && !self.is_held(id) && self.retry_at(id).is_none();
         (is_offered || !matches!(why, Why::Busy { .. })).then_some(why)
     }
 

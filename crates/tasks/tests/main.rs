@@ -5,5 +5,6 @@ mod world;
 mod fetching;
 mod health;
 mod restarts;
+mod retries;
 mod simulated;
 mod table;

@@ -24,6 +24,8 @@ pub(in crate::agent) fn row(
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = tasks.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
     let (why, copies) = (tasks.why(id), tasks.copies(node, id));
+    let pause =
+        tasks.retry_at(id).map(|at| format!("it failed, and starts again in {:.1} s", at.since(now).as_secs_f64()));
     let record = tasks.get(id)?;
     let worker = match &record.state {
         State::Waiting => None,
@@ -47,7 +49,7 @@ pub(in crate::agent) fn row(
         "age_ms": ms(record.submitted),
         "state_ms": ms(record.since),
         "progress": record.progress,
-        "why": why.map(|why| reason(why, &record.task.skill, tasks, name)).or_else(|| complaint(record)),
+        "why": why.map(|why| reason(why, &record.task.skill, tasks, name)).or(pause).or_else(|| complaint(record)),
     });
     if let (true, State::Ended { result, .. }, Value::Object(row)) = (result, &record.state, &mut row) {
         put_text(row, "result", result);

@@ -1,0 +1,76 @@
+//! The owner asks workers whether tasks still run. Usually they do. If not, a report was lost with a member that should
+//! have passed it on, or the owner has taken over an old copy.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use crate::outbox::Sent;
+use crate::task::TaskId;
+use crate::tasks::Tasks;
+use crate::wire::Message;
+
+/// Age at which a run is checked, and the interval of further checks.
+const INTERVAL: Duration = Duration::from_secs(30);
+/// Time for the reports that are on their way to a new owner.
+const REPORT_TIME: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(crate) struct Checks {
+    regular: Option<Instant>,
+    /// Runs that the owner knows only from a copy, by the time of their first check.
+    inherited: BTreeSet<(Instant, TaskId)>,
+}
+
+impl Checks {
+    /// Notes that a task has started.
+    pub(crate) fn watch(&mut self, now: Instant) {
+        self.regular.get_or_insert(now + INTERVAL);
+    }
+
+    /// Notes that a copy says that a task runs.
+    pub(crate) fn doubt(&mut self, now: Instant, id: TaskId) {
+        self.watch(now);
+        self.inherited.insert((now + REPORT_TIME, id));
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.regular.into_iter().chain(self.inherited.first().map(|(at, _)| *at)).min()
+    }
+}
+
+impl Tasks {
+    /// Asks the workers of the runs that are due.
+    pub(crate) fn check_runs(&mut self) {
+        let now = self.now;
+        let mut due = Vec::new();
+        while let Some((at, id)) = self.checks.inherited.first().copied().filter(|(at, _)| *at <= now) {
+            self.checks.inherited.remove(&(at, id));
+            // A later start is this owner's own, and may not have reached its worker yet.
+            due.extend(self.store.get(id).filter(|record| record.since + REPORT_TIME <= now).map(|_| id));
+        }
+        if self.checks.regular.take_if(|at| *at <= now).is_some() {
+            for id in self.store.running().filter(|id| self.store.owns(id.origin)) {
+                self.checks.watch(now);
+                due.extend(self.store.get(id).filter(|record| record.since + INTERVAL <= now).map(|_| id));
+            }
+        }
+        let mut by_worker: BTreeMap<NodeId, Vec<(TaskId, u32)>> = BTreeMap::new();
+        for id in due {
+            let Some(record) = self.store.get(id).filter(|_| self.store.owns(id.origin)) else { continue };
+            if let Some(worker) = record.worker() {
+                by_worker.entry(worker.id).or_default().push((id, record.starts));
+            }
+        }
+        if let Some(own) = by_worker.remove(&self.me.id) {
+            self.handle_check(own);
+        }
+        for (worker, ids) in by_worker {
+            for ids in ids.chunks(16) {
+                self.say(worker, &Message::Check(ids.into()), Sent::Note);
+            }
+        }
+    }
+}

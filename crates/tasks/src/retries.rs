@@ -1,0 +1,64 @@
+//! Pauses between the starts of a task that fails. The cause may pass, as when a database restarts.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::time::Duration;
+
+use gossip_core::Instant;
+
+use crate::task::{Permit, State, TaskId};
+use crate::tasks::Tasks;
+
+/// The pause after the first start. It doubles with each further one.
+const FIRST: Duration = Duration::from_millis(500);
+const LONGEST: Duration = Duration::from_secs(60);
+
+/// The ends of the pauses. Only the owner knows them, so a new owner starts its tasks at once.
+#[derive(Debug, Default)]
+pub(crate) struct Retries {
+    by_task: BTreeMap<TaskId, Instant>,
+    by_time: BTreeSet<(Instant, TaskId)>,
+}
+
+impl Retries {
+    pub(crate) fn remove(&mut self, id: TaskId) {
+        if let Some(at) = self.by_task.remove(&id) {
+            self.by_time.remove(&(at, id));
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.by_time.first().map(|(at, _)| *at)
+    }
+}
+
+impl Tasks {
+    /// When a task that has failed may start again. `None` if it does not pause, or if another member owns it.
+    pub fn retry_at(&self, id: TaskId) -> Option<Instant> {
+        self.retries.by_task.get(&id).copied().filter(|_| self.store.owns(id.origin))
+    }
+
+    /// Lets a task that has failed wait, and queues it after a pause.
+    pub(crate) fn retry(&mut self, id: TaskId) {
+        if !self.begin_waiting(id) {
+            return;
+        }
+        let doublings = self.store.get(id).map_or(0, |record| record.starts.saturating_sub(1)).min(16);
+        let pause = (FIRST * (1 << doublings)).min(LONGEST);
+        // Tasks that failed together should not all come back at one moment.
+        let at = self.now + pause + pause / 400 * self.draw(100) as u32;
+        self.retries.remove(id);
+        self.retries.by_task.insert(id, at);
+        self.retries.by_time.insert((at, id));
+    }
+
+    /// Queues the tasks whose pause is over.
+    pub(crate) fn handle_retries(&mut self) {
+        while let Some((_, id)) = self.retries.by_time.first().copied().filter(|(at, _)| *at <= self.now) {
+            self.retries.remove(id);
+            let waits = self.store.get(id).is_some_and(|it| it.state == State::Waiting && it.permit != Permit::Asked);
+            if waits && self.store.owns(id.origin) && !self.is_held(id) {
+                self.enqueue(id);
+            }
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! A task that fails starts again after a pause, which doubles each time.
+
+use crate::world::{S, World, skill};
+use gossip_tasks::{Outcome, Task};
+
+#[test]
+fn retries_wait_longer_each_time_up_to_a_minute() {
+    let mut world = World::new(1, 1, 1);
+    world.broken.insert(0);
+    let job = world.submit_task(0, S / 100, Task { retries: 9, ..Task::new(skill(), b"x") });
+    world.run(400 * S);
+    let Some((_, Outcome::Failed)) = world.jobs[job].ended else { panic!("{}", world.explain(job)) };
+    let starts = &world.jobs[job].starts;
+    assert_eq!(starts.len(), 10);
+    for (pair, least) in starts.windows(2).zip([0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 60.0, 60.0]) {
+        let pause = pair[1].1.since(pair[0].1).as_secs_f64();
+        assert!((least..least * 1.25 + 0.2).contains(&pause), "{pause} s instead of {least} s");
+    }
+}
+
+#[test]
+fn a_pause_holds_up_no_other_task_and_ends_with_a_cancellation() {
+    let mut world = World::new(1, 1, 1);
+    world.broken.insert(0);
+    let paused = world.submit(0, S / 100);
+    world.run(S / 5);
+    let id = world.id(paused);
+    assert!(world.with(0, |tasks, _, now| tasks.retry_at(id).is_some_and(|at| at > now) && tasks.why(id).is_none()));
+    world.broken.clear();
+    let other = world.submit(0, S / 100);
+    world.run(S / 10);
+    assert!(matches!(world.jobs[other].ended, Some((_, Outcome::Done))));
+    _ = world.with(0, |tasks, node, now| tasks.cancel(node, now, id));
+    assert_eq!(world.with(0, |tasks, _, _| tasks.retry_at(id)), None);
+    world.run(5 * S);
+    assert_eq!(world.jobs[paused].starts.len(), 1);
+}
