@@ -60,7 +60,8 @@ impl<M: Machine> Committee<M> {
             return;
         }
         let is_wanted = self.wanted().contains(&self.me) || self.born.is_some();
-        if !is_wanted && !self.follows && self.own.is_empty() {
+        // A state that nobody keeps current would hide a later list of seats, which may name this member.
+        if !is_wanted && !self.follows && self.own.is_empty() && self.later_notice().is_none() {
             self.beat_at = Instant::FAR_FUTURE;
             return;
         }

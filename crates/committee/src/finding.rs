@@ -46,7 +46,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// The notice, if it names later seats of this member's committee than its state does.
-    fn later_notice(&self) -> Option<&Notice> {
+    pub(crate) fn later_notice(&self) -> Option<&Notice> {
         let state = self.state.as_ref()?;
         self.notice.as_ref().filter(|notice| notice.committee == state.committee && notice.height > state.now.height)
     }

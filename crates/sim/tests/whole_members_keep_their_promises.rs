@@ -123,3 +123,23 @@ fn members_with_a_keyring_and_key_pairs_are_one_cluster_again_after_a_split() {
         assert!(report.metrics["member.cluster_s"].unwrap().as_f64() < 30.0, "{report:?}");
     }
 }
+
+#[test]
+fn a_member_that_followed_the_committee_once_takes_a_seat_later() {
+    let text = r#"
+        name = "t"
+        nodes = 6
+        duration = "281s"
+        network = { latency = { per_pair = ["2204us", "17635us"] } }
+        member = { disk = "4329us", drift = 0.009 }
+        event = [
+            { at = "3s", committee = { on = "all", seats = ["n1"] } },
+            { at = "4s", task = { times = 17, every = "964953us", bytes = 3000, lasts = "4s" } },
+            { at = "4s", write = { times = 25, every = "675191us", on = "random", names = 1, bytes = 32 } },
+            { at = "8s", partition = { groups = [["n3", "n5", "n1"]], lasts = "8s" } },
+            { at = "11s", committee = { seats = ["n4", "n2"] } },
+        ]
+    "#;
+    let report = run(&Scenario::parse(text, "t").unwrap(), 1334, &mut |_| ()).unwrap();
+    assert!(report.metrics["member.committee_s"].unwrap().as_f64() < 30.0, "{report:?}");
+}
