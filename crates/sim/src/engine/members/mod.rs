@@ -266,7 +266,14 @@ impl World<'_> {
                 self.cx().after(takes, node, Alarm::Written(file));
             }
             Output::Lookup(name) => self.cx().after(Duration::from_millis(1), node, Alarm::Resolved(name)),
-            output => self.each(|_, workload, cx| workload.hear(cx, node, &output))?,
+            // The layers send broadcasts, too, so a gap needs no message of a workload.
+            Output::Event(Event::Gap { origin, .. }) if self.cx().is_quiet(Instant::ZERO, true) => {
+                return Err(format!("messages: n{node} has a gap in those of {} without a fault", origin.id));
+            }
+            output => {
+                self.members.facts.has_gaps |= matches!(output, Output::Event(Event::Gap { .. }));
+                self.each(|_, workload, cx| workload.hear(cx, node, &output))?;
+            }
         }
         Ok(())
     }

@@ -200,5 +200,6 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
             return Some(format!("n{node} reports \"{}\"", problem.message));
         }
     }
-    (is_lost && !warned).then(|| "the committee has lost its majority, and nobody reports a problem".to_owned())
+    (is_lost && !warned)
+        .then(|| format!("the committee has lost its majority, and nobody reports a problem{}", cx.views()))
 }

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_committee::registry::{Change, ClientNews, Registry};
 use gossip_committee::{Committee, Faults, Moment, Ticket};
+use gossip_core::kv::Scope;
+use gossip_core::reserved::key::COMMITTEE;
 use gossip_core::{Instant, NodeId};
 use gossip_member::Output;
 
@@ -49,7 +51,10 @@ impl Workload for Seats {
         if proofs > 0 {
             return Err(format!("committee: n{node} names an honest seat a liar"));
         }
-        if reached.height > 0 && *cx.facts.committee.get_or_insert(id) != id {
+        // A founder decides before its log is on disk. The notice and all other news wait for that.
+        let has_notice = cx.with(node, |_, core, _| core.kv().get(Scope::Shared, COMMITTEE).is_some()) == Some(true);
+        let is_stored = has_notice || !matches!(news, ClientNews::Changed);
+        if reached.height > 0 && is_stored && *cx.facts.committee.get_or_insert(id) != id {
             return Err(format!("committee: n{node} has decisions of a second committee"));
         }
         let ClientNews::Decided(moment, changes) = news else { return Ok(()) };
@@ -81,7 +86,10 @@ impl Workload for Seats {
             return None;
         }
         if seats != wanted {
-            return Some(format!("n{newest} knows the seats {seats:?}, and the wanted ones are {wanted:?}"));
+            return Some(format!(
+                "n{newest} knows the seats {seats:?}, and the wanted ones are {wanted:?}{}",
+                cx.views()
+            ));
         }
         let voteless = seats.into_iter().find(|seat| cx.committee(*seat, Committee::has_vote) == Some(false));
         voteless.map(|seat| format!("n{seat} has a seat, and no vote"))
@@ -101,6 +109,16 @@ impl Cx<'_> {
         let numbers =
             |ids: &[NodeId]| (0..self.hosts.len()).filter(|node| ids.contains(&self.facts.ids[*node])).collect();
         Some((node, numbers(&seats), numbers(&wanted)))
+    }
+
+    /// Describes what each member knows of the committee.
+    pub(in crate::engine) fn views(&mut self) -> String {
+        let view = |it: &Committee<Registry>| {
+            let (height, seats) = (it.machine().map(|_| it.moment().height), it.seats().len());
+            format!("height {height:?}, {seats} of {} seats, vote {}", it.wanted().len(), it.has_vote())
+        };
+        let live = self.live().into_iter();
+        live.filter_map(|node| Some(format!("; n{node}: {}", self.committee(node, view)?))).collect()
     }
 
     /// Whether decisions are promised: there is a committee, and a quorum of it has neither crashed nor lost its log.

@@ -56,7 +56,6 @@ impl Workload for Messages {
                 }
             }
             Output::Event(Event::Gap { origin, first, last }) => {
-                cx.facts.has_gaps = true;
                 let id = |sequence: &u64| MessageId {
                     origin: origin.id,
                     generation: origin.generation,
