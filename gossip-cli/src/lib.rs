@@ -35,7 +35,9 @@ pub use agent::config_in_effect;
 #[doc(hidden)]
 #[must_use]
 pub fn main() -> ExitCode {
-    let parsed = args::without_empty_variables(Cli::command()).try_get_matches();
+    let program = || args::without_empty_variables(Cli::command());
+    // Only a command that prints help or a usage error pays for the layout.
+    let parsed = program().try_get_matches().or_else(|_| args::help::laid_out(program()).try_get_matches());
     let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => return refuse(&error),

@@ -6,7 +6,7 @@ use clap::CommandFactory as _;
 use clap_complete::Shell;
 use clap_mangen::Man;
 
-use crate::args::{Cli, ManArgs};
+use crate::args::{Cli, ManArgs, help};
 use crate::exit::Failure;
 use crate::output;
 
@@ -50,7 +50,7 @@ fn page(command: &clap::Command) -> Result<Vec<u8>, Failure> {
     let written = Man::new(command.clone().after_help(None)).manual("gossip").render(&mut text);
     written.map_err(|error| Failure::failed(format!("cannot write the page: {error}")))?;
     let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    text.extend_from_slice(sections(&after).as_bytes());
+    text.extend_from_slice(sections(&help::reflow(&after, 72)).as_bytes());
     Ok(text)
 }
 
@@ -59,7 +59,7 @@ fn sections(text: &str) -> String {
     let (mut titled, mut notes) = (String::new(), String::new());
     for paragraph in text.split("\n\n").filter(|paragraph| !paragraph.is_empty()) {
         match paragraph.split_once(":\n") {
-            Some((title, lines)) if !title.contains('\n') => {
+            Some((title, lines)) if !title.contains(['\n', '.']) => {
                 titled += &format!(".SH {}\n.nf\n{}\n.fi\n", title.to_uppercase(), escaped(lines));
             }
             _ if notes.is_empty() => notes = format!(".SH NOTES\n.nh\n{}\n", escaped(paragraph)),

@@ -18,6 +18,7 @@ mod events_and_handlers;
 mod exit_codes;
 mod finding_others;
 mod five_agents;
+mod help;
 mod http;
 mod identities;
 mod interface;

@@ -34,8 +34,10 @@ holder that hangs.
 
 If the lock is lost, the command gets SIGTERM, and SIGKILL two seconds later. Exit codes of gossip
 itself:
-  1 the lock was lost, or the command cannot be started   3 no agent at the socket
-  4 the committee has no majority   6 others still had the lock after --timeout";
+  1 the lock was lost, or the command cannot be started
+  3 no agent at the socket
+  4 the committee has no majority
+  6 others still had the lock after --timeout";
 const LOCKS_EXAMPLES: &str = "\
 Examples:
   gossip locks
@@ -56,7 +58,9 @@ Examples:
   gossip propose plan.md --threshold 0.5 --open 48h
 
 The members of the committee vote about it with `gossip vote`. Exit codes with --wait:
-  0 accepted   1 rejected, or not decided while it was open   4 still open";
+  0 accepted
+  1 rejected, or not decided while it was open
+  4 still open";
 const VOTE_EXAMPLES: &str = "\
 Examples:
   gossip vote 3 yes

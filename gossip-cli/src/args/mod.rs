@@ -5,6 +5,7 @@ mod client;
 mod committee;
 mod direct;
 mod duration;
+pub(crate) mod help;
 mod keys;
 mod maelstrom;
 mod reference;
@@ -42,24 +43,27 @@ pub(crate) use tune::TuneArgs;
 
 const EXAMPLES: &str = "\
 Examples:
-  gossip demo                                      see a whole cluster at work on this machine
-  gossip agent --name a --bind 127.0.0.1:7946      start the first member
-  gossip agent --name b --bind 127.0.0.1:0 --join 127.0.0.1:7946 --socket b.sock
-  gossip members                                   list the members
-  gossip status                                    is everything all right?
-  gossip set greeting hello && gossip --socket b.sock get greeting
+  gossip demo                   see a whole cluster at work on this machine
+  gossip agent --name a         start the first member, at 127.0.0.1:7946
+  gossip agent --name b --bind 127.0.0.1:0 --join 127.0.0.1 --socket b.sock
+  gossip members                list the members
+  gossip set greeting hello     write a key at a
+  gossip --socket b.sock get greeting
 
 Exit codes:
-  0 done   1 failed   2 bad usage or input   3 no agent at the socket
-  4 written or published, but too few members acknowledged it in time (--wait, --wait-coverage)
+  0 done
+  1 failed
+  2 bad usage or input
+  3 no agent at the socket
+  4 not confirmed in time: too few members acknowledged it, or the committee has not decided
   5 the agent stopped, because another live member has the same name
-  6 the agent is busy, for example because too much waits to be sent; try again a little later
+  6 the agent is busy; try again a little later
   7 not written: the key does not match --if-absent, --if-version or --pick
   8 `gossip diff`: the two members had different keys";
 
 /// Cluster membership, failure detection, shared state and broadcast over a gossip protocol.
 #[derive(Debug, Parser)]
-#[command(name = "gossip", version, after_help = EXAMPLES, max_term_width = 120)]
+#[command(name = "gossip", version, after_help = EXAMPLES)]
 pub(crate) struct Cli {
     /// Unix socket of the local agent. Default: gossip.sock in the runtime folder
     #[arg(long, global = true, value_name = "PATH", env = "GOSSIP_SOCKET", hide_env_values = true)]

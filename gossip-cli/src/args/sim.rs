@@ -11,15 +11,15 @@ Examples:
   gossip sim run join-256 --set network.loss=0.1 --set nodes=64 --json";
 const FLOORS_EXAMPLES: &str = "\
 Examples:
-  gossip sim floors --only basic
-  gossip sim floors --only membership/crash --seeds 1..3 --json
-  gossip sim floors --only membership --set 'keyring=[1]'";
+  gossip sim check --only basic
+  gossip sim check --only membership/crash --seeds 1..3 --json
+  gossip sim check --only membership --set 'keyring=[1]'";
 const WEATHER_EXAMPLES: &str = "\
 Examples:
-  gossip sim weather --seeds 1..100
-  gossip sim weather --seeds 1..1000 --save findings
-  gossip sim weather --members --seeds 1..200
-  gossip sim weather findings/weather-17.toml --seeds 17";
+  gossip sim random --seeds 1..100
+  gossip sim random --seeds 1..1000 --save findings
+  gossip sim random --members --seeds 1..200
+  gossip sim random findings/weather-17.toml --seeds 17";
 const LIST_EXAMPLES: &str = "Examples:\n  gossip sim list\n  gossip sim list --json";
 
 #[derive(Debug, Subcommand)]
@@ -29,13 +29,14 @@ pub(crate) enum SimCommand {
     /// List the built-in scenarios
     #[command(after_help = LIST_EXAMPLES)]
     List,
-    /// Run the built-in scenarios and check that their results keep the required floors; exit code 1 if not
-    #[command(after_help = FLOORS_EXAMPLES)]
+    /// Run the built-in scenarios and check their results against thresholds; exit code 1 if one is missed
+    #[command(visible_alias = "check", after_help = FLOORS_EXAMPLES)]
     Floors(SimFloorsArgs),
-    /// Run randomly drawn networks and check each against its own bounds; exit code 1 if a bound is missed
+    /// Run random scenarios and check each against its own bounds; exit code 1 if a bound is missed
     ///
     /// Each seed draws a network: size, latencies, losses, links, load and faults. For the worst runs outside their
     /// bounds, the output includes scenarios that replay them, reduced to the conditions that matter.
+    #[command(visible_alias = "random")]
     Weather(SimWeatherArgs),
 }
 

@@ -1,0 +1,69 @@
+//! The help lists every command in a group, and fits every terminal.
+
+use std::process::Command;
+
+fn help(path: &str, width: usize) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
+    let output = command.args(path.split_whitespace()).arg("-h").env("COLUMNS", width.to_string()).output().unwrap();
+    assert!(output.status.success(), "{path}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn every_command_is_in_a_group_and_the_everyday_ones_come_first() {
+    let help = help("", 100);
+    assert!(help.contains("Commands:\n Everyday\n  agent "), "{help}");
+    assert!(!help.contains("\n Other\n"), "name the new command in `GROUPS`:\n{help}");
+}
+
+/// Returns a line that is too long for no reason, or a line of prose that ends although the next word fits.
+fn ragged(help: &str, width: usize) -> Option<&str> {
+    let length = |text: &str| text.chars().count();
+    // Words, quoted arguments and the synopsis cannot be broken.
+    let whole = |line: &str| {
+        let line = line.trim_end_matches(" \\").trim_start();
+        let last = line.rsplit("  ").next().unwrap();
+        !last.contains(' ') || line.starts_with("Usage:") || line.ends_with(['\'', '"'])
+    };
+    let lines: Vec<&str> = help.lines().collect();
+    let prose = |line: &str| !line.is_empty() && !line.starts_with(' ');
+    let early = lines.windows(2).find(|pair| {
+        pair.iter().all(|line| prose(line)) && length(pair[0]) + length(pair[1].split(' ').next().unwrap()) < width
+    });
+    early.map(|pair| pair[0]).or_else(|| lines.iter().copied().find(|line| length(line) > width && !whole(line)))
+}
+
+#[test]
+fn no_help_has_ragged_lines_at_any_width() {
+    let long = std::env::var_os("GOSSIP_LONG").is_some();
+    let (mut paths, mut seen) = (vec![String::new()], 0);
+    while let Some(path) = paths.pop() {
+        seen += 1;
+        // The short form gives each command another width.
+        let width = 40 + seen * 17 % 81;
+        let mut text = String::new();
+        for width in if long { 40..=120 } else { width..=width } {
+            text = help(&path, width);
+            assert_eq!(ragged(&text, width), None, "`gossip {path} -h` at {width} columns:\n{text}");
+        }
+        let listed = text.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
+        let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        paths.extend(names.filter(|name| !["", "help"].contains(name)).map(|name| format!("{path} {name}")));
+    }
+    assert!(seen > 60, "{seen} commands");
+}
+
+#[test]
+fn examples_can_be_pasted_from_a_narrow_terminal() {
+    let locks = help("locks", 40);
+    let example = "  gossip locks --json | jq -r \\\n      '.locks[] | select(.name == \"backup\").holder'\n";
+    assert!(locks.contains(example), "{locks}");
+    assert!(help("members", 40).contains("  # why web-3 has its status\n  gossip members --why web-3\n"));
+    assert!(help("maelstrom", 120).contains(r#"'{"src":"c1","dest":"n1","body":{"type":"init","#));
+}
+
+#[test]
+fn the_simulator_has_its_commands_under_both_names() {
+    assert_eq!(help("sim check", 80), help("sim floors", 80));
+    assert_eq!(help("sim random", 80), help("sim weather", 80));
+}
