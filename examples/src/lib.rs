@@ -16,8 +16,3 @@ pub use start::{Driven, node, run};
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/driving.md")]
 struct Driving;
-
-/// Compiles and runs the example in the project's README.
-#[cfg(doctest)]
-#[doc = include_str!("../../README.md")]
-struct Readme;

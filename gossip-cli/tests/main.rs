@@ -25,6 +25,7 @@ mod interface;
 mod keys_and_messages;
 mod load;
 mod maelstrom;
+mod manual;
 mod mcp;
 mod messages_once;
 mod metrics;

@@ -1,0 +1,141 @@
+//! The `console` blocks of the README and of the start page work as they are printed.
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use crate::support::{PATIENCE, Site};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Returns the fenced blocks of a page that are in this language.
+fn blocks(page: &str, language: &str) -> Vec<String> {
+    let page = fs::read_to_string(root().join(page)).unwrap();
+    let fenced = page.split("```").skip(1).step_by(2);
+    fenced.filter_map(|block| Some(block.strip_prefix(language)?.strip_prefix('\n')?.into())).collect()
+}
+
+/// Repeats `attempt` until it succeeds, as a reader would who waits a moment between commands.
+fn eventually<T>(line: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt() {
+            Ok(value) => return value,
+            Err(seen) => assert!(Instant::now() < deadline, "$ {line}\n{seen}"),
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// A reader's shell. Its agents get free ports in place of the printed ones.
+struct Shell {
+    site: Site,
+    jobs: Vec<Child>,
+    addresses: Vec<(String, String)>,
+}
+
+impl Shell {
+    fn localised(&self, text: &str) -> String {
+        self.addresses.iter().fold(text.into(), |text: String, (printed, real)| text.replace(printed, real))
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let binaries = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-c", &self.localised(line)]).current_dir(self.site.folder.path()).stdin(Stdio::null());
+        command.env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
+        command.env("GOSSIP_SOCKET", self.site.path("default.sock")).process_group(0);
+        command
+    }
+
+    fn start(&mut self, line: &str) {
+        let bind = line.split(' ').skip_while(|word| *word != "--bind").nth(1);
+        let mut command = self.command(&bind.map_or(line.into(), |bind| line.replace(bind, "127.0.0.1:0")));
+        let output = self.site.path(&format!("job-{}", self.jobs.len()));
+        self.jobs.push(command.stdout(File::create(&output).unwrap()).stderr(Stdio::null()).spawn().unwrap());
+        let Some(bind) = bind else { return };
+        let real = eventually(line, || {
+            let ready = fs::read_to_string(&output).unwrap();
+            let address = ready.split([' ', ',']).find(|word| word.starts_with("127.0.0.1:"));
+            address.filter(|_| ready.ends_with('\n')).map(String::from).ok_or_else(|| ready.clone())
+        });
+        self.addresses.push((bind.into(), real));
+    }
+
+    /// Runs a command. Its output must begin with the printed lines, in which `…` stands for the rest of a line.
+    fn run(&self, line: &str, printed: &str) {
+        let (words, printed) =
+            (|line: &str| Vec::from_iter(line.split_whitespace()).join(" "), self.localised(printed));
+        eventually(line, || {
+            let output = self.command(line).output().unwrap();
+            let text = String::from_utf8_lossy(&output.stdout);
+            let mut lines = text.lines().map(words);
+            let fits = printed.lines().all(|wanted| match wanted.split_once('…') {
+                Some((start, _)) => lines.next().is_some_and(|line| line.starts_with(&words(start))),
+                None => lines.next() == Some(words(wanted)),
+            });
+            if fits && output.status.success() { Ok(()) } else { Err(format!("{output:?}")) }
+        });
+    }
+}
+
+impl Drop for Shell {
+    fn drop(&mut self) {
+        for job in &mut self.jobs {
+            _ = kill_process_group(Pid::from_child(job), Signal::KILL);
+            _ = job.wait();
+        }
+    }
+}
+
+/// Builds take minutes, so only the packages and paths that a `cargo` command names are looked up.
+fn check_names(line: &str) {
+    let (words, lock) = (Vec::from_iter(line.split(' ')), fs::read_to_string(root().join("Cargo.lock")).unwrap());
+    for pair in words.windows(2) {
+        match pair {
+            ["-p", name] => assert!(lock.contains(&format!("name = \"{name}\"\n")), "{line}"),
+            ["--path", path] => assert!(root().join(path).join("src/main.rs").exists(), "{line}"),
+            _ => {}
+        }
+    }
+}
+
+fn follow(page: &str) {
+    let mut shell = Shell { site: Site::new(), jobs: Vec::new(), addresses: Vec::new() };
+    let session = format!("\n{}", blocks(page, "console").concat());
+    for step in session.split("\n$ ").skip(1) {
+        let (line, printed) = step.split_once('\n').unwrap_or((step, ""));
+        match line.strip_suffix(" &") {
+            Some(job) => shell.start(job),
+            None if line.starts_with("cargo ") => check_names(line),
+            None => shell.run(line, printed),
+        }
+    }
+    assert!(shell.addresses.len() >= 2, "{page} starts no cluster");
+}
+
+#[test]
+fn the_commands_of_the_readme_work() {
+    follow("README.md");
+}
+
+#[test]
+fn the_commands_of_the_start_page_work() {
+    follow("docs/start.md");
+}
+
+#[test]
+fn the_readme_lists_every_page() {
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    for entry in fs::read_dir(root().join("docs")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        let is_page = Path::new(&name).extension().is_some_and(|extension| extension == "md");
+        assert!(!is_page || readme.contains(&format!("](docs/{name}) |")), "add docs/{name} to the table in README.md");
+    }
+}
