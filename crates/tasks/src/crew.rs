@@ -23,6 +23,18 @@ pub(crate) struct Seat {
     pub(crate) slots: u16,
     /// Number of slots with a task, or with a request for one under way.
     busy: u16,
+    purpose: Purpose,
+}
+
+/// The tasks that a seat takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// One after the other, in each slot.
+    Work,
+    /// A single one, which is given back unless it is accepted.
+    Reserve,
+    /// None, since it has accepted its task.
+    Accepted,
 }
 
 #[derive(Debug)]
@@ -67,9 +79,28 @@ pub(crate) struct Crew {
 impl Crew {
     pub(crate) fn add_seat(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
         self.last_seat += 1;
-        self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0 });
+        self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0, purpose: Purpose::Work });
         core::mem::take(&mut self.early).into_iter().for_each(|(owner, skill)| self.offered(owner, &skill, true));
         self.last_seat
+    }
+
+    /// Adds a seat for a single task.
+    pub(crate) fn reserve(&mut self, skills: Vec<Skill>) -> u64 {
+        let seat = self.add_seat(skills, 1);
+        self.seats.entry(seat).and_modify(|seat| seat.purpose = Purpose::Reserve);
+        seat
+    }
+
+    pub(crate) fn accept(&mut self, id: TaskId) {
+        let seat = self.running.get(&id).and_then(|run| self.seats.get_mut(&run.seat));
+        if let Some(seat) = seat.filter(|seat| seat.purpose == Purpose::Reserve) {
+            seat.purpose = Purpose::Accepted;
+        }
+    }
+
+    /// Whether the seat has not accepted a task yet, and so gives it back.
+    pub(crate) fn only_reserves(&self, seat: u64) -> bool {
+        self.seats.get(&seat).is_some_and(|seat| seat.purpose == Purpose::Reserve)
     }
 
     /// The advert for all seats together.
@@ -173,10 +204,10 @@ impl Crew {
         Some(seat)
     }
 
-    /// Frees the slot of a task.
+    /// Ends a run, and frees its slot unless the seat is for a single task.
     pub(crate) fn end(&mut self, id: TaskId) -> Option<Run> {
         let run = self.running.remove(&id)?;
-        if let Some(seat) = self.seats.get_mut(&run.seat) {
+        if let Some(seat) = self.seats.get_mut(&run.seat).filter(|seat| seat.purpose == Purpose::Work) {
             seat.busy = seat.busy.saturating_sub(1);
         }
         Some(run)

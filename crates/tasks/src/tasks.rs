@@ -172,6 +172,36 @@ impl Tasks {
         slots: u16,
     ) -> Result<u64, KvError> {
         let seat = self.crew.add_seat(skills.into(), slots);
+        self.open_seat(node, now, skills, seat)
+    }
+
+    /// As [`Tasks::work`], for a single task. Until [`Tasks::accept`], [`Tasks::stop_work`] gives the task back, and it
+    /// has not used up a try.
+    ///
+    /// # Errors
+    /// If the advert cannot be written: see [`KvError`].
+    pub fn reserve<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
+        let seat = self.crew.reserve(skills.into());
+        self.open_seat(node, now, skills, seat)
+    }
+
+    /// Notes that the work on a reserved task may have begun.
+    pub fn accept(&mut self, id: TaskId) {
+        self.crew.accept(id);
+    }
+
+    /// Maximum length of an input or a result, in bytes.
+    pub fn max_payload(&self) -> usize {
+        self.config.max_payload
+    }
+
+    fn open_seat<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        skills: &[Skill],
+        seat: u64,
+    ) -> Result<u64, KvError> {
         let advertised = self.advertise(node, now);
         if advertised.is_err() {
             self.crew.seats.remove(&seat);

@@ -63,7 +63,9 @@ impl Tasks {
 
     pub(crate) fn end_run(&mut self, id: TaskId, what: What) {
         if let Some(run) = self.crew.end(id) {
-            self.crew.learn(self.now, id.origin.id, matches!(what, What::Done(_)));
+            if !matches!(what, What::Declined) {
+                self.crew.learn(self.now, id.origin.id, matches!(what, What::Done(_)));
+            }
             self.deliver(Report { id, start: run.start, worker: self.me, hops: 0, what });
         }
     }
@@ -86,8 +88,9 @@ impl Tasks {
     pub(crate) fn remove_seat(&mut self, seat: u64) {
         let runs = self.crew.running.iter().filter(|(_, run)| run.seat == seat);
         let runs: Vec<TaskId> = runs.map(|(id, _)| *id).collect();
+        let gives_back = self.crew.only_reserves(seat);
         self.crew.seats.remove(&seat);
-        runs.into_iter().for_each(|id| self.end_run(id, What::Gone));
+        runs.into_iter().for_each(|id| self.end_run(id, if gives_back { What::Declined } else { What::Gone }));
     }
 
     /// An owner asks for tasks that it believes to run here.

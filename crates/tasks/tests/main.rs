@@ -4,6 +4,7 @@ mod world;
 
 mod fetching;
 mod health;
+mod reserving;
 mod restarts;
 mod retries;
 mod simulated;
