@@ -28,7 +28,7 @@ pub(crate) struct Unproven {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Gives a sign of life, and asks for what is missing. A member with a seat tells one other seat where it is. Others
+    /// Sends a heartbeat, and asks for what is missing. A member with a seat tells one other seat where it is. Others
     /// turn to one seat as long as it answers.
     pub(crate) fn beat(&mut self, now: Instant) {
         self.followers.retain(|_, asked| now.since(*asked) < 4 * BEAT);

@@ -46,9 +46,9 @@ pub struct Committee<M: Machine> {
     pub(crate) state: Option<State<M>>,
     /// The generation in which the log of this member began, if it has one.
     pub(crate) born: Option<u64>,
-    /// The decision under way, if this member has a seat.
+    /// The decision in flight, if this member has a seat.
     pub(crate) consensus: Option<Consensus>,
-    /// The log's records of the decision under way. The consensus hears them before anything else.
+    /// The log's records of the decision in flight. The consensus hears them before anything else.
     pub(crate) resume: Vec<Input<Cx>>,
     pub(crate) pool: Pool,
     /// The last decisions, for members that are late.
@@ -58,7 +58,7 @@ pub struct Committee<M: Machine> {
     pub(crate) notice: Option<Notice>,
     pub(crate) founding: Founding,
     pub(crate) rival: Option<Rival>,
-    /// Number of beats without an answer from a seat, while the map contradicts the state.
+    /// Number of beats without an answer from a seat, while the key-value store contradicts the state.
     pub(crate) unanswered: u8,
     /// The committee and the height of a state that was dropped. An older state could give back a vote of the past.
     pub(crate) dropped: Option<(u64, u64)>,
@@ -84,25 +84,25 @@ pub struct Committee<M: Machine> {
     pub(crate) decided_at: Instant,
     /// When the decided time had its present value. It is the time of the last proposal, as far as this member knows.
     pub(crate) clock_at: Instant,
-    /// When this member first saw the proposals for the decision under way.
+    /// When this member first saw the proposals for the decision in flight.
     pub(crate) seen: Vec<(Id, Instant)>,
     /// Members that this one has accused of lying.
     pub(crate) accused: BTreeSet<NodeId>,
     /// A moment, and the decided time then. The decided time may not run faster than this member's clock.
     pub(crate) clock: (Instant, u64),
-    /// Whether the times above were read from this life's clock. [`Self::open`] is not told the time.
+    /// Whether the times above were read from this generation's clock. [`Self::open`] is not told the time.
     has_clock: bool,
     pub(crate) journal: Journal<Item<M>>,
     #[cfg(test)]
     pub(crate) lies: Option<crate::liars::Lies>,
     pub(crate) is_announced: bool,
-    /// Messages under way, with the checksums of their content.
+    /// Messages in flight, with the checksums of their content.
     pub(crate) sent: BTreeMap<DirectId, u64>,
     pub(crate) links: Links,
     /// The mode that the application knows.
     pub(crate) reported: Mode,
     pub(crate) read_only_since: Option<Instant>,
-    /// Since when a command of this member, or else a decision, is under way without progress.
+    /// Since when a command of this member, or else a decision, is in flight without progress.
     pub(crate) waiting_since: Option<Instant>,
     /// Grows with each change of the state, the seats or the mode.
     pub(crate) revision: u64,
@@ -134,7 +134,7 @@ pub enum News<M: Machine> {
     Restored,
     /// The committee can decide again, or no longer.
     Mode(Mode),
-    /// The committee that this member followed is gone, with its state. Commands under way get no answer.
+    /// The committee that this member followed is gone, with its state. Commands in flight get no answer.
     Replaced,
 }
 
@@ -191,7 +191,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Sets the key pair of this member, by which it signs in a committee whose members may lie. In such a committee
-    /// it does not vote before this call. A decision under way keeps its votes.
+    /// it does not vote before this call. A decision in flight keeps its votes.
     pub fn set_key_pair(&mut self, key: KeyPair) {
         self.key = Some(Arc::new(key));
         match &mut self.consensus {
@@ -425,8 +425,8 @@ impl<M: Machine> Committee<M> {
         self.id().unwrap_or(0)
     }
 
-    /// Measures decided time from the first call of this life. A clock may begin anywhere, and the time since the last
-    /// decision of the log is unknown. Counting none of it can only make a lease longer.
+    /// Measures decided time from the first call of this generation. A clock may begin anywhere, and the time since the
+    /// last decision of the log is unknown. Counting none of it can only make a lease longer.
     pub(crate) fn start_clock(&mut self, now: Instant) {
         if !std::mem::replace(&mut self.has_clock, true) {
             (self.decided_at, self.clock_at, self.heard_at) = (now, now, now);
@@ -434,7 +434,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Notes that the cluster has to hear of the roster.
+    /// Notes that the cluster has to hear of the validator set.
     pub(crate) fn announce(&mut self) {
         self.is_announced = false;
     }
@@ -453,5 +453,5 @@ impl<M: Machine> fmt::Debug for Committee<M> {
     }
 }
 
-/// Time between two signs of life of a committee that has nothing to decide.
+/// Time between two heartbeats of a committee that has nothing to decide.
 pub(crate) const BEAT: Duration = Duration::from_secs(2);

@@ -108,7 +108,7 @@ impl Consensus {
         votes.into_iter().flatten().find_map(|vote| self.vote(now, self.signed(vote), batch))
     }
 
-    /// Whether the height is under way.
+    /// Whether the height is in flight.
     pub(crate) fn is_started(&self) -> bool {
         self.started
     }

@@ -25,7 +25,7 @@ macro_rules! number {
 }
 
 number!(
-    /// The place of a seat in the roster of a height.
+    /// The place of a seat in the validator set of a height.
     Place(u8)
 );
 number!(
@@ -230,7 +230,7 @@ impl types::Validator<Cx> for Place {
     }
 }
 
-/// The places of a roster, from 0.
+/// The places of a validator set, from 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Places(Arc<[Place]>);
 

@@ -29,13 +29,13 @@ const EARLY_EACH: usize = 32;
 const MAX_SEEN: usize = 64;
 /// Time after which commands that only the proposer has are sent to all seats.
 const ASK_ALL: Duration = Duration::from_millis(130);
-/// Time for which new commands are collected while others are under way.
-const GATHER: Duration = Duration::from_millis(10);
+/// Time for which new commands are collected while others are in flight.
+const BATCH_DELAY: Duration = Duration::from_millis(10);
 /// Time after which commands without an outcome are sent again.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 /// Time by which the decided time may be ahead of a member's own clock, for values of members that may lie.
 const HASTE: Duration = Duration::from_secs(1);
-/// Time after a decision in which votes for it are still under way, so that they need no answer.
+/// Time after a decision in which votes for it are still in flight, so that they need no answer.
 const LATE: Duration = Duration::from_millis(200);
 
 impl<M: Machine> Committee<M> {
@@ -323,14 +323,14 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Asks for new commands: at once, or a moment later if others are under way, so that they share a message.
+    /// Asks for new commands: at once, or a moment later if others are in flight, so that they share a message.
     /// A member without a state asks once it has one: a state that contains the command would not tell its answer.
     pub(crate) fn ask(&mut self, now: Instant) {
         if self.state.is_none() {
             return;
         }
         if self.own.is_asking() {
-            self.ask_at = self.ask_at.min(now + GATHER);
+            self.ask_at = self.ask_at.min(now + BATCH_DELAY);
             self.has_new = true;
         } else {
             self.ask_leader(now);

@@ -1,4 +1,4 @@
-//! Which committee a member belongs to, if the cluster's map and its own state disagree.
+//! Which committee a member belongs to, if the key-value store and its own state disagree.
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
@@ -22,7 +22,7 @@ pub(crate) struct Rival {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Looks for news of the committee in the cluster's map.
+    /// Looks for news of the committee in the key-value store.
     pub(crate) fn look<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let notice = Notice::find(node);
         if notice == self.notice {
@@ -62,15 +62,16 @@ impl<M: Machine> Committee<M> {
         sources
     }
 
-    /// Whether the map contradicts the state of a member without a seat. The committee may be gone, or founded anew. If
-    /// members may lie, all the seats may be gone that could vouch for a later state.
+    /// Whether the key-value store contradicts the state of a member without a seat. The committee may be gone, or
+    /// founded anew. If members may lie, all the seats may be gone that could vouch for a later state.
     pub(crate) fn is_outdated(&self) -> bool {
         let Some(state) = self.state.as_ref().filter(|_| !self.is_bound()) else { return false };
         self.notice.as_ref().is_none_or(|notice| notice.committee != state.committee)
             || state.faults == Faults::Lies && self.later_notice().is_some()
     }
 
-    /// Drops an outdated state once none of its seats answers. Anybody can write to the map, so that alone is no reason.
+    /// Drops an outdated state once none of its seats answers. Anybody can write to the key-value store, so that alone
+    /// is no reason.
     pub(crate) fn drop_outdated(&mut self) {
         if !self.is_outdated() {
             self.unanswered = 0;
@@ -93,7 +94,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Gives up everything that was under way with a committee that is gone.
+    /// Gives up everything that was in flight with a committee that is gone.
     fn leave(&mut self) {
         (self.incoming, self.unproven) = (None, None);
         self.early.clear();
@@ -116,7 +117,7 @@ impl<M: Machine> Committee<M> {
         own.or_else(|| self.notice.as_ref().map(|notice| (&notice.wanted[..], notice.faults)))
     }
 
-    /// Notices a second committee in the map, and tells its seats: their map shows nothing wrong.
+    /// Notices a second committee in the key-value store, and tells its seats: their map shows nothing wrong.
     pub(crate) fn watch_rival(&mut self, now: Instant) {
         if self.rival.take_if(|rival| now.since(rival.seen) > 3 * BEAT).is_some() {
             self.revision += 1;

@@ -107,7 +107,8 @@ impl<M: Machine> Committee<M> {
     }
 
     pub(crate) fn handle_note<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId, note: Note) {
-        // A member that knows a committee neither consents nor releases. The others find that committee in the map.
+        // A member that knows a committee neither consents nor releases. The others find that committee in the
+        // key-value store.
         if self.id().is_some() {
             return;
         }
@@ -147,7 +148,7 @@ impl<M: Machine> Committee<M> {
         let Some(open) = &mut self.founding.open else { return };
         open.missing.retain(|id| *id != from);
         if let Some((members, faults)) = self.founding.wish.clone().filter(|_| open.missing.is_empty()) {
-            // It fails only if another committee has just appeared in the map.
+            // It fails only if another committee has just appeared in the key-value store.
             _ = self.found(node, now, &members, faults);
             self.end_founding();
         }

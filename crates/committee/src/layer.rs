@@ -14,7 +14,7 @@ use crate::record::sum;
 
 /// Length of a message from which on nothing more is added.
 const FULL: usize = 1000;
-/// Maximum number of equal datagrams that are under way to one member.
+/// Maximum number of equal datagrams that are in flight to one member.
 const COPIES: usize = 3;
 
 impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
@@ -157,7 +157,7 @@ impl<M: Machine> Committee<M> {
         open.iter().for_each(|(to, bytes)| self.transmit(node, now, *to, bytes));
     }
 
-    /// Sends a datagram, unless enough copies of it are under way. The node repeats those by itself, and more of them
+    /// Sends a datagram, unless enough copies of it are in flight. The node repeats those by itself, and more of them
     /// would only make a slow receiver slower.
     fn transmit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, bytes: &[u8]) {
         let content = sum(bytes);

@@ -70,7 +70,8 @@ impl<M: Machine> Committee<M> {
         seats.into_iter().for_each(|id| self.journal.hold(Item::Datagram(id, bytes.clone())));
     }
 
-    /// Whether enough seats seem to be alive for a decision. Seats that the cluster holds down still count as seats.
+    /// Whether enough seats seem to be alive for a decision. Seats that the cluster considers down still count as
+    /// seats.
     pub fn mode<P: Peer>(&self, node: &Node<P>) -> Mode {
         let seats = self.seats();
         let counts = |id: NodeId| if id == self.me { self.has_vote() } else { self.reaches(node, id) };

@@ -26,7 +26,7 @@ pub(crate) enum Note {
     Release(Attempt),
     /// The answer of version 0.1.1 to an invitation, if it knows no committee.
     Unable,
-    /// The sender has a seat in another committee than the one in the cluster's map.
+    /// The sender has a seat in another committee than the one in the key-value store.
     Rival(u64),
 }
 

@@ -17,7 +17,7 @@ pub const KEY: &[u8] = gossip_core::reserved::key::COMMITTEE;
 pub(crate) struct Notice {
     pub(crate) committee: u64,
     pub(crate) faults: Faults,
-    /// The height at which the roster changed.
+    /// The height at which the validator set changed.
     pub(crate) height: u64,
     pub(crate) seats: Vec<NodeId>,
     pub(crate) wanted: Vec<NodeId>,
@@ -38,7 +38,7 @@ impl Notice {
     pub(crate) fn publish<P: Peer>(&self, node: &mut Node<P>, now: Instant) {
         let is_news = Self::find(node).is_none_or(|old| old.committee == self.committee && old.height < self.height);
         if is_news {
-            // If the map is full, the next change tries again.
+            // If the key-value store is full, the next change tries again.
             _ = node.kv_mut(now).set(Scope::Shared, KEY, self.to_string().as_bytes());
         }
     }

@@ -12,7 +12,7 @@ pub(crate) const MAX_WAITING: usize = 256;
 /// Length of a message from which on nothing more is added.
 const FULL: usize = 800;
 
-/// Names a command until its outcome is known. Unique within one life of a member.
+/// Names a command until its outcome is known. Unique within one generation of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
@@ -91,8 +91,8 @@ impl Own {
         self.waiting.drain(..).map(|(ticket, _)| ticket)
     }
 
-    /// Numbers the commands anew, because the committee knows a later life of this member than this one seemed to be. It
-    /// has accepted none of them.
+    /// Numbers the commands anew, because the committee knows a later generation of this member than this one seemed to
+    /// be. It has accepted none of them.
     pub(crate) fn renumber(&mut self, generation: u64) {
         self.generation = generation;
         self.done = 0;

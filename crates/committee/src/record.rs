@@ -22,7 +22,7 @@ pub(crate) enum Record {
     Checkpoint { born: u64, state: Vec<u8> },
     /// A decision.
     Decided(Decision),
-    /// Something that the consensus driver was told about the height under way. Told again in the same order, it is
+    /// Something that the consensus driver was told about the height in flight. Told again in the same order, it is
     /// where it was.
     Told(Input<Cx>),
     /// The founding that has the consent of a member without a committee. It is the only record of its log.

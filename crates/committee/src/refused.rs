@@ -17,7 +17,7 @@ pub enum Refused {
     Members,
     /// The command is longer than [`MAX_COMMAND`].
     TooLong,
-    /// Too many commands of this member are under way.
+    /// Too many commands of this member are in flight.
     Busy,
     /// The log is damaged in a way that a torn last write does not explain.
     BadLog,

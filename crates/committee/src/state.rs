@@ -1,4 +1,4 @@
-//! The replicated state: the roster, the commands that each member has had decided, and the machine above them.
+//! The replicated state: the validator set, the commands that each member has had decided, and the machine above them.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ struct Client {
 pub enum Answer<A> {
     /// The machine's answer.
     Machine(A),
-    /// The command was about the roster.
+    /// The command was about the validator set.
     Roster,
     /// The committee does not know such a command.
     Invalid,
@@ -74,7 +74,7 @@ pub(crate) struct State<M> {
     /// The members that shall have a seat.
     pub(crate) wanted: Vec<NodeId>,
     pub(crate) seats: Vec<Seat>,
-    /// The height at which the roster changed last.
+    /// The height at which the validator set changed last.
     pub(crate) changed: u64,
     clients: BTreeMap<NodeId, Client>,
     /// Proofs against members that have lied, one for each.

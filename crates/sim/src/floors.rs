@@ -1,4 +1,5 @@
-//! Floors: bounds that built-in scenarios must keep, as data that tests, people and scripts share.
+//! Thresholds (floors): upper and lower limits that built-in scenarios must keep, as data that tests, people and
+//! scripts share.
 
 use std::collections::BTreeMap;
 

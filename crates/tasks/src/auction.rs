@@ -24,7 +24,7 @@ pub(crate) struct Auction {
 impl Tasks {
     /// Whether the next task for this skill should go to the best worker.
     pub(crate) fn wants_best(&self, skill: &Skill) -> bool {
-        let next = self.lines.get(skill).and_then(|line| line.next(|_| true));
+        let next = self.queues.get(skill).and_then(|queue| queue.next(|_| true));
         next.and_then(|id| self.store.get(id)).is_some_and(|record| record.task.choose_best)
     }
 

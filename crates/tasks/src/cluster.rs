@@ -18,7 +18,7 @@ pub(crate) const KEEPERS: usize = 3;
 /// Maximum number of skills in an advert.
 pub(crate) const MAX_SKILLS: usize = 16;
 /// Maximum number of origins whose keepers are remembered.
-const MAX_HOMES: usize = 4096;
+const MAX_CACHED_SETS: usize = 4096;
 
 /// The skills and slots that a worker advertises in its key `work`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(crate) struct Cluster {
     /// The live workers with each skill, ascending.
     able: BTreeMap<Skill, Vec<NodeId>>,
     /// The keepers of each origin, as far as anybody has asked.
-    homes: BTreeMap<NodeId, Arc<[Identity]>>,
+    replica_sets: BTreeMap<NodeId, Arc<[Identity]>>,
     /// Members that do not take part in this protocol.
     passed_over: BTreeSet<NodeId>,
     /// Whether this member is about to leave, so that it keeps nothing any more.
@@ -84,7 +84,7 @@ impl Cluster {
             live: BTreeMap::new(),
             adverts: BTreeMap::new(),
             able: BTreeMap::new(),
-            homes: BTreeMap::new(),
+            replica_sets: BTreeMap::new(),
             passed_over: BTreeSet::new(),
             leaves: false,
         }
@@ -97,10 +97,10 @@ impl Cluster {
             return false;
         }
         self.passed_over.remove(&member.id);
-        self.homes.retain(|origin, home| {
-            let is_keeper = home.iter().any(|keeper| keeper.id == member.id);
-            let last = home.last().map_or(0, |keeper| rank(*origin, keeper.id));
-            !is_keeper && home.len() == KEEPERS && last > rank(*origin, member.id)
+        self.replica_sets.retain(|origin, replica_set| {
+            let is_keeper = replica_set.iter().any(|keeper| keeper.id == member.id);
+            let last = replica_set.last().map_or(0, |keeper| rank(*origin, keeper.id));
+            !is_keeper && replica_set.len() == KEEPERS && last > rank(*origin, member.id)
         });
         if before.is_none() {
             self.list(member.id, true);
@@ -113,7 +113,7 @@ impl Cluster {
         if self.live.remove(&id).is_none() {
             return false;
         }
-        self.homes.retain(|_, home| home.iter().all(|keeper| keeper.id != id));
+        self.replica_sets.retain(|_, replica_set| replica_set.iter().all(|keeper| keeper.id != id));
         self.list(id, false);
         true
     }
@@ -122,7 +122,7 @@ impl Cluster {
     pub(crate) fn pass_over(&mut self, id: NodeId, is_unable: bool) -> bool {
         let is_new = if is_unable { self.passed_over.insert(id) } else { self.passed_over.remove(&id) };
         if is_new {
-            self.homes.clear();
+            self.replica_sets.clear();
         }
         is_new
     }
@@ -175,29 +175,29 @@ impl Cluster {
         self.live.contains_key(&member)
     }
 
-    /// Whether this life of a member goes on.
+    /// Whether this generation of a member goes on.
     pub(crate) fn lives(&self, member: Identity) -> bool {
         self.live.get(&member.id) == Some(&member.generation)
     }
 
     /// The members that keep tasks from this origin; the first is the owner. The origin itself comes first while it lives,
     /// then the others in the order of rendezvous hashing (Thaler and Ravishankar 1998).
-    pub(crate) fn home(&mut self, origin: NodeId) -> Arc<[Identity]> {
-        if let Some(home) = self.homes.get(&origin) {
-            return Arc::clone(home);
+    pub(crate) fn replica_set(&mut self, origin: NodeId) -> Arc<[Identity]> {
+        if let Some(replica_set) = self.replica_sets.get(&origin) {
+            return Arc::clone(replica_set);
         }
-        if self.homes.len() >= MAX_HOMES {
-            self.homes.clear();
+        if self.replica_sets.len() >= MAX_CACHED_SETS {
+            self.replica_sets.clear();
         }
-        let home = self.peek_home(origin);
-        self.homes.insert(origin, Arc::clone(&home));
-        home
+        let replica_set = self.peek_replica_set(origin);
+        self.replica_sets.insert(origin, Arc::clone(&replica_set));
+        replica_set
     }
 
-    /// The same as [`Self::home`], but the answer is not remembered.
-    pub(crate) fn peek_home(&self, origin: NodeId) -> Arc<[Identity]> {
-        if let Some(home) = self.homes.get(&origin) {
-            return Arc::clone(home);
+    /// The same as [`Self::replica_set`], but the answer is not remembered.
+    pub(crate) fn peek_replica_set(&self, origin: NodeId) -> Arc<[Identity]> {
+        if let Some(replica_set) = self.replica_sets.get(&origin) {
+            return Arc::clone(replica_set);
         }
         let mut best: Vec<(Reverse<u64>, Identity)> = Vec::with_capacity(KEEPERS + 1);
         for (id, generation) in &self.live {
@@ -215,8 +215,8 @@ impl Cluster {
         best.into_iter().map(|(_, member)| member).collect()
     }
 
-    pub(crate) fn forget_homes(&mut self) {
-        self.homes.clear();
+    pub(crate) fn clear_replica_cache(&mut self) {
+        self.replica_sets.clear();
     }
 }
 
@@ -253,17 +253,17 @@ mod tests {
     }
 
     #[test]
-    fn remembered_homes_are_those_that_would_be_computed() {
+    fn cached_replica_sets_are_those_that_would_be_computed() {
         let mut cluster = Cluster::new(member(0).id);
         for step in 0..600_u64 {
             let id = member(step * 7 % 31);
             _ = if step % 3 == 0 { cluster.down(id.id) } else { cluster.up(id) };
             for origin in 0..31 {
-                let remembered = cluster.home(member(origin).id);
-                cluster.forget_homes();
-                assert_eq!(remembered, cluster.home(member(origin).id), "step {step}");
+                let remembered = cluster.replica_set(member(origin).id);
+                cluster.clear_replica_cache();
+                assert_eq!(remembered, cluster.replica_set(member(origin).id), "step {step}");
             }
-            (0..31).for_each(|origin| _ = cluster.home(member(origin).id));
+            (0..31).for_each(|origin| _ = cluster.replica_set(member(origin).id));
         }
     }
 
@@ -271,10 +271,10 @@ mod tests {
     fn the_origin_owns_its_tasks_while_it_lives() {
         let mut cluster = Cluster::new(member(0).id);
         (0..9).for_each(|number| _ = cluster.up(member(number)));
-        let home = cluster.home(member(3).id);
-        assert_eq!((home.len(), home[0]), (KEEPERS, member(3)));
+        let replica_set = cluster.replica_set(member(3).id);
+        assert_eq!((replica_set.len(), replica_set[0]), (KEEPERS, member(3)));
         cluster.down(member(3).id);
-        assert_eq!(cluster.home(member(3).id)[..2], home[1..]);
+        assert_eq!(cluster.replica_set(member(3).id)[..2], replica_set[1..]);
     }
 
     #[test]

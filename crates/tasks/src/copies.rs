@@ -55,7 +55,7 @@ impl Tasks {
     /// Counts the copies of a task. `None` unless this member owns it. Check this at [`crate::News::Kept`]: a member
     /// that reaches too few others accepts tasks all the same.
     pub fn copies<P: Peer>(&self, node: &Node<P>, id: TaskId) -> Option<Copies> {
-        let is_owner = self.cluster.peek_home(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id);
+        let is_owner = self.cluster.peek_replica_set(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id);
         let held = self.held(id).filter(|_| is_owner)?;
         Some(Copies { held, promised: promised(node, |_| true) })
     }
@@ -64,13 +64,13 @@ impl Tasks {
     pub(crate) fn held(&self, id: TaskId) -> Option<usize> {
         let record = self.store.get(id)?;
         let holds = |keeper| keeper != self.me.id && record.missing.iter().all(|missing| missing.keeper != keeper);
-        Some(self.cluster.peek_home(id.origin.id).iter().filter(|keeper| holds(keeper.id)).count())
+        Some(self.cluster.peek_replica_set(id.origin.id).iter().filter(|keeper| holds(keeper.id)).count())
     }
 
     /// Notes whether a keeper took its copy. A refusal may overtake the acknowledgement of the message, so it stands until
     /// the next copy is sent.
     pub(crate) fn note_copy(&mut self, keeper: NodeId, id: TaskId, is_kept: bool) {
-        let is_keeper = self.cluster.home(id.origin.id).iter().any(|other| other.id == keeper);
+        let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|other| other.id == keeper);
         let Some(record) = self.store.local_mut(id) else { return };
         if is_kept {
             record.missing.retain(|missing| missing.keeper != keeper || missing.is_refused);

@@ -20,7 +20,7 @@ pub(crate) struct Greetings {
     heard: BTreeSet<NodeId>,
     /// Members that were greeted, and when their time is over. The time begins once the greeting has arrived.
     greeted: BTreeMap<NodeId, Option<Instant>>,
-    /// Members whose greeting could not be returned, because this member held them down.
+    /// Members whose greeting could not be returned, because this member considered them down.
     owed: BTreeSet<NodeId>,
 }
 
@@ -84,10 +84,10 @@ impl Tasks {
         }
         self.greetings.greeted.remove(&from);
         if self.cluster.pass_over(from, false) {
-            self.rehome(&BTreeSet::new());
+            self.rebalance(&BTreeSet::new());
         }
-        let promised: Vec<_> = self.promises.keys().copied().collect();
-        promised.into_iter().for_each(|id| self.check_promise(id));
+        let promised: Vec<_> = self.pending_submits.keys().copied().collect();
+        promised.into_iter().for_each(|id| self.check_pending_submit(id));
     }
 
     /// Passes over members that do not return their greeting.
@@ -103,7 +103,7 @@ impl Tasks {
             is_new |= self.cluster.pass_over(id, true);
         }
         if is_new {
-            self.rehome(&BTreeSet::new());
+            self.rebalance(&BTreeSet::new());
         }
     }
 }

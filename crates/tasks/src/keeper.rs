@@ -10,7 +10,7 @@ use crate::cluster::KEEPERS;
 use crate::news::News;
 use crate::outbox::Sent;
 use crate::recovery::JOIN_TIME;
-use crate::store::{Book, Role};
+use crate::store::{OriginLog, Role};
 use crate::task::{Outcome, Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -24,25 +24,25 @@ const DROP: Duration = Duration::from_secs(60);
 const RECENT: Duration = Duration::from_secs(60);
 
 impl Tasks {
-    /// Creates the book for tasks from this life, which this member owns from the start.
-    pub(crate) fn open_own_book(&mut self) {
+    /// Creates the log for tasks from this generation, which this member owns from the start.
+    pub(crate) fn open_own_log(&mut self) {
         let me = self.me;
-        if !self.store.books.contains_key(&me) {
-            let told = self.cluster.home(me.id).iter().copied().filter(|keeper| *keeper != me).collect();
+        if !self.store.logs.contains_key(&me) {
+            let told = self.cluster.replica_set(me.id).iter().copied().filter(|keeper| *keeper != me).collect();
             let role = if self.cluster.leaves { Role::Keeper } else { Role::Owner };
-            self.store.books.insert(me, Book::new(role, told, None));
+            self.store.logs.insert(me, OriginLog::new(role, told, None));
         }
     }
 
     /// Whether this member owns the task, or soon will.
     pub(crate) fn is_owner(&mut self, id: TaskId) -> bool {
-        self.cluster.home(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id)
+        self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id)
     }
 
     /// Sends a task's record to the members that keep copies, if this one owns it.
     pub(crate) fn share(&mut self, id: TaskId) {
-        let home = self.cluster.home(id.origin.id);
-        if let Some((_, others)) = home.split_first().filter(|(owner, _)| owner.id == self.me.id) {
+        let replica_set = self.cluster.replica_set(id.origin.id);
+        if let Some((_, others)) = replica_set.split_first().filter(|(owner, _)| owner.id == self.me.id) {
             others.iter().for_each(|keeper| self.outbox.copy(keeper.id, [id]));
         }
     }
@@ -67,8 +67,8 @@ impl Tasks {
 
     /// Asks the first keeper of a task that was not asked yet. Returns false if there is none.
     pub(crate) fn ask_for_copy(&mut self, id: TaskId, mut asked: Vec<NodeId>) -> bool {
-        let home = self.cluster.home(id.origin.id);
-        let next = home.iter().find(|keeper| keeper.id != self.me.id && !asked.contains(&keeper.id));
+        let replica_set = self.cluster.replica_set(id.origin.id);
+        let next = replica_set.iter().find(|keeper| keeper.id != self.me.id && !asked.contains(&keeper.id));
         let Some(keeper) = next.filter(|_| asked.len() < KEEPERS) else { return false };
         asked.push(keeper.id);
         self.wanted.insert(id, asked);
@@ -87,21 +87,21 @@ impl Tasks {
         if !is_known && self.ask_for_copy(id, asked) {
             return;
         }
-        if let Some(book) = self.store.books.get_mut(&id.origin).filter(|book| is_known && book.drop_at.is_some()) {
-            book.fetched.insert(id.number);
+        if let Some(log) = self.store.logs.get_mut(&id.origin).filter(|log| is_known && log.drop_at.is_some()) {
+            log.fetched.insert(id.number);
         }
         self.news.push_back(News::Fetched(id));
     }
 
-    /// Creates the book for tasks from another life, unless there is one.
-    fn open_book(&mut self, origin: Identity, grace: Duration) {
-        if !self.store.books.contains_key(&origin) {
-            let home = self.cluster.home(origin.id);
-            let is_owner = home.first().is_some_and(|owner| owner.id == self.me.id);
+    /// Creates the log for tasks from another generation, unless there is one.
+    fn open_log(&mut self, origin: Identity, grace: Duration) {
+        if !self.store.logs.contains_key(&origin) {
+            let replica_set = self.cluster.replica_set(origin.id);
+            let is_owner = replica_set.first().is_some_and(|owner| owner.id == self.me.id);
             let role = if is_owner { Role::Heir { at: self.now + grace, is_orderly: false } } else { Role::Keeper };
-            let told = home.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
-            let drop_at = home.iter().all(|keeper| keeper.id != self.me.id).then_some(self.now + DROP);
-            self.store.books.insert(origin, Book::new(role, told, drop_at));
+            let told = replica_set.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
+            let drop_at = replica_set.iter().all(|keeper| keeper.id != self.me.id).then_some(self.now + DROP);
+            self.store.logs.insert(origin, OriginLog::new(role, told, drop_at));
         }
     }
 
@@ -113,13 +113,13 @@ impl Tasks {
             }
             return;
         }
-        self.open_book(id.origin, JOIN_TIME);
+        self.open_log(id.origin, JOIN_TIME);
         let is_open = !record.has_ended();
         if !self.store.insert(id, Record { is_from_disk: true, ..record }) {
             self.counters.refused += 1;
         } else if is_open {
             self.recovery.begin(self.now, id);
-            // Keepers that are known already are not sent the whole book later.
+            // Keepers that are known already are not sent the whole log later.
             self.share(id);
             if self.store.owns(id.origin) {
                 self.adopt(id, false);
@@ -128,11 +128,11 @@ impl Tasks {
     }
 
     fn add(&mut self, id: TaskId, record: Record) -> bool {
-        self.open_book(id.origin, GRACE);
+        self.open_log(id.origin, GRACE);
         let is_recent = record.since + RECENT > self.now;
         if !self.store.insert(id, record) {
-            if id.origin != self.me && self.store.books.get(&id.origin).is_some_and(|book| book.records.is_empty()) {
-                self.store.books.remove(&id.origin);
+            if id.origin != self.me && self.store.logs.get(&id.origin).is_some_and(|log| log.records.is_empty()) {
+                self.store.logs.remove(&id.origin);
             }
             return false;
         }
@@ -206,48 +206,53 @@ impl Tasks {
     }
 
     /// Moves the records to where they belong, after members came or went. `left` are members that left in good order.
-    pub(crate) fn rehome(&mut self, left: &BTreeSet<NodeId>) {
-        let keepers = self.cluster.home(self.me.id).len();
+    pub(crate) fn rebalance(&mut self, left: &BTreeSet<NodeId>) {
+        let keepers = self.cluster.replica_set(self.me.id).len();
         if keepers != self.keepers_changed.0 {
             self.keepers_changed = (keepers, Some(self.now));
         }
-        let origins: Vec<Identity> = self.store.books.keys().copied().collect();
-        origins.into_iter().for_each(|origin| self.rehome_book(origin, left));
+        let origins: Vec<Identity> = self.store.logs.keys().copied().collect();
+        origins.into_iter().for_each(|origin| self.rebalance_log(origin, left));
         self.claim_runs();
         self.review_restored();
-        let promised: Vec<TaskId> = self.promises.keys().copied().collect();
-        promised.into_iter().for_each(|id| self.check_promise(id));
+        let promised: Vec<TaskId> = self.pending_submits.keys().copied().collect();
+        promised.into_iter().for_each(|id| self.check_pending_submit(id));
     }
 
-    fn rehome_book(&mut self, origin: Identity, left: &BTreeSet<NodeId>) {
-        let home = self.cluster.home(origin.id);
-        let Some(owner) = home.first().copied() else { return };
+    fn rebalance_log(&mut self, origin: Identity, left: &BTreeSet<NodeId>) {
+        let replica_set = self.cluster.replica_set(origin.id);
+        let Some(owner) = replica_set.first().copied() else { return };
         let (me, now) = (self.me.id, self.now);
-        let Some(book) = self.store.books.get_mut(&origin) else { return };
-        let (before, is_owner) = (book.role, owner.id == me);
+        let Some(log) = self.store.logs.get_mut(&origin) else { return };
+        let (before, is_owner) = (log.role, owner.id == me);
         // A keeper has told the owner everything, and names it first.
-        let previous = if before == Role::Keeper { book.told.first().copied() } else { Some(self.me) };
+        let previous = if before == Role::Keeper { log.told.first().copied() } else { Some(self.me) };
         let is_new_owner = previous != Some(owner);
         if is_owner && before == Role::Keeper {
             let is_orderly = previous.is_some_and(|previous| left.contains(&previous.id));
-            book.role = Role::Heir { at: now + GRACE, is_orderly };
+            log.role = Role::Heir { at: now + GRACE, is_orderly };
         } else if !is_owner {
-            book.role = Role::Keeper;
+            log.role = Role::Keeper;
         }
-        let receivers: Vec<Identity> = home.iter().copied().filter(|keeper| keeper.id != me).collect();
+        let receivers: Vec<Identity> = replica_set.iter().copied().filter(|keeper| keeper.id != me).collect();
         let count = if is_owner { KEEPERS } else { 1 };
-        let told = core::mem::replace(&mut book.told, receivers.clone());
-        book.drop_at =
-            if home.iter().all(|keeper| keeper.id != me) { Some(book.drop_at.unwrap_or(now + DROP)) } else { None };
+        let told = core::mem::replace(&mut log.told, receivers.clone());
+        log.drop_at = if replica_set.iter().all(|keeper| keeper.id != me) {
+            Some(log.drop_at.unwrap_or(now + DROP))
+        } else {
+            None
+        };
         // One member sends a new owner everything. The last keeper sends only what must not be lost.
-        let sends_all = is_owner || before == Role::Owner || home.get(1).is_some_and(|second| second.id == me);
+        let sends_all = is_owner || before == Role::Owner || replica_set.get(1).is_some_and(|second| second.id == me);
         if told != receivers {
-            for (number, record) in &mut book.records {
+            for (number, record) in &mut log.records {
                 record.missing.retain(|missing| receivers.iter().any(|keeper| keeper.id == missing.keeper));
                 for new in receivers.iter().filter(|keeper| is_owner && !told.contains(keeper)) {
                     record.note_missing(new.id, now, false);
-                    // An answer from the keeper's last life counts no more.
-                    self.promises.get_mut(&TaskId { origin, number: *number }).map(|answered| answered.remove(&new.id));
+                    // An answer from the keeper's last generation counts no more.
+                    self.pending_submits
+                        .get_mut(&TaskId { origin, number: *number })
+                        .map(|answered| answered.remove(&new.id));
                 }
             }
         }
@@ -261,42 +266,42 @@ impl Tasks {
                     || !record.missing.is_empty()
                     || !is_told && (sends_all || !record.has_ended())
             };
-            let numbers = book.records.iter().filter(|(_, record)| belongs(record)).map(|(number, _)| *number);
+            let numbers = log.records.iter().filter(|(_, record)| belongs(record)).map(|(number, _)| *number);
             self.outbox.copy(receiver.id, numbers.map(|number| TaskId { origin, number }));
         }
         if before == Role::Owner && !is_owner {
-            let waiting = book.records.iter().filter(|(_, record)| record.state == State::Waiting);
+            let waiting = log.records.iter().filter(|(_, record)| record.state == State::Waiting);
             let waiting: Vec<TaskId> = waiting.map(|(number, _)| TaskId { origin, number: *number }).collect();
             waiting.into_iter().for_each(|id| self.unline(id));
         }
     }
 
-    /// Becomes the owner of books whose workers had time to report, and drops those that others keep.
-    pub(crate) fn handle_books(&mut self) {
+    /// Becomes the owner of logs whose workers had time to report, and drops those that others keep.
+    pub(crate) fn handle_logs(&mut self) {
         let now = self.now;
         let mut heirs = Vec::new();
         let mut dropped = Vec::new();
-        for (origin, book) in &mut self.store.books {
-            let is_over = book.records.is_empty() && *origin != self.me && !self.cluster.lives(*origin);
-            if is_over || book.drop_at.is_some_and(|at| at <= now) {
+        for (origin, log) in &mut self.store.logs {
+            let is_over = log.records.is_empty() && *origin != self.me && !self.cluster.lives(*origin);
+            if is_over || log.drop_at.is_some_and(|at| at <= now) {
                 dropped.push(*origin);
-            } else if let Role::Heir { at, is_orderly } = book.role {
+            } else if let Role::Heir { at, is_orderly } = log.role {
                 if at <= now {
-                    book.role = Role::Owner;
+                    log.role = Role::Owner;
                     heirs.push((*origin, is_orderly));
                 }
             }
         }
-        dropped.into_iter().for_each(|origin| self.store.drop_book(origin, now + DROP));
+        dropped.into_iter().for_each(|origin| self.store.drop_log(origin, now + DROP));
         for (origin, is_orderly) in heirs {
-            let open = self.store.books.get(&origin).into_iter().flat_map(|book| &book.records);
+            let open = self.store.logs.get(&origin).into_iter().flat_map(|log| &log.records);
             let open = open.filter(|(_, record)| !record.has_ended()).map(|(number, _)| *number);
             let open: Vec<TaskId> = open.map(|number| TaskId { origin, number }).collect();
             open.into_iter().for_each(|id| self.adopt(id, is_orderly));
         }
     }
 
-    /// Tasks that a member ran are lost if that life of it is over.
+    /// Tasks that a member ran are lost if that generation of it is over.
     pub(crate) fn lose_runs(&mut self, worker: NodeId) {
         let runs: Vec<TaskId> = self.store.running_at(worker).collect();
         for id in runs {
@@ -313,21 +318,21 @@ impl Tasks {
     /// A member has a copy of a new task, or refuses it.
     pub(crate) fn acknowledge(&mut self, from: NodeId, id: TaskId, is_kept: bool) {
         self.note_copy(from, id, is_kept);
-        if let Some(answered) = self.promises.get_mut(&id) {
+        if let Some(answered) = self.pending_submits.get_mut(&id) {
             answered.insert(from);
-            self.check_promise(id);
+            self.check_pending_submit(id);
         }
     }
 
     /// Tells the application once a new task has all its copies.
-    pub(crate) fn check_promise(&mut self, id: TaskId) {
-        let home = self.cluster.home(id.origin.id);
-        let Some(answered) = self.promises.get(&id) else { return };
-        let mut others = home.iter().filter(|keeper| keeper.id != self.me.id);
+    pub(crate) fn check_pending_submit(&mut self, id: TaskId) {
+        let replica_set = self.cluster.replica_set(id.origin.id);
+        let Some(answered) = self.pending_submits.get(&id) else { return };
+        let mut others = replica_set.iter().filter(|keeper| keeper.id != self.me.id);
         let keeps = |id: NodeId| answered.contains(&id) && self.greetings.has_heard(id);
         if others.all(|keeper| keeps(keeper.id)) {
             let copies = self.held(id);
-            self.promises.remove(&id);
+            self.pending_submits.remove(&id);
             self.store.change(id, |record| record.copies = copies);
             self.news.push_back(News::Kept(id));
         }

@@ -9,8 +9,8 @@ use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
 use crate::cluster::Advert;
-use crate::line::Line;
-use crate::store::Book;
+use crate::queue::Queue;
+use crate::store::OriginLog;
 use crate::task::{Outcome, State};
 use crate::tasks::{ADVERT, PORT, Tasks};
 use crate::wire::Message;
@@ -40,12 +40,13 @@ impl<P: Peer> Layer<P> for Tasks {
             Event::Kv(change) if &*change.key == ADVERT => {
                 let Scope::Own(id) = change.scope else { return false };
                 if id == self.me.id {
-                    // It may be the advert of a life before this one. If the map refuses the new one, offers come in vain.
+                    // It may be the advert of a generation before this one. If the key-value store refuses the new one,
+                    // offers come in vain.
                     _ = self.advertise(node, now);
                 } else {
                     self.read_advert(node, id);
                     // Workers of earlier versions drop an offer that comes before their seat.
-                    self.lines.values_mut().for_each(|line| line.forget(id));
+                    self.queues.values_mut().for_each(|queue| queue.forget(id));
                 }
             }
             Event::Lagged(_) => {
@@ -63,7 +64,7 @@ impl<P: Peer> Layer<P> for Tasks {
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.advance(node, now);
         self.handle_greetings();
-        self.handle_books();
+        self.handle_logs();
         self.handle_recovery();
         while let Some(id) = self.store.take_expired(now) {
             // Only the owner knows whether the task has started. A later owner checks the expiry when it adopts the task.
@@ -72,14 +73,14 @@ impl<P: Peer> Layer<P> for Tasks {
             }
         }
         self.store.forget(now);
-        self.crew.forget_silent(now);
+        self.local_workers.forget_silent(now);
         self.handle_retries();
         self.award();
         self.check_runs();
         self.probe_workers();
         self.repeat_copies();
-        let due = self.lines.iter().filter(|(_, line)| line.round().is_some_and(|at| at <= now));
-        self.stirred.extend(due.map(|(skill, _)| skill.clone()));
+        let due = self.queues.iter().filter(|(_, queue)| queue.round().is_some_and(|at| at <= now));
+        self.dirty_queues.extend(due.map(|(skill, _)| skill.clone()));
         self.flush(node);
     }
 
@@ -95,10 +96,10 @@ impl<P: Peer> Layer<P> for Tasks {
 impl Tasks {
     /// Finds the next deadline. Deadlines change only in calls that flush afterwards.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        let rounds = self.lines.values().filter_map(Line::round);
+        let rounds = self.queues.values().filter_map(Queue::round);
         let others = [
             self.store.poll_timeout(),
-            self.crew.poll_timeout(self.now),
+            self.local_workers.poll_timeout(self.now),
             self.outbox.poll_timeout(),
             self.checks.poll_timeout(),
             self.retries.poll_timeout(),
@@ -106,16 +107,16 @@ impl Tasks {
             self.recovery.deadline,
             self.greetings.poll_timeout(),
         ];
-        let books = self.store.books.values().filter_map(Book::poll_timeout);
+        let logs = self.store.logs.values().filter_map(OriginLog::poll_timeout);
         let auctions = self.auctions.values().map(|auction| auction.ends);
-        rounds.chain(books).chain(auctions).chain(others.into_iter().flatten()).min()
+        rounds.chain(logs).chain(auctions).chain(others.into_iter().flatten()).min()
     }
 
     fn handle_message(&mut self, direct: &Direct) {
         let from = direct.from;
         self.hear(from.id);
         match Message::decode(self.now, &direct.data) {
-            Some(Message::Offer { skill, waits }) => self.crew.offered(from.id, &skill, waits),
+            Some(Message::Offer { skill, waits }) => self.local_workers.offered(from.id, &skill, waits),
             Some(Message::Take { skill, slots }) if self.wants_best(&skill) => self.bid(from, &skill, slots),
             Some(Message::Take { skill, slots }) => self.give(from, skill, slots),
             Some(Message::Give { skill, more, tasks }) => self.handle_tasks(from, &skill, more, tasks),
@@ -173,21 +174,22 @@ impl Tasks {
         if changed.is_empty() {
             return false;
         }
-        // Whether it is gone or another life of it began: it has neither offers nor tasks.
+        // Whether it is gone or another generation of it began: it has neither offers nor tasks.
         for id in changed {
-            self.crew.forget(id);
+            self.local_workers.forget(id);
             self.outbox.forget(id);
             self.greetings.forget(id);
             self.recovery.forget(id);
             self.unreachable.remove(&id);
-            self.lines.values_mut().for_each(|line| line.forget(id));
+            self.queues.values_mut().for_each(|queue| queue.forget(id));
             // The key may be older than the member's arrival, as in a restored store. No event reports it then.
             self.read_advert(node, id);
             self.lose_runs(id);
         }
-        // The same holds for the advert of this member's last life. If the store refuses the change, offers come in vain.
+        // The same holds for the advert of this member's last generation. If the store refuses the change, offers come
+        // in vain.
         _ = self.advertise(node, self.now);
-        self.rehome(&left);
+        self.rebalance(&left);
         back.into_iter().for_each(|id| self.welcome(id));
         true
     }
@@ -201,11 +203,11 @@ impl Tasks {
         }
         self.me = node.identity();
         self.cluster.up(self.me);
-        // The tasks that run here go on, and `rehome` reports them under the new generation.
+        // The tasks that run here go on, and `rebalance` reports them under the new generation.
         for id in self.store.running_at(self.me.id).filter(|id| self.is_running(*id)).collect::<Vec<_>>() {
             self.store.change(id, |record| record.state = State::Running(self.me));
         }
-        self.rehome(&BTreeSet::new());
+        self.rebalance(&BTreeSet::new());
         true
     }
 
@@ -231,7 +233,7 @@ impl Tasks {
 
     fn read_advert<P: Peer>(&mut self, node: &Node<P>, id: NodeId) {
         let stored = || node.kv().get(Scope::Own(id), ADVERT).and_then(|entry| Advert::decode(entry.value));
-        let advert = if id == self.me.id { self.crew.advert() } else { stored() };
+        let advert = if id == self.me.id { self.local_workers.advert() } else { stored() };
         self.cluster.advertise(id, advert);
     }
 }
@@ -270,7 +272,7 @@ mod tests {
         let (mut node, mut tasks) = start();
         let task = Task::new("ocr".parse().unwrap(), &[0; 500]);
         for number in 0..1000 {
-            // Each copy names another life of a member.
+            // Each copy names another generation of a member.
             let origin = Identity::new(member(2).id, number);
             let copies = Message::Copies(vec![(TaskId { origin, number }, Record::new(task.clone(), NOW))]);
             receive(&mut node, &mut tasks, member(2), &copies.encode(NOW));
@@ -278,7 +280,7 @@ mod tests {
         assert!(tasks.bytes() <= 20_000 && tasks.counters().refused > 900, "{:?}", tasks.counters());
         let refused = tasks.submit(&mut node, NOW, task);
         assert_eq!(refused, Err(crate::news::SubmitError::Full { max: 20_000 }));
-        assert!(tasks.store.books.len() < 50, "{} books", tasks.store.books.len());
+        assert!(tasks.store.logs.len() < 50, "{} logs", tasks.store.logs.len());
     }
 
     #[test]

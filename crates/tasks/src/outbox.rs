@@ -197,5 +197,5 @@ impl Outbox {
 
 /// Copies of new tasks are sent once more if they are not acknowledged after this time, because somebody waits for that.
 const OVERDUE: Duration = Duration::from_millis(250);
-/// How long a message waits if the node has too many under way.
+/// How long a message waits if the node has too many in flight.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);

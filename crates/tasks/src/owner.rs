@@ -7,9 +7,9 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use crate::evidence::Lesson;
-use crate::line::Line;
 use crate::news::News;
 use crate::outbox::Sent;
+use crate::queue::Queue;
 use crate::task::{Outcome, Permit, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Given, Message, Report, What};
@@ -29,7 +29,7 @@ pub(crate) enum NotGiven {
 }
 
 impl Tasks {
-    /// Puts a task into its line.
+    /// Puts a task into its queue.
     pub(crate) fn wait(&mut self, id: TaskId) {
         if self.begin_waiting(id) {
             self.enqueue(id);
@@ -69,19 +69,19 @@ impl Tasks {
         self.retries.remove(id);
         let Some(record) = self.store.get(id) else { return };
         let skill = record.task.skill.clone();
-        self.lines.entry(skill.clone()).or_default().push(id, record);
-        self.crew.offered(self.me.id, &skill, true);
-        self.stirred.insert(skill);
+        self.queues.entry(skill.clone()).or_default().push(id, record);
+        self.local_workers.offered(self.me.id, &skill, true);
+        self.dirty_queues.insert(skill);
     }
 
-    /// Takes a task out of its line.
+    /// Takes a task out of its queue.
     pub(crate) fn unline(&mut self, id: TaskId) {
         self.retries.remove(id);
         let Some(record) = self.store.get(id) else { return };
-        if let Some(line) = self.lines.get_mut(&record.task.skill) {
-            line.remove(id, record);
-            if line.len() == 0 {
-                self.stirred.insert(record.task.skill.clone());
+        if let Some(queue) = self.queues.get_mut(&record.task.skill) {
+            queue.remove(id, record);
+            if queue.len() == 0 {
+                self.dirty_queues.insert(record.task.skill.clone());
             }
         }
     }
@@ -98,7 +98,7 @@ impl Tasks {
                 let record = self.store.get(id).filter(|record| !has_asked || !record.lacks_permit());
                 record.is_some_and(|record| is_alone || record.avoid != Some(worker.id))
             };
-            let id = self.lines.get(skill)?.next(may)?;
+            let id = self.queues.get(skill)?.next(may)?;
             self.unline(id);
             if !self.ask_for_permit(id) {
                 break id;
@@ -137,7 +137,7 @@ impl Tasks {
             self.enqueue(id);
             // Workers that found nothing meanwhile have to hear of it again.
             let skill = self.store.get(id).map(|record| &record.task.skill);
-            skill.and_then(|skill| self.lines.get_mut(skill)).map(Line::take_offered);
+            skill.and_then(|skill| self.queues.get_mut(skill)).map(Queue::take_offered);
         } else {
             let reason = b"another member may have started it"[..].into();
             self.finish(id, Outcome::Lost, self.me.id, reason);
@@ -154,10 +154,10 @@ impl Tasks {
             len += given.task.payload.len() + 60;
             tasks.push(given);
         }
-        let more = !tasks.is_empty() && self.lines.get(&skill).is_some_and(|line| line.len() > 0);
-        if let Some(line) = self.lines.get_mut(&skill) {
+        let more = !tasks.is_empty() && self.queues.get(&skill).is_some_and(|queue| queue.len() > 0);
+        if let Some(queue) = self.queues.get_mut(&skill) {
             // A worker that may have none of the waiting tasks is not asked again soon.
-            if more || tasks.is_empty() { _ = line.offer(worker.id, self.now) } else { line.forget(worker.id) }
+            if more || tasks.is_empty() { _ = queue.offer(worker.id, self.now) } else { queue.forget(worker.id) }
         }
         let sent = Sent::Give(skill.clone(), tasks.iter().map(|given| (given.id, given.start)).collect());
         self.say(worker.id, &Message::Give { skill, more, tasks }, sent);
@@ -165,22 +165,22 @@ impl Tasks {
 
     /// Tells workers about waiting tasks, or that there are none any more.
     pub(crate) fn offer(&mut self, skill: &Skill) {
-        let Some(line) = self.lines.get_mut(skill) else { return };
-        let count = line.take_due(self.now);
-        if line.len() == 0 {
-            let offered = line.take_offered();
-            self.lines.remove(skill);
-            self.crew.offered(self.me.id, skill, false);
+        let Some(queue) = self.queues.get_mut(skill) else { return };
+        let count = queue.take_due(self.now);
+        if queue.len() == 0 {
+            let offered = queue.take_offered();
+            self.queues.remove(skill);
+            self.local_workers.offered(self.me.id, skill, false);
             for worker in offered.into_keys() {
                 self.say(worker, &Message::Offer { skill: skill.clone(), waits: false }, Sent::Note);
             }
             return;
         }
         if count > 0 && !self.rests(self.me.id) {
-            self.crew.offered(self.me.id, skill, true);
+            self.local_workers.offered(self.me.id, skill, true);
         }
         for worker in self.choose(skill, count) {
-            let is_new = self.lines.get_mut(skill).is_some_and(|line| line.offer(worker, self.now));
+            let is_new = self.queues.get_mut(skill).is_some_and(|queue| queue.offer(worker, self.now));
             if is_new {
                 self.say(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill.clone()));
             }
@@ -198,7 +198,7 @@ impl Tasks {
         for step in 0..len.min(count * 2) {
             let at = if is_small { (first + step) % len } else { self.draw(len) };
             let worker = self.cluster.able(skill)[at];
-            let is_offered = self.lines.get(skill).is_some_and(|line| line.is_offered(worker));
+            let is_offered = self.queues.get(skill).is_some_and(|queue| queue.is_offered(worker));
             if worker != self.me.id && !is_offered && !self.rests(worker) && !chosen.contains(&worker) {
                 chosen.push(worker);
             }
@@ -361,7 +361,7 @@ impl Tasks {
             What::Gone if is_current => self.lose(id, worker.id),
             What::Declined => {
                 self.not_given(worker.id, id, start, NotGiven::Unseen);
-                self.lines.entry(skill).and_modify(|line| line.forget(worker.id));
+                self.queues.entry(skill).and_modify(|queue| queue.forget(worker.id));
             }
             What::Cancel if outcome.is_none() => self.finish(id, Outcome::Cancelled, worker.id, [][..].into()),
             What::Gone | What::Cancel => (),

@@ -73,8 +73,8 @@ impl Tasks {
     /// The other keepers of a restored task that have not answered yet.
     pub(crate) fn unanswered(&mut self, id: TaskId) -> Vec<NodeId> {
         let Some(restored) = self.recovery.tasks.get(&id) else { return Vec::new() };
-        let home = self.cluster.home(id.origin.id);
-        let keepers = home.iter().map(|keeper| keeper.id);
+        let replica_set = self.cluster.replica_set(id.origin.id);
+        let keepers = replica_set.iter().map(|keeper| keeper.id);
         keepers.filter(|keeper| *keeper != self.me.id && !restored.answered.contains(keeper)).collect()
     }
 
@@ -125,7 +125,7 @@ impl Tasks {
         }
         let Some(restored) = self.recovery.tasks.get_mut(&id) else { return };
         restored.answered.insert(from);
-        if self.cluster.home(id.origin.id).first().is_some_and(|owner| owner.id == from) {
+        if self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == from) {
             self.recovery.end(id);
         } else {
             self.review(id);

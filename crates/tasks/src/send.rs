@@ -49,7 +49,7 @@ impl Tasks {
         self.outbox.retry = self.outbox.retry.filter(|at| *at > self.now);
         loop {
             self.ask();
-            while let Some(skill) = self.stirred.pop_first() {
+            while let Some(skill) = self.dirty_queues.pop_first() {
                 self.offer(&skill);
             }
             self.ask();
@@ -88,7 +88,7 @@ impl Tasks {
     fn queue_reports(&mut self) {
         let mut messages: BTreeMap<NodeId, Vec<(ReportKey, u64)>> = BTreeMap::new();
         for (key, number, is_detour) in self.outbox.take_due(self.now) {
-            let owner = self.cluster.home(key.0.origin.id).first().map_or(self.me.id, |owner| owner.id);
+            let owner = self.cluster.replica_set(key.0.origin.id).first().map_or(self.me.id, |owner| owner.id);
             if owner == self.me.id {
                 let report = self.outbox.get_report(key).cloned();
                 self.outbox.reported(key, number);
@@ -138,7 +138,7 @@ impl Tasks {
     /// Queues copies of new tasks again that somebody waits for.
     pub(crate) fn repeat_copies(&mut self) {
         while let Some((to, ids)) = self.outbox.take_overdue(self.now) {
-            let promised = ids.into_iter().filter(|id| self.promises.contains_key(id));
+            let promised = ids.into_iter().filter(|id| self.pending_submits.contains_key(id));
             self.outbox.copy(to, promised);
         }
     }
@@ -224,11 +224,11 @@ impl Tasks {
     fn undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
         match sent {
             Sent::Offer(skill) if !matches!(failure, Failure::Unsent | Failure::Gone) => {
-                self.lines.entry(skill).and_modify(|line| line.forget(to));
+                self.queues.entry(skill).and_modify(|queue| queue.forget(to));
             }
-            Sent::Take => self.crew.forget(to),
+            Sent::Take => self.local_workers.forget(to),
             Sent::Give(skill, tasks) => {
-                self.lines.entry(skill).and_modify(|line| line.forget(to));
+                self.queues.entry(skill).and_modify(|queue| queue.forget(to));
                 for (id, start) in tasks {
                     match failure {
                         Failure::TooLarge => {
@@ -242,7 +242,7 @@ impl Tasks {
             }
             Sent::Copies(ids) if matches!(failure, Failure::Silent | Failure::Refused) => {
                 for id in ids {
-                    if self.cluster.home(id.origin.id).iter().any(|keeper| keeper.id == to) {
+                    if self.cluster.replica_set(id.origin.id).iter().any(|keeper| keeper.id == to) {
                         self.outbox.copy(to, [id]);
                     }
                 }

@@ -1,4 +1,4 @@
-//! The records that a member keeps, in one book for each life of an origin.
+//! The records that a member keeps, in one log for each generation of an origin.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -28,22 +28,22 @@ pub(crate) enum Role {
     Owner,
 }
 
-/// The tasks from one life of an origin.
+/// The tasks from one generation of an origin.
 #[derive(Debug)]
-pub(crate) struct Book {
+pub(crate) struct OriginLog {
     pub(crate) role: Role,
     pub(crate) records: BTreeMap<u64, Record>,
     /// Number of records of tasks that have not ended.
     pub(crate) open: usize,
     /// Members that were sent all records.
     pub(crate) told: Vec<Identity>,
-    /// When this member drops the book, because others keep it now.
+    /// When this member drops the log, because others keep it now.
     pub(crate) drop_at: Option<Instant>,
     /// Numbers of the tasks that the application has fetched. They outlast the next drop.
     pub(crate) fetched: BTreeSet<u64>,
 }
 
-impl Book {
+impl OriginLog {
     pub(crate) fn new(role: Role, told: Vec<Identity>, drop_at: Option<Instant>) -> Self {
         Self { role, records: BTreeMap::new(), open: 0, told, drop_at, fetched: BTreeSet::new() }
     }
@@ -56,7 +56,7 @@ impl Book {
 
 #[derive(Debug)]
 pub(crate) struct Store {
-    pub(crate) books: BTreeMap<Identity, Book>,
+    pub(crate) logs: BTreeMap<Identity, OriginLog>,
     bytes: usize,
     max_bytes: usize,
     /// Tasks at their workers.
@@ -72,7 +72,7 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(max_bytes: usize) -> Self {
         Self {
-            books: BTreeMap::new(),
+            logs: BTreeMap::new(),
             bytes: 0,
             max_bytes,
             running: BTreeSet::new(),
@@ -83,42 +83,42 @@ impl Store {
     }
 
     pub(crate) fn get(&self, id: TaskId) -> Option<&Record> {
-        self.books.get(&id.origin)?.records.get(&id.number)
+        self.logs.get(&id.origin)?.records.get(&id.number)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskId, &Record)> {
-        self.books.iter().flat_map(|(origin, book)| {
-            book.records.iter().map(|(number, record)| (TaskId { origin: *origin, number: *number }, record))
+        self.logs.iter().flat_map(|(origin, log)| {
+            log.records.iter().map(|(number, record)| (TaskId { origin: *origin, number: *number }, record))
         })
     }
 
     /// Whether this member decides about the task.
     pub(crate) fn owns(&self, origin: Identity) -> bool {
-        self.books.get(&origin).is_some_and(|book| book.role == Role::Owner)
+        self.logs.get(&origin).is_some_and(|log| log.role == Role::Owner)
     }
 
-    /// Number of unfinished tasks from all lives of an origin.
+    /// Number of unfinished tasks from all generations of an origin.
     pub(crate) fn open(&self, origin: NodeId) -> usize {
         let lives = Identity::new(origin, 0)..=Identity::new(origin, u64::MAX);
-        self.books.range(lives).map(|(_, book)| book.open).sum()
+        self.logs.range(lives).map(|(_, log)| log.open).sum()
     }
 
-    /// Adds a record to an existing book. Returns false if there is no room for it, even without old results.
+    /// Adds a record to an existing log. Returns false if there is no room for it, even without old results.
     pub(crate) fn insert(&mut self, id: TaskId, record: Record) -> bool {
         let size = record.size();
         while self.bytes + size > self.max_bytes {
             let Some((_, oldest)) = self.endings.first().copied() else { return false };
             self.remove(oldest);
         }
-        let Some(book) = self.books.get_mut(&id.origin) else { return false };
-        book.records.insert(id.number, record);
+        let Some(log) = self.logs.get_mut(&id.origin) else { return false };
+        log.records.insert(id.number, record);
         self.index(id, true);
         true
     }
 
     pub(crate) fn remove(&mut self, id: TaskId) -> Option<Record> {
         self.index(id, false);
-        self.books.get_mut(&id.origin)?.records.remove(&id.number)
+        self.logs.get_mut(&id.origin)?.records.remove(&id.number)
     }
 
     /// Changes a record. All changes go through here, because the indexes depend on its state.
@@ -133,15 +133,15 @@ impl Store {
 
     /// A record, to change fields that are neither saved nor indexed.
     pub(crate) fn local_mut(&mut self, id: TaskId) -> Option<&mut Record> {
-        self.books.get_mut(&id.origin)?.records.get_mut(&id.number)
+        self.logs.get_mut(&id.origin)?.records.get_mut(&id.number)
     }
 
     /// Adds a record to the indexes, or removes it.
     fn index(&mut self, id: TaskId, is_new: bool) {
-        let Some(book) = self.books.get_mut(&id.origin) else { return };
-        let Some(record) = book.records.get(&id.number) else { return };
+        let Some(log) = self.logs.get_mut(&id.origin) else { return };
+        let Some(record) = log.records.get(&id.number) else { return };
         let (size, is_open) = (record.size(), usize::from(!record.has_ended()));
-        book.open = if is_new { book.open + is_open } else { book.open - is_open };
+        log.open = if is_new { log.open + is_open } else { log.open - is_open };
         let (index, at) = match &record.state {
             State::Waiting => (&mut self.expiries, record.expiry),
             State::Running(worker) => {
@@ -161,16 +161,16 @@ impl Store {
         self.unsaved.iter_mut().for_each(|unsaved| _ = unsaved.insert(id));
     }
 
-    /// Removes a book. Tasks that were fetched since the last drop stay until `next`.
-    pub(crate) fn drop_book(&mut self, origin: Identity, next: Instant) {
-        let Some(book) = self.books.get_mut(&origin) else { return };
-        let fetched = core::mem::take(&mut book.fetched);
-        let numbers: Vec<u64> = book.records.keys().copied().filter(|number| !fetched.contains(number)).collect();
-        let is_emptied = numbers.len() == book.records.len();
-        book.drop_at = Some(next);
+    /// Removes a log. Tasks that were fetched since the last drop stay until `next`.
+    pub(crate) fn drop_log(&mut self, origin: Identity, next: Instant) {
+        let Some(log) = self.logs.get_mut(&origin) else { return };
+        let fetched = core::mem::take(&mut log.fetched);
+        let numbers: Vec<u64> = log.records.keys().copied().filter(|number| !fetched.contains(number)).collect();
+        let is_emptied = numbers.len() == log.records.len();
+        log.drop_at = Some(next);
         numbers.into_iter().for_each(|number| _ = self.remove(TaskId { origin, number }));
         if is_emptied {
-            self.books.remove(&origin);
+            self.logs.remove(&origin);
         }
     }
 
@@ -216,7 +216,7 @@ mod tests {
     fn store(max_bytes: usize) -> (Store, impl Fn(u64) -> TaskId) {
         let origin = Identity::new(NodeId::from_name("a"), 1);
         let mut store = Store::new(max_bytes);
-        store.books.insert(origin, Book::new(Role::Owner, Vec::new(), None));
+        store.logs.insert(origin, OriginLog::new(Role::Owner, Vec::new(), None));
         (store, move |number| TaskId { origin, number })
     }
 

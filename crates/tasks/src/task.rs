@@ -19,7 +19,7 @@ pub(crate) const MAX_PROGRESS: usize = 200;
 /// Memory that a record takes beside its payload and result, roughly.
 const OVERHEAD: usize = 400;
 
-/// Id of a task: the life of the member where it was submitted, and a number.
+/// Id of a task: the generation of the member where it was submitted, and a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TaskId {
     /// The member where the task was submitted.

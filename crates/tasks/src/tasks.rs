@@ -15,12 +15,12 @@ use crate::checks::Checks;
 use crate::cluster::{Advert, Cluster};
 use crate::config::TasksConfig;
 use crate::counters::Counters;
-use crate::crew::Crew;
 use crate::evidence::Evidence;
 use crate::greeting::Greetings;
-use crate::line::Line;
+use crate::local_workers::LocalWorkers;
 use crate::news::{News, SubmitError, Why};
 use crate::outbox::Outbox;
+use crate::queue::Queue;
 use crate::recovery::Recovery;
 use crate::retries::Retries;
 use crate::store::Store;
@@ -41,16 +41,16 @@ pub struct Tasks {
     pub(crate) cluster: Cluster,
     pub(crate) store: Store,
     /// Submissions that not all keepers have answered yet, and the members that have.
-    pub(crate) promises: BTreeMap<TaskId, BTreeSet<NodeId>>,
+    pub(crate) pending_submits: BTreeMap<TaskId, BTreeSet<NodeId>>,
     /// Waiting tasks that this member owns.
-    pub(crate) lines: BTreeMap<Skill, Line>,
-    /// Skills whose line has changed.
-    pub(crate) stirred: BTreeSet<Skill>,
+    pub(crate) queues: BTreeMap<Skill, Queue>,
+    /// Skills whose queue has changed.
+    pub(crate) dirty_queues: BTreeSet<Skill>,
     pub(crate) auctions: BTreeMap<Skill, Auction>,
     pub(crate) evidence: BTreeMap<NodeId, Evidence>,
     pub(crate) checks: Checks,
     pub(crate) retries: Retries,
-    pub(crate) crew: Crew,
+    pub(crate) local_workers: LocalWorkers,
     pub(crate) outbox: Outbox,
     pub(crate) greetings: Greetings,
     pub(crate) recovery: Recovery,
@@ -81,14 +81,14 @@ impl Tasks {
             now: Instant::ZERO,
             cluster: Cluster::new(me.id),
             store: Store::new(config.max_bytes),
-            promises: BTreeMap::new(),
-            lines: BTreeMap::new(),
-            stirred: BTreeSet::new(),
+            pending_submits: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            dirty_queues: BTreeSet::new(),
             auctions: BTreeMap::new(),
             evidence: BTreeMap::new(),
             checks: Checks::default(),
             retries: Retries::default(),
-            crew: Crew::default(),
+            local_workers: LocalWorkers::default(),
             outbox: Outbox::default(),
             greetings: Greetings::default(),
             recovery: Recovery::default(),
@@ -121,9 +121,10 @@ impl Tasks {
         }
         self.act(node, now, |tasks| {
             let id = TaskId { origin: tasks.me, number: tasks.last + 1 };
-            tasks.open_own_book();
-            let (mut record, home) = (Record::new(task, now), tasks.cluster.home(tasks.me.id));
-            home.iter()
+            tasks.open_own_log();
+            let (mut record, replica_set) = (Record::new(task, now), tasks.cluster.replica_set(tasks.me.id));
+            replica_set
+                .iter()
                 .filter(|keeper| keeper.id != tasks.me.id)
                 .for_each(|keeper| record.note_missing(keeper.id, now, false));
             if !tasks.store.insert(id, record) {
@@ -131,10 +132,10 @@ impl Tasks {
             }
             tasks.last += 1;
             tasks.counters.submitted += 1;
-            tasks.promises.insert(id, BTreeSet::new());
+            tasks.pending_submits.insert(id, BTreeSet::new());
             tasks.wait(id);
             tasks.share(id);
-            tasks.check_promise(id);
+            tasks.check_pending_submit(id);
             Ok(id)
         })
     }
@@ -171,7 +172,7 @@ impl Tasks {
         skills: &[Skill],
         slots: u16,
     ) -> Result<u64, KvError> {
-        let seat = self.crew.add_seat(skills.into(), slots);
+        let seat = self.local_workers.add_seat(skills.into(), slots);
         self.open_seat(node, now, skills, seat)
     }
 
@@ -181,13 +182,13 @@ impl Tasks {
     /// # Errors
     /// If the advert cannot be written: see [`KvError`].
     pub fn reserve<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
-        let seat = self.crew.reserve(skills.into());
+        let seat = self.local_workers.reserve(skills.into());
         self.open_seat(node, now, skills, seat)
     }
 
     /// Notes that the work on a reserved task may have begun.
     pub fn accept(&mut self, id: TaskId) {
-        self.crew.accept(id);
+        self.local_workers.accept(id);
     }
 
     /// Maximum length of an input or a result, in bytes.
@@ -204,9 +205,9 @@ impl Tasks {
     ) -> Result<u64, KvError> {
         let advertised = self.advertise(node, now);
         if advertised.is_err() {
-            self.crew.seats.remove(&seat);
+            self.local_workers.seats.remove(&seat);
         }
-        self.act(node, now, |tasks| tasks.stirred.extend(skills.iter().cloned()));
+        self.act(node, now, |tasks| tasks.dirty_queues.extend(skills.iter().cloned()));
         advertised.map(|()| seat)
     }
 
@@ -226,14 +227,14 @@ impl Tasks {
         seat: u64,
         slots: u16,
     ) -> Result<(), KvError> {
-        self.crew.seats.entry(seat).and_modify(|seat| seat.slots = slots);
+        self.local_workers.seats.entry(seat).and_modify(|seat| seat.slots = slots);
         self.act(node, now, |_| ());
         self.advertise(node, now)
     }
 
     /// The numbers of the seats.
     pub fn seats(&self) -> impl Iterator<Item = u64> {
-        self.crew.seats.keys().copied()
+        self.local_workers.seats.keys().copied()
     }
 
     /// Removes a seat. The tasks that it runs are lost with it, and start elsewhere if they may.
@@ -258,7 +259,7 @@ impl Tasks {
 
     /// Whether a task runs at this member.
     pub fn is_running(&self, id: TaskId) -> bool {
-        self.crew.running.contains_key(&id)
+        self.local_workers.running.contains_key(&id)
     }
 
     /// Tells the owner something about the progress of a run: up to 200 bytes.
@@ -274,18 +275,19 @@ impl Tasks {
     /// leave once [`Tasks::is_settled`] returns true.
     pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.act(node, now, |tasks| {
-            tasks.crew.seats.values_mut().for_each(|seat| seat.slots = 0);
+            tasks.local_workers.seats.values_mut().for_each(|seat| seat.slots = 0);
             tasks.cluster.leaves = true;
-            tasks.cluster.forget_homes();
-            tasks.rehome(&BTreeSet::new());
+            tasks.cluster.clear_replica_cache();
+            tasks.rebalance(&BTreeSet::new());
         });
-        // Without an advert there are no more offers. The map may be full of other keys, which harms nobody here.
+        // Without an advert there are no more offers. The key-value store may be full of other keys, which harms nobody
+        // here.
         _ = self.advertise(node, now);
     }
 
     /// Whether no task runs here, and other members know everything that they should.
     pub fn is_settled(&self) -> bool {
-        self.crew.running.is_empty() && self.outbox.is_empty()
+        self.local_workers.running.is_empty() && self.outbox.is_empty()
     }
 
     /// The next news for the application.
@@ -323,13 +325,13 @@ impl Tasks {
         let (_, generation, number) = (parts.next()?, parts.next()?.parse().ok()?, parts.next()?);
         let number = number.strip_prefix('t')?.parse().ok()?;
         let members = node.members().iter().map(|member| Identity::new(member.id, generation));
-        let origins = self.store.books.keys().copied().chain(members);
+        let origins = self.store.logs.keys().copied().chain(members);
         origins.map(|origin| TaskId { origin, number }).find(|id| id.to_string() == text)
     }
 
     /// The members that keep the tasks from an origin. The first of them is the owner.
     pub fn keepers(&mut self, origin: NodeId) -> Arc<[Identity]> {
-        self.cluster.home(origin)
+        self.cluster.replica_set(origin)
     }
 
     /// The live workers, their adverts, and the experience of this member with them.
@@ -349,7 +351,7 @@ impl Tasks {
             workers if workers == resting => Why::Resting { workers },
             workers => Why::Busy { workers },
         };
-        let owner = self.cluster.home(id.origin.id).first().map_or(self.me.id, |owner| owner.id);
+        let owner = self.cluster.replica_set(id.origin.id).first().map_or(self.me.id, |owner| owner.id);
         if owner != self.me.id {
             return Some(Why::Elsewhere(owner));
         }
@@ -365,12 +367,12 @@ impl Tasks {
 
     /// Number of tasks that wait here for a worker.
     pub fn waiting(&self) -> usize {
-        self.lines.values().map(Line::len).sum()
+        self.queues.values().map(Queue::len).sum()
     }
 
     /// Number of tasks that run here.
     pub fn running(&self) -> usize {
-        self.crew.running.len()
+        self.local_workers.running.len()
     }
 
     /// Counters since the start.
@@ -380,7 +382,7 @@ impl Tasks {
 
     /// Writes the advert, if it has changed.
     pub(crate) fn advertise<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), KvError> {
-        let advert = self.crew.advert();
+        let advert = self.local_workers.advert();
         let (scope, text) = (Scope::Own(self.me.id), advert.as_ref().map(Advert::encode));
         let before = node.kv().get(scope, ADVERT).map(|entry| entry.value.to_vec());
         if before.as_deref() != text.as_ref().map(|text| text.as_bytes()) {

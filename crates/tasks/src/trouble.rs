@@ -54,14 +54,14 @@ impl Tasks {
         let workers = workers.map(|(worker, since)| Trouble::UnreachableWorker { worker: *worker, since: *since });
         let wanted = promised(node, |status| status != Status::Left);
         let mut short = Vec::new();
-        for book in self.store.books.values().filter(|book| book.role != Role::Keeper && book.open > 0) {
-            let too_few = (book.told.len() < wanted).then_some(self.keepers_changed.1);
+        for log in self.store.logs.values().filter(|log| log.role != Role::Keeper && log.open > 0) {
+            let too_few = (log.told.len() < wanted).then_some(self.keepers_changed.1);
             let counts = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
             let short_since = |record: &Record| {
                 let missing = record.missing.iter().filter(counts).map(|missing| Some(missing.since));
                 missing.chain(too_few).min().map(|since| since.unwrap_or(record.submitted).max(record.submitted))
             };
-            short.extend(book.records.values().filter(|record| !record.has_ended()).filter_map(short_since));
+            short.extend(log.records.values().filter(|record| !record.has_ended()).filter_map(short_since));
         }
         let copies = short.iter().min().map(|since| Trouble::TooFewCopies { tasks: short.len(), since: *since });
         workers.chain(copies).collect()

@@ -49,7 +49,7 @@ pub(super) struct Renewal {
 pub(super) struct Claims {
     me: Identity,
     started: Instant,
-    /// The life under which the registry knows this member, and what is added to the numbers of its claims there.
+    /// The generation under which the registry knows this member, and what is added to the numbers of its claims there.
     session: Option<(u64, u64)>,
     last: u64,
     open: BTreeMap<u64, Open>,
@@ -57,7 +57,7 @@ pub(super) struct Claims {
     unasked: VecDeque<(u64, Ticket, String)>,
     /// Claims to give up, by the time from which on that is allowed and their number in the registry.
     releases: BTreeMap<(Instant, u64), Name>,
-    /// Number of renewals under way.
+    /// Number of renewals in flight.
     asking: usize,
     renew_at: Instant,
     /// Time for which the node's clock stood still. The lease's clock is ahead of it by this much.
@@ -94,10 +94,10 @@ impl Claims {
         self.session.is_none() && !self.unasked.is_empty()
     }
 
-    /// Takes over the session of an earlier life, from locks that contain all of that life's commands.
+    /// Takes over the session of an earlier generation, from locks that contain all of that generation's commands.
     ///
-    /// A command under a new life would end the old claims at once, while their holders may still be stopping. So this
-    /// life goes on under the old one, and releases the old locks when their lease is over.
+    /// A command under a new generation would end the old claims at once, while their holders may still be stopping. So
+    /// this generation goes on under the old one, and releases the old locks when their lease is over.
     pub(super) fn inherit(&mut self, locks: &Locks) {
         let (mut life, mut offset) = (self.me.generation.max(locks.life(self.me.id).unwrap_or(0)), 0);
         for (name, lock) in locks.iter() {
@@ -115,7 +115,7 @@ impl Claims {
         self.session.map(|(life, offset)| ClaimId { member: self.me.id, life, number: number.wrapping_add(offset) })
     }
 
-    /// The number of a claim in the registry, if this life has made it.
+    /// The number of a claim in the registry, if this generation has made it.
     fn number(&self, id: &ClaimId) -> Option<u64> {
         Some(id.number.wrapping_sub(self.session?.1)).filter(|number| self.id(*number) == Some(*id))
     }
@@ -187,7 +187,7 @@ impl Claims {
         is_asked
     }
 
-    /// When to renew the lease next. A command under way renews it too.
+    /// When to renew the lease next. A command in flight renews it too.
     fn renewal(&self) -> Option<Instant> {
         (self.asking == 0 && self.open.values().any(|open| open.held != Held::Ended)).then_some(self.renew_at)
     }

@@ -29,7 +29,7 @@ const REMINDER: Duration = Duration::from_secs(1);
 pub struct Client {
     committee: Committee<Registry>,
     claims: Claims,
-    /// The commands under way, by the committee's tickets.
+    /// The commands in flight, by the committee's tickets.
     asked: BTreeMap<Ticket, Purpose>,
     /// Calls of [`Self::set_members`] that wait for a committee.
     foundings: VecDeque<(Ticket, Vec<NodeId>, Faults)>,
@@ -52,7 +52,7 @@ pub struct Client {
 enum Purpose {
     Caller(Ticket),
     Lease(Renewal),
-    /// A read before the first claim. After it, the state contains all commands of this member's earlier lives.
+    /// A read before the first claim. After it, the state contains all commands of this member's earlier generations.
     Session,
 }
 

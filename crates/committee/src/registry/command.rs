@@ -21,9 +21,9 @@ pub enum Command {
     },
     /// Claims a lock or a role, and waits for it in order.
     Claim {
-        /// As in [`Self::Renew`]. The claims of earlier lives end.
+        /// As in [`Self::Renew`]. The claims of earlier generations end.
         life: u64,
-        /// Number of the claim among those of this life.
+        /// Number of the claim among those of this generation.
         number: u64,
         /// The lock or role.
         name: Name,

@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct Health {
     /// When the log was found damaged, and where.
     pub(super) damage: Option<(Instant, usize)>,
-    /// When the disk first refused the write that is under way.
+    /// When the disk first refused the write that is in flight.
     pub(super) refused: Option<Instant>,
     voteless: Option<Instant>,
     liars: BTreeMap<NodeId, Instant>,

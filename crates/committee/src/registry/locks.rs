@@ -39,9 +39,9 @@ pub struct Name {
 pub struct ClaimId {
     /// The member that made the claim.
     pub member: NodeId,
-    /// The life of its program.
+    /// The generation of its program.
     pub life: u64,
-    /// Number of the claim among those of this life.
+    /// Number of the claim among those of this generation.
     pub number: u64,
 }
 
@@ -109,7 +109,7 @@ impl Locks {
         self.locks.get(name)
     }
 
-    /// The life under which a member has its session.
+    /// The generation under which a member has its session.
     pub(super) fn life(&self, member: NodeId) -> Option<u64> {
         self.sessions.get(&member).map(|session| session.life)
     }
@@ -168,7 +168,7 @@ impl Locks {
         Reply::Done(0)
     }
 
-    /// Notes that a member lives. The claims of its earlier lives end.
+    /// Notes that a member lives. The claims of its earlier generations end.
     pub(super) fn renew(
         &mut self,
         clock: u64,

@@ -143,7 +143,7 @@ impl<L: Layer<u64>> Host<L> {
         handled.map_err(|what| format!("n{number} {what}"))
     }
 
-    /// Handles a packet at the end of its way. A partition also stops packets that are already under way.
+    /// Handles a packet at the end of its way. A partition also stops packets that are already in flight.
     fn reach(&mut self, stage: &mut Stage, from: usize, lane: Lane, packet: Vec<u8>) -> Result<(), String> {
         let (to, connects) = (self.number, stage.network.connects(from, self.number));
         if lane == Lane::Stream && !(connects && self.process.is_some()) {
@@ -394,7 +394,7 @@ impl<L: Layer<u64>> Host<L> {
         Ok(())
     }
 
-    /// Compares the whole member table with the reported events, and reports the contents of the map.
+    /// Compares the whole member table with the reported events, and reports the contents of the key-value store.
     pub(super) fn audit(&mut self, stage: &mut Stage) -> Result<(), String> {
         let number = self.number;
         let Some(process) = self.process.as_mut().filter(|process| !process.leaving) else { return Ok(()) };

@@ -183,7 +183,7 @@ impl World<'_> {
         self.hosts[node].drain(&mut self.stage)
     }
 
-    /// The first event that writes to the map.
+    /// The first event that writes to the key-value store.
     fn first_load(&self) -> Option<&Kv> {
         self.spec.events.iter().find_map(|event| match &event.action {
             Action::Kv(load) => Some(load),

@@ -20,7 +20,7 @@ use crate::trace::Uplinks;
 #[derive(Debug)]
 pub(crate) struct Network {
     pub(crate) spec: Spec,
-    /// Cuts that a test makes. They may have one direction, and spare packets that are under way.
+    /// Cuts that a test makes. They may have one direction, and spare packets that are in flight.
     pub(crate) reaches: Option<Reaches>,
     random: Random,
     distances: Distances,

@@ -1,6 +1,6 @@
 //! `accuracy.*`: false verdicts about running nodes.
 //!
-//! A verdict is a (node, generation, incarnation) that any node holds down. It is false if the node runs under that
+//! A verdict is a (node, generation, incarnation) that any node considers down. It is false if the node runs under that
 //! generation, unless a partition, pause, lag or link fault affected the node in the last 10 s. False verdicts about
 //! nodes that such a fault has ever affected are also counted separately. A verdict that was passed while the process
 //! was down stays true, however late it spreads. A Down event is false if no fault had affected its subject by then.

@@ -175,7 +175,7 @@ impl Cluster {
         process.generations.get(process.own).copied().unwrap_or(0)
     }
 
-    /// Whether the observer's table holds the subject down, under the subject's current generation.
+    /// Whether the observer's table considers the subject down, under the subject's current generation.
     pub(crate) fn holds_down(&self, observer: usize, subject: usize) -> bool {
         let cell = self.rows[observer][subject];
         cell.status == Some(Status::Down) && usize::from(cell.generation) == self.nodes[subject].own

@@ -1,10 +1,10 @@
 //! `detect.*`: how fast nodes notice a crash.
 //!
 //! The first suspicion and the first verdict are those about a node of the last crash. Afterwards every live node must
-//! hold every crashed node down, unless it restarted after a crash, or a fault of its own affected it at the last crash
-//! or later. A partition is no excuse, since all nodes must agree again afterwards. Nodes that churn removes are not
-//! crashed nodes. A node that first started after the crash need not have heard of it, but must not hold a crashed node
-//! live.
+//! consider every crashed node down, unless it restarted after a crash, or a fault of its own affected it at the last
+//! crash or later. A partition is no excuse, since all nodes must agree again afterwards. Nodes that churn removes are
+//! not crashed nodes. A node that first started after the crash need not have heard of it, but must not hold a crashed
+//! node live.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ pub(super) struct Detect {
 
 #[derive(Clone, Debug, Default)]
 struct Observer {
-    /// Time since when it has held all crashed nodes down, or of its own stop if that came first.
+    /// Time since when it has considered all crashed nodes down, or of its own stop if that came first.
     settled: Option<Instant>,
     /// Whether it restarted after a crash.
     restarted: bool,

@@ -61,7 +61,7 @@ mod tests {
     use crate::report::Value::Real;
     use crate::trace::Observation;
 
-    /// Two nodes that are separated from 10 s to 20 s, and hold each other down from 15 s on.
+    /// Two nodes that are separated from 10 s to 20 s, and consider each other down from 15 s on.
     fn script() -> Script {
         let mut script = Script::new(2, 60);
         script.plan.partition = true;

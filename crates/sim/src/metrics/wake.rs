@@ -67,7 +67,7 @@ mod tests {
     use crate::report::Value::Real;
     use crate::trace::{Cause, Fault, Observation};
 
-    /// Three nodes that know each other. The third is suspended from 20 s to 28 s, and held down from 25 s on.
+    /// Three nodes that know each other. The third is suspended from 20 s to 28 s, and declared down from 25 s on.
     fn script() -> Script {
         let mut script = Script::new(3, 60);
         script.plan.pause = true;

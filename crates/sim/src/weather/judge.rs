@@ -148,7 +148,8 @@ impl Judge<'_> {
         let urgent = self.loads().any(|load| load.class == Class::Urgent);
         let copies = if urgent { URGENT_COPIES } else { COPIES } * (1.0 + self.newcomers());
         self.at_most(bounds, "broadcast.payloads_per_node", copies / (1.0 - physics.loss) + physics.loss);
-        // Payloads in parts are announced and requested. Writes to the map are messages of their own at the same time.
+        // Payloads in parts are announced and requested. Writes to the key-value store are messages of their own at the
+        // same time.
         let messages = self.loads().map(|load| load.times as f64).sum::<f64>();
         let control = if in_parts { 400.0 + 150.0 * pieces } else { 150.0 };
         let written = (2.0 * self.written() + WRITE * self.writes()) / messages;

@@ -184,7 +184,7 @@ fn list(nodes: &[usize]) -> String {
 
 /// Bounds the times of all parts, given the seconds in which the cluster has to be one again.
 pub(super) fn judge(spec: &Spec, report: &SeedReport, heal: f64) -> Vec<Bound> {
-    // A lock of a killed member passes on after its lease, and the work under way has to end.
+    // A lock of a killed member passes on after its lease, and the work in flight has to end.
     let work = spec.works().map(|work| work.lasts.as_secs_f64()).fold(0.0, f64::max);
     let limit = |metric| {
         if metric == PARTS[0] {

@@ -1,4 +1,4 @@
-//! Weather: randomly drawn networks, and runs judged by bounds that follow from the network itself.
+//! Random scenarios (weather): randomly drawn networks, and runs judged by bounds that follow from the network itself.
 //!
 //! [`draw`] creates the conditions for a seed, [`judge`] compares a run with the bounds of its network, and
 //! [`Examination::shrink`] removes all conditions that a finding does not need. [`draw_members`] draws whole members.

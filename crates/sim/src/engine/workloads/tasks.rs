@@ -22,7 +22,7 @@ const SPREAD: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(super) struct Jobs {
     jobs: BTreeMap<TaskId, Job>,
-    /// The runs under way, by number: member and task.
+    /// The runs in flight, by number: member and task.
     runs: BTreeMap<u64, (usize, TaskId)>,
 }
 

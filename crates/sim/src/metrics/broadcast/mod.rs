@@ -110,7 +110,7 @@ impl Broadcast {
     }
 }
 
-/// Compares the times of urgent messages that were sent while a bulk message was under way with those of the others.
+/// Compares the times of urgent messages that were sent while a bulk message was in flight with those of the others.
 fn slowdown(rounds: &[&Round], cluster: &Cluster, results: &mut Results) {
     let of = |class| rounds.iter().filter(move |round| round.class == class);
     let under_way =
@@ -330,7 +330,7 @@ mod tests {
         let mut script = script_of_costs();
         script.at(9.0, send(false)).at(9.0, payload(0, 100)).at(9.0, sent(0, 500, 500));
         script.at(10.0, send(true)).at(10.0, payload(1, 100)).at(10.0, sent(0, 130, 130));
-        // Payload of a warm-up message that is still under way is not control traffic.
+        // Payload of a warm-up message that is still in flight is not control traffic.
         script.at(12.0, sent(1, 90, 20)).at(12.0, payload(0, 100)).at(12.0, sent(1, 100, 100));
         script.at(13.0, send(true)).at(13.0, payload(2, 100)).at(13.0, sent(0, 130, 130));
         script.at(20.0, payload(2, 100)).at(20.0, sent(1, 400, 400));

@@ -9,11 +9,11 @@ use gossip_core::{Instant, NodeId};
 use crate::task::{Record, TaskId};
 
 /// Number of workers that learn of a new task at first.
-const FIRST: usize = 3;
+const INITIAL_OFFERS: usize = 3;
 /// The same for a task that should go to the best one.
 const BIDDERS: usize = 8;
-/// More workers learn of tasks that still wait after this time: twice as many in each round.
-const ROUND: Duration = Duration::from_millis(400);
+/// Interval between rounds of offers. The number of offers doubles in each round while tasks wait.
+const ROUND_INTERVAL: Duration = Duration::from_millis(400);
 /// Maximum number of offers in a round.
 const MAX_OFFERS: usize = 64;
 /// A worker that has not taken anything for this time is asked again.
@@ -25,7 +25,7 @@ const SEARCHED: usize = 16;
 type Place = (Reverse<u8>, Instant, TaskId);
 
 #[derive(Debug, Default)]
-pub(crate) struct Line {
+pub(crate) struct Queue {
     waiting: BTreeSet<Place>,
     /// Workers that know that tasks wait here, and since when.
     offered: BTreeMap<NodeId, Instant>,
@@ -39,10 +39,10 @@ fn place(id: TaskId, record: &Record) -> Place {
     (Reverse(record.task.priority), record.submitted, id)
 }
 
-impl Line {
+impl Queue {
     pub(crate) fn push(&mut self, id: TaskId, record: &Record) {
         self.waiting.insert(place(id, record));
-        let first = if record.task.choose_best { BIDDERS } else { FIRST };
+        let first = if record.task.choose_best { BIDDERS } else { INITIAL_OFFERS };
         self.due = (self.due + first).min(MAX_OFFERS);
     }
 
@@ -67,11 +67,11 @@ impl Line {
         }
         if self.round.is_some_and(|at| at <= now) {
             self.round = None;
-            self.width = (self.width * 2).clamp(2 * FIRST, MAX_OFFERS);
+            self.width = (self.width * 2).clamp(2 * INITIAL_OFFERS, MAX_OFFERS);
             self.due = self.due.max(self.width);
             self.offered.retain(|_, since| *since + OFFER_AGAIN > now);
         }
-        self.round.get_or_insert(now + ROUND);
+        self.round.get_or_insert(now + ROUND_INTERVAL);
         core::mem::take(&mut self.due)
     }
 

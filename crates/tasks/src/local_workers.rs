@@ -21,7 +21,7 @@ const MAX_EARLY: usize = 1024;
 pub(crate) struct Seat {
     pub(crate) skills: Vec<Skill>,
     pub(crate) slots: u16,
-    /// Number of slots with a task, or with a request for one under way.
+    /// Number of slots with a task, or with a request for one in flight.
     busy: u16,
     purpose: Purpose,
 }
@@ -64,7 +64,7 @@ struct Failures {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Crew {
+pub(crate) struct LocalWorkers {
     pub(crate) seats: BTreeMap<u64, Seat>,
     last_seat: u64,
     /// Owners with waiting tasks, in the order in which they are asked next.
@@ -76,7 +76,7 @@ pub(crate) struct Crew {
     failures: Failures,
 }
 
-impl Crew {
+impl LocalWorkers {
     pub(crate) fn add_seat(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
         self.last_seat += 1;
         self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0, purpose: Purpose::Work });
@@ -135,7 +135,7 @@ impl Crew {
     }
 
     /// The next offer that a free slot can follow, with the number of slots to ask for. The owner goes to the end of the
-    /// line, so that all owners are asked in turn.
+    /// queue, so that all owners are asked in turn.
     pub(crate) fn next_request(&mut self, me: NodeId, now: Instant) -> Option<(NodeId, Skill, u16)> {
         if self.failures.rests_until > now || self.seats.values().all(|seat| seat.busy >= seat.slots) {
             return None;
@@ -224,21 +224,21 @@ mod tests {
     fn owners_are_asked_in_turn_and_only_for_free_slots() {
         let (ocr, gpu): (Skill, Skill) = ("ocr".parse().unwrap(), "gpu".parse().unwrap());
         let [me, a, b] = ["me", "a", "b"].map(NodeId::from_name);
-        let mut crew = Crew::default();
-        crew.offered(a, &ocr, true);
-        assert_eq!(crew.next_request(me, Instant::ZERO), None, "there is no seat");
-        let seat = crew.add_seat(vec![ocr.clone()], 3);
-        crew.offered(a, &ocr, true);
-        crew.offered(b, &ocr, true);
-        crew.offered(b, &gpu, true);
-        assert_eq!(crew.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 2)));
-        assert_eq!(crew.next_request(me, Instant::ZERO), Some((b, ocr.clone(), 1)));
-        assert_eq!(crew.next_request(me, Instant::ZERO), None);
-        crew.answered(a);
+        let mut local_workers = LocalWorkers::default();
+        local_workers.offered(a, &ocr, true);
+        assert_eq!(local_workers.next_request(me, Instant::ZERO), None, "there is no seat");
+        let seat = local_workers.add_seat(vec![ocr.clone()], 3);
+        local_workers.offered(a, &ocr, true);
+        local_workers.offered(b, &ocr, true);
+        local_workers.offered(b, &gpu, true);
+        assert_eq!(local_workers.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 2)));
+        assert_eq!(local_workers.next_request(me, Instant::ZERO), Some((b, ocr.clone(), 1)));
+        assert_eq!(local_workers.next_request(me, Instant::ZERO), None);
+        local_workers.answered(a);
         let id = TaskId { origin: Identity::new(a, 1), number: 1 };
-        assert_eq!(crew.start(id, 1, &ocr, id.origin), Some(seat));
-        assert_eq!(crew.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 1)));
-        crew.forget_silent(Instant::ZERO + PATIENCE);
-        assert_eq!(crew.next_request(me, Instant::ZERO), None, "nobody who answers has tasks");
+        assert_eq!(local_workers.start(id, 1, &ocr, id.origin), Some(seat));
+        assert_eq!(local_workers.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 1)));
+        local_workers.forget_silent(Instant::ZERO + PATIENCE);
+        assert_eq!(local_workers.next_request(me, Instant::ZERO), None, "nobody who answers has tasks");
     }
 }
