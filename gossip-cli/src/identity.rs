@@ -7,8 +7,11 @@ use serde_json::json;
 
 use crate::args::AgentArgs;
 use crate::exit::Failure;
-use crate::output;
 use crate::secret::{self, Kind};
+use crate::{output, textfile};
+
+/// Maximum length of a members file in bytes: room for a million members.
+const MAX_MEMBERS_FILE: u64 = 64 << 20;
 
 /// Reads the key pair and the members file that the command line names.
 pub(crate) fn read(args: &AgentArgs) -> Result<Option<(KeyPair, Roster)>, Failure> {
@@ -44,8 +47,7 @@ pub(crate) fn admit(path: &Path, cluster: &str, id: NodeId, json: bool) -> Resul
 
 fn read_roster(path: &Path) -> Result<Roster, Failure> {
     let shown = path.display();
-    let text = std::fs::read_to_string(path);
-    let text = text.map_err(|error| Failure::input(format!("cannot read the members file {shown}: {error}")))?;
+    let text = textfile::read(path, MAX_MEMBERS_FILE, "a members file")?;
     Roster::parse(&text).map_err(|error| Failure::input(format!("the members file {shown} is invalid: {error}")))
 }
 

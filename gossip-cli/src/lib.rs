@@ -22,7 +22,7 @@ mod tune;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
-use gossip_cli_common::{catalogue, change, digits, entries, exit, output, task, textfile};
+use gossip_cli_common::{catalogue, change, digits, entries, exit, input, output, redact, task, textfile};
 
 use args::{Cli, Command, ConfigCommand};
 use exit::{Code, Failure};
@@ -73,8 +73,10 @@ fn run(cli: Cli) -> Result<(), Failure> {
 
 /// Prints help, the version or a usage error. With `--json` a usage error is printed as JSON.
 fn refuse(error: &clap::Error) -> ExitCode {
-    if error.use_stderr() && std::env::args_os().any(|argument| argument == "--json") {
-        return in_words(&error.to_string()).report(true);
+    let (text, json) = (error.to_string(), std::env::args_os().any(|argument| argument == "--json"));
+    // The parser quotes arguments, and a failure hides the secrets among them.
+    if error.use_stderr() && (json || redact::keys(&text) != text) {
+        return in_words(&text).report(json);
     }
     // If the pipe is closed, nobody is left to read the message.
     let _ = error.print();

@@ -22,7 +22,7 @@ pub fn sample() -> Result<Vec<Entry>, Failure> {
 
 /// Reads a catalogue from a file: objects with a `name` in an array or in JSON Lines, or one object.
 pub fn load(file: &Path) -> Result<Vec<Entry>, Failure> {
-    let text = textfile::read(file)?;
+    let text = textfile::read(file, entries::MAX_FILE, "a catalogue")?;
     let mut values = serde_json::Deserializer::from_str(&text).into_iter::<IgnoredAny>();
     let key = (text.trim_start().starts_with('[') || values.nth(1).is_some()).then_some(NAME);
     texts(entries::parse(&text, key, &file.display().to_string())?)

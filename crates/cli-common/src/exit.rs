@@ -6,6 +6,8 @@ use std::process::ExitCode;
 
 use serde_json::json;
 
+use crate::redact;
+
 /// Exit codes. Scripts rely on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
@@ -50,7 +52,7 @@ impl Code {
     }
 }
 
-/// Error that ends a command.
+/// Error that ends a command. Secret keys are removed from its texts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub code: Code,
@@ -59,36 +61,40 @@ pub struct Failure {
 }
 
 impl Failure {
+    fn new(code: Code, message: impl Display) -> Self {
+        Self { code, message: redacted(code, message), hint: None }
+    }
+
     pub fn failed(message: impl Display) -> Self {
-        Self { code: Code::Failed, message: message.to_string(), hint: None }
+        Self::new(Code::Failed, message)
     }
 
     pub fn input(message: impl Display) -> Self {
-        Self { code: Code::Input, message: message.to_string(), hint: None }
+        Self::new(Code::Input, message)
     }
 
     pub fn no_agent(message: impl Display) -> Self {
-        Self { code: Code::NoAgent, message: message.to_string(), hint: None }
+        Self::new(Code::NoAgent, message)
     }
 
     pub fn unacknowledged(message: impl Display) -> Self {
-        Self { code: Code::Unacknowledged, message: message.to_string(), hint: None }
+        Self::new(Code::Unacknowledged, message)
     }
 
     pub fn namesake(message: impl Display) -> Self {
-        Self { code: Code::Namesake, message: message.to_string(), hint: None }
+        Self::new(Code::Namesake, message)
     }
 
     pub fn busy(message: impl Display) -> Self {
-        Self { code: Code::Busy, message: message.to_string(), hint: None }
+        Self::new(Code::Busy, message)
     }
 
     pub fn changed(message: impl Display) -> Self {
-        Self { code: Code::Changed, message: message.to_string(), hint: None }
+        Self::new(Code::Changed, message)
     }
 
     pub fn differs(message: impl Display) -> Self {
-        Self { code: Code::Differs, message: message.to_string(), hint: None }
+        Self::new(Code::Differs, message)
     }
 
     /// Ends the command without an error message, because the reader of the output went away.
@@ -98,12 +104,12 @@ impl Failure {
 
     /// Adds a hint about what the user can do.
     pub fn hint(self, hint: impl Display) -> Self {
-        Self { hint: Some(hint.to_string()), ..self }
+        Self { hint: Some(redacted(self.code, hint)), ..self }
     }
 
     /// Puts `prefix`, such as a file name, in front of the message.
     pub fn prefixed(mut self, prefix: &str) -> Self {
-        self.message.insert_str(0, prefix);
+        self.message.insert_str(0, &redacted(self.code, prefix));
         self
     }
 
@@ -124,6 +130,12 @@ impl Failure {
         let _ = writeln!(std::io::stderr(), "{text}");
         ExitCode::from(self.code.number())
     }
+}
+
+/// Errors about bad input and a missing socket quote what the user gave. Others may quote the output of a command.
+fn redacted(code: Code, text: impl Display) -> String {
+    let text = text.to_string();
+    if matches!(code, Code::Input | Code::NoAgent) { redact::keys(&text) } else { redact::key_lines(&text) }
 }
 
 #[cfg(test)]

@@ -13,7 +13,13 @@ pub mod entries;
 #[doc(hidden)]
 pub mod exit;
 #[doc(hidden)]
+pub mod input;
+#[doc(hidden)]
+pub mod lines;
+#[doc(hidden)]
 pub mod output;
+#[doc(hidden)]
+pub mod redact;
 #[doc(hidden)]
 pub mod task;
 #[doc(hidden)]

@@ -1,26 +1,14 @@
 //! Text files in UTF-8, UTF-16 or UTF-32, with or without a byte-order mark.
 
-use std::io;
 use std::path::Path;
 
 use crate::exit::Failure;
+use crate::input::Input;
 
-/// Reads and decodes a text file.
-pub fn read(file: &Path) -> Result<String, Failure> {
-    let name = file.display().to_string();
-    let bytes = std::fs::read(file).map_err(|error| unreadable(file, &error))?;
-    decode(bytes, &name)
-}
-
-/// Reports only permanent errors as bad input, because a supervisor does not restart the agent after bad input. Others,
-/// such as too many open files, may pass.
-fn unreadable(file: &Path, error: &io::Error) -> Failure {
-    use io::ErrorKind::{InvalidData, IsADirectory, NotADirectory, NotFound, PermissionDenied};
-    let message = format!("cannot read {}: {error}", file.display());
-    match error.kind() {
-        NotFound | PermissionDenied | IsADirectory | NotADirectory | InvalidData => Failure::input(message),
-        _ => Failure::failed(message),
-    }
+/// Reads and decodes a text file. `what` names its kind in the error for more than `max` bytes.
+pub fn read(file: &Path, max: u64, what: &str) -> Result<String, Failure> {
+    let mut input = Input::file(file)?;
+    decode(input.read(max, what)?, &input.name)
 }
 
 /// Decodes text and removes its byte-order mark. Error messages begin with `name`.

@@ -84,8 +84,9 @@ impl Reloader {
         let signing = identity::read(&self.args)?;
         let both = config::changes(&document(&self.current), &document(&new));
         let (mut changed, left): (Vec<_>, Vec<_>) = both.into_iter().partition(Change::is_reloadable);
-        // The node keeps the configuration that it was started with.
+        // The node and the tasks keep the configuration that they were started with.
         new.file.node = self.current.file.node.clone();
+        new.file.tasks = self.current.file.tasks.clone();
         let metadata = new.metadata(&self.state.name)?;
         let moved = new.http != self.current.http;
         let http = match new.http.filter(|_| moved) {

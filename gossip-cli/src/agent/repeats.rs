@@ -84,7 +84,8 @@ pub(super) struct Writer(pub(super) Repeats);
 
 impl Write for Writer {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(&self.0.take(Instant::now(), line))?;
+        let redacted = crate::redact::key_lines(&String::from_utf8_lossy(line));
+        io::stderr().write_all(&self.0.take(Instant::now(), redacted.as_bytes()))?;
         Ok(line.len())
     }
 

@@ -76,7 +76,7 @@ impl Setup {
         wanted.keyring.clone_from(&self.keyring);
         wanted.signing.clone_from(&self.signing);
         wanted.contacts = settings.contact_names();
-        wanted.tasks.weights = settings.file.agent.task_weights;
+        wanted.tasks = settings.file.tasks.with_weights(settings.file.agent.task_weights);
         let opened = Member::open(wanted, stored, options.seed, bound.now());
         let Member { node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
         let (node, services) = bound.start(node, |handle| handle.attach(services).expect("a new node has no layers"));

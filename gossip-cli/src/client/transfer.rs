@@ -44,7 +44,7 @@ fn read(args: &ImportArgs) -> Result<Vec<Entry>, Failure> {
             let name = "standard input";
             (textfile::decode(stdin()?, name)?, name.to_string())
         }
-        Some(file) => (textfile::read(file)?, file.display().to_string()),
+        Some(file) => (textfile::read(file, entries::MAX_FILE, "an import")?, file.display().to_string()),
         None => return Ok(catalogue::sample()?.into_iter().map(|(key, text)| (key, Stored::Text(text))).collect()),
     };
     entries::parse(&text, args.key.as_deref(), &name)

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
-use toml::{Table, Value};
+use toml::Value;
 
+use super::table::{self, Refusal, within};
 use crate::args::LogLevel;
 
 /// Allowed number of handlers that run at once.
@@ -65,34 +66,13 @@ impl Default for AgentTable {
 }
 
 impl AgentTable {
-    /// Parses the table. An error holds the dotted path of the key, and the problem.
-    pub(super) fn read(value: Value) -> Result<Self, (String, String)> {
-        let Value::Table(table) = value else { return Err(("agent".into(), "must be a table".into())) };
-        // Each key is parsed alone first, to find the key that an error belongs to.
-        for (key, value) in &table {
-            let alone = Table::from_iter([(key.clone(), value.clone())]);
-            alone.try_into::<Self>().map_err(|error| (format!("agent.{key}"), error.message().to_string()))?;
-        }
-        let read: Self = table.try_into().map_err(|error| ("agent".into(), error.message().to_string()))?;
-        read.check_ranges()?;
+    /// Parses and checks the table.
+    pub(super) fn read(value: Value) -> Result<Self, Refusal> {
+        let read: Self = table::read("agent", value)?;
+        within("agent.on_event_at_once", read.on_event_at_once, &AT_ONCE)?;
+        within("agent.on_event_waiting", read.on_event_waiting, &WAITING)?;
+        within("agent.on_event_seconds", read.on_event_seconds, &SECONDS)?;
+        within("agent.watch_history", read.watch_history, &WATCHED)?;
         Ok(read)
     }
-
-    fn check_ranges(&self) -> Result<(), (String, String)> {
-        within("on_event_at_once", self.on_event_at_once, &AT_ONCE)?;
-        within("on_event_waiting", self.on_event_waiting, &WAITING)?;
-        within("on_event_seconds", self.on_event_seconds, &SECONDS)?;
-        within("watch_history", self.watch_history, &WATCHED)
-    }
-}
-
-fn within<T: Copy + PartialOrd + std::fmt::Display>(
-    key: &str,
-    value: T,
-    range: &RangeInclusive<T>,
-) -> Result<(), (String, String)> {
-    if range.contains(&value) {
-        return Ok(());
-    }
-    Err((format!("agent.{key}"), format!("must be {} to {}, not {value}", range.start(), range.end())))
 }

@@ -3,6 +3,8 @@
 mod agent;
 mod diff;
 mod spans;
+mod table;
+mod tasks;
 
 use std::fmt::Display;
 use std::path::Path;
@@ -17,18 +19,23 @@ use crate::{output, textfile};
 
 pub(crate) use agent::AgentTable;
 pub(crate) use diff::{Change, changes};
+pub(crate) use tasks::TasksTable;
+
+/// Maximum length of a configuration file in bytes.
+const MAX_FILE: u64 = 1 << 20;
 
 /// Configuration that results from a file and its preset.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct File {
     #[serde(flatten)]
     pub(crate) node: Config,
+    pub(crate) tasks: TasksTable,
     pub(crate) agent: AgentTable,
 }
 
 impl Default for File {
     fn default() -> Self {
-        Self { node: with_stream(Config::default()), agent: AgentTable::default() }
+        Self { node: with_stream(Config::default()), tasks: TasksTable::default(), agent: AgentTable::default() }
     }
 }
 
@@ -50,7 +57,7 @@ pub(crate) struct Problem {
 
 /// Reads and checks a configuration file.
 pub(crate) fn load(file: &Path) -> Result<File, Failure> {
-    let text = textfile::read(file)?;
+    let text = textfile::read(file, MAX_FILE, "a configuration file")?;
     parse(&text).map_err(|Problem { line, message }| {
         let line = line.map(|line| format!(":{line}")).unwrap_or_default();
         Failure::input(format!("{}{line}: {message}", file.display()))
@@ -74,9 +81,11 @@ pub(crate) fn parse(text: &str) -> Result<File, Problem> {
         Some(value) => AgentTable::read(value).map_err(|(key, what)| problem(text, &key, what))?,
         None => AgentTable::default(),
     };
+    let tasks = table.remove("tasks").unwrap_or_else(|| Table::new().into());
     let node =
         gossip_sim::config::overlay(&base, &table).map_err(|error| problem(text, error.key(), error.problem()))?;
-    Ok(File { node, agent })
+    let tasks = TasksTable::read(tasks, &node).map_err(|(key, what)| problem(text, &key, what))?;
+    Ok(File { node, tasks, agent })
 }
 
 fn preset(text: &str, name: Option<Value>) -> Result<Config, Problem> {
@@ -121,7 +130,9 @@ mod tests {
         let template = template_in_effect();
         let agent = Table::try_from(AgentTable::default()).unwrap();
         let agent = agent.keys().map(|key| format!("agent.{key}"));
-        for path in gossip_sim::config::paths(&Config::default()).into_iter().chain(agent) {
+        let tasks = Table::try_from(TasksTable::default()).unwrap();
+        let tasks = tasks.keys().map(|key| format!("tasks.{key}"));
+        for path in gossip_sim::config::paths(&Config::default()).into_iter().chain(agent).chain(tasks) {
             assert!(spans::line_of(&template, &path).is_some(), "{path}");
         }
     }

@@ -98,7 +98,7 @@ fn source(name: &str) -> Result<Cow<'static, str>, Failure> {
             Err(Failure::input(format!("`{name}` is neither a built-in scenario nor a file"))
                 .hint("`gossip sim list` shows the built-in scenarios"))
         }
-        _ => textfile::read(Path::new(name)).map(Cow::Owned),
+        _ => textfile::read(Path::new(name), 16 << 20, "a scenario").map(Cow::Owned),
     }
 }
 

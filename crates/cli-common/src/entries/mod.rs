@@ -11,6 +11,9 @@ mod write;
 pub use read::{Entry, parse};
 pub use write::Writer;
 
+/// Maximum length of a file in bytes, unless the user allows more. The whole file is checked in memory.
+pub const MAX_FILE: u64 = 256 << 20;
+
 #[cfg(test)]
 mod tests {
     use serde_json::Value;

@@ -1,0 +1,75 @@
+//! Files and standard input, read up to a limit.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read, Seek as _};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+
+use crate::exit::Failure;
+
+/// An open file or pipe, and its name in messages.
+#[derive(Debug)]
+pub struct Input {
+    pub(crate) reader: BufReader<File>,
+    pub name: String,
+}
+
+impl Input {
+    /// Opens a file.
+    pub fn file(path: &Path) -> Result<Self, Failure> {
+        Self::new(File::open(path), path.display().to_string())
+    }
+
+    /// Opens a file, or standard input if the path is `-`.
+    pub fn file_or_stdin(path: &Path) -> Result<Self, Failure> {
+        if path.as_os_str() != "-" {
+            return Self::file(path);
+        }
+        Self::new(io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".into())
+    }
+
+    fn new(file: io::Result<File>, name: String) -> Result<Self, Failure> {
+        Ok(Self { reader: BufReader::new(file.map_err(|error| unreadable(&name, &error))?), name })
+    }
+
+    /// Reads on until the input ends or `bytes` has `max` bytes. Returns false if the input is longer.
+    pub fn read_up_to(&mut self, max: u64, bytes: &mut Vec<u8>) -> Result<bool, Failure> {
+        let room = max.saturating_sub(bytes.len() as u64);
+        let read = self.reader.by_ref().take(room).read_to_end(bytes).and_then(|count| {
+            // A terminal reports its end only once.
+            Ok((count as u64) < room || self.reader.fill_buf()?.is_empty())
+        });
+        Ok(read.map_err(|error| unreadable(&self.name, &error))? && bytes.len() as u64 <= max)
+    }
+
+    /// Reads the whole input. `what` names its kind in the error for more than `max` bytes.
+    pub fn read(&mut self, max: u64, what: &str) -> Result<Vec<u8>, Failure> {
+        let mut bytes = Vec::new();
+        let fits = self.remaining().is_none_or(|len| len <= max) && self.read_up_to(max, &mut bytes)?;
+        if fits { Ok(bytes) } else { Err(too_large(&self.name, what, max)) }
+    }
+
+    /// Returns the number of unread bytes of a regular file, and `None` for pipes and devices.
+    pub fn remaining(&mut self) -> Option<u64> {
+        let metadata = self.reader.get_ref().metadata().ok().filter(std::fs::Metadata::is_file)?;
+        Some(metadata.len().saturating_sub(self.reader.stream_position().ok()?))
+    }
+}
+
+/// The error for input beyond its limit. `what` names its kind, such as "a value".
+pub fn too_large(name: &str, what: &str, max: u64) -> Failure {
+    Failure::input(format!("{name} is too large: {what} cannot be longer than {max} bytes"))
+}
+
+/// Reports only permanent errors as bad input, because a supervisor does not restart the agent after bad input. Others,
+/// such as too many open files, may pass.
+pub(crate) fn unreadable(name: &str, error: &io::Error) -> Failure {
+    use io::ErrorKind::{InvalidData, InvalidFilename, IsADirectory, NotADirectory, NotFound, PermissionDenied};
+    let message = format!("cannot read {name}: {error}");
+    match error.kind() {
+        NotFound | PermissionDenied | IsADirectory | NotADirectory | InvalidData | InvalidFilename => {
+            Failure::input(message)
+        }
+        _ => Failure::failed(message),
+    }
+}

@@ -1,0 +1,162 @@
+//! Lines of any bytes, up to a maximum length. They may end with LF, CRLF or CR.
+
+use std::io::{self, BufRead, BufReader, Read};
+
+use crate::exit::Failure;
+use crate::input::{Input, too_large, unreadable};
+
+/// The lines of an input without their ends, with their numbers from 1. Blank lines are left out, and so is a
+/// byte-order mark. An error ends the lines.
+pub struct Lines {
+    bytes: io::Bytes<Box<dyn BufRead + Send>>,
+    name: String,
+    what: &'static str,
+    max: u64,
+    number: u64,
+    is_after_cr: bool,
+    is_over: bool,
+}
+
+impl Lines {
+    /// Waits for the first bytes of the input. `what` names a line in the error for more than `max` bytes.
+    pub fn new(input: Input, max: u64, what: &'static str) -> Result<Self, Failure> {
+        Self::of(input.reader, input.name, max, what)
+    }
+
+    fn of(reader: impl BufRead + Send + 'static, name: String, max: u64, what: &'static str) -> Result<Self, Failure> {
+        let (reader, is_over) = decoded(reader).map_err(|error| unreadable(&name, &error))?;
+        Ok(Self { bytes: reader.bytes(), name, what, max, number: 0, is_after_cr: false, is_over })
+    }
+
+    fn line(&mut self) -> Result<Vec<u8>, Failure> {
+        self.number += 1;
+        let place = || format!("line {} of {}", self.number, self.name);
+        let mut line = Vec::new();
+        for byte in &mut self.bytes {
+            let byte = byte.map_err(|error| unreadable(&place(), &error))?;
+            // A line is complete at its CR. Waiting for an LF would stall a pipe.
+            match (std::mem::replace(&mut self.is_after_cr, byte == b'\r'), byte) {
+                (true, b'\n') => {}
+                (_, b'\n' | b'\r') => return Ok(line),
+                _ if line.len() as u64 >= self.max => return Err(too_large(&place(), self.what, self.max)),
+                _ => line.push(byte),
+            }
+        }
+        self.is_over = true;
+        Ok(line)
+    }
+}
+
+impl Iterator for Lines {
+    type Item = Result<(u64, Vec<u8>), Failure>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while !self.is_over {
+            let line = self.line();
+            self.is_over |= line.is_err();
+            if !line.as_ref().is_ok_and(|line| line.trim_ascii().is_empty()) {
+                return Some(line.map(|line| (self.number, line)));
+            }
+        }
+        None
+    }
+}
+
+/// Removes a byte-order mark, and converts UTF-16 and UTF-32 to UTF-8. Also returns whether the input is empty.
+fn decoded(mut reader: impl BufRead + Send + 'static) -> io::Result<(Box<dyn BufRead + Send>, bool)> {
+    let start = reader.fill_buf()?;
+    // Binary lines may begin like a mark, too. Wide text also has an ASCII character, such as its line end.
+    let has_ascii = |low: usize| {
+        start.chunks_exact(2).any(|unit| unit[1 - low] == 0 && matches!(unit[low], b'\n' | b'\r' | b' '..=b'~'))
+    };
+    let (width, is_big_endian) = match start {
+        [0xef, 0xbb, 0xbf, ..] => (3, false),
+        [0xff, 0xfe, 0, 0, _, _, _, 0, ..] if has_ascii(0) => (4, false),
+        [0, 0, 0xfe, 0xff, 0, ..] if has_ascii(1) => (4, true),
+        [0xff, 0xfe, ..] if has_ascii(0) => (2, false),
+        [0xfe, 0xff, ..] if has_ascii(1) => (2, true),
+        _ => (0, false),
+    };
+    let is_empty = start.is_empty();
+    reader.consume(width);
+    Ok(match width {
+        2 | 4 => (Box::new(BufReader::new(Wide { reader, width, is_big_endian })), false),
+        _ => (Box::new(reader), is_empty),
+    })
+}
+
+/// Reads UTF-16 or UTF-32 as UTF-8, one character at a time. The caller's buffer must have room for one.
+struct Wide<R> {
+    reader: R,
+    width: usize,
+    is_big_endian: bool,
+}
+
+impl<R: BufRead> Wide<R> {
+    fn unit(&mut self) -> Option<u32> {
+        let unit = &mut [0; 4][..self.width];
+        self.reader.read_exact(unit).ok()?;
+        if !self.is_big_endian {
+            unit.reverse();
+        }
+        Some(unit.iter().fold(0, |unit, byte| unit << 8 | u32::from(*byte)))
+    }
+
+    fn character(&mut self) -> Option<char> {
+        match self.unit()? {
+            high @ 0xd800..0xdc00 if self.width == 2 => {
+                char::decode_utf16([high as u16, self.unit()? as u16]).next()?.ok()
+            }
+            unit => char::from_u32(unit),
+        }
+    }
+}
+
+impl<R: BufRead> Read for Wide<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.reader.fill_buf()?.is_empty() {
+            return Ok(0);
+        }
+        let encoding = self.width * 8;
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("the UTF-{encoding} text is damaged"));
+        Ok(self.character().ok_or_else(damaged)?.encode_utf8(buffer).len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(bytes: &[u8]) -> Vec<Result<(u64, Vec<u8>), String>> {
+        let lines = Lines::of(io::Cursor::new(bytes.to_vec()), "f".into(), 8, "a line").unwrap();
+        lines.map(|line| line.map_err(|failure| failure.message)).collect()
+    }
+
+    #[test]
+    fn all_line_ends_count_and_blank_lines_keep_their_numbers() {
+        let expected = [(1, &b"a"[..]), (2, b" b "), (4, b"c"), (7, b"\xff\0"), (8, b"12345678")];
+        let expected = expected.map(|(number, line)| Ok((number, line.to_vec())));
+        assert_eq!(lines(b"\xef\xbb\xbfa\n b \r\n\r\nc\r\r \t\n\xff\0\n12345678"), expected);
+        assert_eq!(lines(b""), []);
+    }
+
+    #[test]
+    fn a_long_line_is_the_last_one_and_has_its_number() {
+        let error = "line 3 of f is too large: a line cannot be longer than 8 bytes";
+        assert_eq!(lines(b"a\n\n123456789\nb\n"), [Ok((1, b"a".to_vec())), Err(error.into())]);
+    }
+
+    #[test]
+    fn wide_text_becomes_utf8_and_binary_lines_stay() {
+        let text = "\u{feff}\u{10a}🌱\r\nb";
+        let narrow = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        let wide = |bytes: fn(u32) -> [u8; 4]| text.chars().flat_map(|c| bytes(c.into())).collect::<Vec<u8>>();
+        for bytes in
+            [narrow(u16::to_le_bytes), narrow(u16::to_be_bytes), wide(u32::to_le_bytes), wide(u32::to_be_bytes)]
+        {
+            assert_eq!(lines(&bytes), [Ok((1, "\u{10a}🌱".into())), Ok((2, "b".into()))]);
+            assert!(lines(&bytes[..bytes.len() - 1])[1].as_ref().unwrap_err().contains("line 2 of f: the UTF-"));
+        }
+        assert_eq!(lines(b"\xff\xfe\0x\n"), [Ok((1, b"\xff\xfe\0x".to_vec()))]);
+    }
+}
