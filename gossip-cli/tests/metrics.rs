@@ -71,7 +71,7 @@ fn aggregates_are_there_with_their_quality() {
     for (name, expected) in [("sum", 0.25), ("count", 1.0)] {
         assert!(text.contains(&format!("\ngossip_aggregate_{name}{{name=\"load\"}} {expected}\n")), "{text}");
     }
-    for (name, expected) in [("error", 0.0), ("covered", 1.0), ("refused", 0.0)] {
+    for (name, expected) in [("summed", 0.25), ("counted", 1.0), ("error", 0.0), ("covered", 1.0), ("refused", 0.0)] {
         assert_eq!(value(&samples, &format!("gossip_aggregate_{name}"), Some(("name", "load"))), expected);
     }
     assert!(text.contains(r#"gossip_aggregate_texts{name="version",text="1 \"x\" \\ y"} 1"#), "{text}");

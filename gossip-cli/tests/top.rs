@@ -27,3 +27,12 @@ fn a_missing_agent_and_a_wrong_interval_are_refused() {
     gossip(&["top", "--socket", &site.arg("none")]).refused(3, &["no agent"]);
     gossip(&["top", "--interval", "1ms"]).refused(2, &["100ms"]);
 }
+
+#[test]
+fn text_of_members_is_escaped_once_and_not_in_json() {
+    let site = Site::new();
+    site.file("gossip.toml", "preset = \"local\"\n[membership]\nzone = \"x\\\\y\\u001b\"\n");
+    let agent = site.start("a", &[]);
+    assert_eq!(agent.ask(&["top"])["members"][0]["zone"], "x\\y\u{1b}");
+    assert!(agent.run(&["top", "--once"]).ok().stdout.contains(r" x\\y\u{1b} "));
+}

@@ -6,8 +6,8 @@ use super::duration;
 
 const EXAMPLES: &str = "\
 Examples:
-  maelstrom test -w broadcast --bin gossip --node-count 25 --latency 100 --rate 100 -- maelstrom broadcast
-  maelstrom test -w pn-counter --bin gossip --node-count 5 --nemesis partition -- maelstrom pn-counter
+  maelstrom test -w broadcast --bin \"$(which gossip)\" --node-count 25 --latency 100 --rate 100 -- maelstrom broadcast
+  maelstrom test -w pn-counter --bin \"$(which gossip)\" --node-count 5 --nemesis partition -- maelstrom pn-counter
   echo '{\"src\":\"c1\",\"dest\":\"n1\",\"body\":{\"type\":\"init\",\"msg_id\":1,\"node_id\":\"n1\",\"node_ids\":[\"n1\"]}}' | \
     gossip maelstrom echo
 

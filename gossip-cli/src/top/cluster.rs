@@ -8,7 +8,7 @@ use crate::client::{Client, Query};
 use crate::exit::Failure;
 use crate::output::printable;
 
-/// A member, with the texts that are shown.
+/// A member. Its texts are not escaped yet.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Row {
     pub(super) id: String,
@@ -36,8 +36,8 @@ impl Row {
     pub(super) const HEADER: [&str; 6] = ["NAME", "STATUS", "RTT", "LACKS", "ZONE", "ADDRESS"];
 
     pub(super) fn new(member: &Value, rtt_ms: Option<f64>, lacks: Option<(u64, f64)>) -> Self {
-        let text = |name: &str| printable(member[name].as_str().unwrap_or_default());
-        let tag = || printable(member["tags"]["zone"].as_str().unwrap_or_default());
+        let text = |name: &str| member[name].as_str().unwrap_or_default().to_owned();
+        let tag = || member["tags"]["zone"].as_str().unwrap_or_default().to_owned();
         let zone = Some(text("zone")).filter(|zone| !zone.is_empty()).unwrap_or_else(tag);
         Self { id: text("id"), name: text("name"), status: text("status"), addr: text("addr"), zone, rtt_ms, lacks }
     }
@@ -129,10 +129,5 @@ mod tests {
         assert_eq!((cells[1][3].as_str(), cells[2][2].as_str()), ("5, for 3 s", "1.50 ms"));
         assert_eq!(cluster.verdict(), "2 of 3 members alive, 2 of 3 have all writes, 7 keys");
         assert_eq!(cluster.problems(), ["1 member is down: d: look"]);
-    }
-
-    #[test]
-    fn a_name_cannot_control_the_terminal() {
-        assert_eq!(Row::new(&json!({ "name": "\u{1b}[2J" }), None, None).name, "\\u{1b}[2J");
     }
 }

@@ -10,6 +10,7 @@ use ratatui::widgets::{Cell, Paragraph, Row as TableRow, Sparkline, Table};
 
 use super::cluster::{Cluster, Row};
 use super::rates::{Rates, short};
+use crate::output::printable;
 
 /// Events, the newest first.
 pub(super) type Events = VecDeque<String>;
@@ -54,7 +55,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
         None => view.cluster.verdict(),
     };
     let name = view.cluster.rows.iter().find(|row| view.cluster.info["id"] == row.id.as_str());
-    let name = name.map_or_else(String::new, |row| format!("{} {}  ", row.name, row.addr));
+    let name = name.map_or_else(String::new, |row| printable(&format!("{} {}  ", row.name, row.addr)));
     frame.render_widget(Line::from(vec![Span::styled(name, BOLD), Span::styled(state, colour)]), title);
     frame.render_widget(Paragraph::new(problems.into_iter().map(Line::from).collect::<Vec<_>>()), trouble);
     draw_rates(frame, &view.rates, traffic);
@@ -86,7 +87,7 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
     let fitting = usize::from(area.height.saturating_sub(1));
     view.scroll = view.scroll.min(rows.len().saturating_sub(fitting));
     let cells = |row: &Row| {
-        let [name, status, rtt, lacks, zone, addr] = row.cells();
+        let [name, status, rtt, lacks, zone, addr] = row.cells().map(|cell| printable(&cell));
         let lacks = Cell::new(lacks).style(if row.lacks.is_some() { UNSURE } else { Style::new() });
         let status = Cell::new(status).style(match row.status.as_str() {
             "alive" => GOOD,
@@ -122,6 +123,14 @@ mod tests {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
         terminal.draw(|frame| draw(frame, view)).unwrap();
         terminal.backend().to_string()
+    }
+
+    #[test]
+    fn a_name_cannot_control_the_terminal() {
+        let mut view = View::default();
+        view.cluster.rows = vec![Row::new(&json!({ "id": "a", "name": "\u{1b}[2J" }), None, None)];
+        view.cluster.info = json!({ "id": "a" });
+        assert_eq!(screen(&mut view, 80, 24).matches("\\u{1b}[2J").count(), 2);
     }
 
     #[test]

@@ -114,7 +114,7 @@ pub(super) fn metrics(node: &Node<SocketAddr>, page: &mut Page) {
     let named = |name: String| Some((aggregates.get(&name).ok()?, name));
     let all: Vec<(Aggregate, String)> = aggregates.names().into_iter().take(MAX_METRICS).filter_map(named).collect();
     let numbers = || all.iter().filter_map(|(aggregate, name)| Some((aggregate.values.numbers()?, name.as_str())));
-    page.family("aggregate", "summary", "Numbers that the live members contribute.");
+    page.family("aggregate", "summary", "Numbers that the live members contribute. Sum and count may fall.");
     for (numbers, name) in numbers() {
         for (share, label) in SHARES.iter().zip(["0.5", "0.9", "0.99", "0.999"]) {
             let labels = [("name", name), ("quantile", label)];
@@ -123,6 +123,11 @@ pub(super) fn metrics(node: &Node<SocketAddr>, page: &mut Page) {
         page.labelled("aggregate_sum", &[("name", name)], numbers.sum());
         page.labelled("aggregate_count", &[("name", name)], numbers.count());
     }
+    // Prometheus takes the sum and the count of a summary for counters, so both are gauges, too.
+    page.family("aggregate_summed", "gauge", "Sum of the numbers that the live members contribute now.");
+    numbers().for_each(|(numbers, name)| page.labelled("aggregate_summed", &[("name", name)], numbers.sum()));
+    page.family("aggregate_counted", "gauge", "Count of the numbers that the live members contribute now.");
+    numbers().for_each(|(numbers, name)| page.labelled("aggregate_counted", &[("name", name)], numbers.count()));
     let mut gauge = |metric: &str, help: &str, value: &dyn Fn(&Quality) -> f64| {
         page.family(metric, "gauge", help);
         all.iter().for_each(|(it, name)| page.labelled(metric, &[("name", name)], value(&it.quality)));
