@@ -22,7 +22,7 @@ mod tune;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
-use gossip_cli_common::{catalogue, change, digits, entries, exit, input, output, redact, task, textfile};
+use gossip_cli_common::{catalogue, change, digits, entries, exit, input, lines, output, redact, task, textfile};
 
 use args::{Cli, Command, ConfigCommand};
 use exit::{Code, Failure};

@@ -84,7 +84,55 @@ fn a_file_of_the_released_version_is_read_as_it_was() {
     for (key, value) in ["a", "b", "c", "d", "e", "f", "g", "h"].iter().zip(expected) {
         assert_eq!(agent.run(&["get", "--raw", key]).ok().stdout, value, "{key}");
     }
+    // JSON tools would change the numbers of these two values, so an export now wraps them.
+    let wrapped = |text: &str| format!("{{\"$gossip\": {}}}", json!({ "type": "register", "value": text }));
+    let file = [expected[0], expected[2]].iter().fold(file.to_owned(), |file, text| file.replace(text, &wrapped(text)));
     assert_eq!(agent.run(&["export"]).ok().stdout, file);
+}
+
+/// Reads and writes JSON as `jq` does: numbers are floats, and strings get their usual escapes.
+fn through_a_tool(value: Value) -> Value {
+    match value {
+        Value::Number(number) => {
+            let float = number.as_f64().unwrap();
+            if float.fract() == 0.0 && float.abs() < 1e17 { (float as i64).into() } else { float.into() }
+        }
+        Value::Array(values) => values.into_iter().map(through_a_tool).collect(),
+        Value::Object(fields) => fields.into_iter().map(|(name, value)| (name, through_a_tool(value))).collect(),
+        other => other,
+    }
+}
+
+#[test]
+fn an_export_survives_a_json_tool() {
+    let site = Site::new();
+    let (agent, other) = (site.start("a", &[]), site.start("b", &[]));
+    let plain = ["8080", "-0.25", "9007199254740992", r#"{"a":[1,true,"\"\n"],"b":{"a":null}}"#, r#""5""#];
+    let changed = ["1234e56", "1.0", "1.10", "-0", "9007199254740993", "0.00001", "[1E2]", r#"["\/"]"#, r#""\u0035""#];
+    let texts = plain.iter().chain(&changed).chain(&[r#"{"a":1,"b":{},"a":2}"#, "[\"\x7f\"]"]);
+    let file: Value = texts.map(|text| (*text, json!({ "$gossip": { "type": "register", "value": text } }))).collect();
+    agent.run_with_input(&["import", "-"], file.to_string()).ok();
+    agent.run(&["incr", "count", "9007199254740993"]).ok();
+    agent.run(&["set", "high", &i64::MAX.to_string(), "--type", "max"]).ok();
+    agent.run(&["set", "map", "-9007199254740993", "--type", "min", "--field", "low"]).ok();
+    let exported = agent.run(&["export"]).ok();
+    assert_eq!(exported.stdout.matches("$gossip").count(), changed.len() + 2 + 3, "{}", exported.stdout);
+    other.run_with_input(&["import", "-"], format!("{:#}", through_a_tool(exported.json()))).ok();
+    assert_eq!(other.run(&["list"]).ok().stdout, agent.run(&["list"]).ok().stdout);
+}
+
+#[test]
+fn an_import_names_the_option_for_plain_strings_when_it_keeps_quotes() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let file = r#"{"zip": "10115", "on": "true", "city": "Berlin", "port": 80, "list": ["1"], "quoted": "\"x\""}"#;
+    let values = || ["zip", "on", "city", "port", "list", "quoted"].map(|key| agent.run(&["get", "--raw", key]).stdout);
+    let said = agent.run_with_input(&["import", "-"], file).ok().stderr;
+    assert!(said.contains("\"zip\" keeps its quotes") && said.contains("2 more; --plain-strings"), "{said}");
+    assert_eq!(values(), ["\"10115\"", "\"true\"", "Berlin", "80", "[\"1\"]", r#""\"x\"""#]);
+    assert_eq!(agent.run_with_input(&["import", "-", "--plain-strings"], file).ok().stderr, "");
+    assert_eq!(values(), ["10115", "true", "Berlin", "80", "[\"1\"]", "\"x\""]);
+    assert_eq!(agent.run_with_input(&["import", "-"], r#"{"city": "Berlin", "port": 80}"#).ok().stderr, "");
 }
 
 #[test]

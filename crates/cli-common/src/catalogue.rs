@@ -17,7 +17,7 @@ const NAME: &str = "name";
 
 /// Returns the built-in sample: services of an invented company.
 pub fn sample() -> Result<Vec<Entry>, Failure> {
-    texts(entries::parse(SAMPLE, Some(NAME), "built-in sample")?)
+    texts(entries::parse(SAMPLE, Some(NAME), "built-in sample")?.entries)
 }
 
 /// Reads a catalogue from a file: objects with a `name` in an array or in JSON Lines, or one object.
@@ -25,7 +25,7 @@ pub fn load(file: &Path) -> Result<Vec<Entry>, Failure> {
     let text = textfile::read(file, entries::MAX_FILE, "a catalogue")?;
     let mut values = serde_json::Deserializer::from_str(&text).into_iter::<IgnoredAny>();
     let key = (text.trim_start().starts_with('[') || values.nth(1).is_some()).then_some(NAME);
-    texts(entries::parse(&text, key, &file.display().to_string())?)
+    texts(entries::parse(&text, key, &file.display().to_string())?.entries)
 }
 
 fn texts(entries: Vec<entries::Entry>) -> Result<Vec<Entry>, Failure> {

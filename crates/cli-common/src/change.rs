@@ -15,6 +15,8 @@ use crate::digits;
 pub const MARK: &str = "$gossip";
 /// Maximum amount that one member can count up or down in a counter.
 pub const MAX_COUNT: i128 = u64::MAX as i128;
+/// Highest integer up to which a float holds every integer. JSON tools round higher ones.
+pub const MAX_EXACT: i128 = 1 << 53;
 /// Name of the field that holds bytes which are not UTF-8 text, as hexadecimal digits.
 const HEX: &str = "value_hex";
 
@@ -35,9 +37,9 @@ pub enum Change {
     /// Turns a flag on or off; off wins over on at the same time.
     StrictFlag(bool),
     /// Raises the value if the number is higher.
-    Max(i64),
+    Max(#[serde(deserialize_with = "count::deserialize")] i64),
     /// Lowers the value if the number is lower.
-    Min(i64),
+    Min(#[serde(deserialize_with = "count::deserialize")] i64),
     /// Records a number in a quantile sketch.
     Sketch(u64),
     /// Changes fields, and removes fields whose change is null.
@@ -130,7 +132,7 @@ impl<'de> Deserialize<'de> for Bytes {
 
 /// JSON format of integers. Those beyond 64 bits are strings of digits, because most JSON readers would round them.
 mod count {
-    use super::{Deserialize as _, Deserializer, Serialize as _, Serializer, Value};
+    use super::{Deserialize as _, Deserializer, MAX_EXACT, Serialize as _, Serializer, Value};
 
     pub(super) fn serialize<S: Serializer>(number: &i128, serializer: S) -> Result<S::Ok, S::Error> {
         match (i64::try_from(*number), u64::try_from(*number)) {
@@ -140,15 +142,16 @@ mod count {
         }
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i128, D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: TryFrom<i128>>(deserializer: D) -> Result<T, D::Error> {
         let value = Value::deserialize(deserializer)?;
         let number = match &value {
             Value::Number(number) => number.as_i128(),
-            // Only integers beyond `i64` may be strings; a shorter one in quotes is a mistake.
-            Value::String(digits) => digits.parse().ok().filter(|number| i64::try_from(*number).is_err()),
+            // Only integers that a float would round may be strings; a shorter one in quotes is a mistake.
+            Value::String(digits) => digits.parse().ok().filter(|number| !(-MAX_EXACT..=MAX_EXACT).contains(number)),
             _ => None,
         };
-        number.ok_or_else(|| serde::de::Error::custom(format!("{value} is not a whole number")))
+        let number = number.ok_or_else(|| serde::de::Error::custom(format!("{value} is not a whole number")))?;
+        T::try_from(number).map_err(|_| serde::de::Error::custom(format!("{value} does not fit 64 bits")))
     }
 }
 

@@ -113,6 +113,12 @@ impl Failure {
         self
     }
 
+    /// Appends `suffix`, such as the consequence of the failure, to the message.
+    pub fn suffixed(mut self, suffix: &str) -> Self {
+        self.message.push_str(suffix);
+        self
+    }
+
     /// Prints the failure on standard error, as one JSON object if `json` is set.
     pub fn report(&self, json: bool) -> ExitCode {
         if self.code == Code::Done {

@@ -142,6 +142,7 @@ async fn stop(
     state: &State,
     pump: Pump,
 ) {
+    state.tasks.close();
     state.member.hand_over().await;
     let limit = node.handle().with(|node, _| node.config().membership.leave_timeout) + LEAVE_GRACE;
     if tokio::time::timeout(limit, node.shutdown()).await.is_err() {

@@ -98,9 +98,10 @@ Examples:
   gossip import services.json                 an object: each field becomes a key
   gossip import catalogue.json --key name     an array: the field `name` of each element is its key
   gossip import log.jsonl --key id            JSON Lines: the field `id` of each line is its key
+  gossip import zips.json --plain-strings     \"10115\" becomes 10115
   gossip import --sample                      the built-in catalogue
 
-In the file, 8080 means the text 8080, \"hello\" means hello, and \"8080\" means the text with its quotes.
+In the file, 8080 means the text 8080, \"hello\" means hello, and \"8080\" means the text with its quotes, unless --plain-strings is given.
 Bytes, counters, sets and other types are written as by `gossip export`, such as
 {\"$gossip\": {\"type\": \"counter\", \"value\": 5}}. They replace everything in the key.
 
@@ -113,7 +114,7 @@ Examples:
   gossip export --all                 own keys, too, as @NAME/KEY
 
 Text that is valid JSON is written as that JSON, other text as a string. Values that an import would not
-restore byte for byte, and counters, sets and other types, are written as {\"$gossip\": {\"type\", \"value\"}}.
+restore byte for byte, also after `jq .`, and counters, sets and other types, are written as {\"$gossip\": {\"type\", \"value\"}}.
 Sketches are left out, and their number is printed on standard error. If a key has several values, only
 the one that `gossip get` shows is exported. Times of expiry are not exported.";
 const DIFF_EXAMPLES: &str = "\
@@ -357,6 +358,12 @@ pub(crate) struct ImportArgs {
     /// Write the entries as this member's own keys
     #[arg(long)]
     pub(crate) own: bool,
+    /// Store every string without its quotes, also "8080" and "true". For files that `gossip export` did not write
+    #[arg(long)]
+    pub(crate) plain_strings: bool,
+    /// Maximum length of the file. The import needs several times as much memory
+    #[arg(long, value_name = "BYTES", default_value_t = crate::entries::MAX_FILE)]
+    pub(crate) max_bytes: u64,
 }
 
 #[derive(Args, Debug)]

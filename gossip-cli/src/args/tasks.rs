@@ -13,6 +13,7 @@ Examples:
   gossip submit --can ocr page-7.png                      prints the id once the task is safe
   gossip submit --can ocr --wait page-7.png > page-7.txt
   ls *.png | gossip submit --can ocr --each-line --wait   one task for each line
+  gossip submit --can ocr --each-line --wait -k pages     results in the order of the lines
   gossip submit --can ocr --text 'page 7' --priority 5 --retries 0 --expires 1h
 
 Guarantees:
@@ -23,7 +24,10 @@ Guarantees:
   - In a partition both sides may start it. With --once only one does, and the task may end as `lost` there.
 
 --wait prints the output, and ends with exit code 1 if the task was not done. Exit code 4: the task was
-submitted, but not all copies were made in time. Exit code 6: too many tasks have not ended yet.";
+submitted, but not all copies were made in time. Exit code 6: too many tasks have not ended yet.
+
+With --each-line, lines may be any bytes, and end with LF, CRLF or CR. A batch waits if the agent has no room. If it \
+ends early, it names its open tasks and the lines that were not submitted.";
 const WORK_EXAMPLES: &str = "\
 Examples:
   gossip work --can ocr --slots 4 -- ./ocr.sh
@@ -94,12 +98,17 @@ pub(crate) struct SubmitArgs {
     /// Input of the task, instead of a file
     #[arg(long, value_name = "TEXT")]
     pub(crate) text: Option<String>,
-    /// Submit each line of the input as a task of its own
+    /// Submit each line of the input as a task of its own, except for blank lines
     #[arg(long, conflicts_with = "text")]
     pub(crate) each_line: bool,
     /// Wait until the task has ended, and print its output
     #[arg(long)]
     pub(crate) wait: bool,
+    /// Print the results of --each-line in the order of the lines, instead of as they come
+    #[arg(short, long, requires = "each_line")]
+    pub(crate) keep_order: bool,
+    #[command(flatten)]
+    pub(crate) wait_options: WaitOptions,
     /// Worker that gets the task: the first free one, or the best of some, which takes 0.15 s longer
     #[arg(long, value_enum, default_value_t = Choice::First)]
     pub(crate) choose: Choice,
@@ -118,6 +127,13 @@ pub(crate) struct SubmitArgs {
     /// Give the task up if it has to wait longer than this
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct WaitOptions {
+    /// How long --wait waits for the restart of an agent that has stopped
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = duration::parse)]
+    pub(crate) reconnect: Duration,
 }
 
 #[derive(Args, Debug)]
@@ -178,6 +194,8 @@ pub(crate) enum TaskCommand {
         /// Wait until it has ended
         #[arg(long)]
         wait: bool,
+        #[command(flatten)]
+        wait_options: WaitOptions,
     },
     /// Cancel a task, wherever it is
     #[command(after_help = CANCEL_EXAMPLES)]

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::http::{Client, Query};
-use super::input::{argument_or_stdin, file_or_stdin, put_bytes};
+use super::input::{Kind, argument_or_stdin, file_or_stdin, put_bytes};
 use super::show::text;
 use crate::args::{InboxArgs, QueryArgs, SendArgs};
 use crate::exit::Failure;
@@ -11,7 +11,7 @@ use crate::output::{self, printable};
 
 pub(super) async fn send(client: &Client, args: &SendArgs, json: bool) -> Result<(), Failure> {
     let mut body = json!({ "to": args.node });
-    put_bytes(&mut body, "data", file_or_stdin(&args.file)?);
+    put_bytes(&mut body, "data", file_or_stdin(client, &args.file, Kind::DirectMessage).await?);
     let answer = client.post("/v1/send", &body).await?;
     if json { output::json(&answer) } else { output::line(&format!("delivered to {}", text(&answer["to"]))) }
 }
@@ -44,7 +44,7 @@ pub(super) async fn query(client: &Client, args: &QueryArgs, json: bool) -> Resu
         "tags": args.tag,
         "timeout_ms": u64::try_from(args.timeout.as_millis()).unwrap_or(u64::MAX),
     });
-    put_bytes(&mut body, "data", argument_or_stdin(&args.data)?);
+    put_bytes(&mut body, "data", argument_or_stdin(client, &args.data, Kind::Query).await?);
     let mut source = client.post_lines("/v1/query", &body).await?;
     loop {
         let line = source.next().await?.ok_or_else(|| Failure::failed("the agent has stopped"))?;

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::header::{CONTENT_TYPE, HOST};
@@ -19,6 +19,9 @@ use crate::task;
 
 /// Maximum time to wait for an answer. The slowest one takes half a minute: that to a join which no contact answers.
 const PATIENCE: Duration = Duration::from_secs(120);
+
+/// Maximum length in bytes of an answer, and of a line of one. The longest message takes 192 MiB in JSON by default.
+const MAX_ANSWER: usize = 256 << 20;
 
 /// Client of the agent at `socket`.
 pub(crate) struct Client {
@@ -68,6 +71,11 @@ impl Client {
         self.ask(Method::POST, path, Some(body.to_string())).await
     }
 
+    /// Like [`Self::post`]. The inner failure is the agent's refusal; the outer one means that no answer came.
+    pub(super) async fn try_post(&self, path: &str, body: &Value) -> Result<Result<Value, Failure>, Failure> {
+        self.exchange(Method::POST, path, Some(body.to_string())).await
+    }
+
     /// Like [`Self::post`], with a body that is JSON already.
     pub(super) async fn post_text(&self, path: &str, body: String) -> Result<Value, Failure> {
         self.ask(Method::POST, path, Some(body)).await
@@ -99,15 +107,24 @@ impl Client {
     }
 
     async fn ask(&self, method: Method, path: &str, body: Option<String>) -> Result<Value, Failure> {
+        self.exchange(method, path, body).await?
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<String>,
+    ) -> Result<Result<Value, Failure>, Failure> {
         let answer = async {
             let response = self.send(method, path, body).await?;
             Ok((response.status(), collect(response.into_body()).await?))
         };
         let (status, bytes) = self.with_timeout(answer).await?;
         if status != StatusCode::OK {
-            return Err(refusal(status, &bytes));
+            return Ok(Err(refusal(status, &bytes)));
         }
-        serde_json::from_slice(&bytes).map_err(|error| unreadable(&format!("{error}")))
+        serde_json::from_slice(&bytes).map(Ok).map_err(|error| unreadable(&format!("{error}")))
     }
 
     async fn with_timeout<T>(&self, answer: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
@@ -162,25 +179,28 @@ impl Lines {
     /// Returns the next line, or `None` after the agent has ended the answer.
     pub(crate) async fn next(&mut self) -> Result<Option<Value>, Failure> {
         self.line()
-            .await
+            .await?
             .map(|line| serde_json::from_slice(line).map_err(|error| unreadable(&error.to_string())))
             .transpose()
     }
 
-    async fn line(&mut self) -> Option<&[u8]> {
+    async fn line(&mut self) -> Result<Option<&[u8]>, Failure> {
         let mut searched = self.read;
         loop {
             if let Some(end) = self.buffer[searched..].iter().position(|byte| *byte == b'\n') {
                 let line = self.read..searched + end;
                 self.read = line.end + 1;
-                return Some(&self.buffer[line]);
+                return Ok(Some(&self.buffer[line]));
             }
             self.buffer.drain(..std::mem::take(&mut self.read));
             searched = self.buffer.len();
+            if searched > MAX_ANSWER {
+                return Err(too_long());
+            }
             match self.body.frame().await {
                 Some(Ok(frame)) => self.buffer.extend_from_slice(&frame.into_data().unwrap_or_default()),
                 // An agent that is killed breaks the connection, one that stops ends the answer. Either way it is gone.
-                Some(Err(_)) | None => return None,
+                Some(Err(_)) | None => return Ok(None),
             }
         }
     }
@@ -200,7 +220,7 @@ impl Entries {
             if let Some(waiting) = &mut self.waiting {
                 return Ok(waiting.pop_front());
             }
-            let line = tokio::time::timeout(PATIENCE, self.lines.line()).await.ok().flatten();
+            let line = tokio::time::timeout(PATIENCE, self.lines.line()).await.unwrap_or(Ok(None))?;
             let line = line.ok_or_else(|| {
                 Failure::failed("the agent's answer ended too early: the list is incomplete")
                     .hint("the agent may have just stopped")
@@ -220,10 +240,18 @@ impl Entries {
 }
 
 async fn collect(body: Incoming) -> Result<Bytes, Failure> {
-    let collected = body.collect().await;
+    let collected = Limited::new(body, MAX_ANSWER).collect().await;
     collected.map(http_body_util::Collected::to_bytes).map_err(|error| {
+        if error.is::<LengthLimitError>() {
+            return too_long();
+        }
         Failure::failed(format!("the agent's answer ended too early: {error}")).hint("the agent may have just stopped")
     })
+}
+
+fn too_long() -> Failure {
+    Failure::failed(format!("the agent's answer is longer than {MAX_ANSWER} bytes"))
+        .hint("check that the socket belongs to a gossip agent")
 }
 
 /// Converts an error answer of the agent to a failure.

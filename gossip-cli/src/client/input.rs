@@ -1,24 +1,74 @@
-//! Input of commands: arguments, files and standard input.
+//! Input of commands: arguments, files and standard input, each read up to its limit.
 
-use std::io::Read as _;
 use std::path::Path;
 
 use serde_json::Value;
 
+use super::http::{Client, Query};
 use crate::digits;
 use crate::exit::Failure;
+use crate::input::{Input, too_large};
+
+/// Input of up to this many bytes goes to the agent without a request for its limits. It is also the committee's limit.
+const SHORT: u64 = 8192;
+
+/// The purpose of an input, which decides its maximum length.
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    Value,
+    AgreedValue,
+    Proposal,
+    Message,
+    DirectMessage,
+    Query,
+    Task,
+    Card,
+}
+
+/// Maximum length of an input in bytes, and the words of its error.
+pub(super) struct Limit {
+    pub(super) max: u64,
+    pub(super) what: &'static str,
+    pub(super) hint: String,
+}
+
+impl Kind {
+    /// Asks the agent for the limit.
+    pub(super) async fn limit(self, client: &Client) -> Result<Limit, Failure> {
+        let answer = client.get("/v1/config", Query::new()).await?;
+        let set = |table: &str, key: &str| answer["config"][table][key].as_u64().unwrap_or(SHORT);
+        let (what, max, source) = match self {
+            Self::Value => ("a value", set("kv", "max_value"), "is kv.max_value"),
+            Self::AgreedValue => ("an agreed value", SHORT, "is fixed"),
+            Self::Proposal => ("a proposal", SHORT, "is fixed"),
+            Self::Message => ("a message", set("broadcast", "bulk_bytes") / 2, "is half of broadcast.bulk_bytes"),
+            Self::DirectMessage => ("a direct message", set("direct", "max_payload"), "is direct.max_payload"),
+            Self::Query => ("a query", set("transport", "datagram_mtu"), "is a little below transport.datagram_mtu"),
+            // An agent without this key has the default.
+            Self::Task => match answer["config"]["tasks"]["max_payload"].as_u64() {
+                Some(max) => ("a task's input", max, "is tasks.max_payload"),
+                None => ("a task's input", gossip_tasks::TasksConfig::default().max_payload as u64, "is fixed"),
+            },
+            // The file may have more white space than the value that is stored.
+            Self::Card => ("a card file", 4 * set("kv", "max_value"), "is four times kv.max_value"),
+        };
+        Ok(Limit { max, what, hint: format!("store the data elsewhere, and pass its location; the limit {source}") })
+    }
+}
 
 /// Returns the argument, or reads standard input if it is `-`.
-pub(super) fn argument_or_stdin(argument: &str) -> Result<Vec<u8>, Failure> {
-    if argument == "-" { stdin() } else { Ok(argument.into()) }
+pub(super) async fn argument_or_stdin(client: &Client, argument: &str, kind: Kind) -> Result<Vec<u8>, Failure> {
+    if argument == "-" { file_or_stdin(client, Path::new("-"), kind).await } else { Ok(argument.into()) }
 }
 
 /// Reads a file, or standard input if the path is `-`.
-pub(super) fn file_or_stdin(file: &Path) -> Result<Vec<u8>, Failure> {
-    if file.as_os_str() != "-" {
-        return std::fs::read(file).map_err(|error| Failure::input(format!("cannot read {}: {error}", file.display())));
+pub(super) async fn file_or_stdin(client: &Client, file: &Path, kind: Kind) -> Result<Vec<u8>, Failure> {
+    let (mut input, mut bytes) = (Input::file_or_stdin(file)?, Vec::new());
+    if input.read_up_to(SHORT, &mut bytes)? {
+        return Ok(bytes);
     }
-    stdin()
+    let Limit { max, what, hint } = kind.limit(client).await?;
+    if input.read_up_to(max, &mut bytes)? { Ok(bytes) } else { Err(too_large(&input.name, what, max).hint(hint)) }
 }
 
 /// Adds bytes to a request as text, or as hexadecimal digits if they are not UTF-8. Text with many control characters
@@ -30,12 +80,4 @@ pub(super) fn put_bytes(body: &mut Value, name: &str, bytes: Vec<u8>) {
         Ok(text) => body[format!("{name}_hex")] = digits::write(text.as_bytes()).into(),
         Err(error) => body[format!("{name}_hex")] = digits::write(error.as_bytes()).into(),
     }
-}
-
-pub(super) fn stdin() -> Result<Vec<u8>, Failure> {
-    let mut bytes = Vec::new();
-    std::io::stdin()
-        .read_to_end(&mut bytes)
-        .map_err(|error| Failure::input(format!("cannot read standard input: {error}")))?;
-    Ok(bytes)
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::http::{Client, Query};
-use super::input::{argument_or_stdin, file_or_stdin, put_bytes};
+use super::input::{Kind, argument_or_stdin, file_or_stdin, put_bytes};
 use super::show::{text, value_bytes};
 use super::typed;
 use super::write::{version, wait_fields, write_body, written};
@@ -13,7 +13,7 @@ use crate::exit::Failure;
 use crate::output;
 
 pub(super) async fn set(client: &Client, args: &SetArgs, json: bool) -> Result<(), Failure> {
-    let value = argument_or_stdin(&args.value)?;
+    let value = argument_or_stdin(client, &args.value, Kind::Value).await?;
     let SetArgs { key, kind, field, if_absent, if_version, how, .. } = args;
     let mut body = write_body(key, how);
     for (name, value) in
@@ -74,7 +74,7 @@ pub(super) async fn resolve(client: &Client, args: &ResolveArgs, json: bool) -> 
         (Some(value), _) => {
             // This fails if the key does not exist: a misspelt key has nothing to resolve.
             client.get("/v1/key", Query::new().add("key", &args.key).flag("own", args.how.own)).await?;
-            put_bytes(&mut body, "value", argument_or_stdin(value)?);
+            put_bytes(&mut body, "value", argument_or_stdin(client, value, Kind::Value).await?);
         }
         (None, pick) => body["pick"] = json!(pick),
     }
@@ -127,8 +127,10 @@ pub(super) fn listed(entry: &Value) -> String {
 pub(super) async fn publish(client: &Client, args: &PublishArgs, json: bool) -> Result<(), Failure> {
     let payload = match &args.text {
         Some(text) => text.clone().into_bytes(),
-        None => file_or_stdin(&args.file)
-            .map_err(|failure| failure.hint("to publish a text instead of a file, use --text TEXT"))?,
+        None => file_or_stdin(client, &args.file, Kind::Message).await.map_err(|failure| match failure.hint {
+            Some(_) => failure,
+            None => failure.hint("to publish a text instead of a file, use --text TEXT"),
+        })?,
     };
     let mut body = json!({ "topic": args.topic, "class": args.class, "ordered": args.ordered });
     put_bytes(&mut body, "payload", payload);

@@ -81,10 +81,11 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Decisions(_) => committee::decisions(&client, json).await,
         ClientCommand::Locks(_) => committee::locks(&client, json).await,
         ClientCommand::Events(args) => stream::events(&client, &args, json).await,
-        ClientCommand::Submit(args) => tasks::submit(socket, &args, json).await,
+        ClientCommand::Submit(args) if args.each_line => tasks::batch(client, &args, json).await,
+        ClientCommand::Submit(args) => tasks::submit(client, &args, json).await,
         ClientCommand::Work(args) => tasks::work(socket, &args, json).await,
         ClientCommand::Tasks(args) => tasks::list(&client, &args, json).await,
-        ClientCommand::Task(command) => tasks::task(&client, command, json).await,
+        ClientCommand::Task(command) => tasks::task(client, command, json).await,
         ClientCommand::Card(command) => tasks::card(&client, command, json).await,
         ClientCommand::Workers(_) => tasks::workers(&client, json).await,
     }

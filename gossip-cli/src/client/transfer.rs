@@ -5,21 +5,22 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::http::{Client, Query};
-use super::input::stdin;
 use super::show::text;
 use crate::args::{ExportArgs, ImportArgs};
 use crate::change::{Both, Change, Edit, Stored};
-use crate::entries::{self, Entry, Writer};
+use crate::entries::{self, Entry, Parsed, Writer};
 use crate::exit::Failure;
+use crate::input::Input;
 use crate::{catalogue, output, textfile};
 
 /// Length in bytes above which an import is split into several requests.
 const REQUEST: usize = 1 << 20;
 
 pub(super) async fn import(client: &Client, args: &ImportArgs, json: bool) -> Result<(), Failure> {
-    let nothing =
-        |failure: Failure| Failure { message: format!("{}; nothing was imported", failure.message), ..failure };
-    let requests = requests(&read(args).map_err(nothing)?)?;
+    let mut parsed = read(args).map_err(|failure| failure.suffixed("; nothing was imported"))?;
+    let warning = unquote(&mut parsed, args);
+    let requests = requests(&parsed.entries)?;
+    drop(parsed);
     if requests.len() > 1 {
         // All requests are checked before the first one writes anything.
         let mut new = 0;
@@ -34,20 +35,31 @@ pub(super) async fn import(client: &Client, args: &ImportArgs, json: bool) -> Re
         let answer = client.post_text("/v1/keys", body).await;
         total.add(&answer.map_err(|failure| total.so_far(failure))?);
     }
+    warning.as_deref().into_iter().for_each(output::warn);
     total.show(json)
 }
 
 /// Reads the entries from the file, from standard input or from the built-in sample.
-fn read(args: &ImportArgs) -> Result<Vec<Entry>, Failure> {
-    let (text, name) = match &args.file {
-        Some(file) if file.as_os_str() == "-" => {
-            let name = "standard input";
-            (textfile::decode(stdin()?, name)?, name.to_string())
-        }
-        Some(file) => (textfile::read(file, entries::MAX_FILE, "an import")?, file.display().to_string()),
-        None => return Ok(catalogue::sample()?.into_iter().map(|(key, text)| (key, Stored::Text(text))).collect()),
+fn read(args: &ImportArgs) -> Result<Parsed, Failure> {
+    let Some(file) = &args.file else {
+        let entries = catalogue::sample()?.into_iter().map(|(key, text)| (key, Stored::Text(text))).collect();
+        return Ok(Parsed { entries, quoted: Vec::new() });
     };
-    entries::parse(&text, args.key.as_deref(), &name)
+    let mut input = Input::file_or_stdin(file)?;
+    let bytes = input.read(args.max_bytes, "an import without a higher --max-bytes")?;
+    entries::parse(&textfile::decode(bytes, &input.name)?, args.key.as_deref(), &input.name)
+}
+
+/// Removes the quotes of strings that hold JSON, or returns the warning that they stay.
+fn unquote(Parsed { entries, quoted }: &mut Parsed, args: &ImportArgs) -> Option<String> {
+    if args.plain_strings {
+        quoted.drain(..).for_each(|(at, text)| entries[at].1 = Stored::Text(text));
+    }
+    let (key, count) = (&entries[quoted.first()?.0].0, quoted.len());
+    let more = if count > 1 { format!(", and so do {} more", count - 1) } else { String::new() };
+    Some(format!(
+        "the value of {key:?} keeps its quotes, because it is JSON without them{more}; --plain-strings removes them"
+    ))
 }
 
 /// Converts the entries to JSON, separated by commas, and splits the text into one piece per request.

@@ -10,7 +10,7 @@ mod refusal;
 mod session;
 mod workload;
 
-use std::io::BufRead as _;
+use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -18,22 +18,21 @@ use gossip_core::Clock;
 
 use crate::args::MaelstromArgs;
 use crate::exit::Failure;
+use crate::input::Input;
+use crate::lines::Lines;
 use crate::output;
 use session::Session;
 
 /// Maximum number of lines that wait between the reader and the node, and that the node handles in one turn.
 const WAITING: usize = 1024;
+/// Maximum length of a line in bytes.
+const MAX_LINE: u64 = 1 << 20;
 
 /// Runs a node until standard input ends.
 pub(crate) fn run(args: &MaelstromArgs) -> Result<(), Failure> {
     let (to, lines) = sync_channel(WAITING);
-    std::thread::spawn(move || {
-        for line in std::io::stdin().lock().lines() {
-            if to.send(line).is_err() {
-                return;
-            }
-        }
-    });
+    let input = Lines::new(Input::file_or_stdin(Path::new("-"))?, MAX_LINE, "a message")?;
+    std::thread::spawn(move || input.map(|line| text(line?)).try_for_each(|line| to.send(line)));
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| Failure::failed(format!("no random bytes: {error}")))?;
     let (mut session, clock) = (Session::new(args, seed), Clock::new());
@@ -47,8 +46,12 @@ pub(crate) fn run(args: &MaelstromArgs) -> Result<(), Failure> {
     Ok(())
 }
 
+fn text((number, line): (u64, Vec<u8>)) -> Result<String, Failure> {
+    String::from_utf8(line).map_err(|_| Failure::input(format!("line {number} of standard input is not UTF-8 text")))
+}
+
 /// Waits for lines, or until the node has something to do. `None` means that the input has ended.
-fn next(lines: &Receiver<std::io::Result<String>>, wait: Option<Duration>) -> Result<Option<Vec<String>>, Failure> {
+fn next(lines: &Receiver<Result<String, Failure>>, wait: Option<Duration>) -> Result<Option<Vec<String>>, Failure> {
     let first = match wait {
         Some(wait) => lines.recv_timeout(wait),
         None => lines.recv().map_err(|_| RecvTimeoutError::Disconnected),
@@ -58,6 +61,5 @@ fn next(lines: &Receiver<std::io::Result<String>>, wait: Option<Duration>) -> Re
         Err(RecvTimeoutError::Timeout) => return Ok(Some(Vec::new())),
         Err(RecvTimeoutError::Disconnected) => return Ok(None),
     };
-    let all: std::io::Result<_> = std::iter::once(first).chain(lines.try_iter().take(WAITING)).collect();
-    all.map(Some).map_err(|error| Failure::input(format!("cannot read standard input: {error}")))
+    std::iter::once(first).chain(lines.try_iter().take(WAITING)).collect::<Result<_, _>>().map(Some)
 }

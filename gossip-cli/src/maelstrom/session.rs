@@ -36,7 +36,7 @@ impl Session {
         if let Some(member) = &mut self.member {
             member.advance(now, unix_ms);
         }
-        for line in lines.iter().filter(|line| !line.trim().is_empty()) {
+        for line in lines {
             self.handle(now, &Message::read(line)?, &mut out)?;
         }
         out.extend(self.begun.take_if(|(due, _)| *due <= now).map(|(_, answer)| answer));

@@ -2,13 +2,14 @@
 //!
 //! **Text that is valid JSON is written as that JSON, all other text as a string.** So `8080` is a number in the file,
 //! `hello` is `"hello"`, and `"8080"` in the file is the text with its quotes. A value that this rule would not restore
-//! byte for byte is wrapped in a marked object: see [`MARK`](crate::change::MARK).
+//! byte for byte, also after a pass through `jq .`, is wrapped in a marked object: see [`MARK`](crate::change::MARK).
 
 mod json;
 mod read;
+mod stable;
 mod write;
 
-pub use read::{Entry, parse};
+pub use read::{Entry, Parsed, parse};
 pub use write::Writer;
 
 /// Maximum length of a file in bytes, unless the user allows more. The whole file is checked in memory.
@@ -33,16 +34,15 @@ mod tests {
     }
 
     fn read(text: &str) -> Vec<Entry> {
-        parse(text, None, "f.json").unwrap()
+        parse(text, None, "f.json").unwrap().entries
     }
 
     #[test]
     fn what_was_imported_comes_out_equal() {
-        let text = r#"{"a": "plain", "b": "5", "c": 5, "d": {"x": [1, 2.50, 12345678901234567890123]}, "e": null,
-            "f": "", "g": "\"quoted\"", "h": " true ", "i": "grün \u00e9 \n", "j": true, "k": 1e3}"#;
+        let text = r#"{"a": "plain", "b": "5", "c": 5, "d": {"x": [1, 2.5, -9007199254740992]}, "e": null,
+            "f": "", "g": "\"quoted\"", "h": " true ", "i": "grün \u00e9 \n", "j": true, "k": 0.001}"#;
         let exported = written(&read(text));
         assert_eq!(serde_json::from_str::<Value>(&exported).unwrap(), serde_json::from_str::<Value>(text).unwrap());
-        assert!(exported.contains("12345678901234567890123"), "{exported}");
         assert_eq!(written(&read(&exported)), exported);
     }
 

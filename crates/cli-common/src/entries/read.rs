@@ -15,19 +15,31 @@ use crate::exit::Failure;
 /// Key and the value stored under it.
 pub type Entry = (String, Stored);
 
+/// The content of a file.
+#[derive(Debug)]
+pub struct Parsed {
+    pub entries: Vec<Entry>,
+    /// The strings that keep their quotes, because they hold JSON: the index of the entry, and the text without quotes.
+    pub quoted: Vec<(usize, String)>,
+}
+
 const WANTED: &str =
     "the file must be JSON: an object, an array of objects or JSON Lines; convert CSV, YAML or TOML first";
 
 /// Parses entries. Without `key` the text is a JSON object whose fields are the keys. With `key` it holds objects, in
 /// an array or in JSON Lines, and their field of that name holds the key. Error messages begin with `file`.
-pub fn parse(text: &str, key: Option<&str>, file: &str) -> Result<Vec<Entry>, Failure> {
+pub fn parse(text: &str, key: Option<&str>, file: &str) -> Result<Parsed, Failure> {
     let document = Document { text, file };
     let found = match key {
         Some(key) => document.elements(key)?,
         None => document.fields()?,
     };
     document.refuse_duplicates(&found)?;
-    found.into_iter().map(|(key, raw)| Ok((key, document.stored(raw)?))).collect()
+    let strings = found.iter().enumerate().filter(|(_, (_, raw))| raw.get().starts_with('"'));
+    let quoted = strings.filter_map(|(at, (_, raw))| Some((at, serde_json::from_str::<String>(raw.get()).ok()?)));
+    let quoted = quoted.filter(|(_, text)| is_json(text)).collect();
+    let entries = found.into_iter().map(|(key, raw)| Ok((key, document.stored(raw)?)));
+    Ok(Parsed { entries: entries.collect::<Result<_, Failure>>()?, quoted })
 }
 
 /// Text of a file, and the file's name for error messages.
@@ -222,11 +234,11 @@ mod tests {
     use super::*;
 
     fn object(text: &str) -> Result<Vec<Entry>, Failure> {
-        parse(text, None, "f.json")
+        Ok(parse(text, None, "f.json")?.entries)
     }
 
     fn array(text: &str) -> Result<Vec<Entry>, Failure> {
-        parse(text, Some("name"), "f.json")
+        Ok(parse(text, Some("name"), "f.json")?.entries)
     }
 
     fn stored(text: &str) -> Stored {

@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::json::{compact, is_json, is_marked};
+use super::json::{is_json, is_marked};
+use super::stable::{is_stable, quote_long_integers};
 use crate::change::{Change, MARK, Stored};
 use crate::exit::Failure;
 
@@ -37,16 +38,22 @@ fn exported(value: &Stored) -> Result<String, Failure> {
     }
 }
 
-/// Returns true if an import reads this JSON as the same text, byte for byte.
+/// Returns true if an import reads this JSON as the same text, byte for byte, also after a pass through a JSON tool.
 fn stands_for_itself(json: &str) -> bool {
     let is_string_of_text = || serde_json::from_str::<String>(json).is_ok_and(|text| !is_json(&text));
-    compact(json) == json && !(json.starts_with('"') && is_string_of_text()) && !is_marked(json)
+    is_stable(json) && !(json.starts_with('"') && is_string_of_text()) && !is_marked(json)
 }
 
 fn marked(changes: &(impl Serialize + ?Sized)) -> Result<String, Failure> {
-    Ok(format!("{{{}: {}}}", quoted(MARK)?, quoted(changes)?))
+    let mut changes = serde_json::to_value(changes).map_err(|error| unwritable(&error))?;
+    quote_long_integers(&mut changes);
+    Ok(format!("{{{}: {changes}}}", quoted(MARK)?))
 }
 
 fn quoted(value: &(impl Serialize + ?Sized)) -> Result<String, Failure> {
-    serde_json::to_string(value).map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))
+    serde_json::to_string(value).map_err(|error| unwritable(&error))
+}
+
+fn unwritable(error: &serde_json::Error) -> Failure {
+    Failure::failed(format!("cannot write JSON: {error}"))
 }

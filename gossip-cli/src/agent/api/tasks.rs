@@ -104,30 +104,32 @@ pub(super) async fn submit(state: &State, body: Body) -> Result<Answer, ApiError
 }
 
 async fn submit_task(state: &State, task: Task) -> Result<Answer, ApiError> {
-    let (id, safe) = state.tasks.submit(task).map_err(refused)?;
-    let stopped = || Failure::failed("the agent is stopping");
-    match tokio::time::timeout(SAFE, safe).await {
-        Ok(kept) => kept.map_err(|_| stopped())?.map_err(|failure| {
-            Failure::unacknowledged(format!("submitted as {id}, but not saved here: {}", failure.message))
-                .hint("the task runs all the same: `gossip tasks --json` shows its copies")
-        })?,
-        Err(_) => {
-            let failure = Failure::unacknowledged(format!("submitted as {id}, but not all copies were made in time"));
-            return Err(failure.hint("the task runs all the same: `gossip tasks` shows it").into());
-        }
-    }
-    show_task(&state.tasks, id, false)
+    let submitted = state.tasks.submit(task).map_err(refused)?;
+    let (id, safe) = submitted.ok_or_else(|| busy("the agent is stopping", "try again after its restart"))?;
+    let problem = match tokio::time::timeout(SAFE, safe).await {
+        Ok(Ok(Ok(()))) => return show_task(&state.tasks, id, false),
+        Ok(Ok(Err(failure))) => format!("not saved here: {}", failure.message),
+        Ok(Err(_)) => "the agent stopped before all copies were made".into(),
+        Err(_) => "not all copies were made in time".into(),
+    };
+    // Batches read the id from this text.
+    let failure = Failure::unacknowledged(format!("submitted as {id}, but {problem}"));
+    Err(failure.hint("the task runs all the same: `gossip tasks --json` shows its copies").into())
 }
 
 fn refused(error: SubmitError) -> ApiError {
     match error {
         SubmitError::TooLarge { .. } => ApiError::input(error)
             .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-            .hint("store the data elsewhere, and submit its location"),
-        _ => ApiError::from(Failure::busy(error))
-            .with_status(StatusCode::SERVICE_UNAVAILABLE)
-            .hint("nothing was submitted: try again when some tasks have ended"),
+            .hint("store the data elsewhere, and submit its location; the limit is tasks.max_payload"),
+        SubmitError::TooMany { .. } => busy(error, "try again when some tasks have ended, or raise tasks.max_tasks"),
+        _ => busy(error, "try again when some tasks have ended, or raise tasks.max_bytes"),
     }
+}
+
+fn busy(message: impl std::fmt::Display, hint: &str) -> ApiError {
+    let failure = Failure::busy(message).hint(format!("nothing was submitted: {hint}"));
+    ApiError::from(failure).with_status(StatusCode::SERVICE_UNAVAILABLE)
 }
 
 fn skill(text: &str) -> Result<Skill, ApiError> {

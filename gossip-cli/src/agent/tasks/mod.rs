@@ -22,6 +22,8 @@ pub(super) enum Order {
     Stop(TaskId),
 }
 
+type Safe = oneshot::Receiver<Result<(), Failure>>;
+
 /// The tasks of this agent. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Desk {
@@ -38,6 +40,8 @@ struct Clients {
     submitters: HashMap<TaskId, oneshot::Sender<Result<(), Failure>>>,
     /// Notified when the task has changed.
     watched: HashMap<TaskId, watch::Sender<()>>,
+    /// Whether the agent is stopping.
+    is_closed: bool,
 }
 
 impl Desk {
@@ -50,14 +54,24 @@ impl Desk {
         self.member.with(|services, node, now| f(services.tasks(), node, now))
     }
 
-    /// Submits a task. The channel tells when it is safe.
-    pub(super) fn submit(&self, task: Task) -> Result<(TaskId, oneshot::Receiver<Result<(), Failure>>), SubmitError> {
+    /// Submits a task. The channel tells when it is safe. `None` means that the agent is stopping.
+    pub(super) fn submit(&self, task: Task) -> Result<Option<(TaskId, Safe)>, SubmitError> {
         // The news must not come before the client is in the list.
         let mut clients = self.clients();
+        if clients.is_closed {
+            return Ok(None);
+        }
         let id = self.with(|tasks, node, now| tasks.submit(node, now, task))?;
         let (to, safe) = oneshot::channel();
         clients.submitters.insert(id, to);
-        Ok((id, safe))
+        Ok(Some((id, safe)))
+    }
+
+    /// Takes no more tasks, and answers those that are not safe yet, so that their submitters get the ids.
+    pub(super) fn close(&self) {
+        let mut clients = self.clients();
+        clients.is_closed = true;
+        clients.submitters.clear();
     }
 
     /// Lets a program run tasks: as many at a time as there are slots. Returns the number of its seat.

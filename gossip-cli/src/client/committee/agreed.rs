@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::millis::millis;
 use crate::args::{DeleteArgs, GetArgs, ListArgs, SetArgs};
 use crate::client::http::{Client, Query};
-use crate::client::input::{argument_or_stdin, put_bytes};
+use crate::client::input::{Kind, argument_or_stdin, put_bytes};
 use crate::client::show::{text, value_bytes};
 use crate::client::write;
 use crate::exit::Failure;
@@ -19,7 +19,7 @@ pub(in crate::client) async fn set(client: &Client, args: &SetArgs, json: bool) 
     let if_version = if args.if_absent { Some(0) } else { version(args.if_version.as_deref())? };
     let mut body =
         json!({ "key": args.key, "if_version": if_version, "timeout_ms": args.how.wait.timeout.map(millis) });
-    put_bytes(&mut body, "value", argument_or_stdin(&args.value)?);
+    put_bytes(&mut body, "value", argument_or_stdin(client, &args.value, Kind::AgreedValue).await?);
     write::version(&client.put(KEY, &body).await?, json)
 }
 

@@ -6,14 +6,14 @@ use tokio::time::Instant;
 use super::millis::millis;
 use crate::args::{Ballot, ProposeArgs, VoteArgs};
 use crate::client::http::{Client, Query};
-use crate::client::input::file_or_stdin;
+use crate::client::input::{Kind, file_or_stdin};
 use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
 /// Puts a text to the vote, and waits for the outcome if that is asked for.
 pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json: bool) -> Result<(), Failure> {
-    let Ok(proposal) = String::from_utf8(file_or_stdin(&args.file)?) else {
+    let Ok(proposal) = String::from_utf8(file_or_stdin(client, &args.file, Kind::Proposal).await?) else {
         return Err(Failure::input("the proposal is not text in UTF-8"));
     };
     let (open_ms, timeout_ms) = (millis(args.open), millis(args.limit.timeout));

@@ -4,17 +4,19 @@ use serde_json::{Value, json};
 
 use crate::args::CardCommand;
 use crate::client::http::{Client, Query};
-use crate::client::input::file_or_stdin;
+use crate::client::input::{Kind, file_or_stdin};
 use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable_json};
+use crate::textfile;
 
 pub(in crate::client) async fn card(client: &Client, command: CardCommand, json: bool) -> Result<(), Failure> {
     match command {
         CardCommand::Set { file } => {
             let invalid = |why: String| Failure::input(format!("{}: {why}", file.display()));
-            let card: Value =
-                serde_json::from_slice(&file_or_stdin(&file)?).map_err(|error| invalid(error.to_string()))?;
+            let content =
+                textfile::decode(file_or_stdin(client, &file, Kind::Card).await?, &file.display().to_string())?;
+            let card: Value = serde_json::from_str(&content).map_err(|error| invalid(error.to_string()))?;
             if !card["name"].is_string() || !card["skills"].is_array() {
                 return Err(invalid("a card is a JSON object with a `name` and a list of `skills`".into()));
             }

@@ -1,6 +1,10 @@
 //! Commands `tasks`, `workers` and `task`.
 
+mod batch;
 mod card;
+mod interrupt;
+mod ledger;
+mod link;
 mod process;
 mod result;
 mod submit;
@@ -8,11 +12,12 @@ mod work;
 
 use serde_json::{Value, json};
 
+pub(super) use batch::batch;
 pub(super) use card::card;
 pub(super) use submit::submit;
 pub(super) use work::work;
 
-use self::result::{seconds, show_result, warn_of_copies, watch};
+use self::result::{has_ended, seconds, show_result, warn_of_copies};
 use super::http::{Client, Query};
 use super::show::text;
 use crate::args::{TaskCommand, TasksArgs};
@@ -63,15 +68,14 @@ pub(super) async fn workers(client: &Client, json: bool) -> Result<(), Failure> 
     output::table(&header, &["SLOTS", "DONE", "FAILED", "LOST", "TYPICAL"], &rows)
 }
 
-pub(super) async fn task(client: &Client, command: TaskCommand, json: bool) -> Result<(), Failure> {
+pub(super) async fn task(client: Client, command: TaskCommand, json: bool) -> Result<(), Failure> {
     match command {
-        TaskCommand::Result { task, wait: true } => {
-            let ended = watch(client, &task, |_| ()).await?;
-            show_result(&ended, json)
-        }
-        TaskCommand::Result { task, wait: false } => {
+        TaskCommand::Result { task, wait, wait_options } => {
             let answer = client.get("/v1/tasks/show", Query::new().add("task", &task)).await?;
-            if !json && matches!(answer["state"].as_str(), Some("waiting" | "running")) {
+            if wait && !has_ended(&answer) {
+                return submit::wait(client, &task, wait_options.reconnect, json).await;
+            }
+            if !json && !has_ended(&answer) {
                 let message = format!("{task} has not ended yet: it is {}", text(&answer["state"]));
                 return Err(Failure::failed(message).hint("--wait waits for its end"));
             }

@@ -2,25 +2,13 @@
 
 use serde_json::Value;
 
-use crate::client::http::{Client, Query};
 use crate::client::show::text;
 use crate::digits;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
-/// Waits for the end of a task, and returns its last state. `on_change` gets each state before.
-pub(super) async fn watch(client: &Client, task: &str, on_change: impl Fn(&Value)) -> Result<Value, Failure> {
-    let mut states = client.lines("/v1/tasks/watch", Query::new().add("task", task)).await?;
-    let mut last = Value::Null;
-    while let Some(state) = states.next().await? {
-        on_change(&state);
-        last = state;
-    }
-    if matches!(last["state"].as_str(), None | Some("waiting" | "running")) {
-        let hint = format!("the task goes on: `gossip task result {task} --wait` works at any agent");
-        return Err(Failure::failed("the agent has stopped").hint(hint));
-    }
-    Ok(last)
+pub(super) fn has_ended(task: &Value) -> bool {
+    !matches!(task["state"].as_str(), None | Some("waiting" | "running"))
 }
 
 /// Warns on standard error if a new task has fewer copies than promised.

@@ -1,0 +1,78 @@
+//! The connection to the agent of a command that waits for tasks. It outlasts a restart of the agent.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+use serde_json::Value;
+
+use super::result::{has_ended, seconds};
+use crate::client::http::{Client, Query};
+use crate::exit::{Code, Failure};
+use crate::output;
+
+/// Time between two attempts to reach the agent.
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// The agent, as all tasks of one command reach it.
+pub(super) struct Link {
+    pub(super) client: Client,
+    /// The command's progress bar, which makes room for notes.
+    pub(super) bar: ProgressBar,
+    /// Maximum time to wait for an agent that has stopped.
+    reconnect: Duration,
+    is_down: AtomicBool,
+}
+
+impl Link {
+    pub(super) fn new(client: Client, reconnect: Duration, bar: ProgressBar) -> Self {
+        Self { client, bar, reconnect, is_down: AtomicBool::new(false) }
+    }
+
+    /// Waits for the end of a task that is known to exist, and returns its last state. `on_change` gets each state.
+    pub(super) async fn watch(&self, task: &str, on_change: impl Fn(&Value)) -> Result<Value, Failure> {
+        let mut since = None;
+        loop {
+            let failure = match self.client.lines("/v1/tasks/watch", Query::new().add("task", task)).await {
+                Ok(mut states) => {
+                    while let Some(state) = states.next().await? {
+                        self.note_answer();
+                        since = None;
+                        if has_ended(&state) {
+                            return Ok(state);
+                        }
+                        on_change(&state);
+                    }
+                    Failure::failed("the agent has stopped")
+                }
+                // An agent that has just started may not know the task yet, so every refusal may pass.
+                Err(failure) => failure,
+            };
+            self.pause(&mut since, failure).await?;
+        }
+    }
+
+    /// Waits before the next attempt. Returns the failure if attempts have failed for too long.
+    pub(super) async fn pause(&self, since: &mut Option<Instant>, failure: Failure) -> Result<(), Failure> {
+        let time = seconds(self.reconnect.as_millis() as u64);
+        if since.get_or_insert_with(Instant::now).elapsed() >= self.reconnect {
+            return Err(Failure::failed(format!("gave up after {time}: {}", failure.message)));
+        }
+        if failure.code == Code::NoAgent && !self.is_down.swap(true, Relaxed) {
+            self.note(&format!("the agent has stopped; waiting up to {time} for its restart (--reconnect)"));
+        }
+        tokio::time::sleep(PAUSE).await;
+        Ok(())
+    }
+
+    /// Tells the user if the agent answers again.
+    pub(super) fn note_answer(&self) {
+        if self.is_down.swap(false, Relaxed) {
+            self.note("the agent is back");
+        }
+    }
+
+    pub(super) fn note(&self, text: &str) {
+        self.bar.suspend(|| output::note(text));
+    }
+}
