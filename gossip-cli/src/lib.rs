@@ -54,7 +54,7 @@ pub fn main() -> ExitCode {
 
 fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
-        Command::Agent(agent) => block_on(agent::run(agent, cli.socket, cli.json)),
+        Command::Agent(agent) => block_on(agent::run(*agent, cli.socket, cli.json)),
         Command::Config(ConfigCommand::Default) => config::print_default(cli.json),
         Command::Config(ConfigCommand::Check { file }) => block_on(client::check(file, cli.socket, cli.json)),
         Command::Keygen { identity: true, file } => identity::generate(&file, cli.json),

@@ -20,6 +20,8 @@ pub(crate) enum Kind {
     Keyring,
     /// The key pair of a member.
     Identity,
+    /// The token of the HTTP port.
+    Token,
 }
 
 impl Kind {
@@ -27,13 +29,15 @@ impl Kind {
         match self {
             Self::Keyring => "keyring",
             Self::Identity => "identity",
+            Self::Token => "token",
         }
     }
 
-    fn command(self) -> &'static str {
+    pub(crate) fn command(self) -> &'static str {
         match self {
             Self::Keyring => "`gossip keygen FILE` creates a keyring",
             Self::Identity => "`gossip keygen --identity FILE` creates the key pair of a member",
+            Self::Token => "`(umask 077; head -c 24 /dev/urandom | base64 > FILE)` creates a token",
         }
     }
 
@@ -41,6 +45,7 @@ impl Kind {
         match self {
             Self::Keyring => "a keyring is not replaced, since the cluster may need it; choose a new file name",
             Self::Identity => "an identity is not replaced, since its member may need it; choose a new file name",
+            Self::Token => "a token is not replaced, since clients may need it; choose a new file name",
         }
     }
 }

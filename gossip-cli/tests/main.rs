@@ -2,6 +2,7 @@
 
 mod support;
 
+mod access;
 mod acknowledged;
 mod aggregates;
 mod bad_input;

@@ -1,9 +1,11 @@
 //! Completions and manual pages can be made for every shell and command, and the systemd unit is as documented.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
-use crate::support::{Site, gossip};
+use crate::support::{Agent, PATIENCE, Site, gossip};
 
 /// Returns all commands below `parent`, which is empty or ends with a space, as their help lists them.
 fn commands(parent: &str) -> Vec<String> {
@@ -49,4 +51,31 @@ fn the_unit_starts_the_agent_again_until_it_runs_and_lets_documented_handlers_re
     assert!(has("StartLimitIntervalSec=0") && has("Restart=on-failure") && has("RestartPreventExitStatus=2 5"));
     // With this option /proc would show only processes, without loadavg and uptime.
     assert!(!has("ProcSubset=pid"));
+}
+
+#[test]
+fn the_agent_of_the_unit_says_when_it_is_ready_and_lets_its_group_in() {
+    let unit = include_str!("../packaging/gossip-agent.service");
+    assert!(unit.contains("\nType=notify\n") && unit.contains("\nGroup=gossip\n"));
+    let mode = unit.split("--socket-mode ").nth(1).and_then(|rest| rest.split(' ').next()).unwrap();
+    let site = Site::new();
+    let manager = UnixDatagram::bind(site.path("notify")).unwrap();
+    manager.set_read_timeout(Some(PATIENCE)).unwrap();
+    let program = ["env", &format!("NOTIFY_SOCKET={}", site.arg("notify"))];
+    let _agent = Agent::spawn_by(&site, "a", &program, &site.agent_args("a", &["--socket-mode", mode]));
+    let mut message = [0; 64];
+    let len = manager.recv(&mut message).unwrap();
+    assert_eq!(&message[..len], b"READY=1\n");
+    assert_eq!(fs::metadata(site.path("a.sock")).unwrap().permissions().mode() & 0o777, 0o660);
+}
+
+#[test]
+fn an_agent_does_not_start_with_the_blank_copy_of_a_missing_credential() {
+    let site = Site::new();
+    let blank = crate::access::token_file(&site, "");
+    let keyring = site.arg("keyring");
+    gossip(&["keygen", &keyring]).ok();
+    site.agent_that_fails("a", &["--keyring", &blank]).refused(2, &[&blank]);
+    site.agent_that_fails("a", &["--keyring", &keyring, "--identity", &blank]).refused(2, &[&blank]);
+    site.agent_that_fails("a", &["--http-token-file", &blank]).refused(2, &[&blank]);
 }

@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use crate::access::{TOKEN, read_only, token_file};
 use crate::support::{Agent, PATIENCE, Site};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -165,4 +166,19 @@ fn the_page_shows_members_keys_and_events_as_text() {
     browser.wait("document.querySelector('.dot.down text')?.textContent === 'c'");
     browser.wait("document.getElementById('problems').textContent.includes('gossip members --why')");
     assert_eq!(browser.console(), json!([]));
+}
+
+#[test]
+fn the_page_works_on_the_read_only_port_and_with_a_token() {
+    let Some(browser) = Browser::start() else { return };
+    let site = Site::new();
+    let mut agent = read_only(&site, &["--http", "127.0.0.1:0", "--http-token-file", &token_file(&site, TOKEN)]);
+    browser.open(&agent);
+    browser.wait("document.getElementById('verdict').textContent === 'All 1 member alive'");
+    browser.wait("document.getElementById('events').textContent.includes('no events')");
+    agent.ready["http"] = format!("me:{TOKEN}@{}", agent.ask(&["info"])["http"].as_str().unwrap()).into();
+    browser.open(&agent);
+    browser.wait("document.getElementById('verdict').textContent === 'All 1 member alive'");
+    agent.run(&["set", "k", "v"]).ok();
+    browser.wait("document.getElementById('events').textContent.includes('k = v')");
 }

@@ -35,7 +35,7 @@ fn start(socket: &Path, name: &str, data_dir: Option<&str>, contact: Option<&str
     line.extend(data_dir.iter().flat_map(|folder| ["--data-dir", folder]));
     line.extend(contact.iter().flat_map(|contact| ["--join", contact]));
     let Command::Agent(args) = Cli::try_parse_from(line).expect("a command").command else { unreachable!() };
-    tokio::spawn(super::run(args, Some(socket.to_path_buf()), true))
+    tokio::spawn(super::run(*args, Some(socket.to_path_buf()), true))
 }
 
 /// Sends a request to an agent and returns the answer, or nothing if the agent is not there yet.

@@ -43,7 +43,7 @@ use tokio::task::JoinHandle;
 use crate::args::AgentArgs;
 use crate::exit::Failure;
 use crate::{output, socket};
-use api::State;
+use api::{Port, State};
 use feed::Feed;
 use member::Pump;
 use past::Past;
@@ -64,11 +64,8 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let setup = Setup::new(&args, &settings.contacts).await?;
     let (mut signals, mut hangups) = (signals::Signals::new()?, signals::hangup()?);
     // Bind the socket first: an agent that is started twice by mistake fails here, before it disturbs anything.
-    let listener = api::Listener::bind(&socket)?;
-    let http = match settings.http {
-        Some(addr) => Some(addr.bind().await?),
-        None => None,
-    };
+    let listener = api::Listener::bind(&socket, args.socket_mode)?;
+    let http = settings.http.bind(&api::HttpSettings::default()).await?;
     let (node, member, name) = setup.start(&args, &settings)?;
 
     let past = Arc::new(Past::new(node.handle().clone(), args.data_dir.as_deref())?);
@@ -85,6 +82,9 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let server = listener.serve(Arc::clone(&state));
     if let Err(failure) = announce(&state, &node, json) {
         tracing::warn!("the agent is ready, but could not announce it: {}", failure.message);
+    }
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!("the agent is ready, but could not tell the service manager at NOTIFY_SOCKET: {error}");
     }
     remind::spawn(node.handle().clone());
     let pump = Pump::spawn(node.handle(), &state, queries, setup.own_address(&node));
@@ -126,11 +126,14 @@ fn announce(state: &State, node: &UdpNode, json: bool) -> Result<(), Failure> {
             "addr": addr.to_string(),
             "bind": node.local_addr().to_string(),
             "socket": socket,
-            "http": state.http_addr().map(|addr| addr.to_string()),
+            "http": state.http_addr(Port::Full).map(|addr| addr.to_string()),
+            "http_read_only": state.http_addr(Port::ReadOnly).map(|addr| addr.to_string()),
         }));
     }
-    let http = state.http_addr().map(|addr| format!(", http://{addr}")).unwrap_or_default();
-    output::line(&format!("ready: {name} at {addr}, socket {socket}{http}"))
+    let http = state.http_addr(Port::Full).map(|addr| format!(", http://{addr}")).unwrap_or_default();
+    let read_only =
+        state.http_addr(Port::ReadOnly).map(|addr| format!(", read-only http://{addr}")).unwrap_or_default();
+    output::line(&format!("ready: {name} at {addr}, socket {socket}{http}{read_only}"))
 }
 
 /// Leaves the cluster, ends handlers and requests, and writes the data folder. Only the writing has no time limit.

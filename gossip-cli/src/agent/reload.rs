@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::api::{HttpListener, Server, State};
+use super::api::{HttpListeners, HttpServers, State};
 use super::hooks::Hooks;
 use super::line::Line;
 use super::logs;
@@ -17,7 +17,7 @@ use crate::args::AgentArgs;
 use crate::config::{self, Change};
 use crate::event_kind::EventKind;
 use crate::exit::Failure;
-use crate::{identity, keyring, task};
+use crate::{identity, keyring};
 
 /// The settings in effect, and the parts of the agent that they change.
 pub(super) struct Reloader {
@@ -26,23 +26,23 @@ pub(super) struct Reloader {
     current: Settings,
     log: logs::Control,
     hooks: watch::Sender<Hooks>,
-    http: Option<Server>,
+    http: HttpServers,
 }
 
 impl Reloader {
-    /// Applies the first settings. `http` is the listener that they name.
+    /// Applies the first settings. `http` has the ports that they name.
     pub(super) fn start(
         args: AgentArgs,
         state: Arc<State>,
         settings: Settings,
         log: logs::Control,
-        http: Option<HttpListener>,
+        http: HttpListeners,
     ) -> Self {
         let hooks = watch::Sender::new(settings.hooks.clone());
         state.set_config(settings.to_json());
-        let mut reloader = Self { args, state, current: settings, log, hooks, http: None };
+        let mut reloader = Self { args, state, current: settings, log, hooks, http: HttpServers::default() };
         reloader.follow();
-        reloader.serve(http);
+        reloader.http.apply(http, &reloader.state);
         reloader
     }
 
@@ -70,11 +70,9 @@ impl Reloader {
         self.state.feed.emit(Line { kind, body });
     }
 
-    /// Stops the HTTP server.
+    /// Stops the HTTP servers.
     pub(super) async fn stop(self) {
-        if let Some(server) = self.http {
-            server.stop().await;
-        }
+        self.http.stop().await;
     }
 
     /// Returns the changes that took effect, and those that need a restart.
@@ -88,11 +86,7 @@ impl Reloader {
         new.file.node = self.current.file.node.clone();
         new.file.tasks = self.current.file.tasks.clone();
         let metadata = new.metadata(&self.state.name)?;
-        let moved = new.http != self.current.http;
-        let http = match new.http.filter(|_| moved) {
-            Some(addr) => Some(addr.bind().await?),
-            None => None,
-        };
+        let http = new.http.bind(&self.current.http).await?;
         self.state.set_metadata(&metadata)?;
         if let Some(keyring) = keyring {
             let new = keyring::names(&keyring);
@@ -104,9 +98,7 @@ impl Reloader {
         if let Some((_, roster)) = signing {
             self.state.set_roster(roster);
         }
-        if moved {
-            self.serve(http);
-        }
+        self.http.apply(http, &self.state);
         self.log.set(new.file.agent.log);
         self.state.changes.set_max(new.file.agent.watch_history);
         self.state.tasks.with(|tasks, _, _| tasks.set_weights(new.file.agent.task_weights));
@@ -123,15 +115,6 @@ impl Reloader {
     fn follow(&self) {
         if self.current.hooks.need_committee() {
             self.state.committee.follow();
-        }
-    }
-
-    /// Replaces the HTTP server, or only ends it. Does not wait for the old server's last answers.
-    fn serve(&mut self, http: Option<HttpListener>) {
-        self.state.set_http_addr(http.as_ref().map(HttpListener::addr));
-        let new = http.map(|http| http.serve(Arc::clone(&self.state)));
-        if let Some(old) = std::mem::replace(&mut self.http, new) {
-            task::spawn(old.stop());
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::api::HttpAddr;
+use super::api::{HttpSettings, Port, Token};
 use super::contact::Contact;
 use super::hooks::{Hooks, Limits, QueryRule, Rule};
 use crate::args::AgentArgs;
@@ -21,8 +21,8 @@ pub(super) struct Settings {
     command_line: Vec<String>,
     /// Handlers of events and queries, and their limits.
     pub(super) hooks: Hooks,
-    /// Address of the HTTP port, if there is one.
-    pub(super) http: Option<HttpAddr>,
+    /// Addresses of the HTTP ports, and the token.
+    pub(super) http: HttpSettings,
     /// Members to join through.
     pub(super) contacts: Vec<Contact>,
 }
@@ -35,7 +35,9 @@ impl Settings {
             None => File::default(),
         };
         let command_line = overlay(&mut file, args)?;
-        let settings = Self::checked(file, command_line)?;
+        let mut settings = Self::checked(file, command_line)?;
+        let token = &settings.file.agent.http_token_file;
+        settings.http.token = (!token.is_empty()).then(|| Token::read(token.as_ref())).transpose()?;
         // The name may still come from the data folder. The tags, and a name given here, must be valid in any case.
         settings.metadata(args.name.as_deref().unwrap_or("unnamed"))?;
         Ok(settings)
@@ -45,7 +47,12 @@ impl Settings {
         let source = |key, flag| if command_line.iter().any(|other| other == key) { flag } else { key };
         let mut hooks = hooks(&file, source("agent.on_event", "--on-event"))?;
         hooks.queries = QueryRule::parse_all(&file.agent.on_query, source("agent.on_query", "--on-query"))?;
-        let http = http(&file, source("agent.http", "--http"))?;
+        let (agent, flag) = (&file.agent, source("agent.http_read_only", "--http-read-only"));
+        let http = HttpSettings {
+            full: Port::Full.parse(&agent.http, source("agent.http", "--http"), agent.http_allow_remote)?,
+            read_only: Port::ReadOnly.parse(&agent.http_read_only, flag, true)?,
+            token: None,
+        };
         let flag = source("agent.join", "--join");
         let contacts = file.agent.join.iter().map(|text| Contact::parse(text, flag)).collect::<Result<_, _>>()?;
         Ok(Self { file, command_line, hooks, http, contacts })
@@ -116,9 +123,15 @@ fn overlay(file: &mut File, args: &AgentArgs) -> Result<Vec<String>, Failure> {
         file.agent.on_query.clone_from(&args.on_query);
         overridden.push("agent.on_query".to_string());
     }
-    if let Some(http) = &args.http {
-        file.agent.http.clone_from(http);
-        overridden.push("agent.http".to_string());
+    for (key, option, field) in [
+        ("agent.http", &args.http, &mut file.agent.http),
+        ("agent.http_read_only", &args.http_read_only, &mut file.agent.http_read_only),
+        ("agent.http_token_file", &args.http_token_file, &mut file.agent.http_token_file),
+    ] {
+        if let Some(value) = option {
+            field.clone_from(value);
+            overridden.push(key.to_string());
+        }
     }
     if args.http_allow_remote {
         file.agent.http_allow_remote = true;
@@ -136,9 +149,4 @@ fn hooks(file: &File, flag: &str) -> Result<Hooks, Failure> {
         time: Duration::from_secs(agent.on_event_seconds),
     };
     Ok(Hooks { rules, limits, ..Hooks::default() })
-}
-
-fn http(file: &File, flag: &str) -> Result<Option<HttpAddr>, Failure> {
-    let agent = &file.agent;
-    (!agent.http.is_empty()).then(|| HttpAddr::parse(&agent.http, flag, agent.http_allow_remote)).transpose()
 }

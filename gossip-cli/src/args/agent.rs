@@ -1,5 +1,6 @@
 use std::path::PathBuf;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 
@@ -80,12 +81,34 @@ pub(crate) struct AgentArgs {
     /// Default port: 7980; port 0 picks a free port
     #[arg(long, value_name = "ADDR")]
     pub(crate) http: Option<String>,
-    /// Allow --http on any address: everybody who reaches it can read and write everything, and stop the agent
+    /// Allow --http on any address. Without a token, everybody who reaches it can read and write everything, run tasks
+    /// and stop the agent
     #[arg(long)]
     pub(crate) http_allow_remote: bool,
+    /// File with a token that clients of --http must send, as `Authorization: Bearer TOKEN` or as a password. SIGHUP
+    /// reads it again
+    #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) http_token_file: Option<String>,
+    /// Serve only /metrics, status, members, the page and the card at this address, IP or IP:PORT. Other machines may
+    /// reach it, and it needs no token. Default port: 7981
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) http_read_only: Option<String>,
+    /// File mode of the Unix socket
+    #[arg(long, value_name = "MODE", default_value = "600")]
+    pub(crate) socket_mode: SocketMode,
     /// Lowest severity of messages to log. Default: info
     #[arg(long, value_name = "LEVEL", env = "GOSSIP_LOG", hide_env_values = true)]
     pub(crate) log: Option<LogLevel>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum SocketMode {
+    /// Only the agent's user can use the socket
+    #[value(name = "600", alias = "0600")]
+    Owner = 0o600,
+    /// The agent's group can use it too, with all rights
+    #[value(name = "660", alias = "0660")]
+    Group = 0o660,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]

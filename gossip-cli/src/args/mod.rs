@@ -22,7 +22,7 @@ use clap::{Parser, Subcommand};
 use gossip_core::NodeId;
 use gossip_demo::DemoArgs;
 
-pub(crate) use agent::{AgentArgs, LogLevel};
+pub(crate) use agent::{AgentArgs, LogLevel, SocketMode};
 pub(crate) use client::{
     CancelArgs, ClientCommand, EventsArgs, ForceLeaveArgs, JoinArgs, McpArgs, MembersArgs, PublishArgs, RttArgs,
     SubscribeArgs,
@@ -78,7 +78,7 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run an agent: one member of the cluster
-    Agent(AgentArgs),
+    Agent(Box<AgentArgs>),
     /// Show or check the configuration
     #[command(subcommand)]
     Config(ConfigCommand),

@@ -13,7 +13,7 @@ use crate::{agent, output, socket};
 /// Validates the file, and compares it with the agent at `socket`, or with the defaults if no agent runs.
 pub(crate) async fn check(file: PathBuf, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let mut wanted = config::load(&file)?;
-    let socket = socket::path(socket);
+    let socket = socket::find(socket)?;
     let running = match Client::new(socket.clone()).get("/v1/config", Query::new()).await {
         Ok(answer) => Some(answer),
         Err(failure) if failure.code == Code::NoAgent => None,

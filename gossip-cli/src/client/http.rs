@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::net::UnixStream;
 
 use crate::exit::{Code, Failure};
-use crate::task;
+use crate::{socket, task};
 
 /// Maximum time to wait for an answer. The slowest one takes half a minute: that to a join which no contact answers.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -136,6 +136,9 @@ impl Client {
 
     async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Response<Incoming>, Failure> {
         let stream = UnixStream::connect(&self.socket).await.map_err(|error| self.unreachable(&error))?;
+        if socket::is_temporary(&self.socket) {
+            socket::check_folder(&self.socket)?;
+        }
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.broken(&error))?;
         // The task ends with the answer or with this program. Errors of the connection also appear in the answer.
@@ -156,7 +159,7 @@ impl Client {
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => Failure::no_agent(format!("no agent at {socket}"))
                 .hint("start one with `gossip agent`, or name its socket with --socket or GOSSIP_SOCKET"),
             ErrorKind::PermissionDenied => Failure::failed(format!("the agent at {socket} belongs to another user"))
-                .hint("only that user can use its socket: run the command as that user"),
+                .hint("run the command as that user, or in the socket's group if the agent has --socket-mode 660"),
             _ => Failure::failed(format!("cannot reach the agent at {socket}: {error}")),
         }
     }

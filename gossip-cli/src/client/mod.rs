@@ -34,7 +34,7 @@ pub(crate) use stream::described;
 
 /// Runs one command against the agent at `socket`.
 pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
-    let socket = socket::path(socket);
+    let socket = socket::find(socket)?;
     let client = Client::new(socket.clone());
     match command {
         ClientCommand::Members(args) => members::list(&client, &args, json).await,

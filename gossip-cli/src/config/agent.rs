@@ -43,6 +43,10 @@ pub(crate) struct AgentTable {
     pub(crate) http: String,
     /// `--http-allow-remote`.
     pub(crate) http_allow_remote: bool,
+    /// `--http-token-file`; empty means no token.
+    pub(crate) http_token_file: String,
+    /// `--http-read-only`; empty means no such port.
+    pub(crate) http_read_only: String,
 }
 
 impl Default for AgentTable {
@@ -61,6 +65,8 @@ impl Default for AgentTable {
             task_weights: [40, 30, 20, 10],
             http: String::new(),
             http_allow_remote: false,
+            http_token_file: String::new(),
+            http_read_only: String::new(),
         }
     }
 }

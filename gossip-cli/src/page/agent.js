@@ -1,5 +1,8 @@
 // Requests to the agent that sent this page. All of them only read.
 
+/** Whether this is the read-only port, which shows neither events nor keys. */
+let readOnly = false;
+
 /**
  * Asks the agent, and returns its answer.
  * @param {string} path
@@ -7,21 +10,23 @@
  * @returns {Promise<any>}
  */
 async function ask(path, query = {}) {
-  const response = await fetch(`${path}?${new URLSearchParams(query)}`, { signal: AbortSignal.timeout(10_000) });
+  const response = await fetch(`${location.origin}${path}?${new URLSearchParams(query)}`, { signal: AbortSignal.timeout(10_000) });
   const answer = await response.json();
   if (!response.ok) throw new Error(answer.error ?? response.statusText);
   return answer;
 }
 
 /**
- * Passes each line of an endless answer to `take`, and asks again when the answer ends.
+ * Passes each line of an endless answer to `take`, and asks again when the answer ends. Returns if the port refuses.
  * @param {string} path
  * @param {(line: any) => void} take
  */
 async function follow(path, take) {
   for (;;) {
     try {
-      const response = await fetch(path);
+      const response = await fetch(location.origin + path);
+      readOnly = response.status === 403;
+      if (readOnly) return;
       const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
       for (let rest = ""; reader && response.ok; ) {
         const { done, value } = await reader.read();

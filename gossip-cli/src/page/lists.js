@@ -78,7 +78,7 @@ function listDifferences(members) {
   the("differences").replaceChildren(...rows.slice(0, ROWS));
   the("differing").hidden = !rows.length;
   the("compared").textContent = lacking.length
-    ? `${count(lacking.length, "live member")} lacking writes: comparing the keys, which also exchanges them.`
+    ? `${count(lacking.length, "live member")} lacking writes${readOnly ? "" : ": comparing the keys, which also exchanges them"}.`
     : "No live member lacks writes.";
 }
 

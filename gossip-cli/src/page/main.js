@@ -29,7 +29,7 @@ async function sample() {
   [state.info, state.status] = await Promise.all([ask("/v1/info"), ask("/v1/status")]);
   state.answered = Date.now();
   addRates(state.info);
-  if (Date.now() - state.listed > REREAD) {
+  if (readOnly || Date.now() - state.listed > REREAD) {
     state.listed = Date.now();
     state.members = (await ask("/v1/members", { all: "true" })).members;
   }
@@ -49,7 +49,7 @@ async function compareNext() {
   const lacking = state.members.filter((member) => !member.local && member.lag?.status === "alive");
   state.turn += 1;
   const next = lacking[state.turn % lacking.length];
-  if (next) next.keys = (await ask("/v1/diff", { member: next.id, limit: "50", timeout_ms: "2000" })).keys;
+  if (next && !readOnly) next.keys = (await ask("/v1/diff", { member: next.id, limit: "50", timeout_ms: "2000" })).keys;
 }
 
 /**
@@ -164,6 +164,6 @@ the("pause").addEventListener("click", () => {
   the("pause").setAttribute("aria-pressed", String(paused));
 });
 state.answered = Date.now();
-follow("/v1/events", take);
+follow("/v1/events", take).then(() => addEvent("read-only", "This port shows no events."));
 repeat(sample, SAMPLE);
 repeat(compareNext, COMPARE);

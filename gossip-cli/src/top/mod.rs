@@ -29,7 +29,7 @@ const PAGE: usize = 10;
 
 /// Shows the cluster until the user quits.
 pub(crate) async fn run(args: TopArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
-    let socket = socket::path(socket);
+    let socket = socket::find(socket)?;
     if json || args.once || !std::io::stdout().is_terminal() {
         return once::show(&Client::new(socket), json).await;
     }

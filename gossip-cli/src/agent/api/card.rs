@@ -1,12 +1,15 @@
 //! Agent cards, as in the A2A protocol: a description of a member in its own key `card`.
 
 use std::collections::HashSet;
+use std::hash::{DefaultHasher, Hasher as _};
 
 use gossip_core::NodeId;
 use gossip_core::kv::Scope;
+use hyper::header::{CACHE_CONTROL, ETAG, HeaderValue};
+use hyper::{Response, StatusCode};
 use serde_json::Value;
 
-use super::answer::Answer;
+use super::answer::{Answer, AnswerBody};
 use super::error::ApiError;
 use super::state::State;
 
@@ -20,6 +23,20 @@ pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
     let card: Value = serde_json::from_slice(&text)
         .map_err(|error| ApiError::failed(format!("the card of this agent is not JSON: {error}")))?;
     Ok(card.into())
+}
+
+/// Lets clients keep the card for a minute, and confirms the card that a client names in `If-None-Match`.
+pub(super) fn allow_caching(answer: &mut Response<AnswerBody>, known: Option<&HeaderValue>) {
+    let (StatusCode::OK, AnswerBody::Whole(Some(card))) = (answer.status(), answer.body()) else { return };
+    let mut hash = DefaultHasher::new();
+    hash.write(card);
+    let tag = format!("\"{:016x}\"", hash.finish());
+    let mut known = known.and_then(|tags| tags.to_str().ok()).unwrap_or_default().split(',').map(str::trim);
+    if known.any(|known| known == "*" || known.trim_start_matches("W/") == tag) {
+        *answer.status_mut() = StatusCode::NOT_MODIFIED;
+    }
+    answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("max-age=60"));
+    answer.headers_mut().extend(HeaderValue::try_from(tag).map(|tag| (ETAG, tag)));
 }
 
 /// The members that have a skill, as workers or by their card.

@@ -1,4 +1,5 @@
-//! Decides who may ask what. The Unix socket is its owner's alone. A TCP port serves any program, but no web page.
+//! Access rules of the listeners. File modes protect the Unix socket. The full port serves programs that have the
+//! token, if one is set. The read-only port serves a few routes to everybody. No port serves other sites' web pages.
 //!
 //! A web page can make the browser send requests to ports of its machine. So TCP ports refuse requests with an
 //! `Origin`, which browsers add to whatever a page may write with. A write needs a header that a page can add only
@@ -8,6 +9,7 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
 use hyper::Method;
@@ -16,21 +18,35 @@ use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue, ORIGIN, REFERER,
 use hyper::http::request::Parts;
 
 use super::error::ApiError;
+use super::token::Token;
 
 /// Path of the inbox. Reading it takes messages out, so browsers never may.
 const INBOX: &str = "/v1/inbox";
+/// Path of the agent card, which is meant to be published.
+pub(super) const CARD: &str = "/.well-known/agent-card.json";
+/// The paths of the read-only port. They change nothing, and show no keys, messages or tasks. All others are closed.
+const PUBLIC: [&str; 8] = ["/", "/metrics", "/v1/status", "/v1/info", "/v1/members", "/v1/rtt", "/openapi.json", CARD];
 /// The header that marks a write without a JSON body. Its value does not matter.
 const MARK: &str = "x-gossip-request";
+
+/// One of the two HTTP ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::agent) enum Port {
+    Full,
+    ReadOnly,
+}
 
 /// The kind of a listener, which decides what its clients may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Guard {
-    /// The Unix socket, which only its owner can use.
+    /// The Unix socket, which only its owner can use, and on request its group.
     Owner,
     /// A port of the loopback device.
     Loopback,
     /// A port that other machines can reach.
     Remote,
+    /// The read-only port, on any address.
+    ReadOnly,
 }
 
 /// Reason why a request or a connection was refused before it was processed.
@@ -44,10 +60,20 @@ pub(super) enum Refusal {
     Unmarked,
     /// The maximum number of connections was open.
     TooMany,
+    /// The token is missing or wrong.
+    Token,
+    /// The read-only port does not have this route.
+    ReadOnly,
 }
 
 impl Refusal {
-    pub(super) const ALL: [Self; 4] = [Self::Origin, Self::Host, Self::Unmarked, Self::TooMany];
+    pub(super) const ALL: [Self; 6] =
+        [Self::Origin, Self::Host, Self::Unmarked, Self::TooMany, Self::Token, Self::ReadOnly];
+
+    /// Whether only an agent with a token or a read-only port refuses for this reason.
+    pub(super) const fn needs_option(self) -> bool {
+        matches!(self, Self::Token | Self::ReadOnly)
+    }
 
     pub(super) const fn name(self) -> &'static str {
         match self {
@@ -55,6 +81,8 @@ impl Refusal {
             Self::Host => "host",
             Self::Unmarked => "unmarked",
             Self::TooMany => "too_many_connections",
+            Self::Token => "token",
+            Self::ReadOnly => "read_only",
         }
     }
 
@@ -63,24 +91,43 @@ impl Refusal {
             Self::Origin => {
                 ("requests from web pages are refused", "this API is for programs, which send no header `Origin`")
             }
-            Self::Host => ("the header `Host` names another host", "use the address, or `localhost`"),
+            Self::Host => (
+                "the header `Host` names another host",
+                "use the address or `localhost`; behind a proxy, use --http-read-only or --http-token-file",
+            ),
             Self::Unmarked => (
                 "a write needs the header `Content-Type: application/json` or `X-Gossip-Request`",
                 "for example: curl -H 'X-Gossip-Request: 1'; the header shows that no web page sent the request",
             ),
             Self::TooMany => ("too many connections", "close some"),
+            Self::Token => (
+                "the token is missing or wrong",
+                "send `Authorization: Bearer TOKEN`; in a browser, enter the token as the password",
+            ),
+            Self::ReadOnly => (
+                "this port only serves metrics, status, members, the page and the card",
+                "use the agent's socket, or the port of --http",
+            ),
         };
-        ApiError::input(message).with_status(StatusCode::FORBIDDEN).hint(hint)
+        let status = if self == Self::Token { StatusCode::UNAUTHORIZED } else { StatusCode::FORBIDDEN };
+        ApiError::input(message).with_status(status).hint(hint)
     }
 }
 
-/// Numbers of refused requests and connections, by reason.
-#[derive(Debug, Default)]
-pub(super) struct Refused([AtomicU64; Refusal::ALL.len()]);
+/// The token in effect, and the numbers of refused requests and connections, by reason.
+#[derive(Default)]
+pub(super) struct Access {
+    token: RwLock<Option<Token>>,
+    refused: [AtomicU64; Refusal::ALL.len()],
+}
 
-impl Refused {
+impl Access {
+    pub(super) fn set_token(&self, token: Option<Token>) {
+        *self.token.write().unwrap_or_else(PoisonError::into_inner) = token;
+    }
+
     pub(super) fn count(&self, refusal: Refusal) -> u64 {
-        self.0[refusal as usize].load(Relaxed)
+        self.refused[refusal as usize].load(Relaxed)
     }
 
     pub(super) fn refuse_connection(&self) {
@@ -88,15 +135,16 @@ impl Refused {
     }
 
     fn add(&self, refusal: Refusal) {
-        self.0[refusal as usize].fetch_add(1, Relaxed);
+        self.refused[refusal as usize].fetch_add(1, Relaxed);
     }
 }
 
 impl Guard {
     /// Refuses a request that must not be processed, and counts it.
-    pub(super) fn check(self, head: &Parts, refused: &Refused) -> Result<(), ApiError> {
-        self.refusal(head).map_or(Ok(()), |refusal| {
-            refused.add(refusal);
+    pub(super) fn check(self, head: &Parts, access: &Access) -> Result<(), ApiError> {
+        let token = access.token.read().unwrap_or_else(PoisonError::into_inner);
+        self.refusal(head, token.as_ref()).map_or(Ok(()), |refusal| {
+            access.add(refusal);
             Err(refusal.error())
         })
     }
@@ -118,17 +166,23 @@ impl Guard {
         (self != Self::Owner).then_some(Duration::from_secs(60))
     }
 
-    fn refusal(self, head: &Parts) -> Option<Refusal> {
+    fn refusal(self, head: &Parts, token: Option<&Token>) -> Option<Refusal> {
+        let (path, reads) = (head.uri.path(), matches!(head.method, Method::GET | Method::HEAD));
         if self == Self::Owner {
             None
         } else if head.headers.contains_key(ORIGIN)
             || is_of_a_page(&head.headers)
-            || head.uri.path() == INBOX && is_of_a_browser(&head.headers)
+            || path == INBOX && is_of_a_browser(&head.headers)
         {
             Some(Refusal::Origin)
-        } else if self == Self::Loopback && !is_meant_for_here(head) {
+        } else if self == Self::ReadOnly {
+            (!reads || !PUBLIC.contains(&path)).then_some(Refusal::ReadOnly)
+        } else if token.is_some_and(|token| !token.is_in(&head.headers)) {
+            Some(Refusal::Token)
+        // A page under another name does not have the token. A proxy in front of the card may pass on its own name.
+        } else if self == Self::Loopback && token.is_none() && path != CARD && !is_meant_for_here(head) {
             Some(Refusal::Host)
-        } else if !matches!(head.method, Method::GET | Method::HEAD) && !is_marked(&head.headers) {
+        } else if !reads && !is_marked(&head.headers) {
             Some(Refusal::Unmarked)
         } else {
             None
@@ -176,7 +230,7 @@ mod tests {
     fn refusal(guard: Guard, method: &Method, headers: &[(&str, &str)]) -> Option<Refusal> {
         let builder = Request::builder().method(method).uri("/v1/info");
         let request = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
-        guard.refusal(&request.body(()).unwrap().into_parts().0)
+        guard.refusal(&request.body(()).unwrap().into_parts().0, None)
     }
 
     #[test]
@@ -218,7 +272,7 @@ mod tests {
         let of = |path: &str, headers: &[(&str, &str)]| {
             let builder = Request::builder().uri(path);
             let request = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
-            Guard::Remote.refusal(&request.body(()).unwrap().into_parts().0)
+            Guard::Remote.refusal(&request.body(()).unwrap().into_parts().0, None)
         };
         let image = [("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")];
         let link = [("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "navigate")];

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::answer::Answer;
 use super::counters::{COUNTERS, Counter, TRANSPORT};
 use super::error::ApiError;
-use super::guard::{Refusal, Refused};
+use super::guard::{Access, Port, Refusal};
 use super::members::status_name;
 use super::state::State;
 use crate::agent::hooks::{Counts, Outcome};
@@ -44,7 +44,8 @@ pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
             "seen_at": seen_at.map(|addr| addr.to_string()),
             "tags": me.as_ref().map(|me| Profile::decode(me.id, me.metadata).tags),
             "socket": state.socket.display().to_string(),
-            "http": state.http_addr().map(|addr| addr.to_string()),
+            "http": state.http_addr(Port::Full).map(|addr| addr.to_string()),
+            "http_read_only": state.http_addr(Port::ReadOnly).map(|addr| addr.to_string()),
             "data_dir": state.data_dir.as_ref().map(|dir| dir.display().to_string()),
             "version": env!("CARGO_PKG_VERSION"),
             "uptime_s": state.started.elapsed().as_secs(),
@@ -94,8 +95,9 @@ fn handlers(counts: &Counts) -> Value {
     Value::Object(object)
 }
 
-fn refusals(refused: &Refused) -> Value {
-    Refusal::ALL.iter().map(|refusal| (refusal.name(), refused.count(*refusal))).collect()
+fn refusals(refused: &Access) -> Value {
+    let shown = Refusal::ALL.iter().filter(|refusal| !refusal.needs_option() || refused.count(**refusal) > 0);
+    shown.map(|refusal| (refusal.name(), refused.count(*refusal))).collect()
 }
 
 fn counters<S>(counters: &[Counter<S>], stats: &S) -> Value {

@@ -1,4 +1,4 @@
-//! The Unix socket. Only its owner can use it, and it is removed at the end.
+//! The Unix socket. Only its owner can use it, and on request its group. It is removed at the end.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -12,6 +12,7 @@ use tokio::net::{UnixListener, UnixStream};
 use super::guard::Guard;
 use super::server::{Accept, Server};
 use super::state::State;
+use crate::args::SocketMode;
 use crate::exit::Failure;
 use crate::socket;
 
@@ -25,12 +26,12 @@ pub(in crate::agent) struct Listener {
 }
 
 impl Listener {
-    /// Creates the socket, which only its owner can use. A socket that a dead agent left behind is replaced.
-    pub(in crate::agent) fn bind(path: &Path) -> Result<Self, Failure> {
+    /// Creates the socket. A socket that a dead agent left behind is replaced.
+    pub(in crate::agent) fn bind(path: &Path, mode: SocketMode) -> Result<Self, Failure> {
         check_length(path)?;
         make_private_folder(path)?;
         remove_stale(path)?;
-        let listener = bind_privately(path).map_err(|error| cannot("listen at", path, &error))?;
+        let listener = bind_privately(path, mode).map_err(|error| cannot("listen at", path, &error))?;
         let metadata = fs::symlink_metadata(path).map_err(|error| cannot("read", path, &error))?;
         Ok(Self { listener, file: SocketFile { path: path.to_path_buf(), mark: mark(&metadata) } })
     }
@@ -62,12 +63,12 @@ fn check_length(path: &Path) -> Result<(), Failure> {
 
 /// Others could connect between the creation of a socket and the change of its mode. So it is created in a folder that
 /// only its owner may enter, and moved once its mode is right.
-fn bind_privately(path: &Path) -> io::Result<UnixListener> {
+fn bind_privately(path: &Path, mode: SocketMode) -> io::Result<UnixListener> {
     let folder = path.with_file_name(format!(".g{}", std::process::id()));
     fs::DirBuilder::new().mode(0o700).create(&folder)?;
     let made = folder.join("s");
     let bound = bind_anywhere(&folder, &made).and_then(|listener| {
-        fs::set_permissions(&made, fs::Permissions::from_mode(0o600))?;
+        fs::set_permissions(&made, fs::Permissions::from_mode(mode as u32))?;
         fs::rename(&made, path)?;
         Ok(listener)
     });
@@ -89,25 +90,13 @@ fn bind_anywhere(folder: &Path, made: &Path) -> io::Result<UnixListener> {
     UnixListener::bind(format!("/proc/self/fd/{}/s", folder.as_raw_fd()))
 }
 
-/// Creates the folder of the default socket. It may be in the temporary folder, which everybody can write to. So it
-/// must belong to this user, and others must not be able to write to it.
+/// Creates the folder of the default socket, or checks the one that exists.
 fn make_private_folder(path: &Path) -> Result<(), Failure> {
     let Some(folder) = path.parent().filter(|_| path == socket::path(None)) else { return Ok(()) };
     match fs::DirBuilder::new().mode(0o700).create(folder) {
-        Ok(()) => return Ok(()),
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(cannot("create", folder, &error)),
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(cannot("create", folder, &error)),
+        _ => socket::check_folder(path),
     }
-    let metadata = fs::symlink_metadata(folder).map_err(|error| cannot("read", folder, &error))?;
-    let mine = metadata.uid() == rustix::process::getuid().as_raw();
-    if !metadata.is_dir() || !mine || metadata.mode() & 0o022 != 0 {
-        return Err(Failure::failed(format!(
-            "{} is not a safe place for a socket: other users can write there",
-            folder.display()
-        ))
-        .hint("choose another path with --socket"));
-    }
-    Ok(())
 }
 
 fn remove_stale(path: &Path) -> Result<(), Failure> {
@@ -161,11 +150,15 @@ impl Drop for SocketFile {
 mod tests {
     use super::*;
 
+    fn bind(path: &Path) -> Result<Listener, Failure> {
+        Listener::bind(path, SocketMode::Owner)
+    }
+
     #[tokio::test]
     async fn the_socket_is_for_its_owner_alone() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("s");
-        let _listener = Listener::bind(&path).unwrap();
+        let _listener = bind(&path).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o600);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
     }
@@ -174,11 +167,11 @@ mod tests {
     async fn a_second_agent_at_one_socket_is_refused_and_a_stale_one_replaced() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("s");
-        let Listener { listener, file } = Listener::bind(&path).unwrap();
-        assert!(Listener::bind(&path).err().unwrap().message.contains("another agent"));
+        let Listener { listener, file } = bind(&path).unwrap();
+        assert!(bind(&path).err().unwrap().message.contains("another agent"));
         drop(listener);
         assert!(path.exists());
-        let second = Listener::bind(&path).unwrap();
+        let second = bind(&path).unwrap();
         drop(file);
         assert!(path.exists(), "the first one's end must not remove the second one's socket");
         drop(second);
@@ -194,10 +187,10 @@ mod tests {
             fs::create_dir(&deep).unwrap();
             let path = deep.join("s".repeat(name));
             assert_eq!(path.as_os_str().len(), MAX_PATH);
-            let _listener = Listener::bind(&path).unwrap();
+            let _listener = bind(&path).unwrap();
             UnixStream::connect(&path).await.unwrap();
             assert_eq!(fs::read_dir(&deep).unwrap().count(), 1);
-            let failure = Listener::bind(&deep.join("s".repeat(name + 1))).err().unwrap();
+            let failure = bind(&deep.join("s".repeat(name + 1))).err().unwrap();
             assert!(failure.message.contains("108 bytes") && failure.message.contains("107"), "{}", failure.message);
         }
     }
@@ -205,7 +198,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_is_no_socket_is_left_alone() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        assert!(Listener::bind(file.path()).is_err());
+        assert!(bind(file.path()).is_err());
         assert!(file.path().exists());
     }
 }

@@ -82,13 +82,16 @@ mod stream;
 mod tasks;
 mod tcp;
 mod terms;
+mod token;
 mod typed;
 mod wait;
 mod watch;
 mod why;
 mod writes;
 
+pub(super) use guard::Port;
 pub(super) use listener::Listener;
 pub(super) use server::Server;
 pub(super) use state::{Paths, State};
-pub(super) use tcp::{HttpAddr, HttpListener};
+pub(super) use tcp::{HttpListeners, HttpServers, HttpSettings};
+pub(super) use token::Token;

@@ -7,6 +7,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::StatusCode;
+use hyper::header::{HeaderValue, IF_NONE_MATCH, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -14,11 +16,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
+use super::card;
 use super::exchange::{Answered, Exchange};
-use super::guard::Guard;
+use super::guard::{CARD, Guard};
 use super::patient::Patient;
 use super::route::respond;
 use super::state::State;
+use super::token::CHALLENGES;
 use crate::task::{self, Work};
 
 /// Maximum time for answers under way once the agent stops.
@@ -100,7 +104,14 @@ async fn serve(
         let (state, exchange) = (Arc::clone(&state), Arc::clone(&exchange));
         exchange.begin();
         async move {
-            let answer = respond(state, guard, request, &exchange).await;
+            let card = (request.uri().path() == CARD).then(|| request.headers().get(IF_NONE_MATCH).cloned());
+            let mut answer = respond(state, guard, request, &exchange).await;
+            if let Some(known) = card {
+                card::allow_caching(&mut answer, known.as_ref());
+            }
+            if answer.status() == StatusCode::UNAUTHORIZED {
+                answer.headers_mut().extend(CHALLENGES.map(|it| (WWW_AUTHENTICATE, HeaderValue::from_static(it))));
+            }
             Ok::<_, Infallible>(answer.map(|body| Answered::new(body, exchange)))
         }
     });

@@ -12,7 +12,7 @@ use gossip_handle::Handle;
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use super::guard::Refused;
+use super::guard::{Access, Port};
 use crate::agent::changes::Changes;
 use crate::agent::committee::Committee;
 use crate::agent::feed::Feed;
@@ -41,8 +41,8 @@ pub(in crate::agent) struct State {
     pub(in crate::agent) reloads: Reloads,
     /// The answer of `/v1/config`.
     pub(super) config: Mutex<Value>,
-    pub(super) http: Refused,
-    pub(super) http_addr: Mutex<Option<SocketAddr>>,
+    pub(super) http: Access,
+    pub(super) http_addr: Mutex<[Option<SocketAddr>; 2]>,
     pub(in crate::agent) feed: Feed,
     pub(super) past: Arc<Past>,
     pub(in crate::agent) changes: Arc<Changes>,
@@ -81,8 +81,8 @@ impl State {
             started_unix: SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
             reloads: Reloads::default(),
             config: Mutex::default(),
-            http: Refused::default(),
-            http_addr: Mutex::new(None),
+            http: Access::default(),
+            http_addr: Mutex::default(),
             past: Arc::clone(feed.past()),
             changes: Changes::spawn(node.handle(), watch_history),
             hooks: Arc::default(),
@@ -126,14 +126,14 @@ impl State {
         self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Sets the address of the HTTP port, for clients that ask.
-    pub(in crate::agent) fn set_http_addr(&self, addr: Option<SocketAddr>) {
-        *self.http_addr.lock().unwrap_or_else(PoisonError::into_inner) = addr;
+    /// Sets the address of an HTTP port, for clients that ask.
+    pub(super) fn set_http_addr(&self, port: Port, addr: Option<SocketAddr>) {
+        self.http_addr.lock().unwrap_or_else(PoisonError::into_inner)[port as usize] = addr;
     }
 
-    /// The address of the HTTP port, if there is one.
-    pub(in crate::agent) fn http_addr(&self) -> Option<SocketAddr> {
-        *self.http_addr.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The address of an HTTP port, if it is open.
+    pub(in crate::agent) fn http_addr(&self, port: Port) -> Option<SocketAddr> {
+        self.http_addr.lock().unwrap_or_else(PoisonError::into_inner)[port as usize]
     }
 
     /// The prefix of all revisions of this run of the agent.

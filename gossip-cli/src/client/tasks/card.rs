@@ -22,6 +22,10 @@ pub(in crate::client) async fn card(client: &Client, command: CardCommand, json:
             }
             let body = json!({ "key": "card", "value": card.to_string(), "own": true });
             let answer = client.put("/v1/key", &body).await?;
+            let missing = missing_fields(&card).join(", ");
+            if !missing.is_empty() {
+                output::warn(&format!("A2A clients may refuse this card, since it lacks {missing}"));
+            }
             if json { output::json(&answer) } else { output::line("the card is set") }
         }
         CardCommand::Show { member } => {
@@ -33,4 +37,17 @@ pub(in crate::client) async fn card(client: &Client, command: CardCommand, json:
             output::line(&printable_json(&text(&answer["value"])))
         }
     }
+}
+
+/// The fields that A2A requires and the card lacks. `gossip members --skill` needs none of them.
+fn missing_fields(card: &Value) -> Vec<String> {
+    let required = ["description", "version", "capabilities", "defaultInputModes", "defaultOutputModes"];
+    // Before version 1.0 of A2A, `url` named the interface.
+    let required = required.into_iter().chain(card["url"].is_null().then_some("supportedInterfaces"));
+    let mut missing: Vec<String> = required.filter(|field| card[field].is_null()).map(String::from).collect();
+    for field in ["id", "name", "description", "tags"] {
+        let lacking = card["skills"].as_array().into_iter().flatten().position(|skill| skill[field].is_null());
+        missing.extend(lacking.map(|at| format!("skills[{at}].{field}")));
+    }
+    missing
 }
