@@ -10,7 +10,7 @@ use crate::time::Instant;
 ///
 /// `gossip_handle::Handle::attach` does so for the async adapters, and `gossip_sim::lab` in simulated clusters.
 pub trait Layer<P: Peer> {
-    /// Port of this layer's direct messages, below [`crate::wire::direct::PORTS`].
+    /// Port of this layer's direct messages, below [`crate::direct::PORTS`].
     fn port(&self) -> u8;
 
     /// Whether direct messages to this port are for this layer. A layer that is made of others has several ports.

@@ -18,10 +18,14 @@
 //! - If a call that takes network input returns an error, nothing but counters has changed.
 //! - Every limit is in [`Config`], together with what happens when it is reached.
 //! - A packet is built when it is polled, into the caller's slice. The queues hold intents, not bytes.
+//! - Payloads go in and out as slices or as [`Bytes`]. The methods whose names end in `bytes` share a large payload with
+//!   the application instead of copying it.
 //!
-//! Features, all on by default except the last three: `broadcast`, `direct` and `kv` are the protocols above membership.
-//! `values` and `reports` extend `kv`, `coordinates` extends membership, `fast` speeds up large nodes at the cost of
-//! code size. `sealed` protects packets by a [`Keyring`]. `serde` reads and writes [`Config`], `std` adds the `Clock`. Without `std` the crate needs only `alloc`.
+//! Default features: `broadcast`, `direct` and `kv` are the protocols above membership. `values` and `reports` extend
+//! `kv`, `coordinates` extends membership, and `fast` speeds up large nodes at the cost of code size.
+//!
+//! Optional features: `sealed` encrypts packets with a `Keyring`, and `identities` gives each member a `KeyPair`. `serde`
+//! reads and writes [`Config`] and ids. `std` adds the `Clock`; without it the crate needs only `alloc`.
 #![no_std]
 #![deny(missing_docs, unreachable_pub)]
 #![forbid(unsafe_code)]
@@ -51,6 +55,8 @@ pub mod monitor;
 mod node;
 mod pacing;
 mod path;
+#[cfg(any(feature = "broadcast", feature = "direct"))]
+mod payload;
 pub mod peer;
 mod protocol;
 mod random;
@@ -63,6 +69,8 @@ mod time;
 mod uplink;
 #[cfg(any(feature = "broadcast", feature = "direct"))]
 mod window;
+// Public for the simulator, the fuzz targets and the benchmarks. `docs/wire-format.md` specifies the format.
+#[doc(hidden)]
 pub mod wire;
 
 /// Compiles and runs the example in the README.
@@ -70,6 +78,7 @@ pub mod wire;
 #[doc = include_str!("../README.md")]
 struct Readme;
 
+pub use bytes::Bytes;
 pub use config::{BroadcastMode, Config, ConfigError};
 pub use error::{CommandError, PacketError};
 pub use event::{Claimant, Event, JoinError, MemberChange, MemberEvent};

@@ -16,6 +16,7 @@ mod budget;
 mod bulk;
 mod bulk_hostile;
 mod bursts;
+mod copies;
 mod coverage;
 mod detection;
 mod diff;

@@ -1,5 +1,7 @@
 //! The interface of broadcast to the application.
 
+use bytes::Bytes;
+
 use super::Broadcast;
 use super::coverage::{Coverage, Survey};
 use super::error::BroadcastError;
@@ -10,6 +12,7 @@ use super::sampling::Samples;
 use super::send::max_len;
 use super::topics::Topics;
 use crate::config::Config;
+use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -116,11 +119,34 @@ impl<'a, P: Peer> BroadcastsMut<'a, P> {
         topic: &[u8],
         payload: &[u8],
     ) -> Result<MessageId, BroadcastError> {
+        self.publish(&options.into(), topic, Payload::Borrowed(payload))
+    }
+
+    /// Like [`Self::send_with`], without copying a payload that is sent in parts: packets are built from `payload` itself.
+    /// The node holds it for as long as it keeps the message, and a slice holds its whole buffer.
+    ///
+    /// # Errors
+    /// See [`BroadcastError`].
+    pub fn send_bytes<'o>(
+        &mut self,
+        options: impl Into<SendOptions<'o>>,
+        topic: &[u8],
+        payload: Bytes,
+    ) -> Result<MessageId, BroadcastError> {
+        self.publish(&options.into(), topic, Payload::Owned(payload))
+    }
+
+    fn publish(
+        &mut self,
+        options: &SendOptions<'_>,
+        topic: &[u8],
+        payload: Payload<'_>,
+    ) -> Result<MessageId, BroadcastError> {
         if topic.first() == Some(&0) {
             return Err(BroadcastError::ReservedTopic);
         }
         self.is_running()?;
-        self.state.publish(&mut self.cx, &options.into(), topic, payload)
+        self.state.publish(&mut self.cx, options, topic, payload)
     }
 
     /// Cancels a message that this node sent: members that have not received it yet will not deliver it. The

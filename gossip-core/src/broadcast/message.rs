@@ -1,8 +1,10 @@
 //! Messages, their ids, and the options for sending them.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::time::Duration;
 
+use bytes::Bytes;
 use gossip_collections::SmallVec;
 
 use crate::identity::{Identity, NodeId};
@@ -50,16 +52,50 @@ pub struct Message {
     topic_len: u8,
     key_len: u8,
     after_len: u8,
-    /// Topic, key, short ids of the messages to deliver before this one, payload.
-    body: Arc<[u8]>,
+    body: Storage,
 }
+
+/// The head of a message, and its payload. The head has the topic, the key, and the short ids of the messages to deliver
+/// before this one.
+#[derive(Clone, Debug)]
+enum Storage {
+    /// Both in one allocation, for a message that fits a datagram.
+    Joined(Arc<[u8]>),
+    /// The payload stays in the buffer of its sender, or in the one in which its parts were assembled.
+    Apart(Arc<(Box<[u8]>, Bytes)>),
+}
+
+// Histories hold many messages.
+const _: () = assert!(size_of::<Storage>() == size_of::<Arc<[u8]>>());
+
+impl Storage {
+    fn chunks(&self) -> [&[u8]; 2] {
+        match self {
+            Self::Joined(both) => [both, &[]],
+            Self::Apart(apart) => [&apart.0, &apart.1],
+        }
+    }
+
+    fn len(&self) -> usize {
+        let [first, second] = self.chunks();
+        first.len() + second.len()
+    }
+}
+
+impl PartialEq for Storage {
+    fn eq(&self, other: &Self) -> bool {
+        self.chunks().into_iter().flatten().eq(other.chunks().into_iter().flatten())
+    }
+}
+
+impl Eq for Storage {}
 
 impl Message {
     pub(super) fn new(id: MessageId, class: Class, content: &Content<'_>) -> Self {
         let Content { key, order, hops, in_parts, topic, payload, .. } = *content;
         let after = order.map_or(&[][..], |order| order.after);
         // The length of this iterator is known exactly, so `collect` allocates once.
-        let body = topic.iter().chain(key).chain(after).chain(payload).copied().collect();
+        let body = Storage::Joined(topic.iter().chain(key).chain(after).chain(payload).copied().collect());
         let [topic_len, key_len, after_len] = [topic, key, after].map(|part| part.len() as u8);
         let previous = order.map(|order| order.previous);
         Self { id, class, hops, in_parts, previous, topic_len, key_len, after_len, body }
@@ -80,11 +116,26 @@ impl Message {
         self.parts().3
     }
 
+    /// The payload as [`Bytes`], which share the memory of this message.
+    pub fn payload_bytes(&self) -> Bytes {
+        match &self.body {
+            Storage::Joined(both) => Bytes::from_owner(Arc::clone(both)).slice(self.head_len()..),
+            Storage::Apart(apart) => apart.1.clone(),
+        }
+    }
+
+    fn head_len(&self) -> usize {
+        usize::from(self.topic_len) + usize::from(self.key_len) + usize::from(self.after_len)
+    }
+
     /// Splits the body. Each length fits into a byte: a received topic has at most 255 bytes, key and ids have fewer.
     fn parts(&self) -> (&[u8], &[u8], &[u8], &[u8]) {
-        let (topic, rest) = self.body.split_at(usize::from(self.topic_len));
-        let (key, rest) = rest.split_at(usize::from(self.key_len));
-        let (after, payload) = rest.split_at(usize::from(self.after_len));
+        let (head, payload) = match &self.body {
+            Storage::Joined(both) => both.split_at(self.head_len()),
+            Storage::Apart(apart) => (&*apart.0, &*apart.1),
+        };
+        let (topic, rest) = head.split_at(usize::from(self.topic_len));
+        let (key, after) = rest.split_at(usize::from(self.key_len));
         (topic, key, after, payload)
     }
 
@@ -94,9 +145,9 @@ impl Message {
     }
 
     /// Returns the message with its payload in place of the manifest.
-    pub(crate) fn with_payload(&self, payload: &[u8]) -> Self {
-        let head = &self.body[..self.body.len() - self.payload().len()];
-        let body = head.iter().chain(payload).copied().collect();
+    pub(crate) fn with_payload(&self, payload: Bytes) -> Self {
+        let head = self.body.chunks()[0][..self.head_len()].into();
+        let body = Storage::Apart(Arc::new((head, payload)));
         Self { in_parts: false, body, ..self.clone() }
     }
 

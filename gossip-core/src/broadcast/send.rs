@@ -7,6 +7,7 @@ use gossip_collections::SmallVec;
 use super::Broadcast;
 use super::error::BroadcastError;
 use super::message::{Held, MessageId, SendOptions};
+use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::wire::broadcast::{Body, Class, Content, MAX_AFTER, MAX_MESSAGE_KEY, MAX_TOPIC, Order, ShortId};
@@ -29,7 +30,7 @@ impl<P: Peer> Broadcast<P> {
         cx: &mut Cx<'_, P>,
         options: &SendOptions<'_>,
         topic: &[u8],
-        payload: &[u8],
+        payload: Payload<'_>,
     ) -> Result<MessageId, BroadcastError> {
         if options.key.is_some_and(|key| key.is_empty() || key.len() > MAX_MESSAGE_KEY) {
             return Err(BroadcastError::KeyLength);
@@ -48,7 +49,7 @@ impl<P: Peer> Broadcast<P> {
             return Err(BroadcastError::TooLarge { max });
         }
         let id = if fits {
-            self.send(cx, options, topic, payload, false)
+            self.send(cx, options, topic, &payload, false)
         } else {
             self.send_in_parts(cx, options, topic, payload)?
         };
@@ -62,7 +63,7 @@ impl<P: Peer> Broadcast<P> {
         cx: &mut Cx<'_, P>,
         options: &SendOptions<'_>,
         topic: &[u8],
-        payload: &[u8],
+        payload: Payload<'_>,
     ) -> Result<MessageId, BroadcastError> {
         let part = (cx.config.transport.datagram_mtu - PART_OVERHEAD) as u16;
         let most = u64::from(part) * u64::from(MAX_PARTS);
@@ -72,11 +73,11 @@ impl<P: Peer> Broadcast<P> {
             return Err(BroadcastError::TooLarge { max });
         }
         self.bulk.make_own_room(cx, payload.len()).map_err(|retry_after| busy(cx, retry_after))?;
-        let manifest = Manifest::of(cx.hashes, part, payload);
+        let manifest = Manifest::of(cx.hashes, part, &payload);
         let id = self.send(cx, options, topic, &manifest.encode(), true);
         if let Some(head) = self.find(id).cloned() {
             let short = ShortId::of(cx.hashes.short(id.origin()), id.sequence);
-            self.bulk.publish(cx, short, head, manifest, payload);
+            self.bulk.publish(cx, short, head, manifest, payload.into_bytes());
         }
         Ok(id)
     }

@@ -3,6 +3,8 @@
 use alloc::sync::Arc;
 use core::fmt;
 
+use bytes::Bytes;
+
 use crate::identity::{Identity, NodeId};
 
 /// A message that arrived. It is delivered once, and cheap to clone.
@@ -14,6 +16,13 @@ pub struct Direct {
     pub port: u8,
     /// Content of the message.
     pub data: Arc<[u8]>,
+}
+
+impl Direct {
+    /// The content as [`Bytes`], which share the memory of this message.
+    pub fn data_bytes(&self) -> Bytes {
+        Bytes::from_owner(Arc::clone(&self.data))
+    }
 }
 
 /// Id of a direct message, unique within one life of its sender.

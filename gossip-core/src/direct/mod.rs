@@ -18,11 +18,15 @@ use crate::error::CommandError;
 use crate::event::Event;
 use crate::identity::NodeId;
 use crate::lane::Lane;
+use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
 use crate::time::Instant;
-use crate::wire::direct::{Answer, Answers, Message, PORTS, Section};
+use crate::wire::direct::{Answer, Answers, Message, Section};
 use crate::wire::{Item as _, List, Writer, tag};
+
+/// Number of ports for direct messages. Ports are numbered from 0.
+pub const PORTS: u8 = crate::wire::direct::PORTS;
 
 /// Maximum number of queued packets with answers. A message without an answer is sent again.
 const MAX_ANSWERS: usize = 4096;
@@ -69,7 +73,7 @@ impl<P: Peer> DirectState<P> {
         cx: &mut Cx<'_, P>,
         to: NodeId,
         port: u8,
-        data: &[u8],
+        data: Payload<'_>,
     ) -> Result<DirectId, CommandError> {
         if !cx.config.direct.enabled {
             return Err(CommandError::Disabled);
@@ -85,7 +89,7 @@ impl<P: Peer> DirectState<P> {
             return self.outbox.send(cx, to, port, data);
         }
         let id = self.outbox.next_own(to);
-        let taken = self.inbox.take(cx, *cx.me, port, data);
+        let taken = self.inbox.take(cx, *cx.me, port, &data);
         cx.stats.direct_sent += 1;
         settle(cx, id, if taken { Ok(()) } else { Err(Undelivered::InboxFull) });
         Ok(id)

@@ -1,8 +1,8 @@
 //! Messages under way. Each is repeated at growing intervals until it is answered or overdue, or its receiver is gone.
 
-use alloc::boxed::Box;
 use core::time::Duration;
 
+use bytes::Bytes;
 use gossip_collections::{BTreeMap, VecDeque};
 
 use super::{DirectId, Intent, Undelivered, max_len, settle};
@@ -11,6 +11,7 @@ use crate::error::CommandError;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::membership::{MemberIndex, SHORT, Status};
+use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Target};
 use crate::time::{Instant, earliest};
@@ -45,7 +46,7 @@ struct Receiver {
 #[derive(Debug)]
 struct Pending {
     port: u8,
-    data: Box<[u8]>,
+    data: Bytes,
     deadline: Instant,
     retry: Instant,
     /// Time to wait after the next transmission.
@@ -79,7 +80,7 @@ impl<P: Peer> Outbox<P> {
         cx: &mut Cx<'_, P>,
         to: NodeId,
         port: u8,
-        data: &[u8],
+        data: Payload<'_>,
     ) -> Result<DirectId, CommandError> {
         let index = cx.table.find(to).ok_or(CommandError::UnknownMember)?;
         let row = cx.table.row(index);
@@ -112,7 +113,7 @@ impl<P: Peer> Outbox<P> {
         let receiver = self.receivers.entry(to).or_insert_with(|| Receiver::new(member, cx, last));
         receiver.used = cx.now;
         let sequence = receiver.first + receiver.messages.len() as u64;
-        let mut message = Pending::new(cx, port, data);
+        let mut message = Pending::new(cx, port, data.into_bytes());
         if let Some(target) = target.filter(|target| !self.intents.is_full(target.lane)) {
             message.queued = true;
             self.intents.push(cx.stats, target, Intent::Message { to, sequence });
@@ -278,14 +279,14 @@ impl Receiver {
 }
 
 impl Pending {
-    fn new<P>(cx: &Cx<'_, P>, port: u8, data: &[u8]) -> Self {
+    fn new<P>(cx: &Cx<'_, P>, port: u8, data: Bytes) -> Self {
         let membership = &cx.config.membership;
         // The stream lane takes longer.
         let long = data.len() > max_len(cx.config, Lane::Datagram);
         let patience = if long { membership.probe_interval } else { membership.probe_timeout / 2 };
         Self {
             port,
-            data: data.into(),
+            data,
             deadline: cx.now + cx.config.direct.timeout,
             retry: cx.now + patience,
             patience,

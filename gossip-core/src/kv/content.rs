@@ -1,9 +1,11 @@
 //! Contents of keys.
 
 use alloc::sync::Arc;
+use core::cmp::Ordering;
 use core::fmt;
 use core::ops::Deref;
 
+use bytes::Bytes;
 use gossip_crdt::{Codec, DecodeError, Dot, Reader, Register};
 
 use crate::identity::Identity;
@@ -16,12 +18,41 @@ pub type Typed = gossip_crdt::Typed<Identity, Blob>;
 pub type Content = gossip_crdt::Content<Identity, Blob>;
 
 /// Immutable bytes. Clones share them.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Blob(Arc<[u8]>);
+#[derive(Clone)]
+pub struct Blob(Storage);
+
+/// Length from which a value is shared instead of copied. A shorter one might hold a much larger buffer.
+pub(super) const LONG: usize = 1024;
+
+#[derive(Clone)]
+enum Storage {
+    Copied(Arc<[u8]>),
+    /// A buffer of the application. The `Arc` keeps a blob as small as a slice.
+    Shared(Arc<Bytes>),
+}
+
+const _: () = assert!(size_of::<Blob>() == size_of::<Arc<[u8]>>());
 
 impl From<&[u8]> for Blob {
     fn from(bytes: &[u8]) -> Self {
-        Self(bytes.into())
+        Self(Storage::Copied(bytes.into()))
+    }
+}
+
+/// Shares a long value, and copies a short one.
+impl From<Bytes> for Blob {
+    fn from(bytes: Bytes) -> Self {
+        if bytes.len() < LONG { Self::from(&*bytes) } else { Self(Storage::Shared(Arc::new(bytes))) }
+    }
+}
+
+/// Shares the memory of the blob.
+impl From<Blob> for Bytes {
+    fn from(blob: Blob) -> Self {
+        match blob.0 {
+            Storage::Copied(bytes) => Self::from_owner(bytes),
+            Storage::Shared(bytes) => Arc::unwrap_or_clone(bytes),
+        }
     }
 }
 
@@ -29,20 +60,43 @@ impl Deref for Blob {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Storage::Copied(bytes) => bytes,
+            Storage::Shared(bytes) => bytes,
+        }
+    }
+}
+
+impl PartialEq for Blob {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Blob {}
+
+impl PartialOrd for Blob {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Blob {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (**self).cmp(&**other)
     }
 }
 
 impl fmt::Debug for Blob {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{}\"", self.0.escape_ascii())
+        write!(f, "\"{}\"", self.escape_ascii())
     }
 }
 
 impl Codec for Blob {
     fn encode(&self, to: &mut dyn FnMut(&[u8])) {
-        (self.0.len() as u64).encode(to);
-        to(&self.0);
+        (self.len() as u64).encode(to);
+        to(self);
     }
 
     fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {

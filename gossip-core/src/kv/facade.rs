@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use bytes::Bytes;
 use gossip_crdt::Register;
 use gossip_reconcile::KeyRange;
 
@@ -67,6 +68,11 @@ impl<'a> Holding<'a> {
     /// Returns the value and the write that set it, if one was set.
     pub fn entry(&self) -> Option<Entry<'a>> {
         Entry::of(self.key, self.held)
+    }
+
+    /// Returns the value of [`Self::entry`] as [`Bytes`]. A long value is shared with the map, not copied.
+    pub fn value_bytes(&self) -> Option<Bytes> {
+        self.held.bytes(matches!(self.scope(), Scope::Own(_)))
     }
 
     /// Whether [`Self::entry`] is all that the key holds: one value that never expires. Cheaper than to read the rest.

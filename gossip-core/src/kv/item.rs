@@ -2,11 +2,13 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use core::ops::Deref;
 
+use bytes::Bytes;
 use gossip_collections::SmallVec;
 use gossip_crdt::{Dot, Stamp};
 
-use super::content::{Blob, winner};
+use super::content::{Blob, LONG, winner};
 use super::own;
 use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
@@ -27,15 +29,58 @@ pub(crate) fn is_of(item: &Item, id: NodeId) -> bool {
 /// An item in memory. The plain form holds a register that was written once, in a quarter of the space.
 #[derive(Debug)]
 pub(crate) enum Held {
-    Plain { writer: Arc<Identity>, counter: u64, stamp: Stamp, value: Box<[u8]> },
+    Plain { writer: Arc<Identity>, counter: u64, stamp: Stamp, value: Value },
     Rich(Box<Item>),
+}
+
+/// The value of a plain item.
+#[derive(Debug)]
+pub(crate) enum Value {
+    /// Copied when the item is opened, which saves the counters of a blob.
+    Short(Box<[u8]>),
+    Long(Box<Blob>),
+}
+
+const _: () = assert!(size_of::<Value>() == size_of::<Box<[u8]>>());
+
+impl Value {
+    fn new(blob: &Blob) -> Self {
+        if blob.len() < LONG { Self::Short(Box::from(&**blob)) } else { Self::Long(Box::new(blob.clone())) }
+    }
+
+    /// Replaces the value, in place if possible.
+    pub(crate) fn set(&mut self, value: &[u8]) {
+        match self {
+            Self::Short(held) if held.len() == value.len() => held.copy_from_slice(value),
+            _ if value.len() < LONG => *self = Self::Short(value.into()),
+            _ => *self = Self::Long(Box::new(value.into())),
+        }
+    }
+
+    fn to_blob(&self) -> Blob {
+        match self {
+            Self::Short(bytes) => Blob::from(&**bytes),
+            Self::Long(blob) => Blob::clone(blob),
+        }
+    }
+}
+
+impl Deref for Value {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Short(bytes) => bytes,
+            Self::Long(blob) => blob,
+        }
+    }
 }
 
 impl Held {
     pub(crate) fn new(item: Item, name: impl FnOnce(Identity) -> Arc<Identity>) -> Self {
         match item.as_plain() {
             Some((dot, Some((stamp, value)))) if item.expires.is_none() => {
-                Self::Plain { writer: name(dot.writer), counter: dot.counter, stamp, value: Box::from(&**value) }
+                Self::Plain { writer: name(dot.writer), counter: dot.counter, stamp, value: Value::new(value) }
             }
             _ => Self::Rich(Box::new(item)),
         }
@@ -44,7 +89,7 @@ impl Held {
     pub(crate) fn open(&self) -> Item {
         match self {
             Self::Plain { writer, counter, stamp, value } => {
-                Item::value(Dot::new(**writer, *counter), *stamp, Blob::from(&**value))
+                Item::value(Dot::new(**writer, *counter), *stamp, value.to_blob())
             }
             Self::Rich(item) => Item::clone(item),
         }
@@ -70,6 +115,16 @@ impl Held {
             Self::Plain { .. } => true,
             Self::Rich(item) => item.is_visible(),
         }
+    }
+
+    /// Returns the value of [`Self::value`] without copying a long one.
+    pub(crate) fn bytes(&self, own: bool) -> Option<Bytes> {
+        let blob = match self {
+            Self::Plain { value, .. } => value.to_blob(),
+            Self::Rich(item) => winner(item.content().siblings()?, own)?.1.clone(),
+        };
+        let len = own::seen(own, &blob).len();
+        Some(Bytes::from(blob).slice(..len))
     }
 
     /// Returns the register's value that readers see, and the write that set it. `own` says that the key has an owner.

@@ -50,12 +50,12 @@ impl OwnKeys {
     }
 
     /// Signs a value if all own keys are signed.
-    pub(super) fn sign(&self, hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: &[u8]) -> Blob {
+    pub(super) fn sign(&self, hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: Blob) -> Blob {
         match &self.key {
             Some(key) if matches!(name.scope(), Scope::Own(_)) => {
-                own::join(value, &key.sign_for(PROTOCOL, &message(hashes, name, dot, value)))
+                own::join(&value, &key.sign_for(PROTOCOL, &message(hashes, name, dot, &value)))
             }
-            _ => Blob::from(value),
+            _ => value,
         }
     }
 

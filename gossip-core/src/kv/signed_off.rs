@@ -20,8 +20,8 @@ impl OwnKeys {
         false
     }
 
-    pub(super) fn sign(&self, _: &ClusterKey, _: &Key, _: &Dot<Identity>, value: &[u8]) -> Blob {
-        Blob::from(value)
+    pub(super) fn sign(&self, _: &ClusterKey, _: &Key, _: &Dot<Identity>, value: Blob) -> Blob {
+        value
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

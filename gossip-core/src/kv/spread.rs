@@ -12,6 +12,7 @@ use super::sync::Range;
 use crate::broadcast::{Broadcast, MessageId, SendOptions};
 use crate::config::{BroadcastMode, Config};
 use crate::identity::Identity;
+use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::wire::kv::Section;
@@ -80,7 +81,14 @@ impl<P: Peer> KvState<P> {
         }
         for _ in 0..AT_ONCE {
             let Some((payload, through)) = self.next_message(cx) else { return };
-            if broadcast.publish(cx, &options(cx, payload.len()), TOPIC, &payload).is_err() {
+            let options = options(cx, payload.len());
+            let payload = if payload.len() > cx.config.transport.datagram_mtu {
+                // The buffer loses its spare capacity, because broadcast counts only its length.
+                Payload::Owned(payload.into_boxed_slice().into())
+            } else {
+                Payload::Borrowed(&payload)
+            };
+            if broadcast.publish(cx, &options, TOPIC, payload).is_err() {
                 break;
             }
             self.mark_broadcast(through);

@@ -1,7 +1,6 @@
 //! Storage of the map: keys with content, in an index that can be compared with another member's, and tombstones of
 //! deleted keys, which some members may not have seen yet.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec, VecDeque};
@@ -171,11 +170,7 @@ impl Store {
         };
         let (before, after) = (Dot::new(**writer, *last), Dot::new(**writer, counter));
         (*last, *last_stamp) = (counter, stamp);
-        if held.len() == value.len() {
-            held.copy_from_slice(value);
-        } else {
-            *held = Box::from(value);
-        }
+        held.set(value);
         self.shown.remove(&before);
         self.shown.insert(&after, EntryPlace::Live(slot));
         self.index.set_version(slot, &self.version_of(&[after], 1));

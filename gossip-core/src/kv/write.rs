@@ -2,9 +2,10 @@
 
 use core::time::Duration;
 
+use bytes::Bytes;
 use gossip_crdt::{Codec as _, Dot, Stamp, Value as _};
 
-use super::content::{Blob, Content};
+use super::content::{Blob, Content, LONG};
 use super::context::first_writes;
 use super::item::{Held, Item};
 use super::key::Key;
@@ -43,8 +44,8 @@ pub struct KvMut<'a, P: Peer> {
     pub(super) cx: Cx<'a, P>,
 }
 
-/// Makes a value of bytes, and signs it if own keys are signed.
-type Sign<'a> = &'a dyn Fn(&[u8]) -> Blob;
+/// Signs a value if own keys are signed.
+type Sign<'a> = &'a dyn Fn(Blob) -> Blob;
 
 /// A write that is not stored yet.
 struct Draft<R> {
@@ -91,6 +92,29 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if let Some(version) = self.set_again(&name, value, options) {
             return Ok(version);
         }
+        self.set_blob(scope, key, value.into(), options)
+    }
+
+    /// Sets a key's value like [`Self::set_with`]. The map holds a value of 1 KiB or more without copying it, unless it has
+    /// to sign the value. A slice holds its whole buffer.
+    ///
+    /// # Errors
+    /// See [`KvError`].
+    pub fn set_bytes(
+        &mut self,
+        scope: Scope,
+        key: &[u8],
+        value: Bytes,
+        options: &WriteOptions,
+    ) -> Result<Version, KvError> {
+        if value.len() < LONG {
+            return self.set_with(scope, key, &value, options);
+        }
+        self.check(scope, key, value.len())?;
+        self.set_blob(scope, key, value.into(), options)
+    }
+
+    fn set_blob(&mut self, scope: Scope, key: &[u8], value: Blob, options: &WriteOptions) -> Result<Version, KvError> {
         let set = |content: &mut Content, pen: &mut Pen<'_>, stamp, sign: Sign<'_>| {
             content.reset(pen);
             content.register().set(pen, stamp, sign(value));
@@ -343,7 +367,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         }
         let dot = Dot::new(writer, before.saturating_add(1));
         let (own, hashes) = (&self.state.own, self.cx.hashes);
-        let sign = |value: &[u8]| own.sign(hashes, key, &dot, value);
+        let sign = |value| own.sign(hashes, key, &dot, value);
         let written = item.write(writer, before, |content, pen| change(content, pen, stamp, &sign));
         let (result, counter) = written.ok_or(KvError::Exhausted)?;
         self.check_item(&item)?;

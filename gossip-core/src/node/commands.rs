@@ -1,5 +1,8 @@
 //! Commands of the application, and the facades through which it reads a node.
 
+#[cfg(feature = "direct")]
+use bytes::Bytes;
+
 use super::Node;
 #[cfg(any(feature = "broadcast", feature = "kv"))]
 use super::Shared;
@@ -19,6 +22,8 @@ use crate::kv::{Kv, KvMut};
 use crate::membership::Members;
 #[cfg(feature = "kv")]
 use crate::monitor::Monitor;
+#[cfg(feature = "direct")]
+use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::stats::{Queues, Stats};
 use crate::time::Instant;
@@ -103,13 +108,27 @@ impl<P: Peer> Node<P> {
     /// Sends a message to one member, which receives it at most once. [`crate::Event::Sent`] reports the outcome within
     /// `direct.timeout`, unless the node leaves before.
     ///
-    /// `port` selects the receiver's inbox, below [`crate::wire::direct::PORTS`]. Messages may overtake each other.
+    /// `port` selects the receiver's inbox, below [`crate::direct::PORTS`]. Messages may overtake each other.
     ///
     /// # Errors
     /// If the member is unknown or not live, the port does not exist, too many messages are in flight, or the feature
     /// is off; while leaving; or if the message fits neither a datagram nor, if both have a stream lane, a frame.
     #[cfg(feature = "direct")]
     pub fn send_to(&mut self, now: Instant, to: NodeId, port: u8, data: &[u8]) -> Result<DirectId, CommandError> {
+        self.send_direct(now, to, port, Payload::Borrowed(data))
+    }
+
+    /// Like [`Node::send_to`], without a copy: the node holds `data` until the outcome is known.
+    ///
+    /// # Errors
+    /// As [`Node::send_to`].
+    #[cfg(feature = "direct")]
+    pub fn send_bytes_to(&mut self, now: Instant, to: NodeId, port: u8, data: Bytes) -> Result<DirectId, CommandError> {
+        self.send_direct(now, to, port, Payload::Owned(data))
+    }
+
+    #[cfg(feature = "direct")]
+    fn send_direct(&mut self, now: Instant, to: NodeId, port: u8, data: Payload<'_>) -> Result<DirectId, CommandError> {
         if !self.membership.takes_commands() {
             return Err(CommandError::Leaving);
         }

@@ -3,6 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use gossip_collections::SmallVec;
 
 use super::bits::Bits;
@@ -104,7 +105,7 @@ impl Body {
     }
 
     /// Creates a payload of this node.
-    pub(super) fn own(now: Instant, head: Message, manifest: Manifest, payload: &[u8]) -> Self {
+    pub(super) fn own(now: Instant, head: Message, manifest: Manifest, payload: Bytes) -> Self {
         let whole = head.with_payload(payload);
         let have = Bits::full(manifest.parts());
         // A pushed payload goes to all at once.
@@ -163,7 +164,7 @@ impl Body {
             self.asked.clear();
             return Completion::Spoiled;
         }
-        let whole = self.head.with_payload(content);
+        let whole = self.head.with_payload(core::mem::take(content).into());
         self.content = Content::Whole(whole.clone());
         Completion::Whole(whole)
     }

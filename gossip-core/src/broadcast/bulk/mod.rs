@@ -23,6 +23,7 @@ mod window;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use bytes::Bytes;
 use gossip_collections::{BTreeMap, VecDeque};
 
 use self::backlog::{Backlog, Deferred};
@@ -167,7 +168,7 @@ impl<P: Peer> Bulk<P> {
         short: ShortId,
         head: Message,
         manifest: Manifest,
-        payload: &[u8],
+        payload: Bytes,
     ) {
         // Two messages may share a short id.
         self.remove(short).into_iter().for_each(|other| self.lose(cx, other));
