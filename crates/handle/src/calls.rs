@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, MessageId, SendOptions, Survey};
 use gossip_core::direct::DirectId;
-use gossip_core::kv::{DiffId, KvError, Scope, Version};
-use gossip_core::{CommandError, Event, Instant, Lane, Node, NodeId, PacketError, Peer, Transmit};
+use gossip_core::kv::{DiffId, KvError, Scope, Version, WriteOptions};
+use gossip_core::{Bytes, CommandError, Event, Instant, Lane, Node, NodeId, PacketError, Peer, Transmit};
 
 /// The methods of [`Node`] that reach most of its code. A crate that calls them directly compiles the protocols again
 /// for its address type. Calls through this trait use the code of the crate that created the [`Driver`](crate::Driver).
@@ -27,8 +27,10 @@ pub(crate) trait Calls<P: Peer>: Send {
     fn leave(&mut self, now: Instant);
     fn force_leave(&mut self, now: Instant, id: NodeId) -> Result<(), CommandError>;
     fn send_to(&mut self, now: Instant, to: NodeId, port: u8, data: &[u8]) -> Result<DirectId, CommandError>;
+    fn send_bytes_to(&mut self, now: Instant, to: NodeId, port: u8, data: Bytes) -> Result<DirectId, CommandError>;
 
     fn set(&mut self, now: Instant, scope: Scope, key: &[u8], value: &[u8]) -> Result<Version, KvError>;
+    fn set_bytes(&mut self, now: Instant, scope: Scope, key: &[u8], value: Bytes) -> Result<Version, KvError>;
     fn delete(&mut self, now: Instant, scope: Scope, key: &[u8]) -> Result<Version, KvError>;
     fn diff(&mut self, now: Instant, with: NodeId, within: Duration) -> Result<DiffId, KvError>;
     fn forget_acks(&mut self, now: Instant, version: Version);
@@ -39,6 +41,13 @@ pub(crate) trait Calls<P: Peer>: Send {
         options: SendOptions<'_>,
         topic: &[u8],
         payload: &[u8],
+    ) -> Result<MessageId, BroadcastError>;
+    fn publish_bytes(
+        &mut self,
+        now: Instant,
+        options: SendOptions<'_>,
+        topic: &[u8],
+        payload: Bytes,
     ) -> Result<MessageId, BroadcastError>;
     fn cancel(&mut self, now: Instant, id: MessageId) -> Result<MessageId, BroadcastError>;
     fn survey(&mut self, now: Instant, id: MessageId, survey: Survey) -> Result<(), BroadcastError>;
@@ -108,8 +117,16 @@ impl<P: Peer> Calls<P> for Node<P> {
         self.send_to(now, to, port, data)
     }
 
+    fn send_bytes_to(&mut self, now: Instant, to: NodeId, port: u8, data: Bytes) -> Result<DirectId, CommandError> {
+        self.send_bytes_to(now, to, port, data)
+    }
+
     fn set(&mut self, now: Instant, scope: Scope, key: &[u8], value: &[u8]) -> Result<Version, KvError> {
         self.kv_mut(now).set(scope, key, value)
+    }
+
+    fn set_bytes(&mut self, now: Instant, scope: Scope, key: &[u8], value: Bytes) -> Result<Version, KvError> {
+        self.kv_mut(now).set_bytes(scope, key, value, &WriteOptions::default())
     }
 
     fn delete(&mut self, now: Instant, scope: Scope, key: &[u8]) -> Result<Version, KvError> {
@@ -132,6 +149,16 @@ impl<P: Peer> Calls<P> for Node<P> {
         payload: &[u8],
     ) -> Result<MessageId, BroadcastError> {
         self.broadcasts_mut(now).send_with(options, topic, payload)
+    }
+
+    fn publish_bytes(
+        &mut self,
+        now: Instant,
+        options: SendOptions<'_>,
+        topic: &[u8],
+        payload: Bytes,
+    ) -> Result<MessageId, BroadcastError> {
+        self.broadcasts_mut(now).send_bytes(options, topic, payload)
     }
 
     fn cancel(&mut self, now: Instant, id: MessageId) -> Result<MessageId, BroadcastError> {

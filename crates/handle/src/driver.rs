@@ -10,6 +10,12 @@ use crate::handle::Handle;
 use crate::shared::{Shared, State};
 use crate::transport::TransportCounters;
 
+/// Returns a clock for a new node. It starts at the highest age that a message can have on the wire. If time began at
+/// zero, all messages older than the node would seem to have been sent at the same moment.
+pub fn clock() -> Clock {
+    Clock::starting_at(Instant::from_micros(6_554_000_000))
+}
+
 /// Drives one node. It belongs to the task that owns the socket. Dropping it closes the node.
 ///
 /// The task waits for the first of *socket readable*, *deadline* and [`Driver::poll_wake`]. Then it takes a

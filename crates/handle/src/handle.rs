@@ -5,14 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_core::broadcast::{BroadcastError, Class, Coverage, Delivery, MessageId, SendOptions, Survey};
-use gossip_core::kv::{Diff, KvError, Scope, Version};
-use gossip_core::wire::direct::PORTS;
-use gossip_core::{CommandError, Event, Instant, Layer, Node, NodeId, Peer, Stats};
+use gossip_core::kv::{Content, Diff, KvError, Pen, Scope, Version};
+use gossip_core::{Bytes, CommandError, Event, Instant, Node, NodeId, Peer, Stats};
 
-use crate::attached::Attached;
 use crate::awaited::Awaited;
 use crate::events::Events;
-use crate::inbox::Inbox;
 use crate::sending::{SendFailure, Sending};
 use crate::shared::{Shared, State};
 use crate::transport::TransportStats;
@@ -124,11 +121,47 @@ impl<P: Peer> Handle<P> {
         })
     }
 
-    /// Returns the value of a key and the version that wrote it, as far as this node knows.
+    /// Like [`Handle::set`], without copying a long value. See [`KvMut::set_bytes`](gossip_core::kv::KvMut::set_bytes).
+    pub fn set_bytes(&self, scope: Scope, key: &[u8], value: Bytes) -> Result<Version, KvError> {
+        self.run(|state, now| {
+            state.writable(KvError::Leaving)?;
+            state.node.set_bytes(now, scope, key, value)
+        })
+    }
+
+    /// Returns the value of a key and the version that wrote it, as far as this node knows. Counters, sets and other
+    /// typed values have no bytes: [`Handle::content`] reads them.
     pub fn get(&self, scope: Scope, key: &[u8]) -> Option<(Vec<u8>, Version)> {
         self.shared.read(|state| {
             let kv = state.node.node().kv();
             kv.get(scope, key).map(|entry| (entry.value.to_vec(), entry.version))
+        })
+    }
+
+    /// Like [`Handle::get`], without copying a long value.
+    pub fn get_bytes(&self, scope: Scope, key: &[u8]) -> Option<(Bytes, Version)> {
+        self.shared.read(|state| {
+            let holding = state.node.node().kv().key(scope, key)?;
+            Some((holding.value_bytes()?, holding.entry()?.version))
+        })
+    }
+
+    /// Returns the content of a key of any type: a value, a counter, a set and so on. None if the key does not exist.
+    pub fn content(&self, scope: Scope, key: &[u8]) -> Option<Content> {
+        self.shared.read(|state| state.node.node().kv().content(scope, key))
+    }
+
+    /// Changes a counter, a set or another typed value. See [`KvMut::update`](gossip_core::kv::KvMut::update). The rules
+    /// of [`Handle::with`] apply to `change`.
+    pub fn update<R>(
+        &self,
+        scope: Scope,
+        key: &[u8],
+        change: impl FnOnce(&mut Content, &mut Pen<'_>) -> R,
+    ) -> Result<(Version, R), KvError> {
+        self.run(|state, now| {
+            state.writable(KvError::Leaving)?;
+            state.node.node_mut().kv_mut(now).update(scope, key, change)
         })
     }
 
@@ -192,28 +225,27 @@ impl<P: Peer> Handle<P> {
         })
     }
 
+    /// Like [`Handle::publish_with`], without copying a large payload: packets are built from `payload` itself. Receivers
+    /// get it from [`Message::payload_bytes`](gossip_core::broadcast::Message::payload_bytes).
+    pub fn publish_bytes<'o>(
+        &self,
+        options: impl Into<SendOptions<'o>>,
+        topic: &[u8],
+        payload: Bytes,
+    ) -> Result<MessageId, BroadcastError> {
+        let options = options.into();
+        self.run(|state, now| {
+            state.writable(BroadcastError::Leaving)?;
+            state.node.publish_bytes(now, options, topic, payload)
+        })
+    }
+
     /// Cancels a message of this node. See [`BroadcastsMut::cancel`](gossip_core::broadcast::BroadcastsMut::cancel).
     pub fn cancel(&self, id: MessageId) -> Result<MessageId, BroadcastError> {
         self.run(|state, now| {
             state.writable(BroadcastError::Leaving)?;
             state.node.cancel(now, id)
         })
-    }
-
-    /// Subscribes to a topic. From the first call on, the node only receives subscribed topics. See
-    /// [`BroadcastsMut::subscribe`](gossip_core::broadcast::BroadcastsMut::subscribe).
-    pub fn subscribe(&self, topic: &[u8]) -> Result<(), BroadcastError> {
-        self.run(|state, now| state.node.subscribe(now, topic))
-    }
-
-    /// Ends the subscription to a topic.
-    pub fn unsubscribe(&self, topic: &[u8]) {
-        self.run(|state, now| state.node.unsubscribe(now, topic));
-    }
-
-    /// Receives messages of all topics, which is the initial state.
-    pub fn subscribe_all(&self) {
-        self.run(|state, now| state.node.subscribe_all(now));
     }
 
     /// Returns how far a message has spread, as long as it is kept. See
@@ -266,20 +298,16 @@ impl<P: Peer> Handle<P> {
         })
     }
 
-    /// Opens the inbox of a port for `capacity` messages. If there is none, or it is full, senders learn that the inbox
-    /// is full. None if the inbox is already open or the port does not exist. On a closed node, the inbox ends at once.
-    pub fn inbox(&self, port: u8, capacity: usize) -> Option<Inbox> {
-        self.run(|state, _| if state.layers.has(port) { None } else { state.inboxes.open(port, capacity) })
-    }
-
-    /// Runs a protocol above the node, for as long as the node runs. None if its port is in use or does not exist.
-    pub fn attach<L: Layer<P> + Send + 'static>(&self, layer: L) -> Option<Attached<P, L>> {
-        let ports: Vec<u8> = (0..=u8::MAX).filter(|port| layer.uses_port(*port)).collect();
-        let layer = self.run(|state, _| {
-            let is_free = |&port: &u8| port < PORTS && !state.layers.has(port) && !state.inboxes.is_open(port);
-            ports.iter().all(is_free).then(|| state.layers.add(ports, layer))
-        });
-        Some(Attached::new(self.clone(), layer?))
+    /// Like [`Handle::send_to`], without copying `data`.
+    ///
+    /// # Errors
+    /// If the node refuses to send the message.
+    pub fn send_bytes_to(&self, to: NodeId, port: u8, data: Bytes) -> Result<Sending, SendFailure> {
+        self.run(|state, now| {
+            state.writable(SendFailure::Closed)?;
+            let id = state.node.send_bytes_to(now, to, port, data).map_err(SendFailure::Command)?;
+            Ok(state.sending.wait(id))
+        })
     }
 
     /// Returns the node's counters since it was created.

@@ -67,6 +67,12 @@ impl<P: Clone> Hub<P> {
         }));
     }
 
+    /// Whether any subscription still exists.
+    pub(crate) fn is_read(&mut self) -> bool {
+        self.forget_abandoned();
+        !self.queues.is_empty()
+    }
+
     fn forget_abandoned(&mut self) {
         self.queues.retain(|queue| Arc::strong_count(queue) > 1);
     }

@@ -8,8 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use futures_core::Stream;
-use gossip_core::direct::Direct;
-use gossip_core::wire::direct::PORTS;
+use gossip_core::direct::{Direct, PORTS};
 use gossip_core::{Node, Peer};
 
 /// The direct messages of one port, from [`crate::Handle::inbox`]. Also a [`futures_core::Stream`].
@@ -51,20 +50,18 @@ impl Stream for Inbox {
 #[derive(Debug, Default)]
 pub(crate) struct Inboxes {
     ports: [Option<Arc<Queue>>; PORTS as usize],
+    /// A port whose messages are accepted and dropped while nobody reads it.
+    pub(crate) discarded: Option<u8>,
     closed: bool,
 }
 
 impl Inboxes {
-    /// Opens the inbox of a port. None if it is already open or the port does not exist.
-    pub(crate) fn open(&mut self, port: u8, capacity: usize) -> Option<Inbox> {
-        let place = self.ports.get_mut(usize::from(port))?;
-        if place.as_ref().is_some_and(|queue| queue.is_read()) {
-            return None;
-        }
+    /// Opens the inbox of a port that exists and that nobody reads.
+    pub(crate) fn open(&mut self, port: u8, capacity: usize) -> Inbox {
         let inner = Inner { waiting: VecDeque::new(), closed: self.closed, reader: None };
         let queue = Arc::new(Queue { capacity, inner: Mutex::new(inner) });
-        *place = Some(Arc::clone(&queue));
-        Some(Inbox { queue })
+        self.ports[usize::from(port)] = Some(Arc::clone(&queue));
+        Inbox { queue }
     }
 
     /// Whether somebody reads this port.
@@ -76,13 +73,16 @@ impl Inboxes {
     pub(crate) fn update_rooms<P: Peer>(&self, node: &mut Node<P>) {
         for (port, queue) in (0..).zip(&self.ports) {
             let queue = queue.as_ref().filter(|queue| queue.is_read());
-            node.set_inbox_room(port, queue.map_or(0, |queue| queue.room()));
+            let unread = if self.discarded == Some(port) { usize::MAX } else { 0 };
+            node.set_inbox_room(port, queue.map_or(unread, |queue| queue.room()));
         }
     }
 
     pub(crate) fn deliver(&mut self, message: Direct, woken: &mut Vec<Waker>) {
         // The node knows the free capacity, so there is room.
-        if let Some(Some(queue)) = self.ports.get(usize::from(message.port)) {
+        if let Some(Some(queue)) = self.ports.get(usize::from(message.port))
+            && queue.is_read()
+        {
             let mut inner = queue.lock();
             inner.waiting.push_back(message);
             woken.extend(inner.reader.take());

@@ -9,8 +9,9 @@
 //! * [`Handle`] is the application's interface to the node: cheap to clone, and callable from any thread.
 //! * [`Events`] is one subscription to the node's events. Each has its own bounded queue. A slow reader learns from
 //!   [`Event::Lagged`](gossip_core::Event::Lagged) how many events it missed.
+//! * [`Topic`] is a stream of the messages of one topic.
 //! * [`Inbox`] is the bounded queue of direct messages for one port.
-//! * [`Attached`] is a protocol above the node that runs with it: see [`Handle::attach`].
+//! * [`Attached`] is a protocol above the node that runs with it: see [`Handle::try_attach`].
 //! * [`Driver`] is the adapter's interface: it takes packets and the time, and returns packets to send.
 //! * [`frame`] is the encoding of packets on a byte stream, for adapters with a stream lane.
 //!
@@ -30,15 +31,21 @@ pub mod frame;
 mod handle;
 mod hub;
 mod inbox;
+mod members;
+mod ports;
 mod sending;
 mod shared;
+mod topics;
 mod transport;
 
 pub use attached::Attached;
 pub use awaited::Awaited;
-pub use driver::{Driver, Turn};
+pub use driver::{Driver, Turn, clock};
 pub use events::Events;
 pub use handle::{Handle, JoinFailure};
 pub use inbox::Inbox;
+pub use members::MemberInfo;
+pub use ports::PortError;
 pub use sending::{SendFailure, Sending};
+pub use topics::{Lagged, Topic};
 pub use transport::{Counter, TransportCounters, TransportStats};

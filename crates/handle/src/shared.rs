@@ -14,6 +14,7 @@ use crate::calls::Calls;
 use crate::hub::Hub;
 use crate::inbox::Inboxes;
 use crate::sending::Waiters;
+use crate::topics::Topics;
 use crate::transport::TransportCounters;
 
 /// Time between updates of the node's wall clock.
@@ -33,6 +34,7 @@ pub(crate) struct Shared<P: Peer> {
 pub(crate) struct State<P: Peer> {
     pub(crate) node: Box<dyn Calls<P>>,
     pub(crate) hub: Hub<P>,
+    pub(crate) topics: Topics<P>,
     pub(crate) inboxes: Inboxes,
     pub(crate) sending: Waiters,
     pub(crate) layers: Layers<P>,
@@ -48,6 +50,7 @@ impl<P: Peer> Shared<P> {
         let state = State {
             node: Box::new(node),
             hub: Hub::default(),
+            topics: Topics::new(),
             inboxes: Inboxes::default(),
             sending: Waiters::default(),
             layers: Layers::default(),
@@ -105,6 +108,7 @@ impl<P: Peer> Shared<P> {
         let mut state = self.lock();
         state.closed = true;
         state.hub.close(&mut woken);
+        state.topics.close(&mut woken);
         state.inboxes.close(&mut woken);
         state.sending.close(&mut woken);
         state.layers.close(&mut woken);
@@ -176,7 +180,11 @@ impl<P: Peer> State<P> {
                     self.left = true;
                     self.sending.close(woken);
                 }
-                Event::Lagged(_) => self.sending.settle_missed(self.node.node(), woken),
+                Event::Broadcast(ref message) if !self.topics.deliver(&mut *self.node, now, message, woken) => continue,
+                Event::Lagged(missed) => {
+                    self.sending.settle_missed(self.node.node(), woken);
+                    self.topics.lag(missed, woken);
+                }
                 _ => {}
             }
             self.hub.publish(event, woken);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::{Event, Instant, Layer, Node, NodeId};
+use gossip_handle::PortError;
 
 use crate::network::{Network, live};
 
@@ -60,6 +61,7 @@ fn an_attached_protocol_gets_its_messages_and_its_time() {
     network.run_until(|| live(&a) == 2 && live(&b) == 2);
     let [ours, theirs] = [&a, &b].map(|handle| handle.attach(PingPong::default()).unwrap());
     assert!(a.attach(PingPong::default()).is_none() && a.inbox(PORT, 1).is_none(), "the port is taken");
+    assert_eq!(a.try_attach(PingPong::default()).unwrap_err(), PortError::Attached(PORT));
     let to = b.with(|node, _| node.identity().id);
     ours.with(|_, node, now| node.send_to(now, to, PORT, b"a")).unwrap();
     assert!(network.run(ours.news()));

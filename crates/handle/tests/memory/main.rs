@@ -2,6 +2,7 @@
 
 mod layer;
 mod network;
+mod topics;
 
 use std::future::Future as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,9 +13,9 @@ use std::time::Duration;
 use futures_core::Stream as _;
 use gossip_core::broadcast::{BroadcastError, MessageId, SendOptions};
 use gossip_core::direct::Undelivered;
-use gossip_core::kv::{KvError, Scope};
-use gossip_core::{CommandError, Event, MemberChange, NodeId};
-use gossip_handle::{Events, Handle, Inbox, JoinFailure, SendFailure, Sending};
+use gossip_core::kv::{KvError, Scope, Typed};
+use gossip_core::{Bytes, CommandError, Event, MemberChange, NodeId};
+use gossip_handle::{Events, Handle, Inbox, JoinFailure, PortError, SendFailure, Sending};
 use network::{Network, live};
 
 const SILENT: u64 = 99;
@@ -177,6 +178,45 @@ fn a_port_has_one_inbox() {
     let a = network.add(1);
     let inbox = a.inbox(0, 8);
     assert!(inbox.is_some() && a.inbox(0, 8).is_none() && a.inbox(200, 8).is_none());
+    assert_eq!(a.try_inbox(0, 8).unwrap_err(), PortError::InboxOpen(0));
+    assert_eq!(a.try_inbox(200, 8).unwrap_err().to_string(), "port 200 does not exist: ports are 0 to 7");
+}
+
+#[test]
+fn a_handle_lists_the_members() {
+    let mut network = Network::default();
+    let (a, b, _) = two(&mut network);
+    b.with(|node, now| node.set_metadata(now, b"web")).unwrap();
+    network.run_until(|| a.members()[1].metadata == b"web");
+    let members: Vec<_> = a.members().iter().map(|member| (member.id, member.addr, member.status.is_live())).collect();
+    assert_eq!(members, [(a.id(), 1, true), (b.id(), 2, true)]);
+}
+
+#[test]
+fn a_counter_is_changed_and_read_through_handles() {
+    let mut network = Network::default();
+    let (a, b, _) = two(&mut network);
+    for handle in [&a, &b] {
+        handle.update(Scope::Shared, b"visits", |content, pen| content.counter().add(pen, 2)).unwrap();
+    }
+    network.run_until(|| {
+        let content = b.content(Scope::Shared, b"visits").unwrap();
+        matches!(content.kinds().next(), Some(Typed::Counter(counter)) if counter.get() == 4)
+    });
+    assert!(b.content(Scope::Shared, b"other").is_none());
+}
+
+#[test]
+fn bytes_go_in_and_out() {
+    let mut network = Network::default();
+    let (a, b, to) = two(&mut network);
+    let value = Bytes::from(vec![7; 2000]);
+    let version = a.set_bytes(Scope::Shared, b"k", value.clone()).unwrap();
+    assert_eq!(a.get_bytes(Scope::Shared, b"k").unwrap().0.as_ptr(), value.as_ptr());
+    network.run_until(|| b.get_bytes(Scope::Shared, b"k") == Some((value.clone(), version)));
+    let mut inbox = b.try_inbox(5, 1).unwrap();
+    network.run(a.send_bytes_to(to, 5, Bytes::from("hello")).unwrap()).unwrap();
+    assert_eq!(inbox.try_recv().unwrap().data_bytes(), "hello");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use gossip_core::{Clock, Config, Identity, Node, NodeId};
+use gossip_core::{Config, Identity, Node, NodeId};
 use gossip_handle::{Driver, Handle};
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -20,9 +20,14 @@ pub(crate) struct Network {
 impl Network {
     /// Adds a node with the address `addr`.
     pub(crate) fn add(&mut self, addr: u64) -> Handle<u64> {
+        self.add_with(addr, |_| ())
+    }
+
+    pub(crate) fn add_with(&mut self, addr: u64, change: impl FnOnce(&mut Config)) -> Handle<u64> {
         let mut config = Config::local();
+        change(&mut config);
         config.membership.join_timeout = config.membership.join_retry * 4;
-        let clock = Clock::new();
+        let clock = gossip_handle::clock();
         let me = Identity::new(NodeId::from_name(&addr.to_string()), 1);
         let node = Node::new(me, addr, config, [addr.to_le_bytes()[0]; 32], clock.now()).unwrap();
         let (driver, handle) = Driver::new(node, clock);

@@ -1,0 +1,228 @@
+//! Selects the broadcast messages that the application sees: streams of single topics, and filters for the whole node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use futures_core::Stream;
+use gossip_core::broadcast::{BroadcastError, Message};
+use gossip_core::reserved::{port, topic};
+use gossip_core::wire::broadcast::MAX_TOPIC;
+use gossip_core::{Event, Instant, Peer};
+
+use crate::calls::Calls;
+use crate::events::Events;
+use crate::handle::Handle;
+use crate::hub::Hub;
+
+impl<P: Peer> Handle<P> {
+    /// Returns a stream of the messages of one topic. Streams are independent: opening or dropping one has no effect on
+    /// other streams or on [`Handle::events`], and [`Handle::subscribe`] and [`Handle::unsubscribe`] have none on streams.
+    ///
+    /// # Errors
+    /// If the topic is too long or reserved, or if the node filters topics and has `broadcast.max_topics` already.
+    pub fn topic(&self, topic: &[u8]) -> Result<Topic<P>, BroadcastError> {
+        self.run(|state, now| state.topics.open(&mut *state.node, now, topic))
+    }
+
+    /// Adds a topic to the node's filter, which saves the traffic of all other topics. From the first call on,
+    /// [`Handle::events`] of **all** clones of this handle has only subscribed topics. A part of a program that wants
+    /// one topic uses [`Handle::topic`] instead. See
+    /// [`BroadcastsMut::subscribe`](gossip_core::broadcast::BroadcastsMut::subscribe).
+    pub fn subscribe(&self, topic: &[u8]) -> Result<(), BroadcastError> {
+        self.run(|state, now| state.topics.subscribe(&mut *state.node, now, topic))
+    }
+
+    /// Removes a topic from the node's filter.
+    pub fn unsubscribe(&self, topic: &[u8]) {
+        self.run(|state, now| match state.topics.streams.get_mut(topic) {
+            Some(streams) => streams.is_extra = is_in_filter(&*state.node, topic) == Some(true),
+            None => state.node.unsubscribe(now, topic),
+        });
+    }
+
+    /// Removes the node's filter, so that it receives messages of all topics. This is the initial state.
+    pub fn subscribe_all(&self) {
+        self.run(|state, now| {
+            state.topics.streams.values_mut().for_each(|streams| streams.is_extra = false);
+            state.node.subscribe_all(now);
+        });
+    }
+
+    /// Leaves the messages that were sent before this call out of events and topics. A node that joins or restarts
+    /// otherwise gets those of the last `broadcast.history`. The age of a message is known to a few tenths of a second, so
+    /// one that was sent just before the call may still come.
+    pub fn skip_history(&self) {
+        self.run(|state, now| state.topics.since = now);
+    }
+
+    /// Leaves the queries and reachability tests of agents out of events and topics, and acknowledges their probes. Agents
+    /// then report this node as reachable, although it does not answer their questions.
+    pub fn ignore_agents(&self) {
+        self.run(|state, _| {
+            state.topics.ignores_agents = true;
+            state.inboxes.discarded = Some(port::REACHABILITY);
+        });
+    }
+}
+
+/// The messages of one topic from other members, from [`Handle::topic`]. Also a [`futures_core::Stream`].
+///
+/// The queue holds at most `Config::max_events` messages. At the limit, new ones are replaced by one [`Lagged`].
+#[derive(Debug)]
+pub struct Topic<P> {
+    events: Events<P>,
+}
+
+impl<P> Topic<P> {
+    /// Waits for the next message. None once the node is closed and all messages were read. Cancel safe.
+    pub async fn recv(&mut self) -> Option<Result<Message, Lagged>> {
+        poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await
+    }
+
+    /// Returns the next message if one is waiting.
+    pub fn try_recv(&mut self) -> Option<Result<Message, Lagged>> {
+        self.events.try_recv().map(item)
+    }
+}
+
+impl<P> Stream for Topic<P> {
+    type Item = Result<Message, Lagged>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        Pin::new(&mut self.events).poll_next(cx).map(|event| event.map(item))
+    }
+}
+
+fn item<P>(event: Event<P>) -> Result<Message, Lagged> {
+    match event {
+        Event::Broadcast(message) => Ok(message),
+        Event::Lagged(missed) => Err(Lagged(missed)),
+        _ => unreachable!("a topic's queue takes no other event"),
+    }
+}
+
+/// Up to this many messages of a [`Topic`] were dropped here, because they came faster than they were read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lagged(pub u64);
+
+impl fmt::Display for Lagged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "up to {} messages were dropped: read faster, or raise `max_events`", self.0)
+    }
+}
+
+impl std::error::Error for Lagged {}
+
+/// The streams of a node by topic, and the messages that nobody gets.
+pub(crate) struct Topics<P> {
+    streams: BTreeMap<Box<[u8]>, Streams<P>>,
+    /// Messages that were sent before this time are dropped.
+    since: Instant,
+    ignores_agents: bool,
+    closed: bool,
+}
+
+struct Streams<P> {
+    hub: Hub<P>,
+    /// Whether the topic is in the node's filter for these streams alone.
+    is_extra: bool,
+}
+
+impl<P: Peer> Topics<P> {
+    pub(crate) fn new() -> Self {
+        Self { streams: BTreeMap::new(), since: Instant::ZERO, ignores_agents: false, closed: false }
+    }
+
+    fn open(&mut self, node: &mut dyn Calls<P>, now: Instant, topic: &[u8]) -> Result<Topic<P>, BroadcastError> {
+        if topic.len() > MAX_TOPIC {
+            return Err(BroadcastError::TopicLength);
+        }
+        if topic.first() == Some(&0) {
+            return Err(BroadcastError::ReservedTopic);
+        }
+        self.forget_abandoned(node, now);
+        let is_extra = is_in_filter(node, topic) == Some(false);
+        if is_extra {
+            node.subscribe(now, topic)?;
+        }
+        let streams = self.streams.entry(topic.into()).or_insert_with(|| Streams { hub: Hub::default(), is_extra });
+        streams.is_extra |= is_extra;
+        if self.closed {
+            streams.hub.close(&mut Vec::new());
+        }
+        let capacity = node.node().config().max_events;
+        Ok(Topic { events: Events::new(streams.hub.subscribe(capacity, |event| matches!(event, Event::Broadcast(_)))) })
+    }
+
+    /// Adds a topic to the filter. A new filter also gets the topics of all streams.
+    fn subscribe(&mut self, node: &mut dyn Calls<P>, now: Instant, topic: &[u8]) -> Result<(), BroadcastError> {
+        self.forget_abandoned(node, now);
+        let max = node.node().config().broadcast.max_topics;
+        if self.streams.len() + usize::from(!self.streams.contains_key(topic)) > max {
+            return Err(BroadcastError::TooManyTopics { max });
+        }
+        node.subscribe(now, topic)?;
+        for (name, streams) in &mut self.streams {
+            if **name == *topic {
+                streams.is_extra = false;
+            } else if is_in_filter(node, name) == Some(false) {
+                node.subscribe(now, name)?;
+                streams.is_extra = true;
+            }
+        }
+        Ok(())
+    }
+
+    fn forget_abandoned(&mut self, node: &mut dyn Calls<P>, now: Instant) {
+        self.streams.retain(|topic, streams| {
+            let is_read = streams.hub.is_read();
+            if !is_read && streams.is_extra {
+                node.unsubscribe(now, topic);
+            }
+            is_read
+        });
+    }
+
+    /// Passes a message to the streams of its topic. Returns whether [`Handle::events`] gets it, too.
+    pub(crate) fn deliver(
+        &mut self,
+        node: &mut dyn Calls<P>,
+        now: Instant,
+        message: &Message,
+        woken: &mut Vec<Waker>,
+    ) -> bool {
+        let is_old = self.since > Instant::ZERO
+            && node.node().broadcasts().sent_at(message.id).is_some_and(|sent| sent < self.since);
+        if is_old || self.ignores_agents && message.topic().starts_with(topic::PREFIX) {
+            return false;
+        }
+        let Some(streams) = self.streams.get_mut(message.topic()) else {
+            // The topic may have left the filter with its last stream, after the node had queued this message.
+            return is_in_filter(node, message.topic()) != Some(false);
+        };
+        streams.hub.publish(Event::Broadcast(message.clone()), woken);
+        let is_extra = streams.is_extra;
+        if !streams.hub.is_read() {
+            self.forget_abandoned(node, now);
+        }
+        !is_extra
+    }
+
+    /// Tells all streams that the node has dropped events.
+    pub(crate) fn lag(&mut self, missed: u64, woken: &mut Vec<Waker>) {
+        self.streams.values_mut().for_each(|streams| streams.hub.publish(Event::Lagged(missed), woken));
+    }
+
+    pub(crate) fn close(&mut self, woken: &mut Vec<Waker>) {
+        self.closed = true;
+        self.streams.values_mut().for_each(|streams| streams.hub.close(woken));
+    }
+}
+
+/// Whether the node's filter has a topic. None if the node has no filter.
+fn is_in_filter<P: Peer>(node: &dyn Calls<P>, topic: &[u8]) -> Option<bool> {
+    node.node().broadcasts().topics().map(|mut topics| topics.any(|known| known == topic))
+}
