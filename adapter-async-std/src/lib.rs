@@ -2,7 +2,7 @@
 //!
 //! # Where to begin
 //! [`bind`] starts a node with its [`Options`]. [`UdpNode::handle`] returns the [`Handle`] through which the application
-//! joins, publishes, writes keys and subscribes to [`Events`].
+//! joins, publishes, writes keys, and reads [`Events`] and each [`Topic`].
 
 mod executor;
 mod runtime;
@@ -10,8 +10,9 @@ mod runtime;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+#[doc(inline)]
+pub use gossip_udp::exports::*;
 pub use gossip_udp::runtime::Work;
-pub use gossip_udp::{BindError, Events, Handle, JoinFailure, Options, StreamOptions, TransportStats, UdpNode};
 
 use crate::runtime::Reactor;
 

@@ -1,4 +1,4 @@
-//! The service directory is the same application on tokio and on this adapter.
+//! Applications are the same on tokio and on this adapter.
 
 /// The lines of a file without its imports.
 fn without_imports(file: &str) -> Vec<&str> {
@@ -12,4 +12,18 @@ fn the_service_directory_differs_in_its_imports_alone_and_has_at_most_60_lines()
     assert_ne!(here, on_tokio);
     assert_eq!(without_imports(here), without_imports(on_tokio));
     assert!(here.lines().count() <= 60, "{}", here.lines().count());
+}
+
+#[test]
+fn both_adapters_have_the_same_features_and_a_readme_that_names_them_and_needs_no_other_crate_of_ours() {
+    let features =
+        |manifest: &'static str| manifest.split("\n\n").find(|table| table.starts_with("[features]")).unwrap();
+    let here = features(include_str!("../Cargo.toml"));
+    assert_eq!(here, features(include_str!("../../adapter-tokio-udp/Cargo.toml")));
+    for readme in [include_str!("../README.md"), include_str!("../../adapter-tokio-udp/README.md")] {
+        for (feature, _) in here.lines().filter_map(|line| line.split_once(" = ")) {
+            assert!(readme.contains(&format!("| `{feature}` |")), "{feature}");
+        }
+        assert!(!readme.contains("gossip_core::") && !readme.contains("gossip_handle::"));
+    }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use futures_timer::Delay;
-use gossip_core::{Clock, CommandError, Identity, Lane, MemberChange, Node, Transmit};
+use gossip_core::{CommandError, Identity, Lane, MemberChange, Node, Transmit};
 use gossip_handle::{Driver, Events, Handle, TransportCounters, Turn};
 use libp2p_core::multiaddr::Protocol;
 use libp2p_core::transport::PortUse;
@@ -89,17 +89,26 @@ impl Behaviour {
     /// Creates the member in the swarm of that PeerId. It is passive until it [joins](Behaviour::join) or is joined.
     ///
     /// # Errors
-    /// If the configuration is invalid, or the snapshot is refused.
+    /// If the configuration is invalid, or the snapshot or the journal is refused.
     pub fn new(me: PeerId, config: Config) -> Result<Self, Error> {
         let addr = Libp2pPeer::try_from(me).map_err(Error::Peer)?;
         let transport = config.node.transport.clone();
-        let clock = Clock::new();
+        let clock = gossip_handle::clock();
         let identity = Identity::new(addr.node_id(), config.generation);
         let mut node = Node::new(identity, addr, config.node, config.seed, clock.now()).map_err(Error::Config)?;
+        if let Some(id) = config.cluster_id {
+            node.resume_cluster(id);
+        }
         if let Some(snapshot) = &config.snapshot {
             node.restore(clock.now(), snapshot).map_err(Error::Snapshot)?;
         }
+        for (batch, bytes) in config.journal.iter().enumerate() {
+            node.restore(clock.now(), bytes).map_err(|source| Error::Journal { batch, source })?;
+        }
         let (driver, handle) = Driver::new(node, clock);
+        if config.skip_history {
+            handle.skip_history();
+        }
         let counters = driver.transport();
         Ok(Self {
             driver,

@@ -22,6 +22,13 @@ pub struct Config {
     pub seed: [u8; 32],
     /// A snapshot that `Node::snapshot` wrote in an earlier run.
     pub snapshot: Option<Vec<u8>>,
+    /// The batches that `kv::Writes::take` returned after the snapshot, oldest first.
+    pub journal: Vec<Vec<u8>>,
+    /// The identity of the cluster, as `Node::cluster_id` returned it in an earlier run.
+    pub cluster_id: Option<u64>,
+    /// Whether the application gets no broadcast messages that were sent before the node started. Default false. See
+    /// [`Handle::skip_history`](crate::Handle::skip_history).
+    pub skip_history: bool,
     /// Name under which peers negotiate the protocol, default [`PROTOCOL_NAME`]. It must be the same for all members.
     /// To separate clusters, set `node.cluster`, too.
     pub protocol: StreamProtocol,
@@ -52,6 +59,9 @@ impl Config {
             generation: u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX),
             seed,
             snapshot: None,
+            journal: Vec::new(),
+            cluster_id: None,
+            skip_history: false,
             protocol: PROTOCOL_NAME,
             idle_timeout: Duration::from_secs(30),
             max_queued_datagrams: 128,
@@ -67,6 +77,9 @@ impl fmt::Debug for Config {
             .field("node", &self.node)
             .field("generation", &self.generation)
             .field("snapshot_len", &self.snapshot.as_ref().map(Vec::len))
+            .field("journal_batches", &self.journal.len())
+            .field("cluster_id", &self.cluster_id)
+            .field("skip_history", &self.skip_history)
             .field("protocol", &self.protocol)
             .field("idle_timeout", &self.idle_timeout)
             .field("max_queued_datagrams", &self.max_queued_datagrams)
@@ -83,6 +96,13 @@ pub enum Error {
     Config(ConfigError),
     /// The snapshot was refused.
     Snapshot(SnapshotError),
+    /// A batch of the journal was refused.
+    Journal {
+        /// Its index in [`Config::journal`].
+        batch: usize,
+        /// The reason.
+        source: SnapshotError,
+    },
     /// The local PeerId is not derived from a key.
     Peer(InvalidPeer),
 }
@@ -92,6 +112,7 @@ impl fmt::Display for Error {
         match self {
             Self::Config(error) => error.fmt(f),
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
+            Self::Journal { batch, source } => write!(f, "cannot restore batch {batch} of the journal: {source}"),
             Self::Peer(_) => f.write_str("the local PeerId has more than 44 bytes: make it from a public key"),
         }
     }
@@ -101,7 +122,7 @@ impl error::Error for Error {
     fn source(&self) -> Option<&(dyn error::Error + 'static)> {
         match self {
             Self::Config(error) => Some(error),
-            Self::Snapshot(error) => Some(error),
+            Self::Snapshot(source) | Self::Journal { source, .. } => Some(source),
             Self::Peer(error) => Some(error),
         }
     }

@@ -15,5 +15,12 @@ mod protocol;
 
 pub use behaviour::{Behaviour, Event};
 pub use config::{Config, Error, PROTOCOL_NAME};
-pub use gossip_handle::{Events, Handle, JoinFailure, TransportStats};
+pub use gossip_core;
+pub use gossip_core::broadcast::{Class, Message, SendOptions};
+pub use gossip_core::kv::Scope;
+pub use gossip_core::{Bytes, MemberChange, NodeId, Status};
+pub use gossip_handle::{
+    Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, PortError, SendFailure, Sending, Topic,
+    TransportStats,
+};
 pub use peer::Libp2pPeer;

@@ -2,14 +2,15 @@
 //!
 //! # Where to begin
 //! [`bind`] starts a node with its [`Options`]. [`UdpNode::handle`] returns the [`Handle`] through which the application
-//! joins, publishes, writes keys and subscribes to [`Events`].
+//! joins, publishes, writes keys, and reads [`Events`] and each [`Topic`].
 
 mod runtime;
 
 use std::io;
 use std::net::SocketAddr;
 
-pub use gossip_udp::{BindError, Bound, Events, Handle, JoinFailure, Options, StreamOptions, TransportStats, UdpNode};
+#[doc(inline)]
+pub use gossip_udp::exports::*;
 
 use crate::runtime::Tokio;
 

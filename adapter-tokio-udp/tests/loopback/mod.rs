@@ -1,8 +1,10 @@
 //! Tests with real nodes on loopback sockets.
 
 mod cluster;
+mod copies;
 mod interface;
 mod network;
+mod options;
 mod refusals;
 #[cfg(target_os = "linux")]
 mod shards;

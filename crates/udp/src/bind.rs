@@ -8,6 +8,7 @@ use gossip_core::{Clock, Instant as Moment, Node};
 use gossip_handle::{Driver, Handle};
 
 use crate::address::{Scope, canonical};
+use crate::create::create_node;
 use crate::error::BindError;
 use crate::node::UdpNode;
 use crate::options::Options;
@@ -21,10 +22,6 @@ use crate::task;
 /// Maximum number of free UDP ports to try if the same TCP port is taken.
 const PORT_TRIES: usize = 16;
 
-/// Initial time of a node: the highest age that a message can have on the wire. If time began at zero, all messages
-/// older than the node would seem to have been sent at the same moment.
-const START: Moment = Moment::from_micros(6_554_000_000);
-
 /// Opens a socket at `addr` (port 0: any free port) and starts a node on it. The node waits until it joins another one
 /// or is joined. With a stream lane, the same port is opened for TCP. Adapters call this from their own `bind`.
 ///
@@ -32,8 +29,17 @@ const START: Moment = Moment::from_micros(6_554_000_000);
 /// See [`BindError`]. Nothing is started then.
 pub fn bind<R: Runtime>(runtime: &R, addr: SocketAddr, options: Options) -> Result<UdpNode, BindError> {
     let bound = Bound::open(runtime, addr, &options)?;
+    let (skips_history, is_named) = (options.skip_history, options.name.is_some());
     let node = create_node(options, bound.advertised, bound.now())?;
-    Ok(bound.start(node, |_| ()).0)
+    let prepare = |handle: &Handle<SocketAddr>| {
+        if skips_history {
+            handle.skip_history();
+        }
+        if is_named {
+            handle.ignore_agents();
+        }
+    };
+    Ok(bound.start(node, prepare).0)
 }
 
 type Launch = Box<dyn FnOnce(Driver<SocketAddr>, Handle<SocketAddr>) -> UdpNode + Send>;
@@ -46,7 +52,7 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// Opens the sockets as [`bind`] does. Identity, seed, snapshot and keyring of the options are not used.
+    /// Opens the sockets as [`bind`] does. Only the configuration and the options for the network are used.
     ///
     /// # Errors
     /// See [`BindError`].
@@ -82,7 +88,7 @@ impl Bound {
             tracing::debug!(%local_addr, %advertised, "node started");
             UdpNode::new(handle, scope.apply(local_addr), leave_timeout, timer, task, lane)
         });
-        Ok(Self { advertised, clock: Clock::starting_at(START), launch })
+        Ok(Self { advertised, clock: gossip_handle::clock(), launch })
     }
 
     /// The address with which to create the node.
@@ -114,19 +120,6 @@ impl fmt::Debug for Bound {
 #[inline(never)]
 fn drive(node: Node<SocketAddr>, clock: Clock) -> (Driver<SocketAddr>, Handle<SocketAddr>) {
     Driver::new(node, clock)
-}
-
-fn create_node(options: Options, advertised: SocketAddr, now: Moment) -> Result<Node<SocketAddr>, BindError> {
-    let mut node =
-        Node::new(options.identity, advertised, options.config, options.seed, now).map_err(BindError::Config)?;
-    #[cfg(feature = "sealed")]
-    if let Some(keyring) = options.keyring {
-        node.set_keyring(now, keyring);
-    }
-    if let Some(snapshot) = &options.snapshot {
-        node.restore(now, snapshot).map_err(BindError::Snapshot)?;
-    }
-    Ok(node)
 }
 
 type Opened<R> = (Socket<<R as Runtime>::Datagrams>, Option<<R as Runtime>::Listener>);

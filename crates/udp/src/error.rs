@@ -13,6 +13,20 @@ pub enum BindError {
     Config(ConfigError),
     /// The snapshot was refused.
     Snapshot(SnapshotError),
+    /// A batch of the journal was refused.
+    Journal {
+        /// Its index in `Options::journal`.
+        batch: usize,
+        /// The reason.
+        source: SnapshotError,
+    },
+    /// The key pair is for another id, or its certificate is for another member or cluster.
+    KeyPair,
+    /// The name is invalid, or too long for `membership.max_metadata`.
+    Name {
+        /// The name.
+        name: String,
+    },
     /// The node is bound to all addresses, so `advertise` must name the one at which others reach it.
     AdvertiseNeeded {
         /// The address to bind.
@@ -49,6 +63,13 @@ impl fmt::Display for BindError {
         match self {
             Self::Config(error) => error.fmt(f),
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
+            Self::Journal { batch, source } => write!(f, "cannot restore batch {batch} of the journal: {source}"),
+            Self::KeyPair => f.write_str("the key pair or its certificate is for another member or cluster"),
+            Self::Name { name } => write!(
+                f,
+                "cannot use the name {name:?}: a name has 1 to 64 bytes of letters, digits, `.`, `_` and `-`, and must \
+                 fit into `membership.max_metadata`"
+            ),
             Self::AdvertiseNeeded { bind } => {
                 write!(f, "{bind} binds all addresses: set `advertise` to the one at which others reach this node")
             }
@@ -84,9 +105,9 @@ impl error::Error for BindError {
     fn source(&self) -> Option<&(dyn error::Error + 'static)> {
         match self {
             Self::Config(error) => Some(error),
-            Self::Snapshot(error) => Some(error),
+            Self::Snapshot(source) | Self::Journal { source, .. } => Some(source),
             Self::Socket { source, .. } | Self::Listener { source, .. } | Self::NoRuntime { source } => Some(source),
-            Self::AdvertiseNeeded { .. } | Self::AdvertiseInvalid { .. } => None,
+            Self::KeyPair | Self::Name { .. } | Self::AdvertiseNeeded { .. } | Self::AdvertiseInvalid { .. } => None,
         }
     }
 }

@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 //!
 //! # Where to begin
-//! Adapters implement [`runtime::Runtime`] and call [`bind`], then export the items of this crate under their own name.
+//! Adapters implement [`runtime::Runtime`] and call [`bind`], then export the items of [`exports`].
 //! [`Options`] has the settings, [`UdpNode`] is the running node, and applications use its [`Handle`]. This crate only
 //! moves bytes: retries, limits and deadlines are in the core.
 //!
@@ -39,6 +39,7 @@ mod address;
 mod bind;
 #[cfg(test)]
 mod blocking;
+mod create;
 mod error;
 mod inbox;
 mod limit;
@@ -56,9 +57,28 @@ mod socket;
 mod stream;
 mod task;
 
-pub use bind::{Bound, bind};
-pub use error::BindError;
-pub use gossip_handle::{Events, Handle, JoinFailure, TransportStats};
-pub use node::UdpNode;
-pub use options::Options;
-pub use stream::StreamOptions;
+pub use bind::bind;
+#[doc(inline)]
+pub use exports::*;
+
+/// The items that applications need. An adapter exports all of them, so that it is an application's only dependency.
+pub mod exports {
+    pub use gossip_core;
+    #[cfg(feature = "sealed")]
+    pub use gossip_core::Keyring;
+    pub use gossip_core::broadcast::{Class, Message, SendOptions};
+    pub use gossip_core::kv::Scope;
+    pub use gossip_core::{Bytes, Config, Event, Identity, MemberChange, NodeId, Status};
+    #[cfg(feature = "identities")]
+    pub use gossip_core::{KeyPair, Roster};
+    pub use gossip_handle::{
+        Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, PortError, SendFailure, Sending,
+        Topic, TransportStats,
+    };
+
+    pub use crate::bind::Bound;
+    pub use crate::error::BindError;
+    pub use crate::node::UdpNode;
+    pub use crate::options::Options;
+    pub use crate::stream::StreamOptions;
+}

@@ -2,18 +2,26 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use gossip_core::config::TransportConfig;
-use gossip_core::{Config, Identity};
+use gossip_core::{Config, Identity, NodeId};
 
 use crate::stream::StreamOptions;
 
-/// Options for starting a node. Create them with [`Options::new`] and change fields as needed.
+/// Options for starting a node. Create them with [`Options::named`] or [`Options::new`], and change fields as needed.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Options {
-    /// The node's identity. Its generation must be higher at each start.
+    /// The node's identity. Its generation must be higher at each start. Otherwise other members take the node's new
+    /// messages for repetitions, and drop them.
     pub identity: Identity,
+    /// The name under which agents show the node: up to 64 bytes of letters, digits, `.`, `_` and `-`. It takes the node's
+    /// metadata. A node with a name also [ignores the questions of agents](crate::Handle::ignore_agents).
+    pub name: Option<String>,
+    /// Whether the application gets no broadcast messages that were sent before the node started. See
+    /// [`Handle::skip_history`](crate::Handle::skip_history).
+    pub skip_history: bool,
     /// The node's configuration.
     pub config: Config,
     /// Seed of the node's random numbers. It must be unpredictable, and different for every node.
@@ -23,6 +31,10 @@ pub struct Options {
     pub advertise: Option<SocketAddr>,
     /// A snapshot that `Node::snapshot` wrote in an earlier run.
     pub snapshot: Option<Vec<u8>>,
+    /// The batches that `kv::Writes::take` returned after the snapshot, oldest first.
+    pub journal: Vec<Vec<u8>>,
+    /// The identity of the cluster, as `Node::cluster_id` returned it in an earlier run.
+    pub cluster_id: Option<u64>,
     /// Size to request for the socket's receive and send buffers, in bytes. The system may grant less (on Linux
     /// `net.core.rmem_max` and `wmem_max`). Default 4 MiB. Larger buffers lose fewer datagrams in bursts.
     pub socket_buffer: usize,
@@ -35,12 +47,26 @@ pub struct Options {
     /// The interface of link-local IPv6 addresses (their scope id), if neither the bound nor the advertised address
     /// names it. With 0, the default, link-local peers cannot be reached, since their addresses name none.
     pub scope_id: u32,
-    /// The keys that seal all packets. Without a keyring packets are not sealed.
+    /// The keys that encrypt and authenticate all packets. Without a keyring, packets are plain.
     #[cfg(feature = "sealed")]
     pub keyring: Option<gossip_core::Keyring>,
+    #[cfg(feature = "identities")]
+    pub(crate) signing: Option<(gossip_core::KeyPair, gossip_core::Roster)>,
 }
 
 impl Options {
+    /// Options for a node that may restart and needs no disk. The id follows from the name, and the generation is the Unix
+    /// time in milliseconds, so the system's clock must not go back between two starts. Agents show the [name](Self::name),
+    /// and [old messages are skipped](Self::skip_history). All else is as in [`Options::new`].
+    ///
+    /// # Panics
+    /// As [`Options::new`].
+    pub fn named(name: &str, config: Config) -> Self {
+        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let identity = Identity::new(NodeId::from_name(name), since_1970.as_millis().try_into().unwrap_or(u64::MAX));
+        Self { name: Some(name.into()), skip_history: true, ..Self::new(identity, config) }
+    }
+
     /// Options with a seed from the operating system, a stream lane, no snapshot, and the bound address advertised.
     /// Frames are limited to [`TransportConfig::FRAME`] bytes unless `config` has another limit. To disable the stream
     /// lane, set `config.transport.stream` to none afterwards.
@@ -53,17 +79,31 @@ impl Options {
         getrandom::fill(&mut seed).expect("the operating system's random number generator works");
         Self {
             identity,
+            name: None,
+            skip_history: false,
             config,
             seed,
             advertise: None,
             snapshot: None,
+            journal: Vec::new(),
+            cluster_id: None,
             socket_buffer: 4 << 20,
             shards: 1,
             stream: StreamOptions::default(),
             scope_id: 0,
             #[cfg(feature = "sealed")]
             keyring: None,
+            #[cfg(feature = "identities")]
+            signing: None,
         }
+    }
+
+    /// Makes the node sign its statements, and believe only members that `roster` accepts. The node's id becomes that of
+    /// the key pair. See [`Node::set_key_pair`](gossip_core::Node::set_key_pair).
+    #[cfg(feature = "identities")]
+    pub fn set_key_pair(&mut self, key: gossip_core::KeyPair, roster: gossip_core::Roster) {
+        self.identity.id = key.id();
+        self.signing = Some((key, roster));
     }
 }
 
@@ -72,9 +112,13 @@ impl fmt::Debug for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Options")
             .field("identity", &self.identity)
+            .field("name", &self.name)
+            .field("skip_history", &self.skip_history)
             .field("config", &self.config)
             .field("advertise", &self.advertise)
             .field("snapshot_len", &self.snapshot.as_ref().map(Vec::len))
+            .field("journal_batches", &self.journal.len())
+            .field("cluster_id", &self.cluster_id)
             .field("socket_buffer", &self.socket_buffer)
             .field("shards", &self.shards)
             .field("stream", &self.stream)

@@ -12,8 +12,10 @@ use rustix::net::{
 };
 use socket2::Socket;
 
-/// Whether [`next_unreachable`] ever returns a peer. Unread reports would fill the socket's receive buffer.
-pub(crate) const READS_REPORTS: bool = true;
+/// Asks the system to report undelivered datagrams to [`next_unreachable`].
+pub(crate) fn enable_reports(socket: &Socket, state: &UdpSocketState) -> io::Result<()> {
+    state.enable_transport_errors(socket.into())
+}
 
 /// Sends as many of `datagrams` as the socket accepts and returns their number. An error concerns the first one.
 pub(crate) fn send<'a>(

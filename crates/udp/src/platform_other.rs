@@ -6,11 +6,13 @@ use std::net::SocketAddr;
 use quinn_udp::{Transmit, UdpSocketState};
 use socket2::Socket;
 
-/// Whether [`next_unreachable`] ever returns a peer.
-pub(crate) const READS_REPORTS: bool = false;
-
 /// `ENOBUFS` of the BSDs and macOS, and Windows' `WSAENOBUFS`.
 const NO_BUFFERS: i32 = if cfg!(windows) { 10_055 } else { 55 };
+
+/// Does nothing: reports that nobody reads would fill the socket's receive buffer.
+pub(crate) fn enable_reports(_: &Socket, _: &UdpSocketState) -> io::Result<()> {
+    Ok(())
+}
 
 /// Sends the first of `datagrams`.
 pub(crate) fn send<'a>(

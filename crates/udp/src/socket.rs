@@ -50,9 +50,7 @@ impl<D: Datagrams> Socket<D> {
         }
         socket.bind(&scope.apply(addr).into())?;
         let state = UdpSocketState::new((&socket).into())?;
-        if platform::READS_REPORTS
-            && let Err(error) = state.enable_transport_errors((&socket).into())
-        {
+        if let Err(error) = platform::enable_reports(&socket, &state) {
             tracing::debug!("cannot enable reports of undelivered datagrams: {error}");
         }
         let io = take_over(socket.into())?;

@@ -1,0 +1,93 @@
+//! A node's name, stored state and keys, which it has before its first packet.
+
+use gossip_adapter_tokio_udp::gossip_core::kv::Writes;
+use gossip_adapter_tokio_udp::{BindError, Config, Identity, NodeId, Options, Scope, bind};
+use gossip_member::Profile;
+
+use super::support::{any_port, cluster, id, join, options, start, until, within};
+
+#[tokio::test]
+async fn a_named_node_is_heard_after_a_restart_and_agents_can_read_its_name() {
+    let other = start("other").await;
+    let mut topic = other.handle().topic(b"t").unwrap();
+    for run in [b"1", b"2"] {
+        let node = bind(any_port(), Options::named("knoten-ä.1", Config::local())).await.unwrap();
+        join(&node, &other).await;
+        node.handle().publish(b"t", run).unwrap();
+        assert_eq!(within("the message", topic.recv()).await.unwrap().unwrap().payload(), run);
+        until(other.handle(), "the name is known", |cluster| {
+            cluster.with(|node, _| Profile::of(&node.members(), id("knoten-ä.1")).name == "knoten-ä.1")
+        })
+        .await;
+        node.abort().await;
+        // A generation lasts a millisecond.
+        tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_name_that_agents_refuse_is_refused() {
+    for name in ["", "a b", "a\"b", "a/b", &"x".repeat(65)] {
+        assert!(Profile::new(name, [].into()).is_err());
+        let error = bind(any_port(), Options::named(name, Config::local())).await.unwrap_err();
+        assert!(matches!(&error, BindError::Name { name: refused } if refused == name), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_starts_with_its_snapshot_its_journal_and_its_cluster() {
+    let node = cluster(&["a", "b"]).await.remove(0);
+    let mut next = options("a", 2);
+    node.handle().set(Scope::Shared, b"early", b"1").unwrap();
+    node.handle().with(|node, now| {
+        (next.snapshot, next.cluster_id) = (Some(node.snapshot().to_vec()), node.cluster_id());
+        let (version, mut writes) = (node.kv_mut(now).set(Scope::Shared, b"late", b"2").unwrap(), Writes::default());
+        writes.push(node.kv(), version);
+        next.journal.push(writes.take());
+    });
+    node.abort().await;
+
+    let node = bind(any_port(), next.clone()).await.unwrap();
+    assert!(
+        node.handle().get(Scope::Shared, b"early").is_some() && node.handle().get(Scope::Shared, b"late").is_some()
+    );
+    assert!(next.cluster_id.is_some() && node.handle().with(|node, _| node.cluster_id()) == next.cluster_id);
+    next.journal.push(b"damaged".to_vec());
+    assert!(matches!(bind(any_port(), next).await, Err(BindError::Journal { batch: 1, .. })));
+}
+
+#[cfg(feature = "identities")]
+#[tokio::test]
+async fn nodes_with_key_pairs_sign_from_their_first_packet() {
+    use gossip_adapter_tokio_udp::{KeyPair, Keyring, Roster};
+
+    let signing = |name: &str, secret: u8| {
+        let mut options = Options::named(name, Config::local());
+        options.keyring = Some(Keyring::parse(&Keyring::line(&[9; 32])).unwrap());
+        options.set_key_pair(KeyPair::new(&[secret; 32]), Roster::default());
+        options
+    };
+    let (a, b) = (bind(any_port(), signing("a", 1)).await.unwrap(), bind(any_port(), signing("b", 2)).await.unwrap());
+    join(&b, &a).await;
+    let signer = KeyPair::new(&[2; 32]).id();
+    until(a.handle(), "b is known and signs", |cluster| cluster.with(|node, _| node.is_signed(signer))).await;
+
+    let value = gossip_adapter_tokio_udp::Bytes::from(vec![7; 2000]);
+    b.handle().set_bytes(Scope::Own(signer), b"k", value.clone()).unwrap();
+    let read = |cluster: &super::support::Cluster| cluster.get_bytes(Scope::Own(signer), b"k").map(|(read, _)| read);
+    until(a.handle(), "the value is read without its signature", |cluster| read(cluster).as_ref() == Some(&value))
+        .await;
+
+    let mut other = signing("c", 3);
+    other.identity.id = id("c");
+    assert!(matches!(bind(any_port(), other).await, Err(BindError::KeyPair)));
+}
+
+#[test]
+fn ids_are_hexadecimal_text_in_json() {
+    let identity = Identity::new(NodeId::from_bytes([0xab; 16]), 7);
+    let json = serde_json::to_string(&identity).unwrap();
+    assert_eq!(json, format!(r#"{{"id":"{}","generation":7}}"#, "ab".repeat(16)));
+    assert_eq!(serde_json::from_str::<Identity>(&json).unwrap(), identity);
+    assert!(serde_json::from_str::<NodeId>(r#""web-1""#).unwrap_err().to_string().contains("32 hexadecimal digits"));
+}

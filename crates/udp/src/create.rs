@@ -1,0 +1,44 @@
+//! Creates a node from its options. It has its keys and its stored state before it handles a packet.
+
+use std::net::SocketAddr;
+
+use gossip_core::{Instant, Node};
+
+use crate::error::BindError;
+use crate::options::Options;
+
+/// Maximum length of a name, in bytes.
+const MAX_NAME: usize = 64;
+
+pub(crate) fn create_node(options: Options, addr: SocketAddr, now: Instant) -> Result<Node<SocketAddr>, BindError> {
+    let mut node = Node::new(options.identity, addr, options.config, options.seed, now).map_err(BindError::Config)?;
+    #[cfg(feature = "sealed")]
+    if let Some(keyring) = options.keyring {
+        node.set_keyring(now, keyring);
+    }
+    if let Some(id) = options.cluster_id {
+        node.resume_cluster(id);
+    }
+    if let Some(snapshot) = &options.snapshot {
+        node.restore(now, snapshot).map_err(BindError::Snapshot)?;
+    }
+    for (batch, bytes) in options.journal.iter().enumerate() {
+        node.restore(now, bytes).map_err(|source| BindError::Journal { batch, source })?;
+    }
+    #[cfg(feature = "identities")]
+    if let Some((key, roster)) = options.signing {
+        let is_foreign = key.is_admitted(&node.config().cluster) == Some(false);
+        if is_foreign || node.set_key_pair(now, key, roster).is_err() {
+            return Err(BindError::KeyPair);
+        }
+    }
+    if let Some(name) = options.name {
+        let is_valid =
+            (1..=MAX_NAME).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+        // The metadata of an agent without tags. A valid name needs no escapes in JSON.
+        if !is_valid || node.set_metadata(now, format!(r#"{{"v":1,"n":"{name}"}}"#).as_bytes()).is_err() {
+            return Err(BindError::Name { name });
+        }
+    }
+    Ok(node)
+}
