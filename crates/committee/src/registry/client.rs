@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use gossip_core::kv::{Quorum, Scope, Version};
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId, Peer};
 
 use super::claims::{Claims, Held, Renewal};
@@ -11,6 +12,7 @@ use super::{Change, ClaimId, Command, Name, Registry, Reply};
 use crate::committee::{Committee, News, PORT};
 use crate::journal::Write;
 use crate::machine::Moment;
+use crate::notice::KEY;
 use crate::own::{MAX_WAITING, Ticket};
 use crate::refused::Refused;
 use crate::signing::Faults;
@@ -20,6 +22,8 @@ use crate::state::Answer;
 const RETRY: Duration = Duration::from_millis(500);
 /// Time between two [`ClientNews::Holding`].
 const REMINDER: Duration = Duration::from_secs(1);
+/// Maximum time for which the answer to a founding waits until all live members know the committee.
+const SPREAD: Duration = Duration::from_secs(2);
 
 /// A member's part in a committee that runs the [`Registry`]. It is a [`Layer`] and does no I/O.
 ///
@@ -33,6 +37,8 @@ pub struct Client {
     asked: BTreeMap<Ticket, Purpose>,
     /// Calls of [`Self::set_members`] that wait for a committee.
     foundings: VecDeque<(Ticket, Vec<NodeId>, Faults)>,
+    /// The write of the committee's key whose acknowledgements these calls wait for, and the end of that wait.
+    spreading: Option<(Version, Instant)>,
     /// The last ticket that a caller got.
     tickets: u64,
     /// The write that is not on disk yet.
@@ -120,6 +126,7 @@ impl Client {
             claims: Claims::new(node.identity(), now),
             asked: BTreeMap::new(),
             foundings: VecDeque::new(),
+            spreading: None,
             tickets: 0,
             write: None,
             health,
@@ -152,7 +159,8 @@ impl Client {
     /// Changes the members of the committee, or founds it. An existing committee keeps the faults that it tolerates.
     ///
     /// A founding waits for the consent of all named members. It succeeds if the same committee is founded elsewhere, and
-    /// ends with [`Refused::Exists`] if another one is.
+    /// ends with [`Refused::Exists`] if another one is. The answer waits up to two seconds until all live members know
+    /// the committee, so that they can use it at once.
     ///
     /// # Errors
     /// [`Refused::Members`], [`Refused::NoKey`], [`Refused::Busy`].
@@ -180,10 +188,14 @@ impl Client {
     }
 
     /// Answers the calls that wait for a committee, once there is one.
-    fn answer_foundings(&mut self) {
+    fn answer_foundings<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         // The founder's answer waits for its log.
-        let is_due = !self.foundings.is_empty() && self.committee.journal.is_stored();
-        let Some((wanted, tolerated)) = is_due.then(|| self.committee.roster()).flatten() else { return };
+        let is_due =
+            !self.foundings.is_empty() && self.committee.journal.is_stored() && self.committee.roster().is_some();
+        if !is_due && self.spreading.is_none() || self.is_spreading(node, now) {
+            return;
+        }
+        let Some((wanted, tolerated)) = self.committee.roster() else { return };
         self.news.extend(self.foundings.drain(..).map(|(ticket, members, faults)| {
             let is_same = members.len() == wanted.len() && members.iter().all(|id| wanted.contains(id));
             if is_same && (faults == tolerated || faults == Faults::Crashes) {
@@ -192,6 +204,20 @@ impl Client {
                 ClientNews::Refused { ticket, why: Refused::Exists }
             }
         }));
+    }
+
+    /// Whether the live members still have to acknowledge the committee's key. The first call asks them.
+    fn is_spreading<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
+        if self.spreading.is_none() && node.members().live() > 1 {
+            let version = node.kv().get(Scope::Shared, KEY).map(|entry| entry.version);
+            let awaited = version.filter(|version| node.kv_mut(now).await_acks(*version, Quorum::All).is_ok());
+            self.spreading = awaited.map(|version| (version, now + SPREAD));
+        }
+        let is_known = |version| node.kv().acks(version).is_none_or(|acks| acks.is_enough());
+        if let Some((version, _)) = self.spreading.take_if(|(version, until)| *until <= now || is_known(*version)) {
+            node.kv_mut(now).forget_acks(version);
+        }
+        self.spreading.is_some()
     }
 
     fn answer_to_caller<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asked: Ticket) -> Ticket {
@@ -323,7 +349,7 @@ impl Client {
             }
         }
         self.update_claims(now);
-        self.answer_foundings();
+        self.answer_foundings(node, now);
         self.health.update(now, &self.committee);
         let revision = std::mem::replace(&mut self.revision, self.committee.revision);
         self.has_changed |= revision != self.revision || until != self.claims.valid_until();
@@ -383,6 +409,10 @@ impl<P: Peer> Layer<P> for Client {
         if self.health.refused.is_some() && matches!(event, Event::Direct(direct) if direct.port == PORT) {
             return true;
         }
+        if matches!(event, Event::Acknowledged(acked) if self.spreading.is_some_and(|(version, _)| version == *acked)) {
+            self.advance(node, now);
+            return true;
+        }
         let is_ours = self.committee.handle_event(node, now, event);
         if self.is_behind() {
             self.advance(node, now);
@@ -408,10 +438,17 @@ impl<P: Peer> Layer<P> for Client {
     fn poll_timeout(&self) -> Option<Instant> {
         let committee = Layer::<P>::poll_timeout(&self.committee).filter(|_| self.health.refused.is_none());
         let retry = if let Some((_, Offer::At(at))) = self.write { Some(at) } else { None };
-        [committee, retry, self.due, self.remind_at, self.is_behind().then_some(Instant::ZERO)]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            committee,
+            retry,
+            self.spreading.map(|(_, until)| until),
+            self.due,
+            self.remind_at,
+            self.is_behind().then_some(Instant::ZERO),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     fn has_news(&self) -> bool {

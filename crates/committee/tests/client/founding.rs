@@ -92,7 +92,26 @@ fn a_member_of_the_last_release_counts_once_it_has_answered() {
     let data = [0, 0, 0, 0, 0, 0, 0, 0, 3, 0].into();
     world
         .with(0, |client, node, now| client.handle_event(node, now, &Event::Direct(Direct { from, port: PORT, data })));
-    assert_eq!(world.outcome(0, ticket, SECOND), Ok(Some(Answer::Roster)));
+    world.wait(SECOND, |world| world.has_vote(0));
+    // The crashed member never acknowledges the committee's key.
+    assert_eq!(world.outcome(0, ticket, 3 * SECOND), Ok(Some(Answer::Roster)));
+}
+
+#[test]
+fn every_member_can_lock_as_soon_as_the_founding_is_answered() {
+    for seed in 1..=4 {
+        let mut world = World::new(seed, 5);
+        world.lab.network.loss = 0.1;
+        let ticket = world.set_members(0, &[0, 1, 2]);
+        let end = world.lab.now() + 10 * SECOND;
+        while !world.outcomes.contains_key(&(0, ticket)) {
+            assert!(world.lab.now() < end, "seed {seed}");
+            world.run(Duration::from_micros(100));
+        }
+        for member in 0..5 {
+            assert_eq!(world.ask_for_lock(member, "door").map(drop), Ok(()), "seed {seed}, member {member}");
+        }
+    }
 }
 
 #[test]
