@@ -20,7 +20,7 @@ pub use gossip_core::broadcast::{Class, Message, SendOptions};
 pub use gossip_core::kv::Scope;
 pub use gossip_core::{Bytes, MemberChange, NodeId, Status};
 pub use gossip_handle::{
-    Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, PortError, SendFailure, Sending, Topic,
-    TransportStats,
+    Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, Metrics, PortError, SendFailure,
+    Sending, Topic, TransportStats,
 };
 pub use peer::Libp2pPeer;

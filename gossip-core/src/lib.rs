@@ -96,7 +96,7 @@ pub use seal::{KeyPair, KeyPairError, Roster, RosterError};
 #[cfg(feature = "kv")]
 pub use snapshot::SnapshotPieces;
 pub use snapshot::{Snapshot, SnapshotError, SnapshotSum};
-pub use stats::{BroadcastQueues, Fill, Queues, Stats};
+pub use stats::{BroadcastQueues, CounterInfo, Fill, Queues, Stats};
 #[cfg(feature = "std")]
 pub use time::Clock;
 pub use time::Instant;

@@ -1,192 +1,257 @@
 //! Counters for everything that a node does, drops or refuses, one for each reason, and the peak sizes of its queues.
 
-/// Counters since the node was created. They never decrease.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Stats {
+/// Description of one counter of `S`, for programs that show or export all of them.
+#[derive(Debug)]
+pub struct CounterInfo<S> {
+    /// Name of the field.
+    pub field: &'static str,
+    /// Returns the value of the field.
+    pub read: fn(&S) -> u64,
+    /// Name of the metric, without a prefix. Counters of one metric follow each other.
+    pub metric: &'static str,
+    /// Value of the label `reason`, if the metric has several counters.
+    pub reason: Option<&'static str>,
+    /// Description of the metric, in one line.
+    pub help: &'static str,
+}
+
+/// Declares each counter with its metric: first those with a metric of their own, then the metrics with a counter for
+/// each reason.
+macro_rules! counters {
+    (
+        $(#[doc = $help:literal] $name:ident: $metric:literal,)*
+        $($family:literal, $about:literal { $($(#[$doc:meta])* $field:ident: $reason:literal,)* })*
+    ) => {
+        /// Counters since the node was created. They never decrease.
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub struct Stats {
+            $(#[doc = $help] pub $name: u64,)*
+            $($($(#[$doc])* pub $field: u64,)*)*
+        }
+
+        impl Stats {
+            /// All counters, with their names as metrics.
+            pub const COUNTERS: &[CounterInfo<Self>] = &[
+                $(CounterInfo {
+                    field: stringify!($name),
+                    read: |stats| stats.$name,
+                    metric: $metric,
+                    reason: None,
+                    help: $help.trim_ascii(),
+                },)*
+                $($(CounterInfo {
+                    field: stringify!($field),
+                    read: |stats| stats.$field,
+                    metric: $family,
+                    reason: Some($reason),
+                    help: $about,
+                },)*)*
+            ];
+        }
+    };
+}
+
+counters! {
     /// Packets written by `poll_transmit`.
-    pub packets_sent: u64,
-    /// Packets sent over the stream lane; included in `packets_sent`.
-    pub frames_sent: u64,
+    packets_sent: "packets_sent_total",
     /// Bytes of all packets sent.
-    pub bytes_sent: u64,
-    /// Bytes sent for membership, without the headers of packets.
-    pub membership_bytes: u64,
-    /// Bytes sent for broadcast messages, without headers. In mode `tree`, writes of the map travel with them.
-    pub broadcast_bytes: u64,
-    /// Bytes sent for comparing and repairing the map, without headers.
-    pub kv_bytes: u64,
-    /// Bytes sent for direct messages, without headers.
-    pub direct_bytes: u64,
-    /// Bytes sent to average aggregates, without headers.
-    pub aggregate_bytes: u64,
-    /// Packets handed to `handle_packet`, dropped ones included.
-    pub packets_received: u64,
-    /// Packets received over the stream lane; included in `packets_received`.
-    pub frames_received: u64,
-    /// Bytes of all packets received.
-    pub bytes_received: u64,
-    /// Packets dropped because of a wrong checksum: they were damaged, or belong to another cluster.
-    pub dropped_checksum: u64,
-    /// Packets dropped because their wire format version is unknown or because they are sealed.
-    pub dropped_version: u64,
-    /// Packets dropped because no line of the keyring opens them: they were damaged, or made by another key, or for
-    /// another node or an earlier life of this one.
-    pub dropped_unopened: u64,
-    /// Packets dropped because they are not sealed, and the keyring does not allow that.
-    pub dropped_unsealed: u64,
-    /// Sealed packets dropped because they came before, or too late.
-    pub dropped_replayed: u64,
-    /// Packets dropped because their content is malformed.
-    pub dropped_malformed: u64,
-    /// Packets dropped because the sender used a short name that is not known here.
-    pub dropped_unknown_sender: u64,
-    /// Packets dropped because the roster does not accept their sender.
-    pub dropped_denied: u64,
-    /// Packets dropped because this node had sent them itself, or because it had left the cluster.
-    pub dropped_not_for_us: u64,
-    /// Sections ignored because the sender is neither a known member nor a contact that this node asked.
-    pub ignored_sections: u64,
+    bytes_sent: "sent_bytes_total",
+    /// Packets sent over the stream lane; included in `packets_sent`.
+    frames_sent: "frames_sent_total",
     /// Number of times that less urgent packets had to wait, for `max_bytes_per_second` or because the uplink was full.
-    pub pauses: u64,
-    /// Packets dropped because a queue was full, the least urgent first.
-    pub dropped_intents: u64,
-    /// Events dropped because the application polled too slowly.
-    pub dropped_events: u64,
+    pauses: "sending_paused_total",
+    /// Packets handed to `handle_packet`, dropped ones included.
+    packets_received: "packets_received_total",
+    /// Bytes of all packets received.
+    bytes_received: "received_bytes_total",
+    /// Packets received over the stream lane; included in `packets_received`.
+    frames_received: "frames_received_total",
+    /// Packets dropped because the roster does not accept their sender.
+    dropped_denied: "packets_denied_total",
     /// Signatures checked.
-    pub signatures_checked: u64,
-    /// Signatures that were wrong; included in `signatures_checked`.
-    pub signatures_wrong: u64,
-    /// Signatures not checked because there were too many. Their statements were ignored, and come again.
-    pub signatures_unchecked: u64,
-    /// Statements ignored because they are not signed by a member that may make them.
-    pub statements_refused: u64,
-    /// Members ignored because the table was full.
-    pub dropped_members: u64,
+    signatures_checked: "signatures_checked_total",
     /// Pings sent, retries included.
-    pub probes: u64,
+    probes: "probes_total",
     /// Members that answered neither this node's pings nor those of its helpers.
-    pub probes_failed: u64,
+    probes_failed: "probes_failed_total",
     /// Suspicions that this node raised.
-    pub suspicions: u64,
+    suspicions: "suspicions_total",
     /// Failed probes that led to no suspicion, because too few helpers were heard either.
-    pub abstentions: u64,
+    abstentions: "abstentions_total",
     /// Suspicions that ended because another member got an answer from the suspect.
-    pub vetoes: u64,
+    vetoes: "vetoes_total",
     /// Members that this node itself declared down.
-    pub verdicts: u64,
+    verdicts: "verdicts_total",
     /// Reports of other members that a member is down or has left, which this node checked with a ping.
-    pub claims: u64,
+    claims: "claims_total",
     /// Checked reports that were dismissed because the member answered.
-    pub claims_dismissed: u64,
+    claims_dismissed: "claims_dismissed_total",
     /// Accusations against this node that it refuted.
-    pub refutations: u64,
+    refutations: "refutations_total",
     /// Table digests sent because a peer's fingerprint differed.
-    pub table_syncs: u64,
+    table_syncs: "table_syncs_total",
     /// Broadcast messages received again and dropped.
-    pub broadcast_duplicates: u64,
+    broadcast_duplicates: "broadcast_duplicates_total",
     /// Broadcast messages requested because a peer's digest listed them.
-    pub broadcast_pulls: u64,
-    /// Broadcast messages given up before they arrived, or whose large payload was never complete.
-    pub broadcast_missed: u64,
-    /// Broadcast messages ignored because `broadcast.max_origins` other origins are remembered.
-    pub broadcast_origins_full: u64,
-    /// Broadcast messages of the application that were refused because too much is queued. The call returned an error.
-    pub broadcast_busy: u64,
-    /// Broadcast messages not pushed to a neighbour because its queue was full. The neighbour requests them later.
-    pub broadcast_outbox_full: u64,
-    /// Broadcast messages not sent to a member because they had left the history before their turn came.
-    pub broadcast_outdated: u64,
-    /// Broadcast messages not sent to a member because they fit no packet of this node.
-    pub broadcast_unfit: u64,
-    /// Announcements, acknowledgements and requests dropped because a neighbour's queue was full.
-    pub broadcast_notes_full: u64,
-    /// Stored broadcast messages withdrawn because a newer one with the same key arrived, or one that takes them back.
-    pub broadcast_displaced: u64,
-    /// Stored broadcast messages withdrawn because they expired.
-    pub broadcast_expired: u64,
-    /// Broadcast messages not delivered because they had expired, been replaced or been taken back before they arrived.
-    pub broadcast_withdrawn: u64,
-    /// Broadcast messages received without their content, because nobody on this side seemed to want the topic.
-    pub broadcast_left_out: u64,
-    /// Requests for content that was left out but is wanted after all.
-    pub broadcast_fetches: u64,
-    /// Ordered broadcast messages not delivered because a later one of their origin had already been delivered.
-    pub broadcast_late: u64,
-    /// Gaps in broadcast messages reported to the application. It grows if and only if a loss is reported.
-    pub broadcast_gaps: u64,
+    broadcast_pulls: "broadcast_pulls_total",
     /// Requests sent to neighbours for announced broadcast messages (Plumtree's graft).
-    pub broadcast_grafts: u64,
-    /// Requests refused because a neighbour asked for the same message too often.
-    pub broadcast_grafts_refused: u64,
-    /// Announcements ignored because too many announced messages are already awaited.
-    pub broadcast_announcements_ignored: u64,
+    broadcast_grafts: "broadcast_grafts_total",
     /// Announced broadcast messages that no neighbour sent on request.
-    pub broadcast_promises_broken: u64,
-    /// Links to neighbours given up because the neighbour did not answer.
-    pub broadcast_links_lost: u64,
-    /// Broadcast sections ignored because the sender is not a neighbour, or not a live member.
-    pub broadcast_strangers: u64,
+    broadcast_promises_broken: "broadcast_promises_broken_total",
     /// Requests for missed messages put off by `broadcast.catch_up_bytes_per_second`.
-    pub broadcast_catch_up_waits: u64,
+    broadcast_catch_up_waits: "broadcast_catch_up_waits_total",
     /// Requested parts of large payloads that arrived.
-    pub bulk_parts: u64,
+    bulk_parts: "bulk_parts_total",
     /// Parts of large payloads that arrived again.
-    pub bulk_again: u64,
+    bulk_again: "bulk_parts_again_total",
     /// Parts sent to members that requested them.
-    pub bulk_served: u64,
-    /// Requests for parts, and requests of further members, left unanswered because too many were queued.
-    pub bulk_unserved: u64,
-    /// Parts received that this node had not requested, or that belong to no known payload.
-    pub bulk_unasked: u64,
-    /// Large payloads not fetched at once. They wait for room, unless their manifest is invalid or they are too large.
-    pub bulk_refused: u64,
+    bulk_served: "bulk_parts_served_total",
     /// Large payloads whose parts did not match the checksum and were requested again.
-    pub bulk_spoiled: u64,
-    /// Sections about large payloads ignored because the sender is not a partner, or not a live member.
-    pub bulk_strangers: u64,
+    bulk_spoiled: "bulk_spoiled_total",
+    /// Broadcast messages of the application that were refused because too much is queued. The call returned an error.
+    broadcast_busy: "broadcast_refused_busy_total",
+    /// Gaps in broadcast messages reported to the application. It grows if and only if a loss is reported.
+    broadcast_gaps: "broadcast_gaps_total",
+    /// Broadcast messages not delivered because they had expired, been replaced or been taken back before they arrived.
+    broadcast_withdrawn: "broadcast_withdrawn_total",
+    /// Broadcast messages received without their content, because nobody on this side seemed to want the topic.
+    broadcast_left_out: "broadcast_left_out_total",
+    /// Requests for content that was left out but is wanted after all.
+    broadcast_fetches: "broadcast_fetches_total",
+    /// Links to neighbours given up because the neighbour did not answer.
+    broadcast_links_lost: "broadcast_links_lost_total",
     /// Direct messages sent, without retransmissions.
-    pub direct_sent: u64,
+    direct_sent: "direct_sent_total",
     /// Retransmissions of direct messages.
-    pub direct_repeated: u64,
+    direct_repeated: "direct_repeated_total",
     /// Direct messages of this node that the receiver acknowledged.
-    pub direct_delivered: u64,
+    direct_delivered: "direct_delivered_total",
     /// Direct messages of this node given up without an acknowledgement.
-    pub direct_failed: u64,
+    direct_failed: "direct_failed_total",
     /// Direct messages delivered to the application.
-    pub direct_received: u64,
+    direct_received: "direct_received_total",
     /// Direct messages received again and acknowledged again.
-    pub direct_duplicates: u64,
-    /// Direct messages refused because the inbox or the list of senders was full. The sender is informed.
-    pub direct_refused: u64,
-    /// Direct messages and acknowledgements for or from another generation, or from no known member; ignored.
-    pub direct_ignored: u64,
+    direct_duplicates: "direct_duplicates_total",
     /// Key-value entries received that were already known or superseded.
-    pub kv_duplicates: u64,
-    /// Key-value entries ignored because they were too large, or because the map or the list of writers was full.
-    /// Entries that fit no packet of this node count as well: anti-entropy sends them in parts instead of a push.
-    pub kv_dropped: u64,
-    /// Key-value entries and deltas put off because too many writes before them are missing. Anti-entropy repeats them.
-    pub kv_postponed: u64,
-    /// Key-value entries left to anti-entropy because too many were queued for pushing.
-    pub kv_unpushed: u64,
-    /// Keys in parts, and requests for such parts, ignored because too many were queued or because no part fits into a
-    /// packet. Anti-entropy repeats them.
-    pub kv_unfetched: u64,
+    kv_duplicates: "kv_duplicates_total",
     /// Anti-entropy requests sent for the key-value map.
-    pub kv_syncs: u64,
+    kv_syncs: "kv_syncs_total",
     /// Key comparisons that this node started because both sides had seen the same writes and held different entries.
-    pub kv_comparisons: u64,
+    kv_comparisons: "kv_comparisons_total",
     /// Number of times that another process was found to write under this node's id and generation.
-    pub kv_namesakes: u64,
-    /// Key-value data received that could not be decoded.
-    pub kv_malformed: u64,
+    kv_namesakes: "kv_namesakes_total",
     /// Timestamps received that were ahead of the wall clock by more than `kv.max_clock_drift`.
-    pub kv_skewed: u64,
-    /// Bytes sent to find out which members lack writes: see [`crate::Node::monitor`].
-    pub monitor_bytes: u64,
+    kv_skewed: "kv_clock_skew_total",
+    /// Bytes sent to find out which members lack writes.
+    monitor_bytes: "monitor_bytes_total",
+    /// Bytes sent for membership, without the headers of packets.
+    membership_bytes: "membership_bytes_total",
+    /// Bytes sent for broadcast messages, without headers. In mode `tree`, writes of the map travel with them.
+    broadcast_bytes: "broadcast_bytes_total",
+    /// Bytes sent for comparing and repairing the map, without headers.
+    kv_bytes: "kv_bytes_total",
+    /// Bytes sent for direct messages, without headers.
+    direct_bytes: "direct_bytes_total",
+    /// Bytes sent to average aggregates, without headers.
+    aggregate_bytes: "aggregate_bytes_total",
     /// Estimates of aggregates refused because nobody contributes under the name, or because a number is impossible.
-    pub aggregates_refused: u64,
+    aggregates_refused: "aggregates_refused_total",
+
+    "packets_dropped_total", "Packets received and dropped, by reason." {
+        /// Packets dropped because of a wrong checksum: they were damaged, or belong to another cluster.
+        dropped_checksum: "checksum",
+        /// Packets dropped because their wire format version is unknown or because they are sealed.
+        dropped_version: "version",
+        /// Packets dropped because their content is malformed.
+        dropped_malformed: "malformed",
+        /// Packets dropped because the sender used a short name that is not known here.
+        dropped_unknown_sender: "unknown_sender",
+        /// Packets dropped because this node had sent them itself, or because it had left the cluster.
+        dropped_not_for_us: "not_for_us",
+    }
+    "seals_refused_total", "Packets dropped because of their seal, by reason." {
+        /// Packets dropped because no line of the keyring opens them: they were damaged, or made by another key, or for
+        /// another node or an earlier life of this one.
+        dropped_unopened: "unopened",
+        /// Packets dropped because they are not sealed, and the keyring does not allow that.
+        dropped_unsealed: "unsealed",
+        /// Sealed packets dropped because they came before, or too late.
+        dropped_replayed: "replayed",
+    }
+    "statements_refused_total", "Signed statements ignored, by reason." {
+        /// Signatures that were wrong; included in `signatures_checked`.
+        signatures_wrong: "wrong_signature",
+        /// Signatures not checked because there were too many. Their statements were ignored, and come again.
+        signatures_unchecked: "too_many",
+        /// Statements ignored because they are not signed by a member that may make them.
+        statements_refused: "wrong_author",
+    }
+    "dropped_total", "Packets, messages and other data ignored, or dropped at a limit, by reason." {
+        /// Sections ignored because the sender is neither a known member nor a contact that this node asked.
+        ignored_sections: "section_of_a_stranger",
+        /// Packets dropped because a queue was full, the least urgent first.
+        dropped_intents: "answer_queue_full",
+        /// Events dropped because the application polled too slowly.
+        dropped_events: "event_queue_full",
+        /// Members ignored because the table was full.
+        dropped_members: "member_table_full",
+        /// Key-value data received that could not be decoded.
+        kv_malformed: "kv_malformed",
+        /// Key-value entries ignored because they were too large, or because the map or the list of writers was full.
+        /// Entries that fit no packet of this node count as well: anti-entropy sends them in parts instead of a push.
+        kv_dropped: "kv_full",
+        /// Broadcast messages given up before they arrived, or whose large payload was never complete.
+        broadcast_missed: "broadcast_missed",
+        /// Broadcast messages ignored because `broadcast.max_origins` other origins are remembered.
+        broadcast_origins_full: "broadcast_too_many_senders",
+        /// Broadcast messages not pushed to a neighbour because its queue was full. The neighbour requests them later.
+        broadcast_outbox_full: "broadcast_outbox_full",
+        /// Broadcast messages not sent to a member because they had left the history before their turn came.
+        broadcast_outdated: "broadcast_outdated",
+        /// Broadcast messages not sent to a member because they fit no packet of this node.
+        broadcast_unfit: "broadcast_unfit",
+        /// Announcements, acknowledgements and requests dropped because a neighbour's queue was full.
+        broadcast_notes_full: "broadcast_notes_full",
+        /// Ordered broadcast messages not delivered because a later one of their origin had already been delivered.
+        broadcast_late: "broadcast_out_of_order",
+        /// Requests refused because a neighbour asked for the same message too often.
+        broadcast_grafts_refused: "broadcast_asked_too_often",
+        /// Announcements ignored because too many announced messages are already awaited.
+        broadcast_announcements_ignored: "broadcast_announced_too_much",
+        /// Broadcast sections ignored because the sender is not a neighbour, or not a live member.
+        broadcast_strangers: "broadcast_no_neighbour",
+        /// Large payloads not fetched at once. They wait for room, unless their manifest is invalid or they are too
+        /// large.
+        bulk_refused: "bulk_full",
+        /// Requests for parts, and requests of further members, left unanswered because too many were queued.
+        bulk_unserved: "bulk_asked_too_much",
+        /// Parts received that this node had not requested, or that belong to no known payload.
+        bulk_unasked: "bulk_unasked",
+        /// Sections about large payloads ignored because the sender is not a partner, or not a live member.
+        bulk_strangers: "bulk_no_partner",
+        /// Direct messages refused because the inbox or the list of senders was full. The sender is informed.
+        direct_refused: "direct_inbox_full",
+        /// Direct messages and acknowledgements for or from another generation, or from no known member; ignored.
+        direct_ignored: "direct_not_for_us",
+    }
+    "broadcast_ended_total", "Kept broadcast messages that are no longer passed on, by reason." {
+        /// Stored broadcast messages withdrawn because a newer one with the same key arrived, or one that takes them
+        /// back.
+        broadcast_displaced: "replaced",
+        /// Stored broadcast messages withdrawn because they expired.
+        broadcast_expired: "expired",
+    }
+    "kv_left_to_anti_entropy_total", "Keys left to anti-entropy, by reason." {
+        /// Key-value entries and deltas put off because too many writes before them are missing. Anti-entropy repeats
+        /// them.
+        kv_postponed: "gaps_before",
+        /// Key-value entries left to anti-entropy because too many were queued for pushing.
+        kv_unpushed: "push_queue_full",
+        /// Keys in parts, and requests for such parts, ignored because too many were queued or because no part fits
+        /// into a packet. Anti-entropy repeats them.
+        kv_unfetched: "parts_queue_full",
+    }
 }
 
 /// Peak sizes and limits of the tables and queues of membership and broadcast, from [`crate::Node::queues`].

@@ -12,6 +12,7 @@
 //! * [`Topic`] is a stream of the messages of one topic.
 //! * [`Inbox`] is the bounded queue of direct messages for one port.
 //! * [`Attached`] is a protocol above the node that runs with it: see [`Handle::try_attach`].
+//! * [`Metrics`] has the counters and gauges of a node in the text format of Prometheus.
 //! * [`Driver`] is the adapter's interface: it takes packets and the time, and returns packets to send.
 //! * [`frame`] is the encoding of packets on a byte stream, for adapters with a stream lane.
 //!
@@ -32,6 +33,7 @@ mod handle;
 mod hub;
 mod inbox;
 mod members;
+mod metrics;
 mod ports;
 mod sending;
 mod shared;
@@ -45,6 +47,7 @@ pub use events::Events;
 pub use handle::{Handle, JoinFailure};
 pub use inbox::Inbox;
 pub use members::MemberInfo;
+pub use metrics::Metrics;
 pub use ports::PortError;
 pub use sending::{SendFailure, Sending};
 pub use topics::{Lagged, Topic};

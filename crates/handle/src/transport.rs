@@ -2,26 +2,62 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use gossip_core::CounterInfo;
+
+/// Declares each counter with its metric: first those with a metric of their own, then the metrics with a counter for
+/// each reason.
 macro_rules! counters {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
+    (
+        $(#[doc = $help:literal] $name:ident: $metric:literal,)*
+        $($family:literal, $about:literal { $($(#[$doc:meta])* $field:ident: $reason:literal,)* })*
+    ) => {
         /// Counters of an adapter since its node was started. All except `connections` only grow.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         #[non_exhaustive]
         pub struct TransportStats {
-            $($(#[$doc])* pub $name: u64,)*
+            /// Connections open now, including those without a preamble yet.
+            pub connections: u64,
+            $(#[doc = $help] pub $name: u64,)*
+            $($($(#[$doc])* pub $field: u64,)*)*
+        }
+
+        impl TransportStats {
+            /// All counters that only grow, with their names as metrics.
+            pub const COUNTERS: &[CounterInfo<Self>] = &[
+                $(CounterInfo {
+                    field: stringify!($name),
+                    read: |stats| stats.$name,
+                    metric: $metric,
+                    reason: None,
+                    help: $help.trim_ascii(),
+                },)*
+                $($(CounterInfo {
+                    field: stringify!($field),
+                    read: |stats| stats.$field,
+                    metric: $family,
+                    reason: Some($reason),
+                    help: $about,
+                },)*)*
+            ];
         }
 
         /// The counters of [`TransportStats`], updated by all tasks of an adapter. See [`crate::Driver::transport`].
         #[derive(Debug, Default)]
         #[allow(missing_docs, reason = "as in `TransportStats`")]
         pub struct TransportCounters {
+            pub connections: Counter,
             $(pub $name: Counter,)*
+            $($(pub $field: Counter,)*)*
         }
 
         impl TransportCounters {
             /// Returns the current values.
             pub fn read(&self) -> TransportStats {
-                TransportStats { $($name: self.$name.0.load(Relaxed),)* }
+                TransportStats {
+                    connections: self.connections.now(),
+                    $($name: self.$name.now(),)*
+                    $($($field: self.$field.now(),)*)*
+                }
             }
         }
     };
@@ -29,49 +65,56 @@ macro_rules! counters {
 
 counters! {
     /// Datagrams that the system refused to send.
-    datagrams_unsent,
+    datagrams_unsent: "datagrams_unsent_total",
     /// Errors while reading from the socket.
-    receive_errors,
-    /// Connections open now, including those without a preamble yet.
-    connections,
+    receive_errors: "receive_errors_total",
     /// Connections accepted.
-    accepted,
+    accepted: "connections_accepted_total",
     /// Connections that this node opened.
-    dialed,
-    /// Connections that this node could not open, or not in time.
-    dial_failed,
-    /// Connections closed because the other end sent no valid preamble in time.
-    handshake_failed,
-    /// Connections closed while waiting for the preamble, because too many newer ones were waiting, too.
-    closed_pending,
-    /// Connections refused because the maximum number was open.
-    refused_full,
-    /// Connections refused because the maximum number was open to the same IP address.
-    refused_host,
-    /// Connections refused because no live member is known at the address.
-    refused_stranger,
-    /// Connections that the system could not accept, usually because of too many open files.
-    accept_errors,
-    /// Connections closed because the length of a frame was outside the allowed range.
-    closed_frame_length,
-    /// Connections closed because a frame did not arrive completely in time.
-    closed_frame_timeout,
-    /// Connections closed because they carried something that is no packet of this cluster.
-    closed_garbage,
-    /// Connections closed because the other end did not read.
-    closed_not_reading,
-    /// Connections closed because they were idle for too long.
-    closed_idle,
+    dialed: "connections_dialed_total",
     /// Number of times that reading paused because one peer, or all together, exceeded the permitted rate.
-    throttled,
-    /// Packets dropped because their sender was not the peer of the connection.
-    wrong_sender,
-    /// Datagrams dropped because too many were queued for the same peer.
-    datagrams_unqueued,
-    /// Frames dropped because too many were queued for the same peer, or for all.
-    frames_unqueued,
-    /// Frames still queued when their connection ended.
-    frames_unsent,
+    throttled: "connections_throttled_total",
+
+    "connections_failed_total", "Connections of the stream lane that could not be set up, by reason." {
+        /// Connections that this node could not open, or not in time.
+        dial_failed: "dial",
+        /// Connections closed because the other end sent no valid preamble in time.
+        handshake_failed: "handshake",
+        /// Connections that the system could not accept, usually because of too many open files.
+        accept_errors: "accept",
+    }
+    "connections_refused_total", "Connections of the stream lane that were refused, by reason." {
+        /// Connections refused because the maximum number was open.
+        refused_full: "too_many",
+        /// Connections refused because the maximum number was open to the same IP address.
+        refused_host: "too_many_of_host",
+        /// Connections refused because no live member is known at the address.
+        refused_stranger: "no_member",
+    }
+    "connections_closed_total", "Connections of the stream lane that this member closed, by reason." {
+        /// Connections closed while waiting for the preamble, because too many newer ones were waiting, too.
+        closed_pending: "too_many_silent",
+        /// Connections closed because the length of a frame was outside the allowed range.
+        closed_frame_length: "frame_length",
+        /// Connections closed because a frame did not arrive completely in time.
+        closed_frame_timeout: "frame_timeout",
+        /// Connections closed because they carried something that is no packet of this cluster.
+        closed_garbage: "garbage",
+        /// Connections closed because the other end did not read.
+        closed_not_reading: "not_reading",
+        /// Connections closed because they were idle for too long.
+        closed_idle: "idle",
+    }
+    "frames_dropped_total", "Frames dropped, by reason." {
+        /// Frames dropped because too many were queued for the same peer, or for all.
+        frames_unqueued: "queue_full",
+        /// Frames still queued when their connection ended.
+        frames_unsent: "connection_ended",
+        /// Datagrams dropped because too many were queued for the same peer.
+        datagrams_unqueued: "datagram_queue_full",
+        /// Packets dropped because their sender was not the peer of the connection.
+        wrong_sender: "wrong_sender",
+    }
 }
 
 /// A counter that many tasks update.

@@ -72,8 +72,8 @@ pub mod exports {
     #[cfg(feature = "identities")]
     pub use gossip_core::{KeyPair, Roster};
     pub use gossip_handle::{
-        Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, PortError, SendFailure, Sending,
-        Topic, TransportStats,
+        Attached, Awaited, Events, Handle, Inbox, JoinFailure, Lagged, MemberInfo, Metrics, PortError, SendFailure,
+        Sending, Topic, TransportStats,
     };
 
     pub use crate::bind::Bound;
