@@ -24,7 +24,7 @@ pub enum PacketError {
     Malformed(DecodeError),
     /// The sender used its short name, which is not known here. The node asks it for its full identity.
     UnknownSender,
-    /// The roster of this node does not accept the sender.
+    /// The allow list of this node does not accept the sender.
     Denied,
     /// This node's own packet came back.
     OwnPacket,
@@ -69,7 +69,7 @@ pub enum CommandError {
     UnknownMember,
     /// The member is down or has left.
     NotLive,
-    /// The member is not held down here. If it were marked as left, it would come back at once.
+    /// The member is not considered down here. If it were marked as left, it would come back at once.
     NotDown,
     /// The port number is too high.
     UnknownPort {
@@ -100,7 +100,7 @@ impl fmt::Display for CommandError {
             Self::NotLive => f.write_str("the member is down or has left"),
             Self::NotDown => f.write_str("the member is not down"),
             Self::UnknownPort { ports } => write!(f, "no such port: they are numbered from 0 to {}", ports - 1),
-            Self::TooManyPending { max } => write!(f, "too many messages are under way: at most {max}"),
+            Self::TooManyPending { max } => write!(f, "too many messages are in flight: at most {max}"),
             Self::TooManyContacts { max } => write!(f, "too many contacts: at most {max}"),
             Self::OtherId => f.write_str("this node's id does not follow from the key pair"),
         }

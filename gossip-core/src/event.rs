@@ -33,18 +33,18 @@ pub enum Event<P> {
     /// Changes in the member table since the last batch: one entry for each member, in the order of their first change.
     Members(Vec<MemberEvent<P>>),
     /// This node may be on one side of a split network. Either it hears nobody any more, or many members went down at
-    /// about the same time: three or more that make up a quarter of the roster, or all others if there were two or
-    /// more. Reported once the numbers have settled, and again when they change by an eighth of the roster. A mass
-    /// crash looks the same. In a cluster of two, only the member's [`MemberChange::Down`] is reported.
+    /// about the same time: three or more that make up a quarter of the known members, or all others if there were two
+    /// or more. Reported once the numbers have settled, and again when they change by an eighth of the known members. A
+    /// mass crash looks the same. In a cluster of two, only the member's [`MemberChange::Down`] is reported.
     Partition {
         /// Number of live members left, this node included.
         reachable: usize,
-        /// Number of members before the split: the live ones, and those held down since one minute before it began.
+        /// Number of members before the split: the live ones, and those declared down since one minute before it began.
         /// Members that left do not count.
         roster: usize,
     },
-    /// The split reported by [`Event::Partition`] is over: fewer than an eighth of the roster are missing, or at most
-    /// one member. The others came back, left, or were forgotten (`membership.forget_after`).
+    /// The split reported by [`Event::Partition`] is over: fewer than an eighth of the known members are missing, or at
+    /// most one member. The others came back, left, or were forgotten (`membership.forget_after`).
     Healed {
         /// As in [`Event::Partition`].
         reachable: usize,
@@ -139,8 +139,8 @@ pub enum Event<P> {
     /// The result of a comparison started by [`crate::kv::KvMut::diff`].
     #[cfg(feature = "reports")]
     Compared(Arc<Diff>),
-    /// A member has lacked writes of the map for longer than a probe interval, or is silent while writes are made.
-    /// [`crate::Node::monitor`] tells which members lack how much.
+    /// A member has lacked writes of the key-value store for longer than a probe interval, or is silent while writes
+    /// are made. [`crate::Node::monitor`] tells which members lack how much.
     #[cfg(feature = "kv")]
     Diverged {
         /// Number of members that lack writes.
@@ -161,8 +161,8 @@ pub enum Event<P> {
         /// The difference in milliseconds.
         ahead_ms: u64,
     },
-    /// The application polled too slowly, and this many events were dropped at this point. The member table and the map
-    /// still hold the current state.
+    /// The application polled too slowly, and this many events were dropped at this point. The member table and the
+    /// key-value store still hold the current state.
     Lagged(u64),
 }
 

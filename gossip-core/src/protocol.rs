@@ -1,4 +1,5 @@
-//! The interface between [`crate::Node`] and its protocols: membership, direct messages, broadcast and the map.
+//! The interface between [`crate::Node`] and its protocols: membership, direct messages, broadcast and the key-value
+//! store.
 //!
 //! ```text
 //! a packet arrives    handle for each section, then settle
@@ -6,8 +7,9 @@
 //! a packet is made    poll_intent, write; then piggyback_on_probe and piggyback use the room that is left
 //! ```
 //!
-//! Intents of membership go first, then those of direct messages, broadcast and the map. Parts of large payloads go
-//! last. Protocols share [`Cx`] and do not call each other. One exception: the map sends its writes by broadcast.
+//! Intents of membership go first, then those of direct messages, broadcast and the key-value store. Parts of large
+//! payloads go last. Protocols share [`Cx`] and do not call each other. One exception: the key-value store sends its
+//! writes by broadcast.
 
 use core::time::Duration;
 

@@ -8,8 +8,8 @@
 //! ```
 //! The members are the live ones, and then up to 64 that are down or were not met since the last restart.
 //! Counts are 4 bytes, and integers are big-endian. The milliseconds to live of a key without expiry have all bits set.
-//! The state of a key is encoded as in the wire format's full entries. Runs and keys belong to the map. A node without
-//! the map writes none, and skips them when it reads a snapshot.
+//! The state of a key is encoded as in the wire format's full entries. Runs and keys belong to the key-value store. A
+//! node without the key-value store writes none, and skips them when it reads a snapshot.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -26,7 +26,7 @@ use crate::time::Instant;
 
 const MAGIC: &[u8; 16] = b"gossip-snapshot\x02";
 
-/// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses of members, and the map.
+/// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses of members, and the key-value store.
 #[derive(Debug)]
 pub struct Snapshot<'a, P: Peer> {
     pub(crate) table: &'a Table<P>,
@@ -164,14 +164,14 @@ impl fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Format => "not a snapshot of this version",
-            Self::Damaged => "damaged or cut short",
+            Self::Damaged => "wrong checksum, or truncated",
         })
     }
 }
 
 impl core::error::Error for SnapshotError {}
 
-/// A snapshot with a valid checksum: the members, and the undecoded bytes of the map.
+/// A snapshot with a valid checksum: the members, and the undecoded bytes of the key-value store.
 #[derive(Debug)]
 pub(crate) struct Content<'a, P> {
     pub(crate) members: Vec<P>,

@@ -67,7 +67,7 @@ counters! {
     bytes_received: "received_bytes_total",
     /// Packets received over the stream lane; included in `packets_received`.
     frames_received: "frames_received_total",
-    /// Packets dropped because the roster does not accept their sender.
+    /// Packets dropped because the allow list does not accept their sender.
     dropped_denied: "packets_denied_total",
     /// Signatures checked.
     signatures_checked: "signatures_checked_total",
@@ -147,9 +147,9 @@ counters! {
     monitor_bytes: "monitor_bytes_total",
     /// Bytes sent for membership, without the headers of packets.
     membership_bytes: "membership_bytes_total",
-    /// Bytes sent for broadcast messages, without headers. In mode `tree`, writes of the map travel with them.
+    /// Bytes sent for broadcast messages, without headers. In mode `tree`, writes of keys travel with them.
     broadcast_bytes: "broadcast_bytes_total",
-    /// Bytes sent for comparing and repairing the map, without headers.
+    /// Bytes sent for comparing and repairing the key-value store, without headers.
     kv_bytes: "kv_bytes_total",
     /// Bytes sent for direct messages, without headers.
     direct_bytes: "direct_bytes_total",
@@ -172,7 +172,7 @@ counters! {
     }
     "seals_refused_total", "Packets dropped because of their seal, by reason." {
         /// Packets dropped because no line of the keyring opens them: they were damaged, or made by another key, or for
-        /// another node or an earlier life of this one.
+        /// another node or an earlier generation of this one.
         dropped_unopened: "unopened",
         /// Packets dropped because they are not sealed, and the keyring does not allow that.
         dropped_unsealed: "unsealed",
@@ -198,8 +198,9 @@ counters! {
         dropped_members: "member_table_full",
         /// Key-value data received that could not be decoded.
         kv_malformed: "kv_malformed",
-        /// Key-value entries ignored because they were too large, or because the map or the list of writers was full.
-        /// Entries that fit no packet of this node count as well: anti-entropy sends them in parts instead of a push.
+        /// Key-value entries ignored because they were too large, or because the key-value store or the list of writers
+        /// was full. Entries that fit no packet of this node count as well: anti-entropy sends them in parts instead of
+        /// a push.
         kv_dropped: "kv_full",
         /// Broadcast messages given up before they arrived, or whose large payload was never complete.
         broadcast_missed: "broadcast_missed",
@@ -224,7 +225,8 @@ counters! {
         /// Large payloads not fetched at once. They wait for room, unless their manifest is invalid or they are too
         /// large.
         bulk_refused: "bulk_full",
-        /// Requests for parts, and requests of further members, left unanswered because too many were queued.
+        /// Requests for parts that were not served: the table of partners or the partner's queue was full, or the part
+        /// fits no packet.
         bulk_unserved: "bulk_asked_too_much",
         /// Parts received that this node had not requested, or that belong to no known payload.
         bulk_unasked: "bulk_unasked",

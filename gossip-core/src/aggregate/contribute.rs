@@ -12,9 +12,9 @@ use crate::peer::Peer;
 use crate::time::Instant;
 
 /// Lifetime of a contribution. A member that never comes back leaves no keys behind.
-const LIFE: Duration = Duration::from_secs(24 * 3600);
+const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Interval at which a node renews contributions that have not changed.
-const RENEWAL: Duration = Duration::from_secs(8 * 3600);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(8 * 3600);
 
 /// Changes this node's contributions, from [`Node::aggregates_mut`].
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
             }
             return Ok(());
         }
-        let options = WriteOptions { expires: Some(LIFE), expect: None };
+        let options = WriteOptions { expires: Some(LIFETIME), expect: None };
         self.node.kv_mut(self.now).set_with(own, key.as_bytes(), &bytes, &options)?;
         self.node.averages_mut().drop_newer(name);
         self.node.renewal().plan(self.now);
@@ -64,7 +64,7 @@ impl<'a, P: Peer> AggregatesMut<'a, P> {
     /// Withdraws this node's contribution.
     ///
     /// # Errors
-    /// [`AggregateError::Unknown`] if there is none, and the errors of the map.
+    /// [`AggregateError::Unknown`] if there is none, and the errors of the store.
     pub fn withdraw(&mut self, name: &str) -> Result<(), AggregateError> {
         check_name(name)?;
         let (key, own) = ([PREFIX, name].concat(), Scope::Own(self.node.identity().id));
@@ -84,7 +84,7 @@ pub(crate) struct Renewal(Option<Instant>);
 impl Renewal {
     /// Plans the next renewal, unless one is planned.
     pub(crate) fn plan(&mut self, now: Instant) {
-        self.0 = self.0.or(Some(now + RENEWAL));
+        self.0 = self.0.or(Some(now + RENEWAL_INTERVAL));
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -100,25 +100,25 @@ pub(crate) fn renew_if_due<P: Peer>(node: &mut Node<P>, now: Instant) {
     let own = Scope::Own(node.identity().id);
     let mine = node.kv().keys(Some(own), PREFIX.as_bytes());
     let mine: Vec<_> = mine.filter_map(|key| Some((key.expires_in()?, key.entry()?))).collect();
-    let old = mine.iter().filter(|(left, _)| *left <= LIFE - RENEWAL);
+    let old = mine.iter().filter(|(left, _)| *left <= LIFETIME - RENEWAL_INTERVAL);
     let old: Vec<_> = old.map(|(_, entry)| (entry.key.to_vec(), entry.value.to_vec())).collect();
     if !mine.is_empty() {
         node.renewal().plan(now);
     }
     for (key, value) in old {
-        let options = WriteOptions { expires: Some(LIFE), expect: None };
+        let options = WriteOptions { expires: Some(LIFETIME), expect: None };
         // A node that leaves needs no renewal, and a full map still has room for a key that it holds.
         _ = node.kv_mut(now).set_with(own, &key, &value, &options);
     }
 }
 
-/// Writes numbers to the map that it did not get at once.
+/// Writes numbers to the store that it did not get at once.
 pub(crate) fn write_newer<P: Peer>(node: &mut Node<P>, now: Instant, numbers: &[(String, f64)]) {
     let own = Scope::Own(node.identity().id);
     for (name, number) in numbers {
         let Ok(bytes) = Contribution::Number(*number).encode() else { continue };
-        let options = WriteOptions { expires: Some(LIFE), expect: None };
-        // If the map refuses it, the number is averaged on, and comes again.
+        let options = WriteOptions { expires: Some(LIFETIME), expect: None };
+        // If the store refuses it, the number is averaged on, and comes again.
         if node.kv_mut(now).set_with(own, [PREFIX, name].concat().as_bytes(), &bytes, &options).is_ok() {
             node.averages_mut().drop_newer(name);
         }

@@ -1,4 +1,4 @@
-//! The value that one member contributes, and its form in the map.
+//! The value that one member contributes, and its form in the key-value store.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -28,7 +28,7 @@ impl Contribution {
         core::mem::discriminant(self) == core::mem::discriminant(other)
     }
 
-    /// Returns the bytes that the map holds: a number in decimal digits, or a text in quotes.
+    /// Returns the bytes that the store holds: a number in decimal digits, or a text in quotes.
     pub(super) fn encode(&self) -> Result<Vec<u8>, AggregateError> {
         match self {
             Self::Number(number) if !is_number(*number) => Err(AggregateError::InvalidNumber),

@@ -19,7 +19,7 @@ pub enum AggregateError {
     OtherType,
     /// No live member contributes a valid value under this name.
     Unknown,
-    /// The map refused the value.
+    /// The store refused the value.
     Kv(KvError),
 }
 

@@ -1,13 +1,13 @@
 //! Aggregates over the cluster: each member contributes one value under a name, and every member computes the count, the
 //! mean, quantiles and so on by itself.
 //!
-//! Contributions are keys of the map, owned by their member: `aggregate/load` holds `0.25`. So the map carries, repairs
-//! and stores them, and no message is sent for an answer. Only live members count. A member that fails or leaves takes
-//! its contribution with it.
+//! Contributions are keys of the key-value store, owned by their member: `aggregate/load` holds `0.25`. So the
+//! key-value store carries, repairs and stores them, and no message is sent for an answer. Only live members count. A
+//! member that fails or leaves takes its contribution with it.
 //!
-//! In a cluster of more than `kv.exact_aggregates` members, the map gets changed numbers only now and then. Members
-//! average the present ones in pairs, so that sums, quantiles and so on follow within a minute or two, each with its
-//! error in [`Quality`]. Texts and groups are still computed from the map.
+//! In a cluster of more than `kv.exact_aggregates` members, the key-value store gets changed numbers only now and then.
+//! Members average the present ones in pairs, so that sums, quantiles and so on follow within a minute or two, each
+//! with its error in [`Quality`]. Texts and groups are still computed from the key-value store.
 //!
 //! ```
 //! use gossip_core::aggregate::{Contribution, Values};
@@ -113,7 +113,7 @@ struct Found {
     age: Duration,
 }
 
-/// Finds the contribution of a member in the map.
+/// Finds the contribution of a member in the store.
 fn find(kv: &Kv<'_>, unix_ms: u64, of: NodeId, key: &str) -> Option<Found> {
     let content = kv.content(Scope::Own(of), key.as_bytes())?;
     let latest = content.siblings().and_then(|register| register.values().last());
@@ -148,7 +148,7 @@ impl<'a, P: Peer> Aggregates<'a, P> {
     }
 
     /// Returns an aggregate for each group of live members. `group` names the group of a member, such as its zone. The
-    /// type of the values is the same in all groups. The values are those of the map, also in a large cluster.
+    /// type of the values is the same in all groups. The values are those of the store, also in a large cluster.
     ///
     /// # Errors
     /// [`AggregateError::Unknown`] if no live member contributes a valid value.
@@ -189,7 +189,7 @@ impl<'a, P: Peer> Aggregates<'a, P> {
         find(&self.node.kv(), self.node.unix_ms(), of, key)
     }
 
-    /// Replaces numbers of the map by the average of the present ones.
+    /// Replaces numbers of the store by the average of the present ones.
     fn use_average(&self, averaged: &Averaged, aggregate: &mut Aggregate) {
         let Values::Numbers(numbers) = &mut aggregate.values else { return };
         *numbers = Numbers::averaged(numbers.count(), averaged);

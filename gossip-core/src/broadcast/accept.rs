@@ -17,7 +17,7 @@ use crate::protocol::{Cx, Target};
 use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 
 /// Time after which a missing message is given up, if no member around has it.
-const GONE: Duration = Duration::from_secs(30);
+const MISSING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The source of a message: the sender's address, the link, and whether the message was pushed rather than pulled.
 pub(super) struct Arrival<'a, P> {
@@ -40,8 +40,8 @@ impl<P: Peer> Broadcast<P> {
         let own = id.origin == cx.me.id;
         let keeping = Keeping::new(cx);
         // If all fingerprints agree for a while, no member around has what is missing here.
-        let agrees = self.differed.is_none() && cx.now >= self.compared + GONE;
-        let patience = if agrees { GONE } else { timing::kept_for(cx) };
+        let agrees = self.differed.is_none() && cx.now >= self.compared + MISSING_TIMEOUT;
+        let patience = if agrees { MISSING_TIMEOUT } else { timing::kept_for(cx) };
         let known = own || cx.table.find(id.origin).is_some();
         let time = Duration::from_millis(100) * u32::from(age);
         let late = time >= timing::settled_after(cx) && self.was_member_at(cx.now.saturating_sub(time));

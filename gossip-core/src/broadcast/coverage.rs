@@ -6,7 +6,7 @@ const ONE: u128 = 1_000_000;
 const Z: u128 = 1_959_964;
 const Z_SQUARED: u128 = 3_841_459;
 /// Minimum and maximum number of members that a survey asks, if there are that many.
-const FEWEST: usize = 32;
+const MIN_SURVEYED: usize = 32;
 pub(super) const MOST: usize = 1024;
 
 /// Result of a survey: how many of the members that were asked have the message.
@@ -65,7 +65,7 @@ pub struct Survey {
 impl Default for Survey {
     /// Asks 32 members, or all if there are fewer, until all of them have the message or ten seconds are over.
     fn default() -> Self {
-        Self { sample: FEWEST, share_ppm: ONE as u32, within: core::time::Duration::from_secs(10) }
+        Self { sample: MIN_SURVEYED, share_ppm: ONE as u32, within: core::time::Duration::from_secs(10) }
     }
 }
 
@@ -78,7 +78,7 @@ impl Survey {
         // If all n members asked have the message, the bound is n / (n + z^2).
         let others = (ONE - u128::from(share_ppm)).max(1);
         let needed = (Z_SQUARED * u128::from(share_ppm) / (ONE * others)) as usize + 1;
-        Self { sample: needed.clamp(FEWEST, MOST), share_ppm, ..Self::default() }
+        Self { sample: needed.clamp(MIN_SURVEYED, MOST), share_ppm, ..Self::default() }
     }
 
     /// Sets the maximum duration.

@@ -51,7 +51,7 @@ impl fmt::Display for BroadcastError {
             Self::TooLarge { max } => write!(f, "message too large: a payload has at most {max} bytes"),
             Self::KeyLength => write!(f, "a key has 1 to {MAX_MESSAGE_KEY} bytes"),
             Self::TooManyBefore => write!(f, "a message comes after {MAX_AFTER} others at most"),
-            Self::NotOwn => f.write_str("the message is not one that this node sent in this life"),
+            Self::NotOwn => f.write_str("the message is not one that this node sent in this generation"),
             Self::Gone => {
                 f.write_str("the message has expired, was replaced or taken back before, or is not kept any more")
             }

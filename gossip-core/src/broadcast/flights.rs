@@ -173,7 +173,7 @@ impl Flights {
     }
 
     /// Takes an acknowledged message out of the window. Returns its round trip, if that was measured.
-    pub(super) fn land(
+    pub(super) fn handle_ack(
         &mut self,
         now: Instant,
         place: MessagePlace,
@@ -327,7 +327,7 @@ mod tests {
         flights.passage(NOW, 2, NOW, 0).written(0);
         flights.give_up(0, 2);
         flights.passage(NOW + WAY, 2, NOW, 0).written(0);
-        let took = [1, 2].map(|slot| flights.land(NOW + WAY, 0, slot, (WAY, Duration::ZERO)).map(|one| one.took));
+        let took = [1, 2].map(|slot| flights.handle_ack(NOW + WAY, 0, slot, (WAY, Duration::ZERO)).map(|one| one.took));
         assert_eq!(took, [Some(WAY), None]);
     }
 
@@ -347,7 +347,7 @@ mod tests {
         };
         let most = fill(&mut flights);
         assert!((1..1000).contains(&most));
-        flights.land(NOW + WAY, 0, 1, (WAY, Duration::ZERO));
+        flights.handle_ack(NOW + WAY, 0, 1, (WAY, Duration::ZERO));
         assert!(flights.window.has_room(1));
         (1..most).for_each(|place| flights.give_up(place, 1));
         assert!(fill(&mut flights) >= most);

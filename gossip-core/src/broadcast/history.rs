@@ -14,7 +14,7 @@ use crate::wire;
 use crate::wire::broadcast::{Body, Class, ShortId, TopicHash};
 
 /// Assumed size of a message while none is kept.
-const USUAL: usize = 512;
+const ASSUMED_SIZE: usize = 512;
 /// Approximate size of a message besides its body.
 const OVERHEAD: usize = 96;
 
@@ -434,7 +434,7 @@ impl History {
 
     /// Average size of a kept message in bytes.
     pub(crate) fn usual_bytes(&self) -> usize {
-        self.bytes.checked_div(self.len()).unwrap_or(USUAL)
+        self.bytes.checked_div(self.len()).unwrap_or(ASSUMED_SIZE)
     }
 
     pub(crate) fn len(&self) -> usize {

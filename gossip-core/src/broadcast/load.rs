@@ -16,13 +16,13 @@ use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
 
 /// Length of a span in which relayed messages are counted.
-const SPAN: Duration = Duration::from_millis(50);
+const LOAD_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of messages that make a span busy.
-const MANY: u16 = 10;
+const BUSY_MESSAGES: u16 = 10;
 /// Number of busy spans in a row that make a load. If all members broadcast at once, that is over sooner.
-const SPANS: u8 = 4;
+const BUSY_INTERVALS: u8 = 4;
 /// Time without a busy span after which the load is over.
-const RELIEF: Duration = Duration::from_secs(5);
+const LOAD_COOLDOWN: Duration = Duration::from_secs(5);
 /// Number of copies of each message that a node under load sends, if others can carry the rest.
 const COPIES: usize = 3;
 /// Number of bytes queued for neighbours from which a node under load sends one copy less.
@@ -32,8 +32,8 @@ const BURDEN: u32 = (20_000 / UNIT) as u32;
 /// Time until other nodes see the load as well.
 const SEEN_BY_ALL: Duration = Duration::from_millis(20);
 /// First and longest time between requests for a round in which children may leave.
-const SOONEST: Duration = Duration::from_millis(300);
-const LATEST: Duration = Duration::from_secs(8);
+const MIN_ROUND_WAIT: Duration = Duration::from_millis(300);
+const MAX_ROUND_WAIT: Duration = Duration::from_secs(8);
 
 /// Recent load of a node.
 #[derive(Debug, Default)]
@@ -69,15 +69,17 @@ impl Load {
     /// Counts a relayed message, and returns whether a load begins with it. `is_behind`: the uplink cannot keep up.
     pub(super) fn count(&mut self, now: Instant, begins_here: bool, is_behind: bool, neighbours: usize) -> bool {
         self.uplink.count(now);
-        if now >= self.span + SPAN {
-            let many = self.count >= MANY && now < self.span + SPAN * 2;
+        if now >= self.span + LOAD_INTERVAL {
+            let many = self.count >= BUSY_MESSAGES && now < self.span + LOAD_INTERVAL * 2;
             self.spans = if many { self.spans.saturating_add(1) } else { 0 };
             self.is_origin = self.begun > self.count / 2;
             (self.span, self.count, self.begun) = (now, 0, 0);
         }
         self.count = self.count.saturating_add(1);
         self.begun = self.begun.saturating_add(u16::from(begins_here));
-        let is_much = self.spans >= SPANS || (is_behind && self.count >= MANY) || self.uplink.is_tight(neighbours);
+        let is_much = self.spans >= BUSY_INTERVALS
+            || (is_behind && self.count >= BUSY_MESSAGES)
+            || self.uplink.is_tight(neighbours);
         is_much && self.prolong(now)
     }
 
@@ -88,9 +90,9 @@ impl Load {
 
     /// Makes the load last for a while from now. Returns whether it begins.
     fn prolong(&mut self, now: Instant) -> bool {
-        let begins = self.until.replace(now + RELIEF).is_none();
+        let begins = self.until.replace(now + LOAD_COOLDOWN).is_none();
         if begins {
-            (self.shift_at, self.wait) = (Some(now + SEEN_BY_ALL), SOONEST);
+            (self.shift_at, self.wait) = (Some(now + SEEN_BY_ALL), MIN_ROUND_WAIT);
         }
         begins
     }
@@ -116,13 +118,13 @@ impl Load {
     /// Whether to ask for a round now. The node asks often while too much is queued.
     fn is_shift_due(&mut self, now: Instant, is_behind: bool) -> bool {
         if is_behind {
-            self.wait = SOONEST;
-            self.shift_at = self.shift_at.map(|at| at.min(now + SOONEST));
+            self.wait = MIN_ROUND_WAIT;
+            self.shift_at = self.shift_at.map(|at| at.min(now + MIN_ROUND_WAIT));
         }
         let due = self.shift_at.is_some_and(|at| at <= now);
         if due {
             self.shift_at = Some(now + self.wait);
-            self.wait = (self.wait * 2).min(LATEST);
+            self.wait = (self.wait * 2).min(MAX_ROUND_WAIT);
         }
         due
     }
@@ -149,7 +151,7 @@ impl<P: Peer> Broadcast<P> {
         Some(if self.is_behind() { room.saturating_sub(1).max(1) } else { room })
     }
 
-    /// Asks for a round if a node under load has more children than it wants.
+    /// Asks the root for a new round if this node is overloaded, so that children can choose other parents.
     pub(super) fn shift_children(&mut self, cx: &mut Cx<'_, P>) {
         let Some(room) = self.room(cx.now) else { return };
         let children = self.links.iter().filter(|(_, link)| link.child).count();
@@ -217,8 +219,8 @@ mod tests {
             (0..1000).filter(|at| load.count(start + Duration::from_millis(*at), false, false, 0)).collect::<Vec<_>>();
         assert_eq!(begins, [200]);
         let last = start + Duration::from_millis(999);
-        assert_eq!(load.room(start + RELIEF, true), Some(3));
-        assert_eq!(load.room(last + RELIEF, true), None);
+        assert_eq!(load.room(start + LOAD_COOLDOWN, true), Some(3));
+        assert_eq!(load.room(last + LOAD_COOLDOWN, true), None);
         assert_eq!(load.poll_timeout(), None);
     }
 
@@ -268,7 +270,7 @@ mod tests {
         assert!(most_children(&mut lab) <= 1 + COPIES, "{}", most_children(&mut lab));
         let has_way = |lab: &mut Lab, at| lab.parts(at).0.tree.has_parent();
         assert_eq!((0..11).filter(|at| has_way(&mut lab, *at)).count(), 10, "all but the root have a parent");
-        lab.run(RELIEF + Duration::from_secs(1), || true);
+        lab.run(LOAD_COOLDOWN + Duration::from_secs(1), || true);
         assert_eq!(most_children(&mut lab), 10);
     }
 

@@ -204,7 +204,7 @@ impl Log {
         }
         let origin = self.origins.entry(of.id).or_insert_with(|| Origin::new(of.generation, now));
         if origin.generation < of.generation {
-            // Nobody can ask for the messages of its former life any more, so members may differ in them.
+            // Nobody can ask for the messages of its former generation any more, so members may differ in them.
             let life = Identity::new(of.id, origin.generation);
             let held = (origin.first_held..=u64::MAX).take(2 * origin.held);
             self.history.leave_out(held.map(|at| MessageId::new(life, at)));
@@ -256,8 +256,9 @@ impl Log {
         self.history.fingerprint(now, keeping.history * 4 / 5)
     }
 
-    /// Whether a member with this fingerprint seems to keep the same messages. A message in transit makes members count it
-    /// as old enough to compare, and later as too old, a little sooner or later. It may be in one fingerprint alone.
+    /// Whether a member with this fingerprint seems to keep the same messages. A message enters and leaves the
+    /// fingerprint by age, and members receive it at different times. Differences that messages near either age limit
+    /// explain are ignored.
     pub(super) fn agrees(&mut self, now: Instant, keeping: &Keeping, fingerprint: u32) -> bool {
         let difference = self.fingerprint(now, keeping) ^ fingerprint;
         let skew = timing::skew(keeping.settled_after);

@@ -180,7 +180,7 @@ pub(crate) struct Broadcast<P> {
     /// The member that last got a LINK drop because it is no neighbour, and when.
     last_rejected: Option<(Instant, MemberIndex)>,
     bulk: Bulk<P>,
-    /// Messages for the map, which travel under a reserved topic.
+    /// Messages for the key-value store, which travel under a reserved topic.
     internal: Vec<Message>,
     /// Received manifests whose payloads have to be fetched.
     manifests: Vec<Message>,
@@ -234,13 +234,13 @@ impl<P: Peer> Broadcast<P> {
         self.log.history.get(self.log.history.find(id)?)
     }
 
-    /// Takes the messages for the map that have arrived.
+    /// Takes the messages for the key-value store that have arrived.
     #[cfg(feature = "kv")]
     pub(crate) fn take_internal(&mut self) -> Vec<Message> {
         core::mem::take(&mut self.internal)
     }
 
-    /// Whether a message of this member for the map is arriving in parts.
+    /// Whether a message of this member for the key-value store is arriving in parts.
     #[cfg(feature = "kv")]
     pub(crate) fn is_arriving_in_parts(&self, cx: &Cx<'_, P>, origin: NodeId, topic: &[u8]) -> bool {
         self.bulk.is_arriving(cx, origin, topic)

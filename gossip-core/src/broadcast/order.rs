@@ -203,7 +203,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Hands a message to the application. Messages of reserved topics are for the map, if this node has one.
+    /// Hands a message to the application. Messages of reserved topics are for the key-value store, if this node has
+    /// one.
     pub(super) fn report(&mut self, cx: &mut Cx<'_, P>, message: Message) {
         if message.topic().first() != Some(&0) {
             cx.events.push(Event::Broadcast(message));

@@ -6,7 +6,7 @@ use crate::time::Instant;
 use crate::window::{WINDOW, Window};
 
 /// Maximum distance from a missing number to the highest one: seconds of messages at a rate that fills a link.
-const SPAN: u64 = 16 * WINDOW;
+const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
 
 /// Messages received from one generation of an origin.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Origin {
     pub(crate) fn new(generation: u64, now: Instant) -> Self {
         Self {
             generation,
-            window: Window::new(SPAN),
+            window: Window::new(MAX_SEQUENCE_GAP),
             heard: now,
             asked: None,
             first_held: u64::MAX,

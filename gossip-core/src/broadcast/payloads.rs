@@ -35,7 +35,7 @@ impl<P: Peer> Broadcast<P> {
             let bearer = self.bearer(head.id).filter(|_| origin.is_none());
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
             let born = self.log.history.find(head.id).and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
-            // Anti-entropy repairs the messages of the map.
+            // Anti-entropy repairs the messages of the key-value store.
             let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
             self.bulk.begin(cx, head, Circumstances { bearer, born, awaited }, near);
         }

@@ -11,8 +11,8 @@ use crate::stats::{BroadcastQueues, Fill};
 use crate::wire::broadcast::Class;
 
 /// Minimum and maximum time after which the application is asked to try again.
-const SOONEST: Duration = Duration::from_millis(10);
-const LATEST: Duration = Duration::from_secs(1);
+const MIN_RETRY_AFTER: Duration = Duration::from_millis(10);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl<P: Peer> Broadcast<P> {
     /// Returns how long the application should wait, if at all: as long as the oldest queued message has waited.
@@ -20,21 +20,21 @@ impl<P: Peer> Broadcast<P> {
         let config = &cx.config.broadcast;
         let max = config.max_unsent_bytes.min(config.history_bytes / 2);
         if self.intents.waiting() > MAX_INTENTS / 2 {
-            return Some(SOONEST);
+            return Some(MIN_RETRY_AFTER);
         }
         if self.links.len() == 0 {
             // Without neighbours each queued intent takes packets of its own.
             let packets = max / cx.config.transport.datagram_mtu;
-            return (self.intents.waiting() > packets).then_some(SOONEST);
+            return (self.intents.waiting() > packets).then_some(MIN_RETRY_AFTER);
         }
         let full = self.links.iter().map(|(_, link)| &link.outbox);
         let full = full.filter(|outbox| outbox.weight() > max || outbox.waiting(class) > MAX_WAITING / 2);
         let firsts = full.map(|outbox| Class::ALL.iter().filter_map(|class| outbox.first(*class)).min());
         let waited = firsts.map(|first| {
             let since = first.and_then(|place| self.log.history.since(place));
-            since.map_or(SOONEST, |since| cx.now.since(since))
+            since.map_or(MIN_RETRY_AFTER, |since| cx.now.since(since))
         });
-        waited.max().map(|waited| waited.clamp(SOONEST, LATEST))
+        waited.max().map(|waited| waited.clamp(MIN_RETRY_AFTER, MAX_RETRY_AFTER))
     }
 
     pub(crate) fn queues(&self, config: &Config) -> BroadcastQueues {

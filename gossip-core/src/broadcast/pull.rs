@@ -28,9 +28,9 @@ const MANY_PULLED: usize = 16;
 /// Maximum number of times that the time between two comparisons doubles while nothing new comes.
 const MAX_DOUBLINGS: u32 = 5;
 /// Number of messages of a full answer that may be lost before the next ones are asked for at once.
-const LOST: usize = 8;
+const TOLERATED_LOSSES: usize = 8;
 /// Number of origins that a digest has room for, at least.
-const TOLD: usize = 32;
+const MIN_DIGEST_ORIGINS: usize = 32;
 
 impl<P: Peer> Broadcast<P> {
     /// Handles messages with full ids: answers to a pull, and messages for random members.
@@ -144,9 +144,10 @@ impl<P: Peer> Broadcast<P> {
 
     /// Counts the messages of a full answer. There are probably more, so this node compares again when it has them.
     fn go_on(&mut self, cx: &mut Cx<'_, P>, from: &P) {
-        if let Some((_, left)) = self.pulling.as_mut().filter(|(asked, left)| asked == from && *left > LOST) {
+        if let Some((_, left)) = self.pulling.as_mut().filter(|(asked, left)| asked == from && *left > TOLERATED_LOSSES)
+        {
             *left -= 1;
-            if *left == LOST {
+            if *left == TOLERATED_LOSSES {
                 self.intents.push(cx.stats, Target::to(from.clone()), Intent::Digest { wants_answer: true });
             }
         }
@@ -156,7 +157,8 @@ impl<P: Peer> Broadcast<P> {
         let mut wanted = SmallVec::new();
         let mut total = 0;
         // The member has answered, so nothing that it was asked for is on its way.
-        let has_answered = self.pulling.as_ref().is_some_and(|(asked, left)| asked == from && *left == LOST);
+        let has_answered =
+            self.pulling.as_ref().is_some_and(|(asked, left)| asked == from && *left == TOLERATED_LOSSES);
         if !self.catch_up.allows(cx.now) {
             cx.stats.broadcast_catch_up_waits += 1;
             return;
@@ -197,7 +199,7 @@ impl<P: Peer> Broadcast<P> {
             }
             drop(holes);
             origin.asked = Some(now);
-            // A newcomer has time for the history, most of which is old news of the map.
+            // A newcomer has time for the history, most of which is old news of the key-value store.
             total += if first >= origin.from && first > origin.history { count } else { 0 };
             cx.stats.broadcast_pulls += count as u64;
             self.catch_up.spend(count * self.log.history.usual_bytes());
@@ -237,10 +239,10 @@ impl<P: Peer> Broadcast<P> {
         }
         let age = cx.now.since(*self.differed.get_or_insert(cx.now));
         let settled_after = timing::settled_after(cx);
-        // Some differences stay until the messages are forgotten: a restarted node lacks those of its earlier life. So
-        // members compare less and less often while nothing new comes (Trickle, RFC 6206). Only when all origins were told
-        // in vain, the time doubles.
-        let round = 1 + (self.log.origins() / TOLD) as u32;
+        // Some differences stay until the messages are forgotten: a restarted node lacks those of its earlier
+        // generation. So members compare less and less often while nothing new comes (Trickle, RFC 6206). Only when all
+        // origins were told in vain, the time doubles.
+        let round = 1 + (self.log.origins() / MIN_DIGEST_ORIGINS) as u32;
         let pace = settled_after * (1 << (self.vain / round).min(MAX_DOUBLINGS));
         if cx.now >= self.told_recent + pace / 4 {
             self.tell_recent(cx, from);
@@ -309,7 +311,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Whether a sender is this node. A former life of it is not: its messages are lost here, but not elsewhere.
+/// Whether a sender is this node. A former generation of it is not: its messages are lost here, but not elsewhere.
 fn is_own<P: Peer>(cx: &Cx<'_, P>, sender: Identity) -> bool {
     sender.id == cx.me.id && sender.generation >= cx.me.generation
 }

@@ -26,15 +26,15 @@ const TRIES: u8 = 6;
 /// Maximum number of times that a neighbour can graft a message. Copies may be lost, but requests must come to an end.
 pub(super) const GRAFTS: u8 = 5;
 /// Time for which acknowledgements are collected.
-const COLLECT: Duration = Duration::from_millis(4);
+const ACK_DELAY: Duration = Duration::from_millis(4);
 /// Minimum number of neighbours that an urgent message is pushed to.
-const URGENT: usize = 3;
+const URGENT_FANOUT: usize = 3;
 
 impl<P: Peer> Broadcast<P> {
     /// Pushes a new message to the neighbours that should get it at once.
     pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, place: MessagePlace, have: Slots) {
-        let (begins_here, is_late) = (have == Slots::default(), self.flights.window.is_late());
-        self.tree.dirty |= self.tree.load.count(cx.now, begins_here, is_late, self.links.len());
+        let (begins_here, is_congested) = (have == Slots::default(), self.flights.window.is_congested());
+        self.tree.dirty |= self.tree.load.count(cx.now, begins_here, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
         // A manifest is one short message, however many parts follow it. So only the uplink shows their load.
         if self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now) {
@@ -68,7 +68,7 @@ impl<P: Peer> Broadcast<P> {
         others.extend(self.links.iter().map(|(slot, link)| (link.way.shortest, slot)));
         others.retain(|(_, slot)| !branches.contains(*slot));
         others.sort_unstable();
-        others.iter().take(URGENT.saturating_sub(branches.len())).map(|(_, slot)| *slot).collect()
+        others.iter().take(URGENT_FANOUT.saturating_sub(branches.len())).map(|(_, slot)| *slot).collect()
     }
 
     /// Pushes a message to a neighbour, which has to acknowledge it.
@@ -199,7 +199,7 @@ impl<P: Peer> Broadcast<P> {
         if !self.flights.is_busy(cx.now) {
             self.note(cx, slot, tag, id);
         } else if self.keep_note(cx, slot, tag, id) {
-            self.flights.collect(slot, cx.now + COLLECT);
+            self.flights.collect(slot, cx.now + ACK_DELAY);
         }
     }
 
@@ -239,7 +239,7 @@ impl<P: Peer> Broadcast<P> {
                 let (place, copies) = order(place, slot, &flight.tries);
                 self.tree.load.uplink.sample(place, copies, link.way.lateness(took));
             }
-            let measured = self.flights.land(cx.now, place, slot, (link.way.shortest, cx.uplink.jitter * 2));
+            let measured = self.flights.handle_ack(cx.now, place, slot, (link.way.shortest, cx.uplink.jitter * 2));
             if let Some(Measured { late, queued, .. }) = measured.filter(|_| once) {
                 cx.uplink.backlog.measure(cx.now, queued, late);
             }
@@ -319,7 +319,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Whether a late message may be sent again at once. Under load it is more likely late than lost.
     fn may_repeat(&mut self) -> bool {
-        !self.tree.load.is_high() && !self.flights.window.is_late() && self.flights.repeats.spend()
+        !self.tree.load.is_high() && !self.flights.window.is_congested() && self.flights.repeats.spend()
     }
 }
 

@@ -23,9 +23,9 @@ const MAX_SURVEYS: usize = 64;
 const MAX_ASKED: usize = 4096;
 /// Maximum number of members that a survey asks at once, and the time until it asks the next ones.
 const AT_ONCE: usize = 64;
-const BETWEEN: Duration = Duration::from_millis(5);
-/// Number of times members are asked about a message that was sent to random members and is not acknowledged.
-const ORPHAN_ASKED: u8 = 3;
+const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
+/// Receipt requests for a message that was sent without a neighbour, before it is reported as unacknowledged.
+const MAX_RECEIPT_REQUESTS: u8 = 3;
 
 /// Spread of a message that this node keeps, from [`super::Broadcasts::delivery`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,7 +146,7 @@ impl<P: Peer> Broadcast<P> {
             }
             if self.flights.get_mut(place).is_some_and(|flight| flight.is_queued()) {
                 self.receipts.watched.push(Reverse((cx.now + cx.table.typical_patience(), place, asked)));
-            } else if linked || asked >= ORPHAN_ASKED {
+            } else if linked || asked >= MAX_RECEIPT_REQUESTS {
                 self.tell_unacknowledged(cx, id, place);
             } else {
                 orphans.push(place);
@@ -252,7 +252,7 @@ impl Running {
         for asked in self.asked.iter_mut().filter(|asked| !asked.has) {
             if asked.due <= cx.now {
                 if now.len() == AT_ONCE {
-                    self.next = cx.now + BETWEEN;
+                    self.next = cx.now + REQUEST_INTERVAL;
                     break;
                 }
                 now.push(asked.row);

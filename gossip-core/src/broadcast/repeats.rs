@@ -15,7 +15,7 @@ const BUDGET: u16 = 256;
 /// Maximum number of repeats that are remembered, to learn from needless ones.
 const MAX_REMEMBERED: usize = 64;
 /// Each acknowledged message takes this part off the extra wait.
-const FORGIVEN: u32 = 32;
+const WAIT_DECAY: u32 = 32;
 
 /// The last two attempts to bring a message to a neighbour.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Repeats {
     /// Adds one repeat to the budget, for an acknowledged message.
     pub(super) fn earn(&mut self) {
         self.budget = (self.budget + 1).min(BUDGET);
-        self.lateness -= self.lateness / FORGIVEN;
+        self.lateness -= self.lateness / WAIT_DECAY;
         self.is_measured = true;
     }
 

@@ -13,10 +13,10 @@ use crate::protocol::Cx;
 use crate::time::Instant;
 
 /// Time between two questions. With their answers they take about 3 bytes a second.
-const EVERY: Duration = Duration::from_secs(10);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Number of answers that count, and the time after which they do not any more.
-const COUNTED: usize = 32;
-const LIFE: Duration = Duration::from_secs(300);
+const MAX_SAMPLES: usize = 32;
+const SAMPLE_LIFETIME: Duration = Duration::from_secs(300);
 
 /// The last answers.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ pub(super) struct Samples {
 
 impl Samples {
     pub(super) fn coverage(&self, now: Instant, members: usize) -> Option<Coverage> {
-        let recent = self.answers.iter().filter(|(at, _)| now < *at + LIFE);
+        let recent = self.answers.iter().filter(|(at, _)| now < *at + SAMPLE_LIFETIME);
         let (have, asked) = recent.fold((0, 0), |(have, asked), (_, has)| (have + usize::from(*has), asked + 1));
         (asked > 0).then_some(Coverage { have, asked, members })
     }
@@ -38,7 +38,7 @@ impl Samples {
         if token == self.token && self.asked.is_some() {
             // Each question has one answer.
             self.token = self.token.wrapping_add(1);
-            if self.answers.len() == COUNTED {
+            if self.answers.len() == MAX_SAMPLES {
                 self.answers.pop_front();
             }
             self.answers.push_back((now, has));
@@ -50,7 +50,7 @@ impl<P: Peer> Broadcast<P> {
     /// Asks a member, if it is time for that. The question is about the oldest recent message, which all members had time to
     /// get.
     pub(super) fn sample(&mut self, cx: &mut Cx<'_, P>) {
-        if self.samples.asked.is_some_and(|asked| cx.now < asked + EVERY) {
+        if self.samples.asked.is_some_and(|asked| cx.now < asked + SAMPLE_INTERVAL) {
             return;
         }
         let Some(flight) = self.flights.oldest() else { return };
@@ -76,7 +76,7 @@ mod tests {
         let start = Instant::ZERO;
         samples.handle(start, 0, true);
         assert_eq!(samples.coverage(start, 9), None, "nobody was asked");
-        for number in 0..COUNTED as u16 + 8 {
+        for number in 0..MAX_SAMPLES as u16 + 8 {
             samples.asked = Some(start);
             samples.handle(start, samples.token.wrapping_sub(1), false);
             // The first eight lack the message.
@@ -86,7 +86,7 @@ mod tests {
                 assert_eq!(samples.coverage(start, 9), Some(Coverage { have: 8, asked: 16, members: 9 }));
             }
         }
-        assert_eq!(samples.coverage(start, 9), Some(Coverage { have: COUNTED, asked: COUNTED, members: 9 }));
-        assert_eq!(samples.coverage(start + LIFE, 9), None);
+        assert_eq!(samples.coverage(start, 9), Some(Coverage { have: MAX_SAMPLES, asked: MAX_SAMPLES, members: 9 }));
+        assert_eq!(samples.coverage(start + SAMPLE_LIFETIME, 9), None);
     }
 }

@@ -9,16 +9,16 @@ use crate::protocol::Cx;
 /// Approximate number of typical round trips after which a message has reached all members.
 const REACH: u32 = 7;
 /// Minimum of [`reach`]. A shorter timer sends more packets, and saves no time that a user notices.
-const SHORTEST: Duration = Duration::from_millis(100);
+const MIN_REACH: Duration = Duration::from_millis(100);
 /// Maximum of [`reach`], however long the paths are.
-const LONGEST: Duration = Duration::from_secs(10);
+const MAX_REACH: Duration = Duration::from_secs(10);
 
 /// Minimum of [`recent`]. On most clusters the messages of this time are few enough to be listed by id.
-const RECENT: Duration = Duration::from_secs(4);
+const MIN_RECENT: Duration = Duration::from_secs(4);
 
 /// Returns how long a message may be in transit. A member that still lacks it then has missed it.
 pub(super) fn reach<P: Peer>(table: &Table<P>) -> Duration {
-    (table.typical_round_trip() * REACH).clamp(SHORTEST, LONGEST)
+    (table.typical_round_trip() * REACH).clamp(MIN_REACH, MAX_REACH)
 }
 
 /// Returns the age from which members compare whether they have a message: `broadcast.announce_after`, doubled until
@@ -45,5 +45,5 @@ pub(super) fn kept_for<P: Peer>(cx: &Cx<'_, P>) -> Duration {
 /// Returns the period whose messages are listed by id, for a new neighbour and when fingerprints differ. It is longer
 /// than any message is in transit.
 pub(super) fn recent<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    (settled_after(cx) * 4).max(RECENT)
+    (settled_after(cx) * 4).max(MIN_RECENT)
 }

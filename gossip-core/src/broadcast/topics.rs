@@ -20,7 +20,7 @@ use crate::wire::broadcast::{Class, Interests as Advert, TopicHash};
 use crate::wire::{Writer, tag};
 
 /// Time for which the id of a message waits for others to the same neighbour.
-const NAMES: Duration = Duration::from_millis(20);
+const ID_BATCH_DELAY: Duration = Duration::from_millis(20);
 
 /// Topics that are wanted by this node and around it.
 #[derive(Debug)]
@@ -210,7 +210,7 @@ impl<P: Peer> Broadcast<P> {
             if own {
                 self.flush(cx, slot);
             } else {
-                self.flights.collect(slot, cx.now + NAMES);
+                self.flights.collect(slot, cx.now + ID_BATCH_DELAY);
             }
         }
     }

@@ -32,18 +32,18 @@ use crate::wire::overlay::Advert;
 const ROUND: Duration = Duration::from_secs(10);
 /// Minimum time between rounds that somebody asks for. It doubles from one to the next. This and the following two
 /// times are multiples of the timeout of the slowest link, so that they follow the network.
-const HURRIED: u32 = 2;
+const MIN_ROUND_INTERVAL: u32 = 2;
 /// Time after which a node with neighbours claims to be the root if it hears of no lower one.
-const CLAIM: u32 = 4;
+const ROOT_CLAIM_DELAY: u32 = 4;
 /// Time for which neighbours may know of a newer round than the parent.
-const STALE: u32 = 16;
+const STALE_PARENT_TIMEOUT: u32 = 16;
 /// Maximum number of rounds that an advert can be ahead. No honest root begins more while others miss them all.
-const LEAP: u16 = 1 << 14;
+const MAX_ROUNDS_AHEAD: u16 = 1 << 14;
 /// Time after which a node without a path forgets what it knew of the root. Neither a forged round (compare the expiry
 /// in RFC 8966 §3.7.3) nor a root that has left the overlay may keep the node out of the tree for ever.
-const FORGET: Duration = Duration::from_secs(20);
+const ROOT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Cost of a hop besides its length, in units of the distance.
-const HOP: u32 = 4;
+const HOP_COST: u32 = 4;
 /// Number of members from which it pays to save hops. Two more copies of a message are then at most 2 % of all.
 pub(super) const MANY_MEMBERS: usize = 100;
 /// Unit of distances, in microseconds.
@@ -95,7 +95,7 @@ fn is_newer(a: u16, b: u16) -> bool {
 }
 
 fn is_ahead(a: u16, b: u16) -> bool {
-    a != b && a.wrapping_sub(b) <= LEAP
+    a != b && a.wrapping_sub(b) <= MAX_ROUNDS_AHEAD
 }
 
 /// Returns the length of a link. A link between zones counts twice, because its traffic is often paid for.
@@ -104,7 +104,7 @@ fn length<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
     // save, and each change of a parent delays messages.
     let jitter = if table.live().len() >= MANY_MEMBERS { table.variation() } else { Duration::ZERO };
     let round_trip = link.way.shortest + jitter * 4;
-    let way = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP);
+    let way = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP_COST);
     if table.is_abroad(link.row) { way * 2 } else { way }
 }
 
@@ -165,8 +165,8 @@ impl Tree {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let stale = self.stale_since.map(|since| since + self.patience * STALE);
-        let lost = self.lost_since.map(|since| since + FORGET);
+        let stale = self.stale_since.map(|since| since + self.patience * STALE_PARENT_TIMEOUT);
+        let lost = self.lost_since.map(|since| since + ROOT_TIMEOUT);
         let round = match self.route {
             Some(route) if route.parent.is_some() || route.distance.is_none() => None,
             // Only the root has a distance and no parent.
@@ -226,7 +226,7 @@ impl Tree {
         // A parent that has not heard of the newest round may be cut off from the root.
         let behind = current.zip(newest).is_some_and(|((_, slot), newest)| is_newer(newest, round(slot)));
         self.stale_since = behind.then(|| since.unwrap_or(now));
-        let stale = self.stale_since.take_if(|since| now >= *since + self.patience * STALE).is_some();
+        let stale = self.stale_since.take_if(|since| now >= *since + self.patience * STALE_PARENT_TIMEOUT).is_some();
         let (distance, slot) = match current {
             // A path must be shorter by a twentieth to be worth a change.
             Some((distance, slot)) if !stale && best >= distance - distance / 20 => (distance, slot),
@@ -251,7 +251,7 @@ impl Tree {
 
     /// Forgets a root to which there has been no path for too long.
     fn forget_lost(&mut self, now: Instant) {
-        if self.lost_since.is_some_and(|since| now >= since + FORGET) {
+        if self.lost_since.is_some_and(|since| now >= since + ROOT_TIMEOUT) {
             self.lost_since = None;
             self.route = None;
         }
@@ -320,7 +320,7 @@ impl<P: Peer> Broadcast<P> {
         if self.tree.hurry_at.is_some() {
             return;
         }
-        self.tree.hurries.sent(cx.now, self.tree.patience * HURRIED, true);
+        self.tree.hurries.sent(cx.now, self.tree.patience * MIN_ROUND_INTERVAL, true);
         self.tree.hurry = true;
         if self.tree.route.is_some_and(|route| route.parent.is_none() && route.distance.is_some()) {
             self.tree.next_round = cx.now;
@@ -335,7 +335,7 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         self.tree.patience = self.links.patience();
-        let claim_at = || cx.now + self.tree.patience * CLAIM;
+        let claim_at = || cx.now + self.tree.patience * ROOT_CLAIM_DELAY;
         self.tree.claim_at = (self.links.len() > 0).then(|| self.tree.claim_at.unwrap_or_else(claim_at));
         self.tree.dirty = false;
         self.tree.forget_lost(cx.now);
@@ -579,7 +579,7 @@ mod tests {
             let mut shortest = [u32::MAX; 24];
             shortest[lab.lowest()] = 0;
             for (a, b, way) in links.iter().cycle().take(links.len() * 24) {
-                let way = (way.as_micros() / 2 / UNIT) as u32 + HOP;
+                let way = (way.as_micros() / 2 / UNIT) as u32 + HOP_COST;
                 shortest[*a] = shortest[*a].min(shortest[*b].saturating_add(way));
                 shortest[*b] = shortest[*b].min(shortest[*a].saturating_add(way));
             }
@@ -653,7 +653,9 @@ mod tests {
 
     #[test]
     fn a_round_that_the_root_never_began_stops_nobody_for_long() {
-        for leap in [1, 1000, LEAP - 1, LEAP, LEAP + 1, (1 << 15) - 1, 1 << 15, u16::MAX] {
+        for leap in
+            [1, 1000, MAX_ROUNDS_AHEAD - 1, MAX_ROUNDS_AHEAD, MAX_ROUNDS_AHEAD + 1, (1 << 15) - 1, 1 << 15, u16::MAX]
+        {
             for victim in 0..10 {
                 let mut rng = Rng::new([7; 32]);
                 let mut lab = linked(&graph(&mut rng, 10), 10);
@@ -673,7 +675,7 @@ mod tests {
                     };
                     lab.hand_over(forger, victim, forged);
                 }
-                lab.run(2 * FORGET + SECOND, || true);
+                lab.run(2 * ROOT_TIMEOUT + SECOND, || true);
                 check_tree(&mut lab);
             }
         }

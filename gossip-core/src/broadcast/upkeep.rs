@@ -16,19 +16,19 @@ use crate::wire::overlay::LinkKind;
 /// Interval between looks at the links while nothing happens.
 const UPKEEP: Duration = Duration::from_secs(1);
 /// Interval between measurements until enough members are measured, and number of members measured at once.
-const MEASURE: Duration = Duration::from_millis(200);
+const MEASURE_INTERVAL: Duration = Duration::from_millis(200);
 const MEASURED_AT_ONCE: usize = 4;
 /// Interval between measurements after that, because members join and paths change.
-const REMEASURE: Duration = Duration::from_secs(10);
+const REMEASURE_INTERVAL: Duration = Duration::from_secs(10);
 /// Number of measured members from which the nearest one is good enough for the time being.
-const ENOUGH: usize = 8;
+const MIN_MEASURED: usize = 8;
 /// Time after which a node without a path to the root wants one more link, as a multiple of the timeout of its slowest
 /// link. All its neighbours may have lost the path too.
 pub(super) const LOST: u32 = 2;
 /// Time after the loss of a link in which two members are asked for each missing one, because they may be gone as well.
-const HASTE: Duration = Duration::from_secs(2);
+const FAST_REPAIR_TIME: Duration = Duration::from_secs(2);
 /// Time after which a silent link is checked.
-const SILENCE: Duration = Duration::from_secs(25);
+const IDLE_CHECK_DELAY: Duration = Duration::from_secs(25);
 
 impl<P: Peer> Broadcast<P> {
     pub(super) fn look_after_links(&mut self, cx: &mut Cx<'_, P>) {
@@ -43,10 +43,10 @@ impl<P: Peer> Broadcast<P> {
         let measuring = self.measure(cx, others);
         let seeking = self.seek(cx, others);
         let wait = match (measuring, seeking) {
-            (true, _) => MEASURE * self.overlay.restraint(),
+            (true, _) => MEASURE_INTERVAL * self.overlay.restraint(),
             (false, true) => {
                 let wait = cx.table.typical_patience() * self.overlay.restraint() * self.overlay.reluctance();
-                wait.min(REMEASURE)
+                wait.min(REMEASURE_INTERVAL)
             }
             (false, false) => UPKEEP,
         };
@@ -79,7 +79,8 @@ impl<P: Peer> Broadcast<P> {
             let there = cx.table.is_member(link.row, link.member) && cx.table.is_live_at(link.row, &link.addr);
             if !there {
                 self.remove_link(slot);
-            } else if cx.now.since(link.heard) > SILENCE || last_message.is_some_and(|at| link.is_in_doubt(cx.now, at))
+            } else if cx.now.since(link.heard) > IDLE_CHECK_DELAY
+                || last_message.is_some_and(|at| link.is_in_doubt(cx.now, at))
             {
                 self.check(cx, slot);
             }
@@ -94,7 +95,7 @@ impl<P: Peer> Broadcast<P> {
         if !measuring && cx.now < self.overlay.next_measure {
             return false;
         }
-        self.overlay.next_measure = cx.now + REMEASURE;
+        self.overlay.next_measure = cx.now + REMEASURE_INTERVAL;
         let count = if measuring { MEASURED_AT_ONCE } else { 1 };
         for row in cx.table.pick(cx.rng, count, |row| !self.is_engaged(row)) {
             if self.overlay.questions.len() < MAX_QUESTIONS {
@@ -122,7 +123,7 @@ impl<P: Peer> Broadcast<P> {
         let lost = self.tree.lost_since().is_some_and(|since| cx.now >= since + self.links.patience() * LOST);
         let random_goal =
             if self.links.len() == 0 { 2 } else { cx.config.broadcast.random_neighbours + usize::from(lost) };
-        let at_once = if self.overlay.lost_link.is_some_and(|at| cx.now < at + HASTE) { 2 } else { 1 };
+        let at_once = if self.overlay.lost_link.is_some_and(|at| cx.now < at + FAST_REPAIR_TIME) { 2 } else { 1 };
         let missing_random = random_goal.saturating_sub(random).min(free);
         for _ in asked_random..missing_random * at_once {
             for row in cx.table.pick(cx.rng, 1, |row| !self.is_engaged(row)) {
@@ -131,7 +132,7 @@ impl<P: Peer> Broadcast<P> {
         }
         let near_goal = cx.config.broadcast.near_neighbours;
         let missing_near = near_goal.saturating_sub(near).min(free);
-        if self.overlay.measured >= ENOUGH.min(others) || missing_near == free {
+        if self.overlay.measured >= MIN_MEASURED.min(others) || missing_near == free {
             for _ in asked_near..missing_near * at_once {
                 if let Some(row) = self.nearest(cx.now, |_| true) {
                     self.ask_member(cx, row, Some(Choice::Near));
@@ -169,7 +170,7 @@ impl<P: Peer> Broadcast<P> {
     /// Asks for a near link that is shorter than the longest near one.
     fn exchange(&mut self, cx: &mut Cx<'_, P>) {
         let Some((_, length)) = self.longest(Choice::Near, Slots::default()) else { return };
-        let shorter = |one: &&Candidate| one.rtt + MARGIN < length * 4 / 5;
+        let shorter = |one: &&Candidate| one.rtt + MIN_RTT_GAIN < length * 4 / 5;
         if let Some(row) = self.nearest(cx.now, shorter) {
             self.ask_member(cx, row, Some(Choice::Near));
         }
@@ -190,4 +191,4 @@ impl<P: Peer> Broadcast<P> {
 }
 
 /// Minimum gain in the round trip that is worth an exchange.
-const MARGIN: Duration = Duration::from_millis(1);
+const MIN_RTT_GAIN: Duration = Duration::from_millis(1);

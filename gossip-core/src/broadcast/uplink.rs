@@ -7,9 +7,9 @@ use core::time::Duration;
 use crate::time::Instant;
 
 /// Number of samples that an estimate averages over. Jitter of tens of milliseconds cancels out.
-const MEMORY: i64 = 256;
+const AVERAGED_SAMPLES: i64 = 256;
 /// Period over which messages are counted.
-const SPAN: Duration = Duration::from_secs(1);
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Estimate of the uplink.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,21 +29,21 @@ impl Uplink {
         let from_middle = 2 * place as i64 + 1 - copies as i64;
         // A message that waited for something else says little, and must not outweigh all others.
         let late = late.clamp(-1_000_000, 1_000_000);
-        self.late += late * from_middle - self.late / MEMORY;
-        self.places += from_middle * from_middle - self.places / MEMORY;
+        self.late += late * from_middle - self.late / AVERAGED_SAMPLES;
+        self.places += from_middle * from_middle - self.places / AVERAGED_SAMPLES;
     }
 
     /// Returns how long one copy takes.
     pub(super) fn copy(&self) -> Duration {
         // The estimate stays low until there are enough samples.
-        let places = self.places.max(MEMORY);
+        let places = self.places.max(AVERAGED_SAMPLES);
         Duration::from_micros((2 * self.late / places).max(0).unsigned_abs())
     }
 
     /// Counts a message that is passed on.
     pub(super) fn count(&mut self, now: Instant) {
-        if now >= self.since + SPAN {
-            self.before = if now < self.since + SPAN * 2 { self.count } else { 0 };
+        if now >= self.since + COUNT_INTERVAL {
+            self.before = if now < self.since + COUNT_INTERVAL * 2 { self.count } else { 0 };
             (self.since, self.count) = (now, 0);
         }
         self.count += 1;
@@ -52,7 +52,7 @@ impl Uplink {
     /// Whether the uplink would be busy for more than half of the time if it sent `copies` of each message.
     pub(super) fn is_tight(&self, copies: usize) -> bool {
         let messages = self.count.max(self.before);
-        self.copy() * messages * copies as u32 > SPAN / 2
+        self.copy() * messages * copies as u32 > COUNT_INTERVAL / 2
     }
 }
 

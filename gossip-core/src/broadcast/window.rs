@@ -9,15 +9,15 @@ use super::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::time::Instant;
 
 /// Delay of acknowledgements, compared to an idle path, that the window aims at.
-const TARGET: Duration = Duration::from_millis(25);
+const TARGET_DELAY: Duration = Duration::from_millis(25);
 /// Initial, minimum and maximum size in bytes of messages.
-const FIRST: u32 = 128 << 10;
-const LEAST: u32 = 32 << 10;
-const MOST: u32 = 16 << 20;
+const INITIAL_WINDOW: u32 = 128 << 10;
+const MIN_WINDOW: u32 = 32 << 10;
+const MAX_WINDOW: u32 = 16 << 20;
 /// Interval between adjustments of the size.
-const SPAN: Duration = Duration::from_millis(25);
+const ADJUST_INTERVAL: Duration = Duration::from_millis(25);
 /// Interval in which the shortest round trip is measured. It counts until the end of the next interval.
-const BASE: Duration = Duration::from_secs(10);
+const BASE_RTT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Measurements of the path to a neighbour.
 #[derive(Clone, Copy, Debug)]
@@ -56,13 +56,13 @@ pub(super) struct Window {
     was_full: bool,
     base_since: Instant,
     /// Whether the last span was late.
-    is_late: bool,
+    is_congested: bool,
 }
 
 impl Window {
     pub(super) fn new() -> Self {
         Self {
-            limit: FIRST,
+            limit: INITIAL_WINDOW,
             on_way: 0,
             ways: [UNKNOWN; MAX_LINKS],
             waiting: Slots::default(),
@@ -71,13 +71,13 @@ impl Window {
             most: 0,
             was_full: false,
             base_since: Instant::ZERO,
-            is_late: false,
+            is_congested: false,
         }
     }
 
-    /// Whether neighbours are sent more than the uplink carries.
-    pub(super) fn is_late(&self) -> bool {
-        self.is_late
+    /// Whether the queueing delay exceeded the target in the last interval.
+    pub(super) fn is_congested(&self) -> bool {
+        self.is_congested
     }
 
     /// Whether another message may go to a neighbour. If not, the neighbour is noted as waiting.
@@ -136,7 +136,7 @@ impl Window {
         self.left(slot, bytes);
         let (_, at, queued) = self.ways[usize::from(slot)].timed.take_if(|(timed, ..)| *timed == place)?;
         let took = now.since(at);
-        if now > self.base_since + BASE {
+        if now > self.base_since + BASE_RTT_INTERVAL {
             self.ways.iter_mut().for_each(|way| way.base = [Duration::MAX, way.base[0]]);
             self.base_since = now;
         }
@@ -149,21 +149,21 @@ impl Window {
         let late = took - base[0].min(base[1]);
         let queue = late.saturating_sub(usual);
         self.late = Some(self.late.map_or(queue, |before| before.min(queue)));
-        if now >= self.span + SPAN {
+        if now >= self.span + ADJUST_INTERVAL {
             self.adjust(now);
         }
         Some(Measured { took, late, queued })
     }
 
     fn adjust(&mut self, now: Instant) {
-        let late = self.late.take().unwrap_or_default().min(TARGET * 2);
-        let (target, late) = (TARGET.as_micros() as u64, late.as_micros() as u64);
-        self.is_late = late > target && self.most > LEAST;
+        let late = self.late.take().unwrap_or_default().min(TARGET_DELAY * 2);
+        let (target, late) = (TARGET_DELAY.as_micros() as u64, late.as_micros() as u64);
+        self.is_congested = late > target && self.most > MIN_WINDOW;
         if late > target {
-            self.limit = ((u64::from(self.limit.min(self.most)) * target / late) as u32).max(LEAST);
+            self.limit = ((u64::from(self.limit.min(self.most)) * target / late) as u32).max(MIN_WINDOW);
         } else if self.was_full {
             let more = u64::from(self.limit) * (target - late) / target;
-            self.limit = self.limit.saturating_add(more as u32).min(MOST);
+            self.limit = self.limit.saturating_add(more as u32).min(MAX_WINDOW);
         }
         (self.span, self.most, self.was_full) = (now, self.on_way, false);
     }
@@ -217,7 +217,7 @@ mod tests {
     fn a_neighbour_that_answers_late_alone_does_not_make_the_window_smaller() {
         let mut window = Window::new();
         settle(&mut window, 12_500, &[IDLE, IDLE, IDLE * 8]);
-        assert!(window.limit >= FIRST, "{}", window.limit);
+        assert!(window.limit >= INITIAL_WINDOW, "{}", window.limit);
     }
 
     #[test]
@@ -227,14 +227,14 @@ mod tests {
             let mut window = Window::new();
             for place in 1..100 {
                 let sent = Instant::from_micros(place * 50_000);
-                window.wrote(0, LEAST);
+                window.wrote(0, MIN_WINDOW);
                 window.time(sent, place, 0, 0);
                 let took = if place == 1 { IDLE } else { IDLE + late };
-                window.acknowledged(sent + took, place, 0, LEAST, (IDLE, usual));
+                window.acknowledged(sent + took, place, 0, MIN_WINDOW, (IDLE, usual));
             }
             window.limit
         });
-        assert_eq!(limits, [LEAST, FIRST]);
+        assert_eq!(limits, [MIN_WINDOW, INITIAL_WINDOW]);
     }
 
     #[test]

@@ -15,7 +15,7 @@ pub enum Safeguard {
     Abstention,
     /// Before a member believes another's verdict, it asks the subject itself.
     Asking,
-    /// A version that was seen but is no longer in the map counts as deleted.
+    /// A version that was seen but is no longer in the key-value store counts as deleted.
     #[cfg(any(feature = "kv", feature = "ablation"))]
     Covering,
     /// A deletion is forgotten when its time is over *and* all members have seen it.

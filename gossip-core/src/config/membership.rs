@@ -34,8 +34,8 @@ pub struct MembershipConfig {
     /// count as that, or members would miss each other for too long.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub sync_interval: Duration,
-    /// Interval at which the node contacts one member that is held down, and, if no other member is live, one contact
-    /// given at join. It is never shorter than the time an answer takes. Default 4 s.
+    /// Interval at which the node contacts one member that is declared down, and, if no other member is live, one
+    /// contact given at join. It is never shorter than the time an answer takes. Default 4 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub reconnect_interval: Duration,
     /// Interval at which a join request is repeated to each contact. It doubles twice if none answers. Default 300 ms.
@@ -49,7 +49,7 @@ pub struct MembershipConfig {
     /// to say goodbye. Default 3 s.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub leave_timeout: Duration,
-    /// How long members that are down or gone stay in the table, so that old news cannot revive them. Default 24 h.
+    /// How long members that are down or gone stay in the table, so that old updates cannot revive them. Default 24 h.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub forget_after: Duration,
     /// Maximum number of members in the table, including this node and those that are down or have left: 2 to

@@ -43,7 +43,7 @@ pub struct Config {
     pub cluster: String,
     /// Maximum sending rate in bytes per second over both lanes, averaged over a second; `0` means no limit. Probes,
     /// their answers and suspicions go first, and go alone while less than half a second's worth is left. They are
-    /// followed by news of members, table digests, and then the other protocols. Full queues drop the least urgent
+    /// followed by membership updates, table digests, and then the other protocols. Full queues drop the least urgent
     /// packets first. [`crate::Stats::pauses`] and [`crate::Stats::dropped_intents`] count both.
     pub max_bytes_per_second: u64,
     /// Maximum number of events queued for [`crate::Node::poll_event`], at least 16. Each change of a member counts as
@@ -72,7 +72,7 @@ pub struct Config {
 pub struct TransportConfig {
     /// Maximum length of a datagram in bytes: 508 to 65 507, default 1 200, which every IPv6 path carries (RFC 8200 §5,
     /// and QUIC's choice in RFC 9000 §14). Every member must be able to receive the datagrams of all others. Values of
-    /// the map that do not fit are sent in parts.
+    /// the key-value store that do not fit are sent in parts.
     pub datagram_mtu: usize,
     /// Maximum length of a frame on the stream lane in bytes: 4 096 to 1 048 576, usually [`TransportConfig::FRAME`].
     /// `None`, the default, means that there is no stream lane; files have 0 for it. Set it only if both lanes are

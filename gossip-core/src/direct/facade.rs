@@ -4,7 +4,7 @@ use super::message::DirectId;
 use super::outbox::Outbox;
 use crate::peer::Peer;
 
-/// The direct messages under way, from [`crate::Node::directs`]. Cheap to create.
+/// The direct messages in flight, from [`crate::Node::directs`]. Cheap to create.
 #[derive(Clone, Copy, Debug)]
 pub struct Directs<'a, P: Peer> {
     outbox: &'a Outbox<P>,
@@ -16,12 +16,12 @@ impl<'a, P: Peer> Directs<'a, P> {
         Self { outbox, max_len }
     }
 
-    /// Number of messages under way.
+    /// Number of messages in flight.
     pub fn pending(&self) -> usize {
         self.outbox.len()
     }
 
-    /// Whether this message is under way. If so, its [`crate::Event::Sent`] is still to come.
+    /// Whether this message is in flight. If so, its [`crate::Event::Sent`] is still to come.
     pub fn is_pending(&self, id: DirectId) -> bool {
         self.outbox.contains(id)
     }

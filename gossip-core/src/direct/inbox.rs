@@ -21,7 +21,7 @@ pub(super) struct Inbox {
     forgotten: NodeId,
 }
 
-/// The messages that arrived from one life of a sender.
+/// The messages that arrived from one generation of a sender.
 #[derive(Debug)]
 struct Sender {
     generation: u64,
@@ -40,7 +40,8 @@ impl Inbox {
         }
     }
 
-    /// Returns whether the message was accepted, now or before; `None` if it comes from a former life of the sender.
+    /// Returns whether the message was accepted, now or before; `None` if it comes from a former generation of the
+    /// sender.
     pub(super) fn handle<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, message: Message<'_>) -> Option<bool> {
         let Some(sender) = self.sender(cx, from) else {
             cx.stats.direct_refused += 1;
@@ -54,7 +55,7 @@ impl Inbox {
             *sender = Sender::new(from.generation, cx.now);
         }
         sender.heard = cx.now;
-        // A number below the window is not under way any more, because senders keep fewer messages open than it spans.
+        // A number below the window is not in flight any more, because senders keep fewer messages open than it spans.
         if sender.window.contains(message.sequence) {
             cx.stats.direct_duplicates += 1;
             return Some(true);

@@ -25,7 +25,7 @@ impl Direct {
     }
 }
 
-/// Id of a direct message, unique within one life of its sender.
+/// Id of a direct message, unique within one generation of its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DirectId {
     /// The receiver.
@@ -43,7 +43,7 @@ pub enum Undelivered {
     Down,
     /// The receiver left.
     Left,
-    /// The receiver or this node has a new generation. The message was for, or from, the life before.
+    /// The receiver or this node has a new generation. The message was for, or from, the generation before.
     Restarted,
     /// The receiver did not answer within `direct.timeout`.
     NoAnswer,

@@ -1,5 +1,5 @@
 //! Direct messages to one member, repeated until they are acknowledged or given up. The receiver recognises repetitions
-//! by their number within one life of the sender, as in RFC 9293 §3.4, but messages have no order.
+//! by their number within one generation of the sender, as in RFC 9293 §3.4, but messages have no order.
 
 mod facade;
 mod inbox;

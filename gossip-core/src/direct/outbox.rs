@@ -1,4 +1,4 @@
-//! Messages under way. Each is repeated at growing intervals until it is answered or overdue, or its receiver is gone.
+//! Messages in flight. Each is repeated at growing intervals until it is answered or overdue, or its receiver is gone.
 
 use core::time::Duration;
 
@@ -23,14 +23,14 @@ use crate::wire::{Item as _, Writer, tag};
 pub(super) struct Outbox<P> {
     intents: Intents<P, Intent>,
     receivers: BTreeMap<NodeId, Receiver>,
-    /// Number of messages under way.
+    /// Number of messages in flight.
     len: usize,
     /// Highest number given to any message.
     last: u64,
     timer: Option<Instant>,
 }
 
-/// The messages from one life of this node to one life of a member.
+/// The messages from one generation of this node to one generation of a member.
 #[derive(Debug)]
 struct Receiver {
     to: Identity,
@@ -252,7 +252,7 @@ impl Receiver {
         Self { to, from: cx.me.generation, first: last + 1, messages: VecDeque::new(), used: cx.now }
     }
 
-    /// Returns the entry of a message under way.
+    /// Returns the entry of a message in flight.
     fn slot(&mut self, sequence: u64) -> Option<&mut Option<Pending>> {
         let at = usize::try_from(sequence.checked_sub(self.first)?).ok()?;
         self.messages.get_mut(at).filter(|slot| slot.is_some())

@@ -25,7 +25,7 @@ pub(crate) fn first_writes(config: &Config) -> usize {
     config.kv.max_writers.saturating_add(config.membership.max_members)
 }
 
-/// The causal context of the map.
+/// The causal context of the store.
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     dots: gossip_crdt::Context<Identity>,

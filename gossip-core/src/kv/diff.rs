@@ -175,7 +175,7 @@ fn versions(heads: &[Dot<Identity>]) -> Vec<Version> {
 }
 
 impl<P: Peer> KvMut<'_, P> {
-    /// Compares the map with that of another live member, for `within` at most. [`Event::Compared`] reports the keys
+    /// Compares the store with that of another live member, for `within` at most. [`Event::Compared`] reports the keys
     /// that differed and the traffic that it took to find them. Both members also exchange what the other one lacks, as
     /// in the comparisons that the node makes by itself. Deleted keys are not compared: they differ only if the other
     /// member still has them.

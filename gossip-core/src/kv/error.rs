@@ -1,11 +1,11 @@
-//! Errors of the map.
+//! Errors of the key-value store.
 
 use core::fmt;
 
 use super::Version;
 use crate::wire::kv::MAX_KEY;
 
-/// The reason why the map refused a command. Nothing has changed.
+/// The reason why the store refused a command. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KvError {
@@ -22,7 +22,7 @@ pub enum KvError {
     NotOwner,
     /// The key is not there on this node.
     NotFound,
-    /// The map holds `kv.max_entries` keys, deleted ones included.
+    /// The store holds `kv.max_entries` keys, deleted ones included.
     Full {
         /// The limit.
         max: usize,
@@ -58,7 +58,7 @@ pub enum KvError {
     },
     /// No other live member has this id.
     NoSuchMember,
-    /// A comparison that was requested before is still under way. There is one at a time.
+    /// A comparison that was requested before is still in flight. There is one at a time.
     Comparing,
     /// `kv.enabled` is off.
     Disabled,
@@ -74,9 +74,12 @@ impl fmt::Display for KvError {
             Self::ReservedKey => f.write_str("a shared key may not start with `@`"),
             Self::NotOwner => f.write_str("only its owner may write that key"),
             Self::NotFound => f.write_str("no such key"),
-            Self::Full { max } => write!(f, "the map is full: at most {max} keys, deleted ones included"),
+            Self::Full { max } => write!(f, "the key-value store is full: at most {max} keys, deleted ones included"),
             Self::TooManyWriters { max } => {
-                write!(f, "the map knows of {max} writers, the most there may be: raise kv.max_writers on every member")
+                write!(
+                    f,
+                    "the key-value store knows of {max} writers, the most there may be: raise kv.max_writers on every member"
+                )
             }
             Self::Exhausted => {
                 f.write_str("no version is left for this write: somebody claimed the last one there can be")
@@ -89,11 +92,11 @@ impl fmt::Display for KvError {
             Self::TooDeep => write!(f, "maps may stand in maps at most {} deep", gossip_crdt::MAX_DEPTH),
             Self::NoSuchWrite => f.write_str("this node has seen no such write"),
             Self::TooFewMembers { others } => {
-                write!(f, "only {others} other members are alive, fewer than are to acknowledge the write")
+                write!(f, "only {others} other members are alive: too few to acknowledge the write")
             }
             Self::TooManyAwaited { max } => write!(f, "{max} writes wait for acknowledgements, the most there may be"),
             Self::NoSuchMember => f.write_str("no other live member has this id"),
-            Self::Comparing => f.write_str("a comparison with a member is under way, and there is one at a time"),
+            Self::Comparing => f.write_str("a comparison with a member is running, and there is one at a time"),
             Self::Disabled => f.write_str("the key-value map is turned off"),
             Self::Leaving => f.write_str("this node is leaving the cluster"),
         }

@@ -1,4 +1,4 @@
-//! Read access to the map.
+//! Read access to the key-value store.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -19,7 +19,7 @@ use crate::identity::Identity;
 use crate::peer::Peer;
 use crate::time::Instant;
 
-/// An entry of the map: a key whose value was set.
+/// An entry of the store: a key whose value was set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
     /// The scope of the key.
@@ -70,7 +70,7 @@ impl<'a> Holding<'a> {
         Entry::of(self.key, self.held)
     }
 
-    /// Returns the value of [`Self::entry`] as [`Bytes`]. A long value is shared with the map, not copied.
+    /// Returns the value of [`Self::entry`] as [`Bytes`]. A long value is shared with the store, not copied.
     pub fn value_bytes(&self) -> Option<Bytes> {
         self.held.bytes(matches!(self.scope(), Scope::Own(_)))
     }
@@ -100,7 +100,7 @@ impl<'a> Holding<'a> {
 /// version. Members only agree on the result if they register the same function.
 pub type Merge = fn(&[u8], &[&[u8]]) -> Vec<u8>;
 
-/// Read access to the map, from [`crate::Node::kv`]. Cheap to create.
+/// Read access to the store, from [`crate::Node::kv`]. Cheap to create.
 #[derive(Clone, Copy, Debug)]
 pub struct Kv<'a> {
     pub(super) store: &'a Store,
@@ -223,7 +223,7 @@ impl<'a> Kv<'a> {
         self.store.live()
     }
 
-    /// Whether the map holds nothing.
+    /// Whether the store holds nothing.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -20,9 +20,9 @@ use crate::wire::kv::{Fetch, Part};
 
 /// Number of parts that may be on their way at once: at first, at least and at most. With their headers the first ones
 /// are about as long as the first window of a TCP connection (RFC 6928).
-const FIRST: usize = 32;
-const LEAST: usize = 8;
-const MOST: usize = 256;
+const INITIAL_WINDOW: usize = 32;
+const MIN_WINDOW: usize = 8;
+const MAX_WINDOW: usize = 256;
 /// Number of requests in vain after which a member's keys are given up. The wait doubles up to `MAX_DOUBLINGS` times.
 const TRIES: u32 = 6;
 const MAX_DOUBLINGS: u32 = 4;
@@ -114,7 +114,7 @@ impl<P> Default for Fetching<P> {
             waiting: VecDeque::new(),
             open: Vec::new(),
             requests: 0,
-            window: FIRST,
+            window: INITIAL_WINDOW,
             is_slow: false,
             answers: RoundTrip::default(),
         }
@@ -128,7 +128,7 @@ impl<P> Fetching<P> {
         self.is_slow = took > patience;
         if self.is_slow {
             // There is a queue at the other member or on the way.
-            self.window = (self.window * 3 / 4).max(LEAST);
+            self.window = (self.window * 3 / 4).max(MIN_WINDOW);
         }
     }
 
@@ -204,7 +204,7 @@ impl<P: Peer> KvState<P> {
         let Some(at) = self.fetching.open.iter().position(is_named) else { return };
         let (sum, wait, disorder) = (of.sum, self.wait_for_parts(cx, from.addr), spread(cx, from.addr));
         if !self.fetching.is_slow {
-            self.fetching.window = (self.fetching.window + 1).min(MOST);
+            self.fetching.window = (self.fetching.window + 1).min(MAX_WINDOW);
         }
         let open = &mut self.fetching.open[at];
         if open.wanted != of {
@@ -318,7 +318,7 @@ impl<P: Peer> KvState<P> {
             let open = &mut self.fetching.open[at];
             open.tries += 1;
             if open.tries > 1 {
-                self.fetching.window = LEAST;
+                self.fetching.window = MIN_WINDOW;
             }
             if open.tries > TRIES {
                 let with = self.fetching.open.remove(at).wanted.with;

@@ -1,7 +1,7 @@
-//! The replicated map. Each write has a dot: its writer, the writer's life and a counter. A replica keeps a causal
+//! The key-value store. Each write has a dot: its writer, the writer's life and a counter. A replica keeps a causal
 //! context, which is the set of all dots it has seen, and for each key the writes that no later write replaced.
-//! Siblings exist only for concurrent writes. A write that the context covers and the map does not hold is gone: it
-//! never comes back.
+//! Siblings exist only for concurrent writes. A write that the context covers and the key-value store does not hold is
+//! gone: it never comes back.
 //!
 //! A key *shows* a write that is one of its heads or that still has a part in its content. Values and contexts come
 //! from `gossip-crdt`. `gossip-reconcile` finds the keys in which two members differ.
@@ -127,7 +127,7 @@ impl Urgency for Intent {
     }
 }
 
-/// State of one replica of the map.
+/// State of one replica of the store.
 #[derive(Debug)]
 pub(crate) struct KvState<P> {
     intents: Intents<P, Intent>,

@@ -1,5 +1,6 @@
 //! Values of own keys. While all members have key pairs, the owner signs each: the value is followed by its public key, the
-//! signature and a mark. So all paths of the map carry the signature, snapshots too, and readers see the value alone.
+//! signature and a mark. So all paths of the key-value store carry the signature, snapshots too, and readers see the
+//! value alone.
 
 use super::content::{Blob, Content};
 

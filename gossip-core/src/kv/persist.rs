@@ -1,4 +1,5 @@
-//! The map in a snapshot: the causal context and the keys. Single writes have the same form, for a journal beside it.
+//! The key-value store in a snapshot: the causal context and the keys. Single writes have the same form, for a journal
+//! beside it.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -17,7 +18,7 @@ use crate::snapshot::{Reader, begin, list, seal};
 use crate::time::Instant;
 use crate::wire::kv::MAX_KEY;
 
-/// The map of a snapshot, read completely before any of it is restored.
+/// The store of a snapshot, read completely before any of it is restored.
 #[derive(Debug)]
 pub(crate) struct Persisted {
     runs: Vec<Range>,
@@ -26,7 +27,7 @@ pub(crate) struct Persisted {
 }
 
 impl Persisted {
-    /// Reads a map that fills all of the bytes. Without any bytes the map is empty.
+    /// Reads a map that fills all of the bytes. Without any bytes the store is empty.
     pub(crate) fn read(mut reader: Reader<'_>) -> Option<Self> {
         if reader.0.is_empty() {
             return Some(Self { runs: Vec::new(), items: Vec::new() });
@@ -97,7 +98,7 @@ impl<P: Peer> KvState<P> {
         list(out, self.store.iter(), |out, (key, item)| put_item(out, now, key, &item));
     }
 
-    /// Restores the map of a snapshot. The limits do not apply, because anything left out would count as deleted.
+    /// Restores the store of a snapshot. The limits do not apply, because anything left out would count as deleted.
     pub(crate) fn restore(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
         self.trusting(cx, |state, cx| state.merge_persisted(cx, map));
     }

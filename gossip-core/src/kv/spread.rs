@@ -21,7 +21,7 @@ use crate::wire::{self, Packet, Writer};
 /// Topic of these messages. Topics of applications never begin with a zero byte.
 pub(crate) const TOPIC: &[u8] = crate::reserved::topic::KV;
 /// Lifetime of a message. Members that miss it find its writes by anti-entropy.
-const LIFE: Duration = Duration::from_secs(5);
+const MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
 /// Lifetime of a message in parts. Slow links take that long, and members exchange the parts at less cost than
 /// anti-entropy sends them. It ends so that outdated values do not pile up if writes exceed the capacity of the links.
 const LIFE_IN_PARTS: Duration = Duration::from_secs(30);
@@ -30,7 +30,7 @@ const ROUND_TRIPS: u32 = 16;
 /// Bytes of a datagram that are kept free for the headers around a message.
 const HEAD: usize = 128;
 /// Maximum length of a message. A message that fits no datagram goes in parts.
-const LONGEST: usize = 1 << 17;
+const MAX_MESSAGE_LEN: usize = 1 << 17;
 /// Maximum number of messages sent at once. Further ones wait for `kv.push_interval`.
 const AT_ONCE: usize = 16;
 /// Maximum number of writes that a node without other members keeps for broadcasting.
@@ -65,7 +65,7 @@ pub(super) fn is_by_message(config: &Config) -> bool {
 /// Returns the options for sending a message of this length.
 fn options<P: Peer>(cx: &Cx<'_, P>, len: usize) -> SendOptions<'static> {
     let fits = len <= cx.config.transport.datagram_mtu.saturating_sub(HEAD);
-    let least = if fits { LIFE } else { LIFE_IN_PARTS };
+    let least = if fits { MESSAGE_LIFETIME } else { LIFE_IN_PARTS };
     SendOptions::new().expires(least.max(cx.table.typical_round_trip() * ROUND_TRIPS))
 }
 
@@ -116,7 +116,7 @@ impl<P: Peer> KvState<P> {
         let (writer, last) = self.counter;
         while self.progress.through < last {
             let range = (writer, self.progress.through + 1, last);
-            let lens = [cx.config.transport.datagram_mtu.saturating_sub(HEAD), LONGEST];
+            let lens = [cx.config.transport.datagram_mtu.saturating_sub(HEAD), MAX_MESSAGE_LEN];
             let message = lens.into_iter().find_map(|len| self.message_of(cx, range, len));
             if message.is_some() {
                 return message;

@@ -1,5 +1,5 @@
-//! Storage of the map: keys with content, in an index that can be compared with another member's, and tombstones of
-//! deleted keys, which some members may not have seen yet.
+//! Storage of the key-value store: keys with content, in an index that can be compared with another member's, and
+//! tombstones of deleted keys, which some members may not have seen yet.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Tests of the map that start whole nodes and look inside them.
+//! Tests of the key-value store that start whole nodes and look inside them.
 
 use alloc::vec;
 use alloc::vec::Vec;

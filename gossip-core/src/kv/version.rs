@@ -86,7 +86,7 @@ pub enum Scope {
     Own(NodeId),
 }
 
-/// Reports that a key has changed. The map holds the new value or an even later one.
+/// Reports that a key has changed. The store holds the new value or an even later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KvEvent {
     /// The scope of the key.

@@ -1,4 +1,4 @@
-//! Write access to the map.
+//! Write access to the key-value store.
 
 use core::time::Duration;
 
@@ -36,7 +36,7 @@ pub struct WriteOptions {
     pub expect: Option<Expect>,
 }
 
-/// Write access to the map, from [`crate::Node::kv_mut`].
+/// Write access to the store, from [`crate::Node::kv_mut`].
 #[derive(Debug)]
 pub struct KvMut<'a, P: Peer> {
     pub(super) state: &'a mut KvState<P>,
@@ -95,8 +95,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.set_blob(scope, key, value.into(), options)
     }
 
-    /// Sets a key's value like [`Self::set_with`]. The map holds a value of 1 KiB or more without copying it, unless it has
-    /// to sign the value. A slice holds its whole buffer.
+    /// Sets a key's value like [`Self::set_with`]. The store holds a value of 1 KiB or more without copying it, unless
+    /// it has to sign the value. A slice holds its whole buffer.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -259,7 +259,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.state.merges.push((prefix.to_vec(), merge));
     }
 
-    /// Checks whether [`KvMut::set`] would take a value of `len` bytes. It may still refuse the value if the map is
+    /// Checks whether [`KvMut::set`] would take a value of `len` bytes. It may still refuse the value if the store is
     /// full or knows too many writers, or if too much remains of the content that the value replaces.
     ///
     /// # Errors

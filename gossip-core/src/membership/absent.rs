@@ -49,7 +49,8 @@ impl<P: Peer> Membership<P> {
         live.map(|row| &row.addr).chain(away.filter(|addr| table.find_addr(addr).is_none()).take(MAX_SAVED))
     }
 
-    /// Asks a few of the members that a former life of this node knew to let it in, and keeps the others for later.
+    /// Asks a few of the members that a former generation of this node knew to let it in, and keeps the others for
+    /// later.
     pub(crate) fn remember(&mut self, cx: &mut Cx<'_, P>, members: &[P]) {
         if members.is_empty() {
             return;

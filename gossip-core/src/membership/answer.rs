@@ -16,7 +16,7 @@ use crate::wire::membership::{Claim, Join, Ping, PingReply, Probe, Welcome};
 use crate::wire::{Item as _, Writer, tag};
 
 /// Number of members that a joiner hears of if it cannot get a part of the table now.
-const OTHERS: usize = 8;
+const FALLBACK_MEMBERS: usize = 8;
 /// Maximum number of live members for which a joiner receives the whole table.
 const SMALL_TABLE: u64 = 64;
 
@@ -42,7 +42,7 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn handle_question(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(ping) => self.answer_ping(cx, from, ping),
-            // The earlier of two lives sends only such packets. The number shows that its answer is no recording.
+            // The earlier of two generations sends only such packets. The number shows that its answer is no recording.
             Section::Ack(probe) if self.namesake_answered(cx, from, probe.number) => (),
             Section::Join(join) => self.handle_join(cx, from, &join),
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
@@ -75,7 +75,7 @@ impl<P: Peer> Membership<P> {
         let to = last.filter(|row| row.status.is_live()).map_or(&to.addr, |row| &row.addr).clone();
         let row = cx.table.find_addr(&to);
         if is_limited && row.is_none() {
-            // A stranger gets one answer and nothing else, because its address may be forged.
+            // An unknown sender gets one answer and nothing else, because its address may be forged.
             return;
         }
         let patience = patience(cx, row);
@@ -127,7 +127,8 @@ impl<P: Peer> Membership<P> {
         let to = Target::to(from.addr.clone());
         let elsewhere = applied == Applied::Same && cx.table.row(index).addr != join.record.addr;
         if applied == Applied::Older || elsewhere {
-            // The joiner is held down, or known in a later life or elsewhere. This record shows what to outrank.
+            // The joiner is declared down, or known in a later generation or elsewhere. This record shows what to
+            // outrank.
             self.intents.push(cx.stats, to.clone(), Intent::Records(SmallVec::from_slice(&[index])));
         }
         let generation = cx.table.row(index).member.generation;
@@ -138,7 +139,7 @@ impl<P: Peer> Membership<P> {
         let intent = if self.repair.may_serve(cx.now) {
             Intent::Page(PageIntent { first, last: u32::MAX, answer: false, pages })
         } else {
-            Intent::Records(cx.table.sample(cx.rng, OTHERS, |_| true).into_iter().collect())
+            Intent::Records(cx.table.sample(cx.rng, FALLBACK_MEMBERS, |_| true).into_iter().collect())
         };
         self.intents.push(cx.stats, to, intent);
     }
@@ -157,7 +158,7 @@ impl<P: Peer> Membership<P> {
             if !self.signing.has_heard(welcome.generation) {
                 return;
             }
-            // The clock that gave the generation went back, and others still remember a former life of this node.
+            // The clock that gave the generation went back, and others still remember a former generation of this node.
             self.outlive(cx, welcome.generation);
             self.joining.again(cx.now);
             return;
@@ -185,7 +186,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Compares the sender's table with this node's, and informs the sender if it is held down.
+    /// Compares the sender's table with this node's, and informs the sender if it is declared down.
     fn compare(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
         let known = from.row.map_or(0, |index| cx.table.row(index).member.generation);
         if self.is_running() && (from.row.is_none() || known < from.sender.generation) {

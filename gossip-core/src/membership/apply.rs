@@ -66,7 +66,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Adds a member that was not in the table. Dead members are added too, so that stale news cannot revive them.
+    /// Adds a member that was not in the table. Dead members are added too, so that stale updates cannot revive them.
     pub(super) fn admit(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
         if cx.table.len() >= cx.config.membership.max_members && !self.forget_one(cx) {
             cx.stats.dropped_members += 1;
@@ -279,8 +279,8 @@ impl<P: Peer> Membership<P> {
             return Applied::Older;
         }
         if record.member.generation > cx.me.generation {
-            // A later life that is alive speaks for itself. If it is said to be down or gone, this node has to outrank
-            // the claim: else it would count as dead under a generation that it never had.
+            // A later generation that is alive speaks for itself. If it is said to be down or gone, this node has to
+            // outrank the claim: else it would count as dead under a generation that it never had.
             if record.claim != Claim::Alive && self.is_running() {
                 cx.stats.refutations += 1;
                 self.outlive(cx, record.member.generation);

@@ -185,7 +185,7 @@ impl Checks {
         }
     }
 
-    /// Returns how long an answer took that came after its check was abandoned.
+    /// Returns the round-trip time of an ack that arrived after its probe was given up.
     pub(super) fn late_round_trip(&self, now: Instant, from: Identity, number: u32) -> Option<Duration> {
         self.abandoned.iter().filter(|check| check.member == from).find_map(|check| check.round_trip(now, number))
     }

@@ -14,7 +14,7 @@ use crate::time::Instant;
 use crate::wire::{Writer, read_peer, tag};
 
 /// One ping in this many carries the identity.
-const RIDES: u32 = 16;
+const PINGS_PER_IDENTITY: u32 = 16;
 /// Flag for a sender whose application named the receiver as a contact.
 const ASKED_FOR: u8 = 1;
 
@@ -27,7 +27,7 @@ pub(super) struct Cluster {
     refused: Option<NodeId>,
     /// Whether a contact last saw this node at another address than the advertised one.
     seen: bool,
-    /// Whether the identity of a former life was restored.
+    /// Whether the identity of a former generation was restored.
     resumed: bool,
 }
 
@@ -44,7 +44,7 @@ impl<P: Peer> Membership<P> {
         self.cluster.id
     }
 
-    /// Restores the identity that a former life of this node knew.
+    /// Restores the identity that a former generation of this node knew.
     pub(crate) fn resume_cluster(&mut self, id: u64) {
         self.learn_cluster(Some(id));
         self.cluster.resumed = true;
@@ -66,7 +66,7 @@ impl<P: Peer> Membership<P> {
 
     /// Adds the cluster's identity to a ping now and then.
     pub(super) fn write_cluster_rarely(&self, number: u32, to: &P, packet: &mut Writer<'_>) {
-        if number % RIDES == 0 && self.cluster.id.is_some() {
+        if number % PINGS_PER_IDENTITY == 0 && self.cluster.id.is_some() {
             self.write_cluster(to, packet);
         }
     }

@@ -23,7 +23,7 @@ use crate::wire::{Writer, tag};
 /// Number of pings sent before helpers are asked.
 const DIRECT_PINGS: u32 = 2;
 /// Number of helpers that must reply before a member's silence counts against it.
-const CONTROLS: usize = 2;
+const MIN_HELPER_REPLIES: usize = 2;
 /// Number of times that helpers are asked, different ones each time, before this node blames itself.
 const HELPER_ASKS: u8 = 3;
 /// In a cluster of up to `SMALL` members a node that hears nobody may suspect a member after `DEAF_TRIES` abandoned
@@ -172,7 +172,7 @@ impl<P: Peer> Membership<P> {
         let helpers = cx.config.membership.indirect_probes.min(live.saturating_sub(2));
         let alone = live <= SMALL && check.helpers.heard == 0 && self.unheard_rounds >= DEAF_TRIES;
         let abstains = cx.config.keeps(Safeguard::Abstention);
-        let heard = !abstains || usize::from(check.helpers.heard) >= CONTROLS.min(helpers);
+        let heard = !abstains || usize::from(check.helpers.heard) >= MIN_HELPER_REPLIES.min(helpers);
         let (asked, asks) = (check.helpers.times, if self.unheard_rounds > 0 { 1 } else { HELPER_ASKS });
         if heard && self.speaks(cx, index) {
             return self.clear(cx, index, true);
@@ -269,7 +269,7 @@ impl<P: Peer> Membership<P> {
     pub(super) fn answered(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, number: u32) -> bool {
         let Some(index) = from.row else { return false };
         let check = self.checks.get(cx.table, index);
-        // Another life of the member says nothing about this one, but it disproves a claim of its death.
+        // Another generation of the member says nothing about this one, but it disproves a claim of its death.
         let check = check.filter(|check| check.member == from.sender || check.claim.is_some());
         let Some((attempts, rtt)) = check.and_then(|check| Some((check.attempts, check.round_trip(cx.now, number)?)))
         else {

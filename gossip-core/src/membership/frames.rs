@@ -12,7 +12,7 @@ use crate::time::Instant;
 
 /// How long a member gets datagrams after the transport could not reach it over the stream lane. Direct messages that
 /// fit no datagram have no other way, so they do not pause.
-const PAUSE: Duration = Duration::from_secs(30);
+const STREAM_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 impl<P: Peer> Membership<P> {
     /// Notes whether a member takes frames, as a packet says. The packet counts only from the member's own address.
@@ -29,7 +29,7 @@ impl<P: Peer> Membership<P> {
         if let Some(index) = cx.table.find_addr(addr) {
             if cx.table.row(index).frames != Frames::No {
                 cx.table.row_mut(index).frames = Frames::Again;
-                cx.table.notes_mut(index).trouble_mut().frames_again = cx.now + PAUSE;
+                cx.table.notes_mut(index).trouble_mut().frames_again = cx.now + STREAM_RETRY_DELAY;
             }
         }
     }

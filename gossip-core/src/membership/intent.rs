@@ -24,8 +24,8 @@ pub(crate) enum Intent {
     PathProbe(u32),
     /// A ping to an address where a second node may use this node's id, or another member's.
     AskNamesake(u32),
-    /// A sealed ping for whichever life of a silent member is at its address. After a restart the member cannot open the
-    /// other pings. A node without a keyring does not send it.
+    /// A sealed ping for whichever generation of a silent member is at its address. After a restart the member cannot
+    /// open the other pings. A node without a keyring does not send it.
     #[cfg(feature = "sealed")]
     PingAnyLife(u32),
     PingRequest(PingRequest),
@@ -53,7 +53,7 @@ pub(crate) enum Intent {
 }
 
 impl Urgency for Intent {
-    /// Failure detection goes first, then news, then the repair of tables and profiles.
+    /// Failure detection goes first, then updates, then the repair of tables and profiles.
     fn rank(&self) -> usize {
         match self {
             Self::Ping { .. }

@@ -84,7 +84,7 @@ pub(super) struct Joining<P> {
 struct Stranger<P> {
     sender: Identity,
     addr: P,
-    /// When the stranger is asked to let this node in, if it is still unknown.
+    /// When the unknown sender is asked to let this node in, if it is still unknown.
     at: Instant,
 }
 
@@ -168,14 +168,14 @@ impl<P: Peer> Joining<P> {
     }
 
     /// Remembers an unknown node that probes this one. Usually the news of it is still on its way. Otherwise this node
-    /// lost its memory, or two clusters are to become one. One stranger at a time is enough for that.
+    /// lost its memory, or two clusters are to become one. One unknown sender at a time is enough for that.
     pub(super) fn notice(&mut self, now: Instant, config: &MembershipConfig, sender: Identity, addr: &P) {
         let at = now + config.sync_pause() * 2;
         self.stranger.get_or_insert_with(|| Stranger { sender, addr: addr.clone(), at });
     }
 
-    /// Asks a stranger to let this node in, unless it is known by now. It is asked only once, so a forged address
-    /// receives no more than one question at a time.
+    /// Asks an unknown sender to let this node in, unless it is known by now. It is asked only once, so a forged
+    /// address receives no more than one question at a time.
     pub(super) fn meet(&mut self, now: Instant, config: &MembershipConfig, table: &Table<P>) {
         let Some(Stranger { sender, addr, .. }) = self.stranger.take_if(|stranger| stranger.at <= now) else { return };
         let known = table.find(sender.id).is_some_and(|index| table.row(index).member.generation >= sender.generation);

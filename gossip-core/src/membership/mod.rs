@@ -211,8 +211,8 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether all sections of this sender are processed: it is at a known member's address, its identity is in the
-    /// table, or this node asked it to be let in. Strangers may only ask and answer. Otherwise one forged packet could
-    /// move a member to any address, and all members would send there.
+    /// table, or this node asked it to be let in. Unknown senders may only ask and answer. Otherwise one forged packet
+    /// could move a member to any address, and all members would send there.
     pub(crate) fn listens_to(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
         source.is_known()
             || source.row.is_some_and(|row| table.row(row).member == source.sender)

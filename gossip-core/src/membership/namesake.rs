@@ -1,6 +1,6 @@
 //! Two live nodes that claim one id. The node with the higher generation keeps it, or the one at the lower address if
 //! their generations are equal. The other stops without a goodbye, but only once it has heard the winner itself. A
-//! restart at another address, whose former life is dead, and a forged record look the same from afar.
+//! restart at another address, whose former generation is dead, and a forged record look the same from afar.
 //!
 //! ```text
 //! the loser     receives a record of its id with another address, pings that address, and yields if answered

@@ -112,7 +112,7 @@ impl Notes {
         self.profile = Some(Box::new(profile));
     }
 
-    /// Removes the profile. Another life of the member has its own.
+    /// Removes the profile. Another generation of the member has its own.
     pub(super) fn drop_profile(&mut self) -> Option<Box<Profile>> {
         self.profile.take()
     }

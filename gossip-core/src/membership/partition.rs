@@ -12,16 +12,16 @@ use crate::time::Instant;
 
 /// Minimum number of missing members, unless this node lost all others. Fewer count as single crashes, in a cluster of
 /// any size. It is also the minimum size of a cluster that can split.
-const FEWEST: usize = 3;
-/// The missing members must be at least this part of the roster: a quarter, such as one availability zone of four. A
-/// rack is less, and so is the loss while a cluster replaces its members step by step.
+const MIN_MISSING: usize = 3;
+/// The missing members must be at least this part of the known members: a quarter, such as one availability zone of
+/// four. A rack is less, and so is the loss while a cluster replaces its members step by step.
 const SHARE: usize = 4;
-/// A split is reported again when an eighth of the roster came or went.
+/// A split is reported again when an eighth of the known members came or went.
 const CHANGE: usize = 8;
 /// Maximum delay of a report while members keep coming and going, as a multiple of `suspicion.patience`.
-const LONGEST: u32 = 4;
+const MAX_REPORT_DELAY: u32 = 4;
 
-/// Number of reachable members, and size of the roster: the live members and those that were declared down since.
+/// Number of reachable members, and number of known members: the live members and those that were declared down since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Split {
     reachable: usize,
@@ -35,16 +35,16 @@ impl Split {
 
     /// Whether this node lost all others. In a cluster of two that counts as a crash.
     fn is_alone(self) -> bool {
-        self.reachable == 1 && self.roster >= FEWEST
+        self.reachable == 1 && self.roster >= MIN_MISSING
     }
 
     fn begins(self) -> bool {
-        self.is_alone() || self.gone() >= FEWEST && self.gone() * SHARE >= self.roster
+        self.is_alone() || self.gone() >= MIN_MISSING && self.gone() * SHARE >= self.roster
     }
 
     /// Whether the split goes on. The threshold is half of that in `begins`, so that one member does not toggle it.
     fn lasts(self) -> bool {
-        self.is_alone() || self.gone() * 2 >= FEWEST && self.gone() * SHARE * 2 >= self.roster
+        self.is_alone() || self.gone() * 2 >= MIN_MISSING && self.gone() * SHARE * 2 >= self.roster
     }
 
     fn differs(self, told: Self) -> bool {
@@ -78,7 +78,7 @@ impl Partition {
             _ => (now, now),
         };
         self.seen = Some((split, since, restless));
-        let settled = now.since(since) >= calm || now.since(restless) >= calm * LONGEST;
+        let settled = now.since(since) >= calm || now.since(restless) >= calm * MAX_REPORT_DELAY;
         let Split { reachable, roster } = split;
         match self.told {
             None if !split.lasts() => *self = Self::default(),

@@ -89,7 +89,7 @@ impl<P: Peer> Table<P> {
     }
 
     /// Like [`Self::patience`], for a member that others report down. If it was hardly measured, the paths to the
-    /// faster members count: a wrong guess is corrected soon, and a long wait would delay true news.
+    /// faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
     pub(super) fn patience_with_accused(&self, index: MemberIndex) -> Duration {
         let prompt = self.typical.prompt;
         self.path_like(index, if prompt.is_measured() { prompt } else { self.typical.start }).timeout()

@@ -135,7 +135,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         #[cfg(feature = "identities")]
-        if !self.is_own_profile(cx, index, &profile, signature) {
+        if !self.verify_profile(cx, index, &profile, signature) {
             return;
         }
         let notes = cx.table.notes_mut(index);

@@ -12,9 +12,9 @@ use crate::random::Rng;
 /// Default weight of a member.
 pub(super) const WEIGHT: u16 = 100;
 /// The minimum weight is the highest weight divided by this.
-const FLOOR: u16 = 16;
+const MAX_WEIGHT_RATIO: u16 = 16;
 /// One draw in this many goes to another zone, so that zones hear of each other.
-const ABROAD: usize = 4;
+const DRAWS_PER_OTHER_ZONE: usize = 4;
 /// Maximum number of draws for one member. After that a member that fits less well is taken.
 const DRAWS: usize = 64;
 
@@ -43,7 +43,7 @@ impl<P: Peer> Table<P> {
         let mut picked = Sample::new();
         let others = self.live().len() - usize::from(self.row(ME).status.is_live());
         for _ in 0..count.min(others) {
-            let home = zone.is_empty() || rng.below(ABROAD) > 0;
+            let home = zone.is_empty() || rng.below(DRAWS_PER_OTHER_ZONE) > 0;
             let mut found = None;
             for _ in 0..DRAWS {
                 let index = MemberIndex(self.live()[rng.below(self.live().len())]);
@@ -65,7 +65,7 @@ impl<P: Peer> Table<P> {
 
     /// Accepts a member at random, in proportion to its weight against the highest.
     fn accepts(&self, rng: &mut Rng, index: MemberIndex) -> bool {
-        let weight = self.notes(index).weight.max(self.heaviest / FLOOR);
+        let weight = self.notes(index).weight.max(self.heaviest / MAX_WEIGHT_RATIO);
         weight >= self.heaviest || rng.below(self.heaviest.into()) < usize::from(weight)
     }
 }

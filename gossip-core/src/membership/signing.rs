@@ -39,7 +39,7 @@ pub(super) struct Signing(pub(super) Option<Box<Signer>>);
 pub(super) struct Signer {
     pub(super) key: KeyPair,
     roster: Roster,
-    /// Passes that the roster takes, and that were checked.
+    /// Certificates that the allow list takes, and that were checked.
     admitted: BTreeMap<NodeId, Signature>,
     /// The rest of the section SIGNATURES of the packet that is being handled.
     incoming: Vec<u8>,
@@ -179,7 +179,7 @@ impl Signer {
         Self { key, roster, admitted, incoming, rows, sender: None, convicts, checks, heard: 0 }
     }
 
-    /// Replaces the roster, and looks at the passes of all members again.
+    /// Replaces the allow list, and looks at the certificates of all members again.
     pub(super) fn set_roster(&mut self, hashes: &ClusterKey, table: &Table<impl Peer>, roster: Roster) {
         let passes = |index: &MemberIndex| {
             let (id, pass) = (table.row(*index).member.id, self.rows.get(index.number())?.as_ref()?.record.pass?);
@@ -197,7 +197,7 @@ impl Signer {
         self.roster.takes_passes(id)
     }
 
-    /// Whether the roster accepts a member, by its line or by a pass that it has shown.
+    /// Whether the allow list accepts a member, by its line or by a certificate that it has shown.
     pub(super) fn accepts(&self, id: NodeId) -> bool {
         self.roster.admits(id) || self.admitted.contains_key(&id)
     }
@@ -222,8 +222,8 @@ impl Signer {
         self.admitted.get(&id).copied()
     }
 
-    /// Remembers a member with a pass. Those that are in the table no more are forgotten at twice the number of members
-    /// that it holds. They show their passes again if they come back.
+    /// Remembers a member with a certificate. Those that are in the table no more are forgotten at twice the number of
+    /// members that it holds. They show their passes again if they come back.
     fn admit(&mut self, table: &Table<impl Peer>, max_members: usize, id: NodeId, pass: Signature) {
         if self.admitted.len() / 2 >= max_members {
             self.admitted.retain(|id, _| table.find(*id).is_some());

@@ -28,7 +28,7 @@ impl<P: Peer> Membership<P> {
         signer.sign_own(cx.hashes, cx.table);
     }
 
-    /// Replaces the roster. Members that the new one does not accept leave the table of this node.
+    /// Replaces the allow list. Members that the new one does not accept leave the table of this node.
     pub(crate) fn set_roster(&mut self, cx: &mut Cx<'_, P>, roster: Roster) {
         let Some(signer) = &mut self.signing.0 else { return };
         signer.set_roster(cx.hashes, cx.table, roster);
@@ -44,7 +44,7 @@ impl<P: Peer> Membership<P> {
                 self.checks.close(cx.table, index);
                 self.enter(cx, index, claimed);
             }
-            // Each member has its own roster, so the others hear nothing.
+            // Each member has its own allow list, so the others hear nothing.
             self.updates.remove(index);
             self.signing.forget(index);
         }
@@ -56,7 +56,7 @@ impl<P: Peer> Membership<P> {
         self.signing.0.as_ref().map(|signer| signer.key.clone())
     }
 
-    /// Whether the roster accepts members without a key pair; `None` if this node has none itself.
+    /// Whether the allow list accepts members without a key pair; `None` if this node has none itself.
     pub(crate) fn takes_unsigned(&self) -> Option<bool> {
         self.signing.0.as_ref().map(|signer| signer.takes_unsigned())
     }
@@ -89,7 +89,7 @@ impl<P: Peer> Membership<P> {
     /// Decides how much a packet is worth whose sender has this row, and reads its signatures.
     ///
     /// # Errors
-    /// If the roster denies the sender.
+    /// If the allow list denies the sender.
     pub(crate) fn judge(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -112,7 +112,7 @@ impl<P: Peer> Membership<P> {
         // A member that was put out for want of a signature may still show one.
         let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
         let put_out = !signer.takes_unsigned() && row.is_some_and(gone);
-        // Any member can name a life of another one that is not in the table, and has no key of a pair here.
+        // Any member can name a generation of another one that is not in the table, and has no key of a pair here.
         let unproved = !signer.takes_unsigned() && row.is_some() && proof == Proof::Fresh;
         Ok(if put_out && proof != Proof::Question || unproved { Proof::Shared } else { proof })
     }
@@ -200,7 +200,8 @@ impl<P: Peer> Membership<P> {
         Applied::Known
     }
 
-    /// Handles a record about this node. Only its own key pair can speak for a later life, or for another address.
+    /// Handles a record about this node. Only its own key pair can speak for a later generation, or for another
+    /// address.
     fn apply_signed_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> Applied {
         let known = cx.table.row(ME);
         let order = compare(cx.table, ME, record);
@@ -280,8 +281,8 @@ impl<P: Peer> Membership<P> {
         Claimed { claim, ..claimed }
     }
 
-    /// Whether a profile is signed by its owner, or needs no signature.
-    pub(super) fn is_own_profile(
+    /// Checks and stores the signature of a member's profile. Returns whether it is valid, or none is needed.
+    pub(super) fn verify_profile(
         &mut self,
         cx: &mut Cx<'_, P>,
         index: MemberIndex,

@@ -276,7 +276,7 @@ impl<P: Peer> Table<P> {
         self.row_mut(index).knows_me = true;
     }
 
-    /// Whether the row still belongs to this life of a member, and the member is live.
+    /// Whether the row still belongs to this generation of a member, and the member is live.
     #[cfg(feature = "broadcast")]
     pub(crate) fn is_member(&self, index: MemberIndex, member: Identity) -> bool {
         self.get(index).is_some_and(|row| row.status.is_live() && row.member == member)

@@ -12,7 +12,7 @@ use crate::time::Instant;
 /// Number of keys whose length is measured.
 const SAMPLE: usize = 64;
 
-/// The writes of the map that a member lacks.
+/// The writes of the key-value store that a member lacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lag {
     /// Number of writes that the member lacks. For a member that is silent it is the highest possible number.
@@ -23,7 +23,7 @@ pub struct Lag {
     pub time: Duration,
 }
 
-/// Convergence of the map, from [`crate::Node::monitor`]. Cheap to create.
+/// Convergence of the key-value store, from [`crate::Node::monitor`]. Cheap to create.
 ///
 /// Lags below one `membership.probe_interval` are not shown, since new writes are always on their way. Members of
 /// releases before this one do not report their lag.
@@ -87,7 +87,7 @@ impl<'a, P: Peer> Monitor<'a, P> {
     }
 }
 
-/// The average length of key and value, of some keys of the map.
+/// The average length of key and value, of some keys of the key-value store.
 fn average_length(kv: Kv<'_>) -> u64 {
     let (count, bytes) = kv.keys(None, b"").take(SAMPLE).fold((0, 0), |(count, bytes), held| {
         let value = held.entry().map_or(0, |entry| entry.value.len());

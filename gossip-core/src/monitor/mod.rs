@@ -1,4 +1,4 @@
-//! Convergence of the map: which members lack writes, and for how long.
+//! Convergence of the key-value store: which members lack writes, and for how long.
 //!
 //! While writes are made, probes carry the number of writes that their sender has seen. A member that has seen fewer
 //! than another one a probe interval ago lacks some. It reports that about itself, and members pass the report on. A
@@ -32,10 +32,10 @@ const BLIND: usize = 3;
 /// Maximum number of times at which others were ahead that are remembered.
 const MAX_AHEAD: usize = 16;
 
-/// This node's knowledge of the progress of the map.
+/// This node's knowledge of the progress of the key-value store.
 #[derive(Debug)]
 pub(crate) struct MonitorState {
-    /// Fingerprint of the map, and the number of writes that this node had seen then.
+    /// Fingerprint of the key-value store, and the number of writes that this node had seen then.
     seen: (u64, u64),
     /// Number of writes seen at the last checks, the oldest first.
     former: [u64; BLIND],
@@ -83,7 +83,7 @@ impl MonitorState {
         }
     }
 
-    /// Counts the writes if the map has changed.
+    /// Counts the writes if the key-value store has changed.
     fn count<P: Peer>(&mut self, cx: &Cx<'_, P>, kv: &KvState<P>) {
         let fingerprint = kv.fingerprint();
         if self.seen.0 != fingerprint {

@@ -12,11 +12,11 @@ use crate::time::Instant;
 use crate::wire::progress::Lagging;
 
 /// Number of times that each member passes a report on.
-const PASSES: u8 = 4;
+const TRANSMISSIONS: u8 = 4;
 /// Number of probe intervals after which a member that still lacks writes reports it again.
 const REPEAT: u32 = 10;
 /// Number of such repetitions after which a report without a successor is forgotten.
-const LIFE: u32 = 3;
+const LIFETIME_REPEATS: u32 = 3;
 /// Approximate length of a report in bytes.
 const LENGTH: usize = 14;
 /// Maximum number of reports in a packet.
@@ -45,7 +45,7 @@ impl Reports {
         let is_new = self.of.get(&member).is_none_or(|known| known.at < report.at);
         if is_new {
             let lag = Lag { writes: report.writes, bytes: 0, time: Duration::from_millis(report.millis) };
-            self.set(member, Report { at: report.at, lag, heard: now, passes: PASSES });
+            self.set(member, Report { at: report.at, lag, heard: now, passes: TRANSMISSIONS });
         }
         is_new
     }
@@ -58,7 +58,7 @@ impl Reports {
     /// Reports this node's own lag if it has begun, has ended or still lasts. Forgets old reports.
     pub(super) fn report<P: Peer>(&mut self, cx: &Cx<'_, P>, lag: Option<Lag>) {
         let repeat = cx.config.membership.probe_interval * REPEAT;
-        self.of.retain(|_, report| report.heard + repeat * LIFE > cx.now);
+        self.of.retain(|_, report| report.heard + repeat * LIFETIME_REPEATS > cx.now);
         self.news = self.of.values().filter(|report| report.passes > 0).count();
         let is_old = self.of.get(&cx.me.id).is_some_and(|last| last.heard + repeat <= cx.now);
         self.update(cx, cx.me.id, lag, is_old);
@@ -71,7 +71,7 @@ impl Reports {
         if told != lag.is_some() || told && is_old {
             let at = last.map_or(0, |last| last.at + 1).max(cx.unix_ms() / 1000);
             let lag = lag.unwrap_or_default();
-            self.set(member, Report { at, lag, heard: cx.now, passes: PASSES });
+            self.set(member, Report { at, lag, heard: cx.now, passes: TRANSMISSIONS });
         }
     }
 

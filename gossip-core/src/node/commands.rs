@@ -74,7 +74,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Restores the identity that [`Node::cluster_id`] returned before a restart. Without it, a node that starts with
-    /// an old list of members may be refused as a stranger by members that do not remember it.
+    /// an old list of members may be refused as an unknown sender by members that do not remember it.
     pub fn resume_cluster(&mut self, id: u64) {
         self.membership.resume_cluster(id);
     }
@@ -192,7 +192,7 @@ impl<P: Peer> Node<P> {
         Aggregates::new(self)
     }
 
-    /// Which members lack writes of the map, and for how long.
+    /// Which members lack writes of the key-value store, and for how long.
     #[cfg(feature = "kv")]
     pub fn monitor(&self) -> Monitor<'_, P> {
         let Shared { me, config, now, .. } = &self.shared;

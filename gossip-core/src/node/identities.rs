@@ -29,8 +29,8 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
-    /// Replaces the roster while the node runs. Members that it does not accept any more count as left here. Does nothing
-    /// without a key pair.
+    /// Replaces the allow list while the node runs. Members that it does not accept any more count as left here. Does
+    /// nothing without a key pair.
     pub fn set_roster(&mut self, now: Instant, roster: Roster) {
         let cx = &mut self.shared.cx(now);
         #[cfg(feature = "kv")]

@@ -233,8 +233,8 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// Restores the state of an earlier run of this node, or of another node. The map is taken over as it was. The
-    /// members become contacts to try, since it is not known which of them are still alive. Those that do not
+    /// Restores the state of an earlier run of this node, or of another node. The key-value store is taken over as it
+    /// was. The members become contacts to try, since it is not known which of them are still alive. Those that do not
     /// answer are tried now and then for `membership.forget_after`, so that a partition still heals.
     ///
     /// # Errors
@@ -328,7 +328,7 @@ impl<P: Peer> Node<P> {
         let max_answer = (!known).then_some(len as u32);
         let source = Source { addr: from, sender: sender.unwrap_or(*cx.me), row, max_answer, lane };
         if sender.is_none() {
-            // A sealed WHO_ARE_YOU has a short name. Two strangers would ask each other without end.
+            // A sealed WHO_ARE_YOU has a short name. Two unknown senders would ask each other without end.
             let asks = |section| matches!(section, Section::Membership(crate::wire::membership::Section::WhoAreYou));
             if !packet.sections::<P>(cx.me.id).any(asks) {
                 self.membership.ask_who(cx, &source);
@@ -383,7 +383,7 @@ impl<P: Peer> Node<P> {
             Section::Membership(section) if worth.heard || section.is_conversation() => {
                 self.membership.handle(cx, source, section);
             }
-            // These are also read from strangers, which may ask to join.
+            // These are also read from unknown senders, which may ask to join.
             Section::Unknown(tag @ (tag::CLUSTER | tag::SEEN_AT), body) => {
                 self.membership.handle_cluster(cx, source, tag, body);
             }

@@ -7,7 +7,7 @@ use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::protocol::Source;
-use crate::seal::{Dropped, KeyId, Keyring, Proof, Scene, Seal};
+use crate::seal::{Dropped, KeyId, Keyring, Proof, Seal, SealContext};
 use crate::time::Instant;
 use crate::wire::Packet;
 
@@ -58,7 +58,7 @@ impl<P: Peer> Node<P> {
         };
         let len = bytes.len();
         let cx = &mut self.shared.cx(now);
-        let scene = Scene {
+        let seal_cx = SealContext {
             now: cx.now,
             table: cx.table,
             key: cx.hashes,
@@ -67,7 +67,7 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "identities")]
             membership: &self.membership,
         };
-        let Dropped { error, asks, foreign } = match seal.open(&scene, lane, bytes) {
+        let Dropped { error, asks, foreign } = match seal.open(&seal_cx, lane, bytes) {
             Ok(opened) => return Ok(opened),
             Err(dropped) => dropped,
         };

@@ -17,7 +17,7 @@ use crate::membership;
 use crate::peer::Peer;
 use crate::protocol::{Protocol, Target, Urgency as _};
 #[cfg(feature = "sealed")]
-use crate::seal::{Asks, Cover, Scene, TAG};
+use crate::seal::{Asks, Cover, SealContext, TAG};
 use crate::time::Instant;
 use crate::wire::{Sender, Writer};
 
@@ -198,7 +198,7 @@ impl<P: Peer> Node<P> {
         let sender = short.map_or(Sender::Full(*cx.me), Sender::Short);
         #[cfg(feature = "sealed")]
         let cover = self.seal.as_mut().map(|seal| {
-            let scene = Scene {
+            let seal_cx = SealContext {
                 now: cx.now,
                 table: cx.table,
                 key: cx.hashes,
@@ -207,7 +207,7 @@ impl<P: Peer> Node<P> {
                 #[cfg(feature = "identities")]
                 membership: &self.membership,
             };
-            seal.cover(&scene, row, purpose.asks())
+            seal.cover(&seal_cx, row, purpose.asks())
         });
         #[cfg(feature = "sealed")]
         let packet = match &cover {

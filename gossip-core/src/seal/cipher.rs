@@ -81,7 +81,7 @@ impl fmt::Debug for Key {
     }
 }
 
-/// One life of a member, and its short name.
+/// One generation of a member, and its short name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
     pub(crate) identity: Identity,

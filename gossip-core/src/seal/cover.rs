@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::cipher::{Bound, HEADER, Name, TAG};
 use super::keyring::{KeyId, Line};
-use super::{Scene, Seal, row_of};
+use super::{Seal, SealContext, row_of};
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
@@ -18,7 +18,7 @@ pub(crate) enum Asks {
     Nothing,
     /// It tells something that only counts from its sender.
     Trust,
-    /// It answers a node that asked to be let in. That may be another life of the member at its address.
+    /// It answers a node that asked to be let in. That may be another generation of the member at its address.
     Joiner,
     /// It asks for the full name of a sender.
     Who,
@@ -34,7 +34,7 @@ pub(crate) struct Cover {
     /// Mark of the line of the keyring.
     line: u8,
     from: Name,
-    /// The life that can open it; `None` for anybody.
+    /// The generation that can open it; `None` for anybody.
     to: Option<Name>,
     number: u64,
     /// Mark of the highest line, if the packet goes by another one. A KEY section says so.
@@ -101,23 +101,23 @@ impl Cover {
 
 impl<P: Peer> Seal<P> {
     /// Chooses line, receiver and number for the next packet to `scene.peer`. `row` is the live member there.
-    pub(crate) fn cover(&mut self, scene: &Scene<'_, P>, row: Option<MemberIndex>, asks: Asks) -> Cover {
-        self.follow(scene.now, scene.key, scene.me);
+    pub(crate) fn cover(&mut self, seal_cx: &SealContext<'_, P>, row: Option<MemberIndex>, asks: Asks) -> Cover {
+        self.follow(seal_cx.now, seal_cx.key, seal_cx.me);
         let top = self.keyring.top().mark();
         let (from, asks_who) = (self.own.present, asks == Asks::Who);
-        let row = row.filter(|row| asks != Asks::Joiner || !self.is_other_life(scene, *row));
+        let row = row.filter(|row| asks != Asks::Joiner || !self.is_other_life(seal_cx, *row));
         if let Some(row) = row {
-            let pair = self.pairs.of(scene.table, row);
+            let pair = self.pairs.of(seal_cx.table, row);
             let by_top = asks_who && core::mem::take(&mut self.answers);
             let line = if by_top { top } else { self.keyring.line_for(pair.line).mark() };
             #[cfg(feature = "identities")]
             let has_key = match self.keyring.find(line) {
-                Some(Line::Key(key)) => self.pair_keys.agree(scene, row, key),
+                Some(Line::Key(key)) => self.pair_keys.agree(seal_cx, row, key),
                 _ => false,
             };
             #[cfg(feature = "identities")]
             let alone = has_key && !by_top && pair.is_for_pair(asks);
-            let to = Name { identity: scene.table.row(row).member, short: scene.table.row(row).short() };
+            let to = Name { identity: seal_cx.table.row(row).member, short: seal_cx.table.row(row).short() };
             let seen = asks_who.then(|| pair.received());
             return Cover {
                 line,
@@ -136,7 +136,7 @@ impl<P: Peer> Seal<P> {
         }
         // A question must reach the node that is there now. Every second one is made for the node that was there before,
         // because only such a one proves that this node is no recording.
-        let known = self.strangers.find(scene.peer).and_then(|stranger| {
+        let known = self.strangers.find(seal_cx.peer).and_then(|stranger| {
             let is_meant = match asks {
                 Asks::Nothing | Asks::Trust | Asks::Who | Asks::Joiner => true,
                 Asks::Anybody => core::mem::take(&mut stranger.fresh),
@@ -152,16 +152,16 @@ impl<P: Peer> Seal<P> {
                 (line, None)
             }
         };
-        let number = self.pairs.next(scene.table, to.as_ref());
+        let number = self.pairs.next(seal_cx.table, to.as_ref());
         // A joiner with the name of a member is a clone of it. The numbers of its packets are used up.
-        let original = to.filter(|_| asks == Asks::Joiner).and_then(|to| row_of(scene.table, &to));
+        let original = to.filter(|_| asks == Asks::Joiner).and_then(|to| row_of(seal_cx.table, &to));
         Cover {
             line,
             from,
             to,
             number,
             key: (line != top).then_some(top),
-            seen: original.map(|row| self.pairs.of(scene.table, row).received()),
+            seen: original.map(|row| self.pairs.of(seal_cx.table, row).received()),
             asks_who,
             is_member: false,
             #[cfg(feature = "identities")]
@@ -172,9 +172,9 @@ impl<P: Peer> Seal<P> {
     }
 
     /// Whether the last question from this address came from another node than the member there.
-    fn is_other_life(&mut self, scene: &Scene<'_, P>, row: MemberIndex) -> bool {
-        let known = scene.table.row(row).member;
-        let name = self.strangers.find(scene.peer).and_then(|stranger| stranger.name);
+    fn is_other_life(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex) -> bool {
+        let known = seal_cx.table.row(row).member;
+        let name = self.strangers.find(seal_cx.peer).and_then(|stranger| stranger.name);
         name.is_some_and(|name| name.identity != known)
     }
 

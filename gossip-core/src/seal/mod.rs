@@ -1,8 +1,9 @@
 //! Sealed packets. Members share a [`Keyring`]. Without it nobody can read a packet, write one, or get an answer.
 //!
-//! A packet is made for one life of one member, and has a number. So a recorded packet is worthless to its receiver, after
-//! a restart, and to everybody else. Only a question to a node that may have restarted is made for anybody. It is
-//! answered, and changes nothing. Neither random numbers nor a session are needed, and nothing has to be stored.
+//! A packet is made for one generation of one member, and has a number. So a recorded packet is worthless to its
+//! receiver, after a restart, and to everybody else. Only a question to a node that may have restarted is made for
+//! anybody. It is answered, and changes nothing. Neither random numbers nor a session are needed, and nothing has to be
+//! stored.
 //!
 //! ```text
 //! keyring   the file with the keys
@@ -42,7 +43,7 @@ pub(crate) use self::key_pair::{id_of, is_signed};
 use self::keyring::Line;
 pub use self::keyring::{KeyId, Keyring, KeyringError};
 use self::open::Arrival;
-pub(crate) use self::open::{Dropped, Proof, Scene};
+pub(crate) use self::open::{Dropped, Proof, SealContext};
 use self::pair::{Lives, Pair};
 #[cfg(feature = "identities")]
 pub(crate) use self::pass::is_pass;
@@ -59,12 +60,12 @@ use crate::wire::ClusterKey;
 /// upper half of the counter, the tag, and a KEY section.
 const OVERHEAD: usize = 5 + 5 + TAG + 3;
 /// How long packets for this node's former generation are still taken.
-const FORMER: Duration = Duration::from_secs(60);
+const OLD_GENERATION_GRACE: Duration = Duration::from_secs(60);
 /// Minimum time between two answers to packets that do not open, and between two looks at old packets of a member.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Minimum time between two reports of an unknown key.
 const REPORT: Duration = Duration::from_secs(60);
-/// Maximum number of strangers remembered. At the limit the oldest is replaced.
+/// Maximum number of unknown senders remembered. At the limit the oldest is replaced.
 const MAX_STRANGERS: usize = 256;
 
 /// State of a node with a keyring.
@@ -141,7 +142,7 @@ impl<P: Peer> Seal<P> {
     fn follow(&mut self, now: Instant, key: &ClusterKey, me: Identity) {
         let own = &mut self.own;
         if own.present.identity != me {
-            own.former = Some((own.present, now + FORMER));
+            own.former = Some((own.present, now + OLD_GENERATION_GRACE));
             own.present = Name { identity: me, short: key.short(me) };
             own.number += 1;
             // Other members need this node's new name first.
@@ -151,11 +152,11 @@ impl<P: Peer> Seal<P> {
     }
 }
 
-/// The present life of this node, and for a while the one before.
+/// The present generation of this node, and for a while the one before.
 #[derive(Debug)]
 struct Own {
     present: Name,
-    /// The number of the present life, from 1.
+    /// The number of the present generation, from 1.
     number: u32,
     former: Option<(Name, Instant)>,
 }
@@ -180,7 +181,7 @@ struct Pairs {
 }
 
 impl Pairs {
-    /// The state for the member in a row. It begins anew with each life of the member.
+    /// The state for the member in a row. It begins anew with each generation of the member.
     fn of<P: Peer>(&mut self, table: &Table<P>, index: MemberIndex) -> &mut Pair {
         let (at, short) = (index.number(), table.row(index).short());
         if self.list.len() <= at {
@@ -199,7 +200,7 @@ impl Pairs {
         self.sent = self.sent.max(number.min(1 << 30));
     }
 
-    /// The number for a packet to this life of a node, or to anybody.
+    /// The number for a packet to this generation of a node, or to anybody.
     fn next<P: Peer>(&mut self, table: &Table<P>, to: Option<&Name>) -> u64 {
         if let Some(row) = to.and_then(|to| row_of(table, to)) {
             return self.of(table, row).next();
@@ -209,17 +210,17 @@ impl Pairs {
     }
 }
 
-/// The row of exactly this life of another member.
+/// The row of exactly this generation of another member.
 fn row_of<P: Peer>(table: &Table<P>, name: &Name) -> Option<MemberIndex> {
     table.find(name.identity.id).filter(|row| *row != ME && table.row(*row).member == name.identity)
 }
 
-/// A node that is no live member at its address: a joiner, a contact, or a member that is held down. Answers are made for
-/// its present life.
+/// A node that is no live member at its address: a joiner, a contact, or a member that is declared down. Answers are
+/// made for its present generation.
 #[derive(Debug)]
 struct Stranger<P> {
     addr: P,
-    /// Its present life; `None` if it was not said.
+    /// Its present generation; `None` if it was not said.
     name: Option<Name>,
     /// Mark of the line of the keyring that it used.
     line: u8,
@@ -241,7 +242,7 @@ impl<P: Peer> Strangers<P> {
         self.list.iter_mut().find(|stranger| stranger.addr == *addr)
     }
 
-    /// Notes a stranger. `is_member` says whether the one noted before at this address is a member there by now.
+    /// Notes an unknown sender. `is_member` says whether the one noted before at this address is a member there by now.
     fn note(&mut self, stranger: Stranger<P>, is_member: impl Fn(&Name) -> bool) {
         if let Some(known) = self.find(&stranger.addr) {
             // A recorded question must not hide the node that is really there. A silent one may have been replaced.

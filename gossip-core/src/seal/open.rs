@@ -22,7 +22,7 @@ use crate::wire::{
 pub(crate) enum Proof {
     /// It is not sealed, and the keyring allows that.
     Unsealed,
-    /// A member made it for this life of this node, and it came for the first time.
+    /// A member made it for this generation of this node, and it came for the first time.
     Fresh,
     /// The same, and no other member than its sender could have made it.
     #[cfg(feature = "identities")]
@@ -35,7 +35,8 @@ pub(crate) enum Proof {
 }
 
 impl Proof {
-    /// Whether the sender made the packet for this life of this node, as far as a node without a key pair can tell.
+    /// Whether the sender made the packet for this generation of this node, as far as a node without a key pair can
+    /// tell.
     pub(crate) fn is_fresh(self) -> bool {
         #[cfg(feature = "identities")]
         if self == Self::Own {
@@ -106,7 +107,7 @@ impl Incoming<'_> {
 
 /// A node's tables, the time, and the address that a packet comes from or goes to.
 #[derive(Clone, Copy)]
-pub(crate) struct Scene<'a, P> {
+pub(crate) struct SealContext<'a, P> {
     pub(crate) now: Instant,
     pub(crate) table: &'a Table<P>,
     pub(crate) key: &'a ClusterKey,
@@ -120,18 +121,18 @@ impl<P: Peer> Seal<P> {
     /// Opens a packet in place, and decodes it.
     pub(crate) fn open<'b>(
         &mut self,
-        scene: &Scene<'_, P>,
+        seal_cx: &SealContext<'_, P>,
         lane: Lane,
         bytes: &'b mut [u8],
     ) -> Result<(Packet<'b>, Proof), Dropped> {
-        self.follow(scene.now, scene.key, scene.me);
+        self.follow(seal_cx.now, seal_cx.key, seal_cx.me);
         self.arrival = None;
         let first = *bytes.first().ok_or(DecodeError::Truncated)?;
         if first >> 4 != VERSION {
             return Err(PacketError::Version(first >> 4).into());
         }
         if first & FLAG_SEALED == 0 {
-            return self.take_unsealed(scene, bytes);
+            return self.take_unsealed(seal_cx, bytes);
         }
         let header = *bytes.first_chunk::<HEADER>().ok_or(DecodeError::Truncated)?;
         // Moved out for the time being, because the cipher is used while the rest of `self` changes.
@@ -140,9 +141,9 @@ impl<P: Peer> Seal<P> {
             Some(Line::Key(key)) => {
                 let packet = Incoming { key, label: self.label, header, lane };
                 if packet.has(FLAG_FULL) {
-                    self.open_full(scene, &packet, bytes)
+                    self.open_full(seal_cx, &packet, bytes)
                 } else {
-                    self.open_short(scene, &packet, bytes)
+                    self.open_short(seal_cx, &packet, bytes)
                 }
             }
             _ => Err(PacketError::Unopened.into()),
@@ -153,35 +154,39 @@ impl<P: Peer> Seal<P> {
                 let bytes: &'b [u8] = bytes;
                 Ok((Packet::decode_sections::<P>(first, &bytes[start..bytes.len() - TAG])?, proof))
             }
-            Err(Dropped { error: PacketError::Unopened, .. }) => Err(self.unopened(scene, header[1])),
+            Err(Dropped { error: PacketError::Unopened, .. }) => Err(self.unopened(seal_cx, header[1])),
             Err(dropped) => Err(dropped),
         }
     }
 
-    fn take_unsealed<'b>(&mut self, scene: &Scene<'_, P>, bytes: &'b [u8]) -> Result<(Packet<'b>, Proof), Dropped> {
+    fn take_unsealed<'b>(
+        &mut self,
+        seal_cx: &SealContext<'_, P>,
+        bytes: &'b [u8],
+    ) -> Result<(Packet<'b>, Proof), Dropped> {
         if !self.keyring.takes_unsealed() {
             return Err(PacketError::Unsealed.into());
         }
-        let packet = Packet::decode::<P>(scene.key, bytes)?;
+        let packet = Packet::decode::<P>(seal_cx.key, bytes)?;
         let row = match packet.sender() {
-            Sender::Full(sender) => scene.table.find(sender.id),
-            Sender::Short(short) => scene.table.find_short(short, scene.peer),
+            Sender::Full(sender) => seal_cx.table.find(sender.id),
+            Sender::Short(short) => seal_cx.table.find_short(short, seal_cx.peer),
         };
-        self.note(scene, row.filter(|row| *row != ME), None, KeyId::UNSEALED, false);
+        self.note(seal_cx, row.filter(|row| *row != ME), None, KeyId::UNSEALED, false);
         Ok((packet, Proof::Unsealed))
     }
 
     /// Opens a packet with a short name. Returns its worth, and where the name and the sections begin.
     fn open_short(
         &mut self,
-        scene: &Scene<'_, P>,
+        seal_cx: &SealContext<'_, P>,
         packet: &Incoming<'_>,
         bytes: &mut [u8],
     ) -> Result<(Proof, usize), Dropped> {
         let start = HEADER - 4;
-        let row = scene.table.find_short(packet.short(), scene.peer).filter(|row| *row != ME);
-        let name = row.map(|row| Name { identity: scene.table.row(row).member, short: packet.short() });
-        let lives = self.own.lives(scene.now);
+        let row = seal_cx.table.find_short(packet.short(), seal_cx.peer).filter(|row| *row != ME);
+        let name = row.map(|row| Name { identity: seal_cx.table.row(row).member, short: packet.short() });
+        let lives = self.own.lives(seal_cx.now);
         if !packet.has(FLAG_ADDRESSED) {
             let opened = packet.opens(None, 0, bytes).then_some((Proof::Question, start));
             return opened.ok_or(PacketError::Unopened.into());
@@ -192,32 +197,32 @@ impl<P: Peer> Seal<P> {
             if !lives.any(|life| packet.opens(self.own.name(life), 0, bytes)) {
                 return Err(PacketError::Unopened.into());
             }
-            self.note(scene, None, None, packet.header[1], false);
+            self.note(seal_cx, None, None, packet.header[1], false);
             return Ok((Proof::Question, start));
         };
         #[cfg(feature = "identities")]
-        let agreed = self.pair_keys.agree(scene, row, packet.key);
+        let agreed = self.pair_keys.agree(seal_cx, row, packet.key);
         #[cfg(feature = "identities")]
         if let Some(key) = self.pair_keys.of(row, packet.key).filter(|_| agreed) {
-            if let Some(proof) = self.open_pair(scene, packet, &key, row, bytes)? {
-                self.note(scene, Some(row), name, packet.header[1], proof == Proof::Own);
+            if let Some(proof) = self.open_pair(seal_cx, packet, &key, row, bytes)? {
+                self.note(seal_cx, Some(row), name, packet.header[1], proof == Proof::Own);
                 return Ok((proof, start));
             }
         }
-        let (own, pair) = (&self.own, self.pairs.of(scene.table, row));
+        let (own, pair) = (&self.own, self.pairs.of(seal_cx.table, row));
         let taken =
             pair.take(packet.lane, packet.low(), lives, |life, number| packet.opens(own.name(life), number, bytes));
         match taken {
             Ok(()) => {
-                self.note(scene, Some(row), name, packet.header[1], true);
+                self.note(seal_cx, Some(row), name, packet.header[1], true);
                 Ok((Proof::Fresh, start))
             }
             Err(Refused::Sealed) => Err(PacketError::Unopened.into()),
-            Err(Refused::Old) if pair.is_due(scene.now, PAUSE) => {
+            Err(Refused::Old) if pair.is_due(seal_cx.now, PAUSE) => {
                 let (life, number) = pair.whole(packet.low());
                 let real = packet.opens(own.name(life), number, bytes);
                 if real {
-                    self.note(scene, Some(row), name, packet.header[1], true);
+                    self.note(seal_cx, Some(row), name, packet.header[1], true);
                 }
                 Err(Dropped { asks: real, ..PacketError::Replayed.into() })
             }
@@ -229,14 +234,14 @@ impl<P: Peer> Seal<P> {
     #[cfg(feature = "identities")]
     fn open_pair(
         &mut self,
-        scene: &Scene<'_, P>,
+        seal_cx: &SealContext<'_, P>,
         packet: &Incoming<'_>,
         key: &Key,
         row: MemberIndex,
         bytes: &mut [u8],
     ) -> Result<Option<Proof>, Dropped> {
-        let lives = self.own.lives(scene.now);
-        let (own, pair) = (&self.own, self.pairs.of(scene.table, row));
+        let lives = self.own.lives(seal_cx.now);
+        let (own, pair) = (&self.own, self.pairs.of(seal_cx.table, row));
         let by_pair = Incoming { key, ..*packet };
         let taken =
             pair.take(packet.lane, packet.low(), lives, |life, number| by_pair.opens(own.name(life), number, bytes));
@@ -247,10 +252,10 @@ impl<P: Peer> Seal<P> {
             }
             Err(Refused::Old) => {
                 let (life, number) = pair.whole(packet.low());
-                let real = pair.is_due(scene.now, PAUSE) && by_pair.opens(own.name(life), number, bytes);
+                let real = pair.is_due(seal_cx.now, PAUSE) && by_pair.opens(own.name(life), number, bytes);
                 Err(Dropped { asks: real, ..PacketError::Replayed.into() })
             }
-            Err(Refused::Sealed) if scene.membership.takes_unsigned() == Some(true) => Ok(None),
+            Err(Refused::Sealed) if seal_cx.membership.takes_unsigned() == Some(true) => Ok(None),
             Err(Refused::Sealed) => {
                 let opens = |life, number| packet.opens(own.name(life), number, bytes);
                 let opened = pair.try_uncounted(packet.low(), lives, opens);
@@ -262,11 +267,11 @@ impl<P: Peer> Seal<P> {
     /// Opens a packet with a full name and a whole number, which are sealed themselves.
     fn open_full(
         &mut self,
-        scene: &Scene<'_, P>,
+        seal_cx: &SealContext<'_, P>,
         packet: &Incoming<'_>,
         bytes: &mut [u8],
     ) -> Result<(Proof, usize), Dropped> {
-        let lives = self.own.lives(scene.now);
+        let lives = self.own.lives(seal_cx.now);
         let life = if packet.has(FLAG_ADDRESSED) {
             let mut lives = [Some(lives.present), lives.former].into_iter().flatten();
             lives.find(|life| packet.opens(self.own.name(*life), 0, bytes))
@@ -281,67 +286,74 @@ impl<P: Peer> Seal<P> {
         let Sender::Full(identity) = Sender::read(FLAG_FULL, &mut reader)? else {
             return Err(DecodeError::OutOfRange.into());
         };
-        let sender = Name { identity, short: scene.key.short(identity) };
+        let sender = Name { identity, short: seal_cx.key.short(identity) };
         if sender.short != packet.short() {
             return Err(DecodeError::NonCanonical.into());
         }
-        let row = scene.table.find(identity.id);
-        let known = row.map_or(0, |row| scene.table.row(row).member.generation);
+        let row = seal_cx.table.find(identity.id);
+        let known = row.map_or(0, |row| seal_cx.table.row(row).member.generation);
         if life == 0 || identity.generation < known {
-            self.note(scene, None, Some(sender), packet.header[1], false);
+            self.note(seal_cx, None, Some(sender), packet.header[1], false);
             return Ok((Proof::Question, start));
         }
         let number = u64::from(high) << 32 | u64::from(packet.low());
-        if let Some(row) = row_of(scene.table, &sender) {
-            let pair = self.pairs.of(scene.table, row);
+        if let Some(row) = row_of(seal_cx.table, &sender) {
+            let pair = self.pairs.of(seal_cx.table, row);
             #[cfg(feature = "identities")]
-            if scene.membership.is_signed(row) && scene.membership.takes_unsigned() == Some(false) {
-                // The sender has the key of the pair for this life only if a PAIR section follows.
+            if seal_cx.membership.is_signed(row) && seal_cx.membership.takes_unsigned() == Some(false) {
+                // The sender has the key of the pair for this generation only if a PAIR section follows.
                 pair.agreed = false;
                 if !pair.proved {
                     pair.begin(life, number);
                 }
-                self.note(scene, Some(row), Some(sender), packet.header[1], false);
+                self.note(seal_cx, Some(row), Some(sender), packet.header[1], false);
                 return Ok((Proof::Shared, start));
             }
             if pair.take_opened(packet.lane, life, number).is_err() {
-                return Err(Dropped { asks: pair.is_due(scene.now, PAUSE), ..PacketError::Replayed.into() });
+                return Err(Dropped { asks: pair.is_due(seal_cx.now, PAUSE), ..PacketError::Replayed.into() });
             }
-            self.note(scene, Some(row), Some(sender), packet.header[1], true);
+            self.note(seal_cx, Some(row), Some(sender), packet.header[1], true);
         } else {
             self.arrival = Some(Arrival { sender, life, number });
-            self.note(scene, None, Some(sender), packet.header[1], true);
+            self.note(seal_cx, None, Some(sender), packet.header[1], true);
         }
         Ok((Proof::Fresh, start))
     }
 
-    /// Handles a packet that no line opens. Strangers get no answer. A live member may have another keyring, or not know
-    /// that this node restarted.
-    fn unopened(&mut self, scene: &Scene<'_, P>, mark: u8) -> Dropped {
-        let due = self.answered.is_none_or(|at| scene.now.since(at) >= PAUSE);
-        let asks = due && scene.table.find_addr(scene.peer).is_some_and(|row| row != ME);
+    /// Handles a packet that no line opens. Unknown senders get no answer. A live member may have another keyring, or
+    /// not know that this node restarted.
+    fn unopened(&mut self, seal_cx: &SealContext<'_, P>, mark: u8) -> Dropped {
+        let due = self.answered.is_none_or(|at| seal_cx.now.since(at) >= PAUSE);
+        let asks = due && seal_cx.table.find_addr(seal_cx.peer).is_some_and(|row| row != ME);
         if asks {
-            (self.answered, self.answers) = (Some(scene.now), true);
+            (self.answered, self.answers) = (Some(seal_cx.now), true);
         }
         let unknown = mark != KeyId::UNSEALED && self.keyring.find(mark).is_none();
-        let reports = unknown && self.reported.is_none_or(|at| scene.now.since(at) >= REPORT);
+        let reports = unknown && self.reported.is_none_or(|at| seal_cx.now.since(at) >= REPORT);
         if reports {
-            self.reported = Some(scene.now);
+            self.reported = Some(seal_cx.now);
         }
         Dropped { asks, foreign: reports.then_some(mark), ..PacketError::Unopened.into() }
     }
 
     /// Notes the line that a sender used, and its name if it is no live member at its address.
-    fn note(&mut self, scene: &Scene<'_, P>, row: Option<MemberIndex>, name: Option<Name>, line: u8, fresh: bool) {
+    fn note(
+        &mut self,
+        seal_cx: &SealContext<'_, P>,
+        row: Option<MemberIndex>,
+        name: Option<Name>,
+        line: u8,
+        fresh: bool,
+    ) {
         if let Some(row) = row {
-            self.pairs.of(scene.table, row).line = Some(line);
-            if scene.table.is_live_at(row, scene.peer) {
+            self.pairs.of(seal_cx.table, row).line = Some(line);
+            if seal_cx.table.is_live_at(row, seal_cx.peer) {
                 return;
             }
         }
         let is_member =
-            |name: &Name| row_of(scene.table, name).is_some_and(|row| scene.table.is_live_at(row, scene.peer));
-        self.strangers.note(Stranger { addr: scene.peer.clone(), name, line, fresh, heard: scene.now }, is_member);
+            |name: &Name| row_of(seal_cx.table, name).is_some_and(|row| seal_cx.table.is_live_at(row, seal_cx.peer));
+        self.strangers.note(Stranger { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_member);
     }
 
     /// Handles KEY and SEEN, by which members say which packets they can take. Malformed ones are ignored.

@@ -1,5 +1,5 @@
-//! Counters between two members. Every packet that one life of a member makes for one life of another has a number of
-//! its own, and the receiver takes each number once.
+//! Counters between two members. Every packet that one generation of a member makes for one generation of another has a
+//! number of its own, and the receiver takes each number once.
 
 use core::time::Duration;
 
@@ -16,9 +16,9 @@ const MAX_JUMP: u64 = 1 << 32;
 #[cfg(feature = "identities")]
 const MAX_UNHEARD: u8 = 2;
 
-/// The numbers that were received from one life of a member.
+/// The numbers that were received from one generation of a member.
 #[derive(Clone, Copy, Debug, Default)]
-struct Received {
+struct ReplayWindow {
     /// The highest number of a datagram, and a bit for each of the 128 numbers up to it.
     datagram: u64,
     window: [u64; 2],
@@ -26,7 +26,7 @@ struct Received {
     frame: u64,
 }
 
-impl Received {
+impl ReplayWindow {
     /// The number with this lower half that is nearest to the next one (RFC 9000, appendix A.3).
     fn whole(&self, low: u32) -> u64 {
         let next = self.datagram.max(self.frame).saturating_add(1);
@@ -74,7 +74,7 @@ pub(super) struct Lives {
 /// Why a packet was not taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
-    /// No life of this node opens it.
+    /// No generation of this node opens it.
     Sealed,
     /// Its number came before, or is too old to tell.
     Old,
@@ -83,13 +83,13 @@ pub(super) enum Refused {
 /// Numbers sent to a member and received from it, and the line of the keyring that it holds: at most 72 bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pair {
-    /// Short name of the member's life that this is about.
+    /// Short name of the member's generation that this is about.
     pub(super) peer: u32,
-    /// The life of this node that `received` is about.
+    /// The generation of this node that `received` is about.
     life: u32,
     /// The last number sent.
     sent: u64,
-    received: Received,
+    received: ReplayWindow,
     /// When an old packet was last opened all the same.
     checked: Option<Instant>,
     /// Mark of the highest line of the keyring that the member is known to hold.
@@ -129,8 +129,8 @@ impl Pair {
         [Some(lives.present), lives.former].into_iter().flatten().any(|life| opens(life, self.of(life).whole(low)))
     }
 
-    /// The state for a new life of a member. Numbers go on after `sent`, so none is used twice between two lives, even
-    /// if this node forgot the member meanwhile.
+    /// The state for a new generation of a member. Numbers go on after `sent`, so none is used twice between two
+    /// generations, even if this node forgot the member meanwhile.
     pub(super) fn new(peer: u32, sent: u64) -> Self {
         Self { peer, sent, ..Self::default() }
     }
@@ -165,8 +165,8 @@ impl Pair {
         self.sent = self.sent.max(received.min(self.sent.saturating_add(MAX_JUMP)));
     }
 
-    /// Takes a packet of which the lower half of its number is known. `opens` tries a life of this node and a number.
-    /// An old packet is not tried.
+    /// Takes a packet of which the lower half of its number is known. `opens` tries a generation of this node and a
+    /// number. An old packet is not tried.
     pub(super) fn take(
         &mut self,
         lane: Lane,
@@ -174,7 +174,7 @@ impl Pair {
         lives: Lives,
         mut opens: impl FnMut(u32, u64) -> bool,
     ) -> Result<(), Refused> {
-        // Once a packet was made for the present life, none for the former one counts.
+        // Once a packet was made for the present generation, none for the former one counts.
         let former = lives.former.filter(|former| *former == self.life);
         for life in [Some(lives.present), former].into_iter().flatten() {
             let received = self.of(life);
@@ -202,7 +202,7 @@ impl Pair {
     /// Begins with a packet that was handled before there was a state for its sender. Earlier ones may have been, too, so
     /// they count as received.
     pub(super) fn begin(&mut self, life: u32, number: u64) {
-        (self.life, self.received) = (life, Received { datagram: number, window: [u64::MAX; 2], frame: number });
+        (self.life, self.received) = (life, ReplayWindow { datagram: number, window: [u64::MAX; 2], frame: number });
     }
 
     /// The number of a packet that may be old, as it would be for the present window.
@@ -210,8 +210,8 @@ impl Pair {
         (self.life, self.received.whole(low))
     }
 
-    fn of(&self, life: u32) -> Received {
-        if life == self.life { self.received } else { Received::default() }
+    fn of(&self, life: u32) -> ReplayWindow {
+        if life == self.life { self.received } else { ReplayWindow::default() }
     }
 
     fn enter(&mut self, lane: Lane, life: u32, number: u64) {

@@ -8,7 +8,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use super::Scene;
+use super::SealContext;
 use super::cipher::Key;
 use super::keyring::KeyId;
 use crate::membership::MemberIndex;
@@ -37,14 +37,14 @@ impl fmt::Debug for PairKey {
 impl PairKeys {
     /// Makes the key for a member and a line of the keyring, unless it is there: HKDF-SHA-256 of their X25519 secret, with
     /// the line's key as salt. Returns false if one of the two members has no key pair.
-    pub(super) fn agree<P: Peer>(&mut self, scene: &Scene<'_, P>, row: MemberIndex, line: &Key) -> bool {
-        let Some(with) = scene.membership.public_key(row).copied() else { return false };
+    pub(super) fn agree<P: Peer>(&mut self, seal_cx: &SealContext<'_, P>, row: MemberIndex, line: &Key) -> bool {
+        let Some(with) = seal_cx.membership.public_key(row).copied() else { return false };
         if self.0.len() <= row.number() {
             self.0.resize_with(row.number() + 1, || None);
         }
         let slot = &mut self.0[row.number()];
         if slot.as_ref().is_none_or(|known| known.with != with) {
-            let Some(shared) = scene.membership.agree(&with) else { return false };
+            let Some(shared) = seal_cx.membership.agree(&with) else { return false };
             let (bytes, line) = (Zeroizing::default(), KeyId::UNSEALED);
             *slot = Some(Box::new(PairKey { with, shared, bytes, line }));
         }

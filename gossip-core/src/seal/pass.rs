@@ -9,25 +9,26 @@ use super::keyring::{read_secret, write_secret};
 use crate::identity::NodeId;
 use crate::wire::{ClusterKey, Signature};
 
-/// First word of the line with a pass.
+/// First word of the line with a certificate.
 pub(super) const WORD: &str = "pass";
 
 impl KeyPair {
     /// Admits a member to the cluster with this label. The line belongs into the file with the member's key pair. It counts
-    /// for members whose roster has the line `admit` with the id of this key pair.
+    /// for members whose allow list has the line `admit` with the id of this key pair.
     pub fn admit(&self, cluster: &str, member: NodeId) -> String {
         let Signature { by, bytes } = self.sign(&message(&ClusterKey::new(cluster), member));
         let parts = [bytes.first_chunk(), bytes.last_chunk(), Some(&by)];
         parts.into_iter().flatten().fold(format!("{WORD} "), write_secret)
     }
 
-    /// Whether the file of this key pair had a pass, and whether that is for this member and the cluster with this label.
+    /// Whether the file of this key pair had a certificate, and whether that is for this member and the cluster with
+    /// this label.
     pub fn is_admitted(&self, cluster: &str) -> Option<bool> {
         self.pass.map(|pass| is_pass(&ClusterKey::new(cluster), self.id(), &pass))
     }
 }
 
-/// Whether the signature is a pass of the member for the cluster, by any key pair.
+/// Whether the signature is a certificate of the member for the cluster, by any key pair.
 pub(crate) fn is_pass(cluster: &ClusterKey, member: NodeId, pass: &Signature) -> bool {
     is_signed(&message(cluster, member), pass)
 }
@@ -36,7 +37,7 @@ fn message(cluster: &ClusterKey, member: NodeId) -> Vec<u8> {
     [b"gossip/1 pass", &cluster.body(b"sealed").to_be_bytes()[..], member.as_bytes()].concat()
 }
 
-/// Reads the digits of a pass.
+/// Reads the digits of a certificate.
 pub(super) fn read(digits: &str) -> Option<Signature> {
     let (first, rest) = digits.split_at_checked(64)?;
     let (second, by) = rest.split_at_checked(64)?;

@@ -61,7 +61,7 @@ impl Roster {
         !self.admitting.is_empty() && !self.denied.contains(&id)
     }
 
-    /// Whether the member with this id may take part with a pass by that key pair.
+    /// Whether the member with this id may take part with a certificate by that key pair.
     pub fn takes_pass(&self, id: NodeId, by: NodeId) -> bool {
         self.admitting.contains(&by) && !self.denied.contains(&id)
     }

@@ -24,19 +24,19 @@ const LEAST_PATIENCE: Duration = Duration::from_secs(1);
 /// would count as a slow one for ever.
 const CLEAR: u32 = 8;
 /// Answers behind fewer bytes do not tell how fast the uplink is, so the queue is not measured.
-const TELLING: u64 = 1000;
+const MIN_SAMPLE_BYTES: u64 = 1000;
 /// Time after which the speed of the uplink is not known any more, and after which a question counts as lost.
-const FORGOTTEN: Duration = Duration::from_secs(10);
+const SPEED_LIFETIME: Duration = Duration::from_secs(10);
 /// One answer raises the estimated speed at most by this factor. Otherwise the next packets could fill a slow uplink
 /// for seconds before their answers come.
-const FASTER: u32 = 4;
+const MAX_SPEEDUP: u32 = 4;
 /// Shorter times in the queue are not told from none.
-const GRAIN: Duration = Duration::from_millis(5);
+const MIN_QUEUE_TIME: Duration = Duration::from_millis(5);
 /// Maximum number of questions on their way.
 const MAX_QUESTIONS: usize = 4;
 /// Longest queue that is believed, in time and in bytes. Nothing may be measured for long while much is sent.
-const LONGEST: Duration = Duration::from_secs(4);
-const MOST: u64 = 1 << 20;
+const MAX_QUEUE_TIME: Duration = Duration::from_secs(4);
+const MAX_QUEUE_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Backlog {
@@ -82,7 +82,7 @@ pub(super) struct Question {
 impl Question {
     /// Returns when the question counts as lost, if an answer takes `patience` without a queue.
     fn lost_at(&self, patience: Duration) -> Instant {
-        self.overtaken.map_or(self.sent + FORGOTTEN, |at| at + patience)
+        self.overtaken.map_or(self.sent + SPEED_LIFETIME, |at| at + patience)
     }
 }
 
@@ -129,18 +129,18 @@ impl Backlog {
 
     /// Returns when a packet that is sent now will have left.
     pub(crate) fn leaves_at(&self, now: Instant, bytes: usize) -> Instant {
-        (self.until.max(now) + self.time_for(bytes as u64)).min(now + LONGEST)
+        (self.until.max(now) + self.time_for(bytes as u64)).min(now + MAX_QUEUE_TIME)
     }
 
     /// Returns how long a packet waits behind a number of bytes.
     #[cfg(feature = "broadcast")]
     pub(crate) fn wait_behind(&self, bytes: u64) -> Duration {
-        self.time_for(bytes).min(LONGEST)
+        self.time_for(bytes).min(MAX_QUEUE_TIME)
     }
 
     /// Returns the number of bytes that have not left.
     pub(crate) fn bytes(&self, now: Instant) -> u64 {
-        (self.until.since(now).as_micros() as u64 * self.carried / self.late.max(1)).min(MOST)
+        (self.until.since(now).as_micros() as u64 * self.carried / self.late.max(1)).min(MAX_QUEUE_BYTES)
     }
 
     /// Returns when packets that failure detection does not need may be sent.
@@ -167,7 +167,7 @@ impl Backlog {
 
     /// Whether the queue is long enough to measure it.
     pub(crate) fn is_long(&self, now: Instant) -> bool {
-        self.bytes(now) >= TELLING
+        self.bytes(now) >= MIN_SAMPLE_BYTES
     }
 
     /// Whether a question has not been answered yet.
@@ -186,7 +186,7 @@ impl Backlog {
         if self.questions.len() == MAX_QUESTIONS - 1 && self.questions[0].overtaken.is_none() {
             // Nobody answers: the first question still waits in the queue, or all were lost.
             let first = self.questions[0];
-            self.waited(now, first, now.since(first.sent).saturating_sub(patience).min(LONGEST), LONGEST);
+            self.waited(now, first, now.since(first.sent).saturating_sub(patience).min(MAX_QUEUE_TIME), MAX_QUEUE_TIME);
         }
         let number = rng.u32();
         self.questions.push(Question {
@@ -240,11 +240,11 @@ impl Backlog {
     /// Takes in that a question waited in the queue for `least` to `most`. The estimate changes only if it is outside.
     /// Returns how long the question waited by the new estimate.
     pub(super) fn waited(&mut self, now: Instant, question: Question, least: Duration, most: Duration) -> Duration {
-        let most = most.max(GRAIN);
+        let most = most.max(MIN_QUEUE_TIME);
         let time = self.time_for(question.queued).max(least).min(most);
         let ((last, carried), left) = (self.left, question.sent + time);
         // If the queue was empty against the estimate, the time since the last question tells the load, not the speed.
-        let was_empty = time.max(self.jitter) <= GRAIN;
+        let was_empty = time.max(self.jitter) <= MIN_QUEUE_TIME;
         if was_empty || !self.is_continued(&question) {
             self.measure(now, question.queued, time);
         } else {
@@ -252,26 +252,27 @@ impl Backlog {
             self.measure(now, bytes, self.time_for(bytes).max(apart.saturating_sub(spread)).min(apart + spread));
         }
         self.left = (left, question.total);
-        self.until = (left + self.time_for((self.total - question.total).min(MOST))).min(now + LONGEST);
+        self.until =
+            (left + self.time_for((self.total - question.total).min(MAX_QUEUE_BYTES))).min(now + MAX_QUEUE_TIME);
         time
     }
 
     /// Takes in that an answer came this late, to a packet that left behind so many bytes.
     pub(crate) fn measure(&mut self, now: Instant, bytes: u64, late: Duration) {
-        let bytes = bytes.clamp(1, MOST);
+        let bytes = bytes.clamp(1, MAX_QUEUE_BYTES);
         let (most, queued) = (SLOWEST * bytes, self.bytes(now));
-        if late.saturating_add(self.jitter) < self.time_for(bytes) / FASTER {
+        if late.saturating_add(self.jitter) < self.time_for(bytes) / MAX_SPEEDUP {
             // A queue cannot make an answer early. So this one disproves the estimate, and earlier ones count less.
-            let counted = self.carried.min(bytes * u64::from(FASTER));
+            let counted = self.carried.min(bytes * u64::from(MAX_SPEEDUP));
             (self.late, self.carried) = (self.late * counted / self.carried, counted);
         }
-        let late = late.max(self.time_for(bytes) / FASTER);
+        let late = late.max(self.time_for(bytes) / MAX_SPEEDUP);
         (self.late, self.carried) = (self.late + (late.as_micros() as u64).min(most), self.carried + bytes);
         if self.carried > MEMORY {
             (self.late, self.carried) = (self.late * MEMORY / self.carried, MEMORY);
         }
-        if bytes >= TELLING {
-            self.known_until = now + FORGOTTEN;
+        if bytes >= MIN_SAMPLE_BYTES {
+            self.known_until = now + SPEED_LIFETIME;
         }
         if queued > 0 {
             self.until = now + self.time_for(queued);
@@ -309,9 +310,9 @@ mod tests {
         (0..100).for_each(|_| backlog.measure(now, 0, Duration::ZERO));
         (0..100).for_each(|_| backlog.measure(now, u64::MAX, Duration::MAX));
         (0..1_000_000).for_each(|_| backlog.sent(now, 1 << 16));
-        assert_eq!(backlog.leaves_at(now, 1), now + LONGEST);
+        assert_eq!(backlog.leaves_at(now, 1), now + MAX_QUEUE_TIME);
         backlog.measure(now, backlog.bytes(now), Duration::ZERO);
-        assert!(backlog.leaves_at(now, 1) <= now + LONGEST);
+        assert!(backlog.leaves_at(now, 1) <= now + MAX_QUEUE_TIME);
     }
 
     /// Sends as much as there is room for, over an uplink with this speed, for ten seconds. Returns the bytes sent, and
@@ -353,18 +354,18 @@ mod tests {
     fn lost_questions_are_no_queue_if_later_packets_were_answered() {
         let time_after_losses = |is_answered| {
             let (mut backlog, mut rng) = (Backlog::new(Instant::ZERO, PATIENCE), Rng::new([5; 32]));
-            (0..100).for_each(|_| backlog.measure(Instant::ZERO, 30_000, GRAIN / 5));
+            (0..100).for_each(|_| backlog.measure(Instant::ZERO, 30_000, MIN_QUEUE_TIME / 5));
             for now in (1..=6).map(|second| Instant::ZERO + Duration::from_secs(second)) {
                 backlog.sent(now, 30_000);
                 let is_asked = backlog.ask(now, Duration::from_millis(20), &mut rng).is_some();
                 if is_answered {
                     assert!(is_asked, "lost questions make room");
-                    backlog.passed(now + GRAIN * 2, now + GRAIN);
+                    backlog.passed(now + MIN_QUEUE_TIME * 2, now + MIN_QUEUE_TIME);
                 }
             }
             backlog.time_for(30_000)
         };
-        assert!(time_after_losses(true) < GRAIN);
+        assert!(time_after_losses(true) < MIN_QUEUE_TIME);
         assert!(time_after_losses(false) > ROOM / 2);
     }
 
@@ -372,7 +373,7 @@ mod tests {
     fn the_queue_is_shorter_where_members_have_little_patience() {
         let rooms = |millis| {
             let backlog = Backlog::new(Instant::ZERO, Duration::from_millis(millis));
-            [Instant::ZERO, Instant::ZERO + FORGOTTEN].map(|at| backlog.room(at).as_millis())
+            [Instant::ZERO, Instant::ZERO + SPEED_LIFETIME].map(|at| backlog.room(at).as_millis())
         };
         assert_eq!([10, 1000, 2500, 60_000].map(rooms), [[125, 533], [125, 533], [300, 1300], [300, 1300]]);
     }

@@ -11,19 +11,19 @@ use crate::lane::Lane;
 use crate::time::Instant;
 
 /// Shorter queues are ignored, as RFC 6817 §2.5 allows.
-const TOLERATED: Duration = Duration::from_millis(100);
+const TOLERATED_DELAY: Duration = Duration::from_millis(100);
 /// Number of answers that are judged together. The shortest delay among them is the queue, and the rest is jitter.
 const ANSWERS: u8 = 8;
 /// A queue of this length is accepted after half as many answers.
 const LONG: Duration = Duration::from_millis(300);
 /// The least time between two judgements.
-const SPAN: Duration = Duration::from_millis(250);
+const MIN_ADJUST_INTERVAL: Duration = Duration::from_millis(250);
 /// A limit ends after this time, and twice the queue, if no answer speaks for or against it.
 const UNCONFIRMED: Duration = Duration::from_secs(2);
 /// The shortest round trip of a peer counts for one to two of these periods.
 const PERIOD: Duration = Duration::from_secs(20);
 /// The lowest limit, in bytes per second: an uplink of 32 kbit/s.
-const LEAST: u64 = 4096;
+const MIN_RATE: u64 = 4096;
 /// Number of peers whose shortest round trip is remembered.
 const PEERS: usize = 16;
 /// Number of moments for which the bytes sent until then are remembered, and the time between two of them.
@@ -200,7 +200,7 @@ impl Uplink {
         // A single late peer may have a queue of its own.
         let needed = if self.shortest.is_some_and(|queue| queue.delay > LONG) { ANSWERS / 2 } else { ANSWERS };
         let enough = self.answers >= needed && (alone || self.answered.count_ones() > 1);
-        if enough && now >= self.judged + SPAN {
+        if enough && now >= self.judged + MIN_ADJUST_INTERVAL {
             let mean = core::mem::take(&mut self.delays) / u32::from(self.answers);
             (self.judged, self.answers, self.answered) = (now, 0, 0);
             if let Some(queue) = self.shortest.take() {
@@ -239,20 +239,20 @@ impl Uplink {
     }
 
     fn judge(&mut self, now: Instant, queue: Queue) {
-        if queue.delay <= TOLERATED + self.usual * 2 + self.jitter {
+        if queue.delay <= TOLERATED_DELAY + self.usual * 2 + self.jitter {
             self.queue = None;
             return self.relax(now, queue.delay);
         }
         let before = *self.queue.get_or_insert(queue);
         let took = (queue.sent + queue.delay).since(before.sent + before.delay);
-        if queue.sent <= before.sent || took < SPAN * 2 {
+        if queue.sent <= before.sent || took < MIN_ADJUST_INTERVAL * 2 {
             // The packets are too close to each other: jitter would outweigh the queue.
             return;
         }
         self.queue = Some(queue);
         // The queue was never empty between the two packets, so the uplink carried this much between their arrivals.
         let measured = self.rate(before.sent, queue.sent, took);
-        if self.limit.is_none() && measured < LEAST / 2 {
+        if self.limit.is_none() && measured < MIN_RATE / 2 {
             // No uplink is so slow. The delay is jitter, or a queue of others.
             self.queue = None;
             return self.relax(now, queue.delay);
@@ -270,7 +270,7 @@ impl Uplink {
             return;
         }
         let share = if queue.delay > LONG { 2 } else { 3 };
-        limit.bytes_per_second = (limit.carried / 4 * share).max(LEAST);
+        limit.bytes_per_second = (limit.carried / 4 * share).max(MIN_RATE);
         self.limit = Some(limit);
     }
 
@@ -288,7 +288,7 @@ impl Uplink {
         };
         let (since, allowed) = (limit.since, limit.bytes_per_second);
         let time = now.since(since);
-        if time < SPAN {
+        if time < MIN_ADJUST_INTERVAL {
             return;
         }
         // Raise it slowly near the rate at which the queue formed the last time, and fast beyond it.
@@ -322,7 +322,7 @@ impl Uplink {
 /// Whether a queue shrank by less than an eighth of the time between two packets, which is long enough to tell.
 fn stays(first: Queue, queue: Queue) -> bool {
     let time = queue.sent.since(first.sent);
-    time > SPAN * 4 + queue.delay / 4 && queue.delay + time / 8 > first.delay
+    time > MIN_ADJUST_INTERVAL * 4 + queue.delay / 4 && queue.delay + time / 8 > first.delay
 }
 
 #[cfg(test)]
@@ -424,7 +424,7 @@ mod tests {
         let since = Instant::ZERO;
         uplink.limit = Some(Limit { bytes_per_second: 9000, since, carried: 9000, believed: 9000, first: None });
         for span in 1..=40 {
-            let now = since + SPAN * span;
+            let now = since + MIN_ADJUST_INTERVAL * span;
             uplink.sent(now, Lane::Stream, 1 << 20);
             uplink.relax(now, Duration::ZERO);
         }

@@ -9,7 +9,7 @@ use crate::aggregate::average::{MAX_BUCKETS, MAX_HASHES, MAX_TOP};
 use crate::aggregate::{MAX_NAME, MAX_NUMBER};
 
 /// Highest share of members that an estimate can have in one bucket, and the lowest one times -1. Estimates go below 0 and
-/// above 1 while an answer is under way.
+/// above 1 while an answer is in flight.
 const MAX_SHARE: f64 = 4.0;
 /// Maximum number of times that buckets are merged. After that, all positive numbers share one.
 const MAX_MERGES: u8 = 15;
@@ -65,8 +65,9 @@ fn count(reader: &mut Reader<'_>, max: usize) -> Result<usize, DecodeError> {
     Some(usize::from(reader.u8()?)).filter(|count| *count <= max).ok_or(DecodeError::OutOfRange)
 }
 
-/// Whether the map lacks a number (1), the age of the oldest number in Unix milliseconds (varint), the number of highest
-/// numbers (1), each with the id of its member, the lowest number unless there is none, and the hashes.
+/// Whether the key-value store lacks a number (1), the age of the oldest number in Unix milliseconds (varint), the
+/// number of highest numbers (1), each with the id of its member, the lowest number unless there is none, and the
+/// hashes.
 impl Item<'_> for Extremes {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (is_new, since) = (reader.flag()?, reader.varint()?);

@@ -78,8 +78,8 @@ impl ClusterKey {
         self.hash::<41>(b'V', writer.id, &[writer.generation, first, last])
     }
 
-    /// The part of a write in the fingerprint of the map's entries: the hash of `E`, the writer's id and generation,
-    /// and the counter.
+    /// The part of a write in the fingerprint of the key-value store's entries: the hash of `E`, the writer's id and
+    /// generation, and the counter.
     pub fn head(&self, writer: Identity, counter: u64) -> u64 {
         self.hash::<33>(b'E', writer.id, &[writer.generation, counter])
     }

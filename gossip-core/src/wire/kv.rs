@@ -11,7 +11,7 @@ use crate::identity::Identity;
 /// Maximum length of a key in bytes.
 pub const MAX_KEY: usize = 255;
 
-/// A section of the map.
+/// A section of the key-value store.
 #[derive(Clone, Copy, Debug)]
 pub enum Section<'a> {
     /// See [`tag::KV_ENTRIES`].

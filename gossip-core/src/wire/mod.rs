@@ -55,7 +55,7 @@ pub const FLAG_FULL: u8 = 1;
 pub const FLAG_SEALED: u8 = 2;
 /// Flag in the first byte: the sender accepts frames, packets longer than a datagram, over a stream lane.
 pub const FLAG_FRAMES: u8 = 4;
-/// Flag in the first byte of a sealed packet: only one life of one member can open it.
+/// Flag in the first byte of a sealed packet: only one generation of one member can open it.
 pub const FLAG_ADDRESSED: u8 = 8;
 
 /// Section tags.
@@ -166,8 +166,8 @@ pub mod tag {
     pub const KV_PART: u8 = 54;
     /// Requests parts of a key's state: [`super::kv::Fetch`].
     pub const KV_FETCH: u8 = 55;
-    /// How many writes of the map the sender has seen, and which members lack some: [`super::progress::Progress`]. It is
-    /// sent with probes while writes are made.
+    /// How many writes of the key-value store the sender has seen, and which members lack some:
+    /// [`super::progress::Progress`]. It is sent with probes while writes are made.
     pub const PROGRESS: u8 = 56;
     /// An estimate of the average of an aggregate. The answer is `AVERAGE_ANSWER`.
     pub const AVERAGE_ASK: u8 = 57;

@@ -1,4 +1,4 @@
-//! Progress of the map: how many writes a member has seen, and which members lack some.
+//! Progress of the key-value store: how many writes a member has seen, and which members lack some.
 
 use super::Writer;
 use super::codec::{DecodeError, Item, List, NoSpace, Reader};

@@ -28,7 +28,7 @@ pub struct Signatures {
 
 /// Length of a signature with its key.
 const LEN: usize = 96;
-/// Added to the number of signatures if a pass follows them.
+/// Added to the number of signatures if a certificate follows them.
 const PASS: u8 = 4;
 
 impl Signatures {

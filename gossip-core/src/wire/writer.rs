@@ -15,8 +15,8 @@ pub struct Writer<'b> {
     buf: &'b mut [u8],
     at: usize,
     limit: usize,
-    /// Once the packet has content, it takes nothing more beyond this length.
-    enough: usize,
+    /// Preferred maximum length. Only the first item may exceed it.
+    soft_limit: usize,
     /// Whether the packet has content.
     begun: bool,
     sender: NodeId,
@@ -49,8 +49,8 @@ impl<'b> Writer<'b> {
     ) -> Result<Self, NoSpace> {
         ids.clear();
         let limit = buf.len();
-        let (enough, begun) = (usize::MAX, false);
-        let mut writer = Self { buf, at: 0, limit, enough, begun, sender: id, ids, behind: 0, kept: 0 };
+        let (soft_limit, begun) = (usize::MAX, false);
+        let mut writer = Self { buf, at: 0, limit, soft_limit, begun, sender: id, ids, behind: 0, kept: 0 };
         writer.u8(VERSION << 4 | if matches!(name, Sender::Full(_)) { FLAG_FULL } else { 0 })?;
         writer.u32(0)?;
         match name {
@@ -73,8 +73,8 @@ impl<'b> Writer<'b> {
     ) -> Result<Self, NoSpace> {
         ids.clear();
         let limit = buf.len();
-        let (enough, begun) = (usize::MAX, false);
-        let mut writer = Self { buf, at: 0, limit, enough, begun, sender: sender.id, ids, behind: 0, kept: 0 };
+        let (soft_limit, begun) = (usize::MAX, false);
+        let mut writer = Self { buf, at: 0, limit, soft_limit, begun, sender: sender.id, ids, behind: 0, kept: 0 };
         writer.bytes(&header)?;
         if header[0] & FLAG_FULL != 0 {
             writer.varint(high.into())?;
@@ -86,7 +86,7 @@ impl<'b> Writer<'b> {
 
     /// Limits the packet to `len` bytes if possible. A single item that is longer goes alone.
     pub(crate) fn keep_below(&mut self, len: usize) {
-        self.enough = len;
+        self.soft_limit = len;
     }
 
     /// Sets the header flag that says that the sender accepts frames over a stream lane.
@@ -104,7 +104,7 @@ impl<'b> Writer<'b> {
     /// Number of bytes left.
     #[inline]
     pub fn room(&self) -> usize {
-        let limit = if self.begun { self.limit.min(self.enough) } else { self.limit };
+        let limit = if self.begun { self.limit.min(self.soft_limit) } else { self.limit };
         limit.saturating_sub(self.len())
     }
 
@@ -189,7 +189,7 @@ impl<'b> Writer<'b> {
 
     /// Writes the signatures and the list of ids, and returns the length of the packet so far.
     pub(crate) fn finish_ids(&mut self) -> usize {
-        self.enough = usize::MAX;
+        self.soft_limit = usize::MAX;
         // Room for both was reserved.
         self.kept = 0;
         let behind = core::mem::take(&mut self.behind);

@@ -22,7 +22,7 @@ pub struct Extremes {
     pub hashes: Vec<u32>,
     /// Unix time in milliseconds at which the oldest number was contributed.
     pub since: u64,
-    /// Whether the map lacks the present number of some member.
+    /// Whether the store lacks the present number of some member.
     pub is_new: bool,
 }
 

@@ -1,9 +1,9 @@
 //! Aggregates of clusters that are too large to send each number to each member.
 //!
-//! The map holds which members contribute, with a number that may be old. Members average their present numbers in pairs,
-//! in periods of [`ROUNDS`] probe intervals by the wall clock. Everybody begins a period with its own number, and ends it
-//! with the same average, which answers questions during the next period. If the map has all present numbers, no period
-//! begins and nothing is sent.
+//! The key-value store holds which members contribute, with a number that may be old. Members average their present
+//! numbers in pairs, in periods of [`ROUNDS`] probe intervals by the wall clock. Everybody begins a period with its own
+//! number, and ends it with the same average, which answers questions during the next period. If the key-value store
+//! has all present numbers, no period begins and nothing is sent.
 
 mod exchange;
 mod extremes;
@@ -75,7 +75,8 @@ pub(crate) struct Averaged {
 #[derive(Debug)]
 pub(crate) struct Averages<P> {
     intents: Intents<P, Intent>,
-    /// Numbers of this node that the map does not have yet, with the Unix times in milliseconds of their contribution.
+    /// Numbers of this node that the store does not have yet, with the Unix times in milliseconds of their
+    /// contribution.
     newer: BTreeMap<String, (f64, u64)>,
     period: u64,
     runs: BTreeMap<String, Run>,
@@ -83,7 +84,7 @@ pub(crate) struct Averages<P> {
     /// When the next questions are due, twice in a round.
     turn: Instant,
     is_half: bool,
-    /// When this node last searched the map for an unknown name.
+    /// When this node last searched the store for an unknown name.
     searched: Option<Instant>,
 }
 
@@ -101,17 +102,17 @@ impl<P: Peer> Averages<P> {
         }
     }
 
-    /// Keeps a number of this node that is not written to the map at once.
+    /// Keeps a number of this node that is not written to the store at once.
     pub(crate) fn keep(&mut self, name: &str, number: f64, unix_ms: u64) {
         self.newer.insert(name.into(), (number, unix_ms));
     }
 
-    /// Forgets a number that the map has now, or that was withdrawn.
+    /// Forgets a number that the store has now, or that was withdrawn.
     pub(crate) fn drop_newer(&mut self, name: &str) {
         self.newer.remove(name);
     }
 
-    /// The average of the last period, if the map lacked some numbers.
+    /// The average of the last period, if the store lacked some numbers.
     pub(crate) fn result(&self, name: &str) -> Option<&Averaged> {
         self.results.get(name)
     }
@@ -128,8 +129,8 @@ impl<P: Peer> Averages<P> {
         !self.intents.is_empty()
     }
 
-    /// Begins a period or a round if that is due. Returns numbers to write to the map. About as many members write in each
-    /// period as a cluster with exact aggregates may have.
+    /// Begins a period or a round if that is due. Returns numbers to write to the store. About as many members write in
+    /// each period as a cluster with exact aggregates may have.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>) -> Vec<(String, f64)> {
         let interval = cx.config.membership.probe_interval;
         let period = cx.unix_ms() / (interval.as_millis().max(1) as u64 * ROUNDS);
@@ -149,7 +150,7 @@ impl<P: Peer> Averages<P> {
         outdated
     }
 
-    /// Ends a period, and begins the next one with the aggregates whose numbers the map lacks.
+    /// Ends a period, and begins the next one with the aggregates whose numbers the store lacks.
     fn begin(&mut self, cx: &mut Cx<'_, P>, kv: &KvState<P>, period: u64) {
         let is_next = period == self.period + 1;
         self.period = period;
@@ -161,7 +162,8 @@ impl<P: Peer> Averages<P> {
                 self.results.insert(name, Averaged { sums, extremes: run.extremes, gap });
             }
         }
-        // A node that has just started has no former period, and others may still count its former life in this one.
+        // A node that has just started has no former period, and others may still count its former generation in this
+        // one.
         if is_next {
             let names: Vec<String> = self.results.keys().chain(self.newer.keys()).cloned().collect();
             names.into_iter().for_each(|name| self.start(cx, kv, name));
@@ -277,7 +279,7 @@ impl<P: Peer> Averages<P> {
             }
         };
         let average = Average { period: self.period, name, version, extremes: extremes.clone(), sums: sums.clone() };
-        // A packet without room for it stays empty. The map's numbers are used then.
+        // A packet without room for it stays empty. The store's numbers are used then.
         _ = packet.section(tag, |w| average.write(w));
     }
 }

@@ -7,7 +7,7 @@ use crate::aggregate::numbers::square_root;
 /// Maximum number of buckets. With more, neighbouring ones are merged, and quantiles become less precise.
 pub(crate) const MAX_BUCKETS: usize = 96;
 /// Number of low bits of an `f64` that do not matter for its bucket: sign, exponent and four bits of the fraction do.
-const FINEST: u32 = 48;
+const IGNORED_BITS: u32 = 48;
 
 /// Sums over numbers: how many there are, their sum, the sum of their squares, and how many are in each bucket.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -23,7 +23,7 @@ pub struct Sums {
 impl Sums {
     /// The sums over one number.
     pub(crate) fn of(number: f64) -> Self {
-        let bucket = (number.abs().to_bits() >> FINEST) as i16;
+        let bucket = (number.abs().to_bits() >> IGNORED_BITS) as i16;
         let bucket = if number < 0.0 { -1 - bucket } else { bucket };
         Self { totals: [1.0, number, number * number], buckets: [(bucket, 1.0)].into(), merges: 0 }
     }
@@ -81,8 +81,8 @@ impl Sums {
     /// The buckets with the number in their middle and their share of all numbers, ascending.
     pub(crate) fn shares(&self) -> impl Iterator<Item = (f64, f64)> + Clone + '_ {
         let middle = |bucket: i16| {
-            let from = u64::from(bucket.max(-1 - bucket) as u16) << (FINEST + u32::from(self.merges));
-            let width = 1_u64 << (FINEST + u32::from(self.merges));
+            let from = u64::from(bucket.max(-1 - bucket) as u16) << (IGNORED_BITS + u32::from(self.merges));
+            let width = 1_u64 << (IGNORED_BITS + u32::from(self.merges));
             let middle = f64::midpoint(f64::from_bits(from), f64::from_bits(from + width));
             if bucket < 0 {
                 -middle

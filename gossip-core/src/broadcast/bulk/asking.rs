@@ -22,11 +22,11 @@ use crate::wire::{Item as _, Writer, tag};
 /// Number of members that are asked for parts.
 const PARTNERS: usize = 10;
 /// Time until a partner that answered is asked again what it has, as a multiple of the typical wait for an answer.
-const ANSWERED: u32 = 8;
+const POLL_WAITS: u32 = 8;
 /// Number of members with wrong parts after which a payload is given up.
 const MAX_SPOILERS: usize = 8;
 /// Number of parts to collect before they are requested, if the window has room for as many.
-const TOGETHER: usize = 4;
+const REQUEST_BATCH: usize = 4;
 
 impl<P: Peer> Bulk<P> {
     /// Makes a member a partner that is asked for parts.
@@ -176,7 +176,7 @@ impl<P: Peer> Bulk<P> {
                 room -= 1;
             }
         }
-        let enough = partner.to_get.len() >= TOGETHER.min(partner.window.parts().div_ceil(2));
+        let enough = partner.to_get.len() >= REQUEST_BATCH.min(partner.window.parts().div_ceil(2));
         if enough || ((now || partner.asked.is_empty()) && !partner.to_get.is_empty()) {
             self.talk(cx, slot);
         }
@@ -201,7 +201,7 @@ impl<P: Peer> Bulk<P> {
             // The partner answers, and no parts for this node wait there.
             partner.doublings = partner.doublings.min(1);
         }
-        partner.ask_at = cx.now + cx.table.typical_patience() * ANSWERED;
+        partner.ask_at = cx.now + cx.table.typical_patience() * POLL_WAITS;
         let held = held.get_or_insert_with(|| Bits::new(parts));
         have.ranges().for_each(|range| held.insert_range(range.start..range.end.min(parts)));
         self.ask_more(cx, slot, false);

@@ -243,7 +243,7 @@ impl Body {
             // Do not always begin with the lowest bit of a word.
             let turn = (start % 64) as u32;
             free = free.rotate_right(turn);
-            while free != 0 && seen < CHOICE {
+            while free != 0 && seen < RAREST_SAMPLE {
                 let bit = (free.trailing_zeros() + turn) % 64;
                 free &= free - 1;
                 seen += 1;
@@ -253,7 +253,7 @@ impl Body {
                     best = Some((copies, part));
                 }
             }
-            if seen >= CHOICE {
+            if seen >= RAREST_SAMPLE {
                 break;
             }
         }
@@ -262,4 +262,4 @@ impl Body {
 }
 
 /// Number of parts from which the rarest is chosen.
-const CHOICE: usize = 8;
+const RAREST_SAMPLE: usize = 8;

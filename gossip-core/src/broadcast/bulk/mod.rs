@@ -189,7 +189,7 @@ impl<P: Peer> Bulk<P> {
         for short in withdrawn {
             self.remove(short).into_iter().for_each(|id| _ = self.awaited.remove(&id));
         }
-        self.watch(cx);
+        self.update_loss_deadline(cx);
     }
 
     /// Begins to fetch a payload, or puts it into the backlog. If the neighbour that sent the manifest pushes the parts
@@ -362,7 +362,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
             (Section::Part(part), _) => self.take_part(cx, row, &part),
             (_, None) => cx.stats.bulk_strangers += 1,
         }
-        self.watch(cx);
+        self.update_loss_deadline(cx);
     }
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
@@ -370,7 +370,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
         if self.next_tick.is_some_and(|at| at <= cx.now) {
             self.tick(cx);
         }
-        self.watch(cx);
+        self.update_loss_deadline(cx);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
@@ -393,6 +393,6 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
             Intent::Talk(_) | Intent::Part(_) => return,
             Intent::Keep(short) => _ = packet.section(tag::BODY_GET, |w| short.write(w)),
         }
-        self.watch(cx);
+        self.update_loss_deadline(cx);
     }
 }

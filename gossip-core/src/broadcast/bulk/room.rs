@@ -21,7 +21,7 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of payloads that are fetched at a time from the backlog. New ones may begin up to twice that number.
 pub(super) const MAX_FETCHING: usize = 256;
 /// Time without a request after which a cached payload may be dropped to make room, in units of [`patience`].
-const CACHED: u32 = 4;
+const CACHED_IDLE_WAITS: u32 = 4;
 
 /// Returns the typical wait for an answer, but no less than a busy machine needs.
 fn patience<P: Peer>(cx: &Cx<'_, P>) -> Duration {
@@ -39,7 +39,7 @@ impl<P: Peer> Bulk<P> {
         if !self.evict(cx, len) {
             self.review_stalled(cx, true);
         }
-        let retry_after = if self.bodies.has_only_own() { IDLE } else { patience(cx) * CACHED };
+        let retry_after = if self.bodies.has_only_own() { IDLE } else { patience(cx) * CACHED_IDLE_WAITS };
         if self.bodies.has_room(len, max) { Ok(()) } else { Err(retry_after) }
     }
 
@@ -52,7 +52,7 @@ impl<P: Peer> Bulk<P> {
     /// Drops unused payloads until one of this length fits. Returns whether it does.
     fn evict(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
         while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
-            let cached = self.bodies.idle_cached(cx.now, patience(cx) * CACHED);
+            let cached = self.bodies.idle_cached(cx.now, patience(cx) * CACHED_IDLE_WAITS);
             let Some(unused) = cached.or_else(|| self.bodies.idle_own(cx.now, IDLE)) else { return false };
             self.forget(unused);
         }
@@ -130,7 +130,7 @@ impl<P: Peer> Bulk<P> {
     fn is_stalled(&self, cx: &Cx<'_, P>, body: &Body, crowded: bool) -> bool {
         let idle = IDLE.max(patience(cx) * USELESS);
         let wait = match (body.have.is_empty() && body.is_held_by_nobody(), body.disowned && crowded) {
-            (true, true) => patience(cx) * CACHED,
+            (true, true) => patience(cx) * CACHED_IDLE_WAITS,
             (true, false) => patience(cx) * STALL,
             (false, _) => idle,
         };

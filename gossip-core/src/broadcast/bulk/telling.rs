@@ -24,9 +24,9 @@ pub(super) const INTEREST: Duration = Duration::from_secs(4);
 /// Maximum number of payloads in a question that are answered.
 pub(super) const MAX_WANTED: usize = 16;
 /// Maximum number of parts of new payloads that are offered to a partner before it requests them.
-const AHEAD: u32 = 4 * BLOCK;
+const MAX_OFFERED_AHEAD: u32 = 4 * BLOCK;
 /// Time without a request for a new part after which an own payload is opened, in typical waits for an answer.
-const STUCK: u32 = 16;
+const STALL_WAITS: u32 = 16;
 /// Maximum number of parts reported at a time.
 const MAX_TOLD: usize = 64;
 
@@ -62,7 +62,7 @@ impl<P: Peer> Bulk<P> {
     fn show_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, short: ShortId) {
         let Some(body) = self.bodies.get_mut(short).filter(|body| !body.open) else { return };
         let Some(partner) = self.partners.get_mut(slot) else { return };
-        while partner.shown < AHEAD {
+        while partner.shown < MAX_OFFERED_AHEAD {
             let Some(block) = body.show() else { break };
             partner.show(short, block);
         }
@@ -95,7 +95,7 @@ impl<P: Peer> Bulk<P> {
             body.touched = cx.now;
         }
         partner.wanted = partner.wanted.map(|_| cx.now);
-        let shows = !body.open && partner.shown <= AHEAD - BLOCK;
+        let shows = !body.open && partner.shown <= MAX_OFFERED_AHEAD - BLOCK;
         if opens {
             // Do not announce this, or all would ask this node alone. Members that lack parts find out by asking.
             self.partners.iter_mut().for_each(|(_, partner)| partner.hide(get.body));
@@ -118,7 +118,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Opens own payloads to all if offered parts were not requested for a while.
     pub(super) fn open_stuck(&mut self, cx: &Cx<'_, P>) {
-        let patience = cx.table.typical_patience() * STUCK;
+        let patience = cx.table.typical_patience() * STALL_WAITS;
         let stuck = |body: &Body| !body.open && cx.now >= body.since + patience;
         let stuck: SmallVec<[ShortId; 4]> =
             self.bodies.unsettled().filter(|(_, body)| stuck(body)).map(|(short, _)| short).collect();

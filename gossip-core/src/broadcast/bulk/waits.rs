@@ -14,9 +14,9 @@ use crate::time::Instant;
 /// Maximum number of times that a wait doubles while nothing comes.
 pub(super) const MAX_DOUBLINGS: u8 = 4;
 /// Time that the slowest link, of 200 kbit/s, takes for a part.
-const SLOWEST: Duration = Duration::from_millis(50);
+const SLOWEST_PART_TIME: Duration = Duration::from_millis(50);
 /// Precision of timers.
-const PRECISION: Duration = Duration::from_millis(1);
+const TIMER_PRECISION: Duration = Duration::from_millis(1);
 /// Arrivals further apart than this do not count for the jitter, because the stamps of parts wrap around.
 const LONGEST_GAP: Duration = Duration::from_secs(1);
 
@@ -40,7 +40,7 @@ impl Jitter {
     /// Returns how much later than its successor a part may come. Before anything is measured this is a quarter of a
     /// round trip (RFC 8985 §6.2), and at least as long as the slowest link takes for a part.
     pub(super) fn disorder(&self, rtt: Duration) -> Duration {
-        self.0.map_or((rtt / 4).max(SLOWEST), |jitter| jitter * 4) + PRECISION
+        self.0.map_or((rtt / 4).max(SLOWEST_PART_TIME), |jitter| jitter * 4) + TIMER_PRECISION
     }
 }
 
@@ -84,14 +84,14 @@ pub(super) struct Slack(Duration);
 impl Slack {
     const MOST: Duration = Duration::from_secs(1);
     /// Each part that was needed takes this share off the wait.
-    const FORGIVEN: u32 = 32;
+    const WAIT_DECAY: u32 = 32;
 
     pub(super) fn was_hasty(&mut self, patience: Duration) {
         self.0 = (self.0 * 2 + patience).min(patience * (1 << MAX_DOUBLINGS)).min(Self::MOST);
     }
 
     pub(super) fn was_needed(&mut self) {
-        self.0 -= self.0 / Self::FORGIVEN;
+        self.0 -= self.0 / Self::WAIT_DECAY;
     }
 }
 
@@ -118,7 +118,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Updates the time at which the next part counts as lost. Call this after parts were requested or came.
-    pub(super) fn watch(&mut self, cx: &Cx<'_, P>) {
+    pub(super) fn update_loss_deadline(&mut self, cx: &Cx<'_, P>) {
         self.lost_at = self.partners.iter().filter_map(|(_, partner)| self.next_loss(cx, partner)).min();
     }
 
@@ -199,8 +199,8 @@ mod tests {
 
     #[test]
     fn a_part_may_come_as_much_later_as_the_path_makes_it() {
-        assert_eq!(Jitter::default().disorder(RTT), SLOWEST + PRECISION, "the link may be slow");
-        assert_eq!(Jitter::default().disorder(SLOWEST * 8), SLOWEST * 2 + PRECISION);
+        assert_eq!(Jitter::default().disorder(RTT), SLOWEST_PART_TIME + TIMER_PRECISION, "the link may be slow");
+        assert_eq!(Jitter::default().disorder(SLOWEST_PART_TIME * 8), SLOWEST_PART_TIME * 2 + TIMER_PRECISION);
         assert!(after(&[30; 100]).0 < Duration::from_millis(2), "a steady path needs no patience");
         for seed in 0..8 {
             let mut rng = Rng::new([seed; 32]);

@@ -7,20 +7,20 @@ use crate::time::Instant;
 
 /// Least target delay of a queue: 10 ms, in units of 64 microseconds. RFC 6817 §2.5 allows 100 ms, but several hops add
 /// up. Where round trips vary more than that anyway, the target follows their variation.
-const TARGET: i32 = 10_000 / 64;
+const MIN_TARGET_DELAY: i32 = 10_000 / 64;
 /// Largest target delay: 200 ms. Stamps wrap around after four seconds.
-const MOST_TARGET: i32 = 20 * TARGET;
+const MOST_TARGET: i32 = 20 * MIN_TARGET_DELAY;
 /// Units in which windows are counted, per part.
 const PIECES: u32 = 64;
-const FIRST: u32 = 4 * PIECES;
-const LEAST: u32 = PIECES;
-const MOST: u32 = 128 * PIECES;
+const INITIAL_WINDOW: u32 = 4 * PIECES;
+const MIN_WINDOW: u32 = PIECES;
+const MAX_WINDOW: u32 = 128 * PIECES;
 /// The shortest delay seen counts for one to two of these periods.
-const BASE: Duration = Duration::from_secs(10);
+const BASE_DELAY_PERIOD: Duration = Duration::from_secs(10);
 /// The shortest of at least this many delays is the queue. The rest is jitter (CURRENT_FILTER of RFC 6817 §2.5).
 const FILTER: u8 = 16;
 /// Number of parts after which losses are judged.
-const LOT: u8 = 32;
+const LOSS_SAMPLE: u8 = 32;
 
 #[derive(Debug)]
 pub(super) struct Window {
@@ -61,8 +61,8 @@ impl Window {
     pub(super) fn new(now: Instant, variation: Duration) -> Self {
         let variation = variation.as_micros().min(1_000_000) as i32 / STAMP_MICROS as i32;
         Self {
-            size: FIRST,
-            target: (variation * 4).clamp(TARGET, MOST_TARGET),
+            size: INITIAL_WINDOW,
+            target: (variation * 4).clamp(MIN_TARGET_DELAY, MOST_TARGET),
             jitter: variation * 4,
             last: 0,
             slow_start: true,
@@ -89,7 +89,7 @@ impl Window {
         let delay = stamp(now).wrapping_sub(sent);
         let reference = *self.reference.get_or_insert(delay);
         let delay = i32::from(delay.wrapping_sub(reference) as i16);
-        if now > self.base_since + BASE {
+        if now > self.base_since + BASE_DELAY_PERIOD {
             self.base = [i32::MAX, self.base[0]];
             self.base_since = now;
         }
@@ -102,23 +102,23 @@ impl Window {
         // A queue changes little from one part to the next. Larger differences are jitter.
         self.jitter += ((delay - self.last).abs() - self.jitter) / 16;
         self.last = delay;
-        let late = if self.jitter > TARGET / 2 { self.recent[0].min(self.recent[1]) } else { delay };
+        let late = if self.jitter > MIN_TARGET_DELAY / 2 { self.recent[0].min(self.recent[1]) } else { delay };
         let queue = late - self.base[0].min(self.base[1]);
         self.has_queue = queue >= self.target / 2;
         if self.slow_start && !self.has_queue {
-            self.size = (self.size + PIECES).min(MOST);
+            self.size = (self.size + PIECES).min(MAX_WINDOW);
             return;
         }
         self.slow_start = false;
         if queue > 2 * self.target && now > self.cut + rtt {
             self.cut = now;
-            self.size = (self.size * 3 / 4).max(LEAST);
+            self.size = (self.size * 3 / 4).max(MIN_WINDOW);
             return;
         }
         // A whole window of parts makes it grow by one part at most.
         let off = ((self.target - queue) * PIECES as i32 / self.target).max(-(PIECES as i32));
         let step = off * PIECES as i32 / self.size.max(PIECES) as i32;
-        self.size = self.size.saturating_add_signed(step).clamp(LEAST, MOST);
+        self.size = self.size.saturating_add_signed(step).clamp(MIN_WINDOW, MAX_WINDOW);
     }
 
     pub(super) fn lost(&mut self, now: Instant) {
@@ -128,14 +128,14 @@ impl Window {
     fn count(&mut self, now: Instant, lost: bool) {
         self.came += u8::from(!lost);
         self.lost += u8::from(lost);
-        if self.came + self.lost < LOT {
+        if self.came + self.lost < LOSS_SAMPLE {
             return;
         }
-        if self.lost > if self.has_queue { LOT / 4 } else { LOT / 2 } {
+        if self.lost > if self.has_queue { LOSS_SAMPLE / 4 } else { LOSS_SAMPLE / 2 } {
             // A queue overflows. It may be too short to show as delay.
             self.slow_start = false;
             self.cut = now;
-            self.size = (self.size / 2).max(LEAST);
+            self.size = (self.size / 2).max(MIN_WINDOW);
         }
         (self.came, self.lost) = (0, 0);
     }
