@@ -30,6 +30,9 @@ impl Pair {
         let mut config = Config::lan();
         config.transport.stream = Some(TransportConfig::FRAME);
         let mut cluster = Cluster::joined(2, &config);
+        // The first key allocates the index of the store.
+        let now = cluster.now;
+        cluster.node(1).kv_mut(now).set(Scope::Shared, b"first", b"").unwrap();
         cluster.run(3);
         let nodes = [1, 2].map(|at| cluster.nodes.remove(&at).unwrap());
         Self { now: cluster.now, nodes, heaps: Default::default(), events: Vec::new() }

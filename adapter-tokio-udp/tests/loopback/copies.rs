@@ -41,5 +41,5 @@ fn a_megabyte_is_not_copied_by_its_publisher_and_is_held_once_by_a_receiver() {
     });
     println!("sender: {sent:?}\nreceiver: {received:?}");
     assert!(sent.bytes_total < SLACK, "{sent:?}");
-    assert!((MB..MB + MB / 4).contains(&received.bytes_max), "{received:?}");
+    assert!((MB..MB + SLACK).contains(&received.bytes_max), "{received:?}");
 }

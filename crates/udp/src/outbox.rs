@@ -10,7 +10,7 @@ use crate::runtime::Datagrams;
 use crate::socket::Socket;
 
 /// Maximum number of datagrams built before they are sent.
-const BATCH: usize = 32;
+pub(crate) const BATCH: usize = 32;
 
 pub(crate) struct Outbox {
     datagram_mtu: usize,
@@ -26,7 +26,9 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     pub(crate) fn new(datagram_mtu: usize) -> Self {
-        Self { datagram_mtu, bytes: Vec::new(), datagrams: Vec::new(), sent: 0, too_large: Vec::new() }
+        // The system provides the pages of this capacity only when datagrams reach them.
+        let bytes = Vec::with_capacity(BATCH * datagram_mtu);
+        Self { datagram_mtu, bytes, datagrams: Vec::new(), sent: 0, too_large: Vec::new() }
     }
 
     /// Takes the next datagrams from the node. Call this only when the last batch is sent: packets that are not built

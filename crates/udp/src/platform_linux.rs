@@ -1,7 +1,7 @@
 //! Batched sending and reports of undelivered datagrams on Linux.
 
+use std::array;
 use std::io::{self, IoSlice, IoSliceMut};
-use std::iter;
 use std::net::SocketAddr;
 
 use quinn_udp::UdpSocketState;
@@ -11,6 +11,8 @@ use rustix::net::{
     MMsgHdr, RecvAncillaryBuffer, RecvFlags, SendAncillaryBuffer, SendFlags, SocketAddrAny, recvmsg, sendmmsg, sendto,
 };
 use socket2::Socket;
+
+use crate::outbox::BATCH;
 
 /// Asks the system to report undelivered datagrams to [`next_unreachable`].
 pub(crate) fn enable_reports(socket: &Socket, state: &UdpSocketState) -> io::Result<()> {
@@ -29,19 +31,21 @@ pub(crate) fn send<'a>(
         retry_on_intr(|| sendto(socket, bytes, SendFlags::DONTWAIT, &to))?;
         return Ok(1);
     }
-    let (addrs, contents): (Vec<SocketAddrAny>, Vec<[IoSlice<'_>; 1]>) = iter::once((to, bytes))
-        .chain(datagrams)
-        .map(|(to, bytes)| (SocketAddrAny::from(to), [IoSlice::new(bytes)]))
-        .unzip();
-    let mut controls: Vec<SendAncillaryBuffer<'_, '_, '_>> = Vec::new();
-    controls.resize_with(addrs.len(), SendAncillaryBuffer::default);
-    let mut messages: Vec<MMsgHdr<'_>> = addrs
-        .iter()
-        .zip(&contents)
-        .zip(&mut controls)
-        .map(|((addr, content), control)| MMsgHdr::new_with_addr(addr, content, control))
-        .collect();
-    let sent = retry_on_intr(|| sendmmsg(socket, &mut messages, SendFlags::DONTWAIT))?;
+    // Arrays, so that a batch allocates nothing. Their ends repeat the first datagram, and are not sent.
+    let (mut batch, mut len) = ([(to, bytes); BATCH], 1);
+    for datagram in datagrams.take(BATCH - 1) {
+        batch[len] = datagram;
+        len += 1;
+    }
+    let addrs = batch.map(|(to, _)| SocketAddrAny::from(to));
+    let contents = batch.map(|(_, bytes)| [IoSlice::new(bytes)]);
+    let mut controls: [SendAncillaryBuffer<'_, '_, '_>; BATCH] = array::from_fn(|_| SendAncillaryBuffer::default());
+    let mut next = 0;
+    let mut messages = controls.each_mut().map(|control| {
+        next += 1;
+        MMsgHdr::new_with_addr(&addrs[next - 1], &contents[next - 1], control)
+    });
+    let sent = retry_on_intr(|| sendmmsg(socket, &mut messages[..len], SendFlags::DONTWAIT))?;
     Ok(sent)
 }
 

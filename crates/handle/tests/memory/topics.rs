@@ -65,7 +65,8 @@ fn the_filter_of_one_component_does_not_cut_off_the_stream_of_another() {
 
 #[test]
 fn a_filter_without_room_for_all_streams_is_refused() {
-    let a = Network::default().add(1);
+    let mut network = Network::default();
+    let a = network.add(1);
     let streams: Vec<_> = (1..=60).map(|name| a.topic(&[name]).unwrap()).collect();
     assert_eq!((a.subscribe(b"more"), filter(&a)), (Err(BroadcastError::TooManyTopics { max: 60 }), None));
     a.subscribe(&[1]).unwrap();
