@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs every fuzz target for a while, each with its dictionary, and prints the results as a table.
 #   fuzz/campaign.sh [--json] [SECONDS [TARGET...]]     60 seconds for each of all targets
+# FUZZ_JOBS targets run side by side, by default one for each processor.
 # Exit codes: 0, nothing was found. 1, a target crashed, hung or did not build; its input is in fuzz/artifacts. 2, wrong
 # usage. 3, a tool is missing. Logs and new inputs are in fuzz/found, which is not committed.
 set -euo pipefail
@@ -14,6 +15,12 @@ fi
 seconds=${1-60}
 if ! [[ $seconds =~ ^[1-9][0-9]*$ ]]; then
     printf 'usage: fuzz/campaign.sh [--json] [SECONDS [TARGET...]]; %q is no number of seconds\n' "$seconds" >&2
+    exit 2
+fi
+
+jobs=${FUZZ_JOBS:-$(getconf _NPROCESSORS_ONLN)}
+if ! [[ $jobs =~ ^[1-9][0-9]*$ ]]; then
+    printf 'FUZZ_JOBS must be a number above 0, not %q\n' "$jobs" >&2
     exit 2
 fi
 
@@ -36,15 +43,25 @@ for target in "${targets[@]}"; do
 done
 [ ${#targets[@]} -gt 0 ] || mapfile -t targets <<<"$known"
 
-# The output of a target goes to its log. Inputs above 4 KiB reach no code that shorter ones do not reach.
+# Runs a command of cargo-fuzz for a target. Only `config` needs the package of the binary.
+cargo_fuzz() {
+    local features=()
+    [ "$2" != config ] || features=(--features agent)
+    cargo +nightly fuzz "$1" "${features[@]}" "${@:2}"
+}
+
+# Runs a target for some seconds, and prints its name and its result. Its output goes to its log. Inputs above 4 KiB reach
+# no code that shorter ones do not reach.
 fuzz() {
-    local target=$1 options=(-max_total_time="$seconds" -max_len=4096 -timeout=25 -rss_limit_mb=2048 -print_final_stats=1)
+    local target=$2 result=ok options=(-max_total_time="$1" -max_len=4096 -timeout=25 -rss_limit_mb=2048 -print_final_stats=1)
     local dictionary=fuzz/dictionaries/$target.dict
     [ ! -f "$dictionary" ] || options+=(-dict="$dictionary")
     mkdir -p "fuzz/found/$target" "fuzz/corpus/$target"
-    cargo +nightly fuzz run "$target" "fuzz/found/$target" "fuzz/corpus/$target" -- "${options[@]}" \
-        >"fuzz/found/$target.log" 2>&1
+    cargo_fuzz run "$target" "fuzz/found/$target" "fuzz/corpus/$target" -- "${options[@]}" \
+        >"fuzz/found/$target.log" 2>&1 || result=crash
+    printf '%s %s\n' "$target" $result
 }
+export -f cargo_fuzz fuzz
 
 # Prints the last number that libFuzzer wrote after a word.
 last() {
@@ -53,20 +70,21 @@ last() {
     printf '%s' "${number:-0}"
 }
 
-if ! cargo +nightly fuzz build >&2; then
-    printf 'the targets cannot be built: see above\n' >&2
-    exit 1
-fi
+for target in "${targets[@]}"; do
+    if ! cargo_fuzz build "$target" >&2; then
+        printf 'the target %s cannot be built: see above\n' "$target" >&2
+        exit 1
+    fi
+done
 format='| %-10s | %7s | %11s | %8s | %6s | %9s | %7s | %-6s |\n'
 if ! $json; then
     # shellcheck disable=SC2059
     printf "$format" target seconds executions 'a second' edges features inputs result
     printf '|---|---|---|---|---|---|---|---|\n'
 fi
-crashed=()
-for target in "${targets[@]}"; do
-    result=ok
-    fuzz "$target" || result=crash
+crashed=() ended=0
+while read -r target result; do
+    ended=$((ended + 1))
     log=fuzz/found/$target.log
     row=("$target" "$seconds" "$(last "$log" 'number_of_executed_units:')" "$(last "$log" 'average_exec_per_sec:')"
         "$(last "$log" 'cov:')" "$(last "$log" 'ft:')" "$(last "$log" 'corp:')" "$result")
@@ -76,10 +94,10 @@ for target in "${targets[@]}"; do
         # shellcheck disable=SC2059
         printf "$format" "${row[@]}"
     fi
-    [ $result = ok ] || crashed+=("$target")
-done
+    [ "$result" = ok ] || crashed+=("$target")
+done < <(printf '%s\n' "${targets[@]}" | xargs -P "$jobs" -n 1 bash -c 'fuzz "$@"' fuzz "$seconds")
 for target in "${crashed[@]}"; do
     printf '\n%s: the end of fuzz/found/%s.log\n' "$target" "$target" >&2
     tail -n 25 "fuzz/found/$target.log" >&2
 done
-[ ${#crashed[@]} -eq 0 ]
+[ ${#crashed[@]} -eq 0 ] && [ $ended -eq ${#targets[@]} ]

@@ -4,6 +4,7 @@
 
 mod choices;
 mod committee;
+#[cfg(feature = "agent")]
 mod config;
 mod crdt;
 mod decode;
@@ -24,6 +25,7 @@ mod snapshot;
 mod tasks;
 
 pub use committee::committee;
+#[cfg(feature = "agent")]
 pub use config::config;
 pub use crdt::crdt;
 pub use decode::{Packets, decode};

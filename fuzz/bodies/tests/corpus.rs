@@ -21,6 +21,7 @@ fn committee_stands_its_corpus() {
     replay("committee", gossip_fuzz_bodies::committee);
 }
 
+#[cfg(feature = "agent")]
 #[test]
 fn config_stands_its_corpus() {
     replay("config", gossip_fuzz_bodies::config);
