@@ -12,17 +12,13 @@ use crate::support::{Agent, Site, gossip_without_reader};
 
 const BATCH: [&str; 4] = ["submit", "--can", "echo", "--each-line"];
 
-/// A command in the background, with its output in the files `out` and `err`.
+/// A batch in the background, with its output in the files `out` and `err`.
 struct Background<'a>(&'a Site, Child);
 
 impl<'a> Background<'a> {
     fn batch(site: &'a Site, lines: &str, more: &[&str]) -> Self {
-        Self::start(site, &[&BATCH[..], &[&site.file("lines", lines)], more].concat())
-    }
-
-    fn start(site: &'a Site, args: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
-        command.args(["--socket", &site.arg("a.sock")]).args(args);
+        command.args(["--socket", &site.arg("a.sock")]).args(BATCH).arg(site.file("lines", lines)).args(more);
         command.stdout(File::create(site.path("out")).unwrap()).stderr(File::create(site.path("err")).unwrap());
         Self(site, command.spawn().unwrap())
     }
@@ -166,4 +162,19 @@ fn a_signal_or_a_closed_output_does_not_hide_tasks() {
     let ended = gossip_without_reader(&[&BATCH[..], &[&site.arg("lines"), "--socket", &site.arg("a.sock")]].concat());
     let later = &ids(&agent) - &first;
     assert!(!later.is_empty() && later.iter().all(|id| ended.stderr.contains(id)), "{ended:?}");
+}
+
+#[test]
+fn an_agent_that_stops_names_the_tasks_that_are_not_safe_yet() {
+    let site = Site::new();
+    site.file("gossip.toml", "preset = \"local\"\n[membership.suspicion]\npatience = \"60s\"\n");
+    let other = site.start("b", &[]);
+    let agent = site.start("a", &["--join", other.addr()]);
+    agent.wait_for_alive(&["a", "b"]);
+    other.signal(Signal::STOP);
+    let mut batch = Background::batch(&site, "1\n2\n", &[]);
+    let ids = wait_for_tasks(&agent, 2);
+    agent.signal(Signal::TERM);
+    assert_eq!(batch.ended(&agent).code(), Some(4), "{}", batch.read("err"));
+    assert_eq!(batch.read("out").lines().map(String::from).collect::<BTreeSet<_>>(), ids);
 }

@@ -133,7 +133,7 @@ impl Failure {
             }
         };
         // If standard error is closed, nobody is left to read the message.
-        let _ = writeln!(std::io::stderr(), "{text}");
+        let _ = writeln!(std::io::stderr(), "{}", redact::key_lines(&text));
         ExitCode::from(self.code.number())
     }
 }

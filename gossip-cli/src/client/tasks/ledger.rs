@@ -83,7 +83,11 @@ impl Ledger {
         holes.sort_unstable();
         let has_rest = !is_read || holes.len() < self.unsent.len();
         let rest = has_rest.then(|| format!("all lines after line {}", self.last_sent));
-        let parts: Vec<String> = holes.iter().map(|line| format!("line {line}")).chain(rest).collect();
+        let runs = holes.chunk_by(|line, next| line + 1 == *next).map(|run| match run {
+            [first, .., last] => format!("lines {first} to {last}"),
+            _ => format!("line {}", run[0]),
+        });
+        let parts: Vec<String> = runs.chain(rest).collect();
         match self.last_sent {
             0 => Some("nothing was submitted".into()),
             _ => (!parts.is_empty()).then(|| format!("not submitted: {}", parts.join(", "))),
@@ -109,7 +113,7 @@ mod tests {
     #[test]
     fn ordered_output_passes_lines_without_a_task_and_names_them() {
         let mut ledger = Ledger::new(true);
-        [1, 2, 4, 5, 7].into_iter().for_each(|line| ledger.read(line));
+        [1, 2, 3, 4, 5, 7].into_iter().for_each(|line| ledger.read(line));
         for line in [5, 2] {
             ledger.submitted(line, String::new());
             ledger.finished(line, json!({}));
@@ -117,10 +121,9 @@ mod tests {
         assert!(printed(&mut ledger).is_empty());
         ledger.refused(1);
         assert_eq!(printed(&mut ledger), [2]);
-        ledger.refused(7);
-        ledger.refused(4);
+        [7, 4, 3].into_iter().for_each(|line| ledger.refused(line));
         assert_eq!(printed(&mut ledger), [5]);
-        assert_eq!(ledger.unsent(true).unwrap(), "not submitted: line 1, line 4, all lines after line 5");
+        assert_eq!(ledger.unsent(true).unwrap(), "not submitted: line 1, lines 3 to 4, all lines after line 5");
     }
 
     #[test]
