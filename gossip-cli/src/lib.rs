@@ -16,6 +16,7 @@ mod reference;
 mod secret;
 mod sim;
 mod socket;
+mod supervisor;
 mod top;
 mod tune;
 
@@ -35,6 +36,9 @@ pub use agent::config_in_effect;
 #[doc(hidden)]
 #[must_use]
 pub fn main() -> ExitCode {
+    if let Some(code) = supervisor::take_role() {
+        return code;
+    }
     let program = || args::without_empty_variables(Cli::command());
     // Only a command that prints help or a usage error pays for the layout.
     let parsed = program().try_get_matches().or_else(|_| args::help::laid_out(program()).try_get_matches());
@@ -43,9 +47,6 @@ pub fn main() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     let json = cli.json;
-    if matches!(cli.command, Command::Agent(_)) && agent::init::is_needed() {
-        return block_on(agent::init::run()).map_or_else(|failure| failure.report(json), ExitCode::from);
-    }
     match run(cli) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(json),

@@ -277,7 +277,8 @@ fn members_vote_about_a_proposal() {
     let agents = committee(&site, &["a", "b", "c"]);
     let events = agents[1].stream(&["events", "--only", "decision"]);
     events.next("the start", |event| event["event"] == "start");
-    let proposed = agents[0].run_with_input(&["--json", "propose", "-"], "move the rack").ok().json();
+    let proposed =
+        agents[0].run_with_input(&["--json", "propose", "-", "--threshold", "0.67"], "move the rack").ok().json();
     let id = proposed["id"].to_string();
     events.next("the proposal", |event| event["outcome"] == "open");
     for agent in &agents[..2] {
@@ -292,4 +293,112 @@ fn members_vote_about_a_proposal() {
     events.next("the outcome", |event| event["outcome"] == "rejected");
     agents[2].run(&["vote", &id, "yes"]).refused(1, &["is decided"]);
     assert_eq!(agents[2].ask(&["decisions"])["decisions"][0]["outcome"], "rejected");
+}
+
+#[test]
+fn a_threshold_is_two_thirds_or_any_fraction() {
+    let site = Site::new();
+    let agents = committee(&site, &["a", "b", "c"]);
+    let needed = |more: &[&str]| {
+        agents[0].run_with_input(&[&["propose", "-"], more].concat(), "paint").ok();
+        agents[0].ask(&["decisions"])["decisions"].as_array().unwrap().last().unwrap()["needed"].as_u64().unwrap()
+    };
+    assert_eq!(needed(&[]), 2);
+    assert_eq!(["1/3", "1/2", "2/3", "67/100", "3/3"].map(|share| needed(&["--threshold", share])), [1, 2, 2, 3, 3]);
+    for share in ["0/3", "4/3", "1/0", "2/", "1.5"] {
+        agents[0].run(&["propose", "-", "--threshold", share]).refused(2, &["2/3"]);
+    }
+}
+
+#[test]
+fn a_lock_can_be_tried_once_and_shows_no_arguments() {
+    let site = Site::new();
+    let agent = &committee(&site, &["a"])[0];
+    for zero in ["0", "0s"] {
+        assert_eq!(agent.run(&["lock", "l", "--timeout", zero, "--", "echo", "ran"]).ok().stdout, "ran\n");
+    }
+    let hold = ["--", "/bin/sh", "-c", "echo '{}'; exec sleep 60", "password"];
+    let held =
+        [&["lock", "l"][..], &["elect", "r\\s", "--note", "x\\y"]].map(|how| agent.stream(&[how, &hold].concat()));
+    held.iter().for_each(|held| drop(held.next("the lock", |_| true)));
+    agent.run(&["lock", "l", "--timeout", "0", "--", "echo", "ran"]).refused(6, &["held by a"]);
+    let locks = agent.ask(&["locks"]);
+    assert_eq!((&locks["locks"][0]["note"], &locks["locks"][1]["note"]), (&json!("sh"), &json!("x\\y")));
+    // Tables write a backslash as two, not as four.
+    agent.run_with_input(&["propose", "-"], "x\\y").ok();
+    agent.run(&["vote", "1", "yes", "--reason", "r\\s"]).ok();
+    for table in ["locks", "decisions"].map(|command| agent.run(&[command]).ok().stdout) {
+        assert!(table.contains("x\\\\y") && table.contains("r\\\\s"), "{table}");
+    }
+}
+
+/// Holds a lock at an agent while `fault` happens, and returns the holder's error.
+fn loss(site: &Site, name: &str, fault: impl FnOnce()) -> String {
+    let (socket, begun) = (site.arg(&format!("{name}.sock")), site.path(&format!("{name}.begun")));
+    let script = format!("touch '{}'; exec sleep 60", begun.display());
+    std::thread::scope(|scope| {
+        let holder = scope.spawn(|| gossip(&["--socket", &socket, "lock", name, "--", "sh", "-c", &script]));
+        while !begun.exists() && !holder.is_finished() {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        fault();
+        let ended = holder.join().unwrap();
+        ended.refused(1, &["was lost"]);
+        ended.stderr
+    })
+}
+
+#[test]
+fn a_lost_lock_names_the_agent_that_has_stopped() {
+    for signal in [Signal::TERM, Signal::KILL] {
+        let site = Site::new();
+        let agent = &committee(&site, &["a"])[0];
+        let error = loss(&site, "a", || agent.signal(signal));
+        assert!(error.contains("the local agent has stopped") && !error.contains("majority"), "{error}");
+    }
+}
+
+#[test]
+#[ignore = "long: waits for leases to end"]
+fn a_lost_lock_names_the_majority_or_the_silent_agent_and_waiters_go_on() {
+    let site = Site::new();
+    let agents = committee(&site, &["a", "b"]);
+    let mut waiters = Vec::new();
+    let wait = || agents[0].stream(&["lock", "a", "--", "echo", "{}"]);
+    let silent = loss(&site, "b", || {
+        let majority = loss(&site, "a", || {
+            waiters.push(wait());
+            agents[0].poll("a waiter", |a| a.ask(&["locks"])["locks"][0]["waiting"].get(0).cloned());
+            agents[1].signal(Signal::STOP);
+            waiters.push(wait());
+        });
+        assert!(majority.contains("did not reach a majority"), "{majority}");
+    });
+    assert!(silent.contains("the local agent does not answer"), "{silent}");
+    assert_eq!(waiters[1].next_before(Instant::now() + Duration::from_secs(8)), None);
+    agents[1].signal(Signal::CONT);
+    waiters.iter().for_each(|waiter| drop(waiter.next("its turn", |_| true)));
+}
+
+#[test]
+#[ignore = "long: waits for a lease to end"]
+fn a_holder_that_was_stopped_keeps_its_lock_unless_the_renewals_are_old() {
+    let sites = [Site::new(), Site::new()];
+    let agents = sites.each_ref().map(|site| committee(site, &["a"]).remove(0));
+    let script = "trap 'echo 1; exit' TERM; echo 0; sleep 60 & wait";
+    let hold = |agent: &Agent, name: &str| {
+        let holder = agent.stream(&["lock", name, "--", "sh", "-c", script]);
+        holder.next("the lock", |_| true);
+        holder.signal(Signal::STOP);
+        holder
+    };
+    let kept = ["k", "l", "m", "n", "o", "p"].map(|name| hold(&agents[0], name));
+    let lost = hold(&agents[1], "l");
+    assert_eq!(lost.next_before(Instant::now() + Duration::from_secs(4)), None);
+    agents[1].signal(Signal::STOP);
+    assert_eq!(lost.next_before(Instant::now() + Duration::from_secs(8)), None);
+    kept.iter().chain([&lost]).for_each(|holder| holder.signal(Signal::CONT));
+    let soon = Instant::now() + Duration::from_secs(4);
+    assert_eq!(lost.next_before(soon), Some(json!(1)));
+    kept.iter().for_each(|holder| assert_eq!(holder.next_before(soon), None));
 }

@@ -36,6 +36,8 @@ mod mixed_versions;
 mod openapi;
 mod packaging;
 mod page;
+#[cfg(target_os = "linux")]
+mod processes;
 mod queries;
 mod reachability;
 mod reload;

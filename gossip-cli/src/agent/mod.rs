@@ -13,7 +13,6 @@ mod feed;
 mod hooks;
 #[cfg(all(test, target_os = "linux"))]
 mod idle;
-pub(crate) mod init;
 mod keyname;
 mod line;
 mod logs;
@@ -27,7 +26,6 @@ mod remind;
 mod repeats;
 mod settings;
 mod setup;
-mod signals;
 mod stored;
 mod tasks;
 mod watch;
@@ -42,6 +40,7 @@ use tokio::task::JoinHandle;
 
 use crate::args::AgentArgs;
 use crate::exit::Failure;
+use crate::supervisor::{self, Signal, Signals};
 use crate::{output, socket};
 use api::{Port, State};
 use feed::Feed;
@@ -62,7 +61,9 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let log = logs::init(settings.file.agent.log);
     let socket = socket::path(socket);
     let setup = Setup::new(&args, &settings.contacts).await?;
-    let (mut signals, mut hangups) = (signals::Signals::new()?, signals::hangup()?);
+    // These signals are the agent's controls, so they also work after `nohup gossip agent &`.
+    let mut signals = Signals::new(&[Signal::SIGTERM, Signal::SIGINT])?;
+    let mut hangups = Signals::new(&[Signal::SIGHUP])?;
     // Bind the socket first: an agent that is started twice by mistake fails here, before it disturbs anything.
     let listener = api::Listener::bind(&socket, args.socket_mode)?;
     let http = settings.http.bind(&api::HttpSettings::default()).await?;
@@ -99,7 +100,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
                 tracing::info!("left the cluster on request");
                 break Ok(());
             }
-            Some(()) = hangups.recv() => reloader.reload().await,
+            _ = hangups.recv() => reloader.reload().await,
             // This task ends with the node. The node ends by itself only if another live member keeps its name.
             ended = &mut watching => {
                 let unknown = |error| Failure::failed(format!("the node stopped unexpectedly: {error}"));
@@ -160,4 +161,5 @@ async fn stop(
     reloader.stop().await;
     server.stop().await;
     pump.stop().await;
+    supervisor::all_ended().await;
 }

@@ -97,7 +97,7 @@ impl Handlers {
         Self { queries, past, hooks, context: Arc::new(context), running: JoinSet::new() }
     }
 
-    /// Ends all waiting, and kills the running handlers. Nobody could receive their answers.
+    /// Ends all waiting, and stops the running handlers. Nobody could receive their answers.
     pub(super) fn close(&mut self) {
         self.running.abort_all();
         self.queries.clients().clear();
@@ -140,14 +140,15 @@ impl Handlers {
     fn run(&mut self, mut question: Question) {
         while self.running.try_join_next().is_some() {}
         let (left, max) = self.queries.with(|_, node, now| (question.deadline.since(now), query::max_answer(node)));
-        let limit = self.hooks.borrow().limits.time.min(left);
+        let limits = self.hooks.borrow().limits;
+        let limit = limits.time.min(left);
         let (input, context) = (std::mem::take(&mut question.data), Arc::clone(&self.context));
         // A reload may have removed the handler meanwhile.
         let job = self.command(&question).map(|command| Job { command, kind: "query", input, context });
         let queries = Arc::clone(&self.queries);
         self.running.spawn(async move {
             let (outcome, output) = match job {
-                Some(job) => job.output(limit, max).await,
+                Some(job) => job.run(limit, limits.grace, Some(max)).await,
                 None => (Outcome::NotStarted, Vec::new()),
             };
             let output = match outcome {

@@ -147,6 +147,7 @@ fn hooks(file: &File, flag: &str) -> Result<Hooks, Failure> {
         at_once: agent.on_event_at_once,
         waiting: agent.on_event_waiting,
         time: Duration::from_secs(agent.on_event_seconds),
+        grace: Duration::from_secs(agent.on_event_grace_seconds),
     };
     Ok(Hooks { rules, limits, ..Hooks::default() })
 }

@@ -26,14 +26,15 @@ const LOCK_EXAMPLES: &str = "\
 Examples:
   gossip lock backup -- pg_dump -f /srv/backup.sql shop
   gossip lock deploy --timeout 10s -- ./deploy.sh
+  gossip lock nightly --timeout 0 -- ./report.sh    skip it if another member has the lock
   gossip lock report -- sh -c 'curl -H \"Fencing-Token: $GOSSIP_LOCK_TOKEN\" ...'
 
 The command runs while the lock is held, and its exit code becomes that of gossip. GOSSIP_LOCK_TOKEN
 has a number that is higher for each holder: storage that refuses lower numbers is safe even from a
 holder that hangs.
 
-If the lock is lost, the command gets SIGTERM, and SIGKILL two seconds later. Exit codes of gossip
-itself:
+If the lock is lost, the command's process group gets SIGTERM, and SIGKILL after --grace, but before the lock \
+passes on. Signals are passed on. Exit codes of gossip itself:
   1 the lock was lost, or the command cannot be started
   3 no agent at the socket
   4 the committee has no majority
@@ -55,7 +56,7 @@ const PROPOSE_EXAMPLES: &str = "\
 Examples:
   gossip propose plan.md
   echo 'Move to the new rack?' | gossip propose - --wait 1h
-  gossip propose plan.md --threshold 0.5 --open 48h
+  gossip propose plan.md --threshold 3/4 --open 48h
 
 The members of the committee vote about it with `gossip vote`. Exit codes with --wait:
   0 accepted
@@ -97,12 +98,25 @@ pub(crate) struct CommitteeArgs {
 pub(crate) struct LockArgs {
     /// Name of the lock
     pub(crate) name: String,
-    /// Maximum time to wait for the lock. Default: no limit
-    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    /// Maximum time to wait for the lock; 0 tries once. Default: no limit
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_or_zero)]
     pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) hold: HoldArgs,
     /// Command to run, and its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<std::ffi::OsString>,
+}
+
+/// Options for the holder of a lock or a role.
+#[derive(Args, Debug)]
+pub(crate) struct HoldArgs {
+    /// Text that all members see in `gossip locks`. Default: the program's name, without arguments
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) note: Option<String>,
+    /// Time from SIGTERM to SIGKILL. Default: 2s, and unlimited for a SIGTERM that gossip passes on
+    #[arg(long, value_name = "TIME", value_parser = duration::parse_or_zero)]
+    pub(crate) grace: Option<Duration>,
 }
 
 #[derive(Args, Debug)]
@@ -114,9 +128,11 @@ pub(crate) struct LocksArgs {}
 pub(crate) struct ElectArgs {
     /// Name of the role
     pub(crate) role: String,
-    /// Maximum time to wait until this member leads. Default: no limit
-    #[arg(long, value_name = "TIME", requires = "command", value_parser = duration::parse)]
+    /// Maximum time to wait until this member leads; 0 tries once. Default: no limit
+    #[arg(long, value_name = "TIME", requires = "command", value_parser = duration::parse_or_zero)]
     pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) hold: HoldArgs,
     /// Command to run while this member leads, and its arguments
     #[arg(last = true, value_name = "COMMAND")]
     pub(crate) command: Vec<std::ffi::OsString>,
@@ -128,9 +144,9 @@ pub(crate) struct ProposeArgs {
     /// File with the text, of at most 8 KiB; `-` reads standard input
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Share of the committee that has to agree, from 0.01 to 1
-    #[arg(long, value_name = "SHARE", default_value = "0.67", value_parser = percent)]
-    pub(crate) threshold: u8,
+    /// Share of the committee that has to agree: a fraction, or a number from 0.01 to 1
+    #[arg(long, value_name = "SHARE", default_value = "2/3", value_parser = share)]
+    pub(crate) threshold: Share,
     /// Time for which it is open
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration::parse)]
     pub(crate) open: Duration,
@@ -174,8 +190,23 @@ pub(crate) struct VoteArgs {
 #[command(after_help = DECISIONS_EXAMPLES)]
 pub(crate) struct DecisionsArgs {}
 
-/// Reads a share as whole percents.
-fn percent(text: &str) -> Result<u8, String> {
-    let share: Option<f64> = text.parse().ok().filter(|share| (0.01..=1.0).contains(share));
-    share.map(|share| (share * 100.0).round() as u8).ok_or_else(|| "write a number from 0.01 to 1, such as 0.67".into())
+/// A share of the committee.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Share {
+    Percent(u8),
+    Fraction(u8, u8),
+}
+
+fn share(text: &str) -> Result<Share, String> {
+    let read = || match text.split_once('/') {
+        Some((part, whole)) => {
+            let (part, whole) = (part.trim().parse().ok()?, whole.trim().parse().ok()?);
+            (1..=whole).contains(&part).then_some(Share::Fraction(part, whole))
+        }
+        None => {
+            let share: f64 = text.parse().ok()?;
+            (0.01..=1.0).contains(&share).then(|| Share::Percent((share * 100.0).round() as u8))
+        }
+    };
+    read().ok_or_else(|| "write a fraction such as 2/3, or a number from 0.01 to 1".into())
 }

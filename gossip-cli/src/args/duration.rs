@@ -17,6 +17,14 @@ pub(super) fn parse(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// As [`parse`], but also accepts zero, with or without a unit.
+pub(super) fn parse_or_zero(text: &str) -> Result<Duration, String> {
+    match text.strip_prefix('0') {
+        Some(unit) if unit.is_empty() || UNITS.iter().any(|(name, _)| *name == unit) => Ok(Duration::ZERO),
+        _ => parse(text).map_err(|_| "write 0, or a whole number and ms, s, m or h, such as 500ms or 5s".into()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

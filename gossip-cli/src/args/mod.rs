@@ -27,7 +27,7 @@ pub(crate) use client::{
     CancelArgs, ClientCommand, EventsArgs, ForceLeaveArgs, JoinArgs, McpArgs, MembersArgs, PublishArgs, RttArgs,
     SubscribeArgs,
 };
-pub(crate) use committee::{Ballot, CommitteeArgs, ElectArgs, LockArgs, ProposeArgs, VoteArgs};
+pub(crate) use committee::{Ballot, CommitteeArgs, ElectArgs, HoldArgs, LockArgs, ProposeArgs, Share, VoteArgs};
 pub(crate) use direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
 pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,

@@ -33,13 +33,15 @@ Examples:
   gossip work --can ocr --slots 4 -- ./ocr.sh
   gossip work --can hash -- sha256sum
   gossip work --can fetch -- sh -c 'xargs -n 1 curl -sf'
+  gossip work --can thumb --arg -- convert ./{} -resize 200 ./{}.png
 
 The command runs once for each task. It gets the input on standard input. Its standard output is the result,
 at most 60 kB. Exit code 0 means done, any other one failed. The tasks of others never name a command.
 It also gets GOSSIP_TASK, GOSSIP_TRY and GOSSIP_CAN, and GOSSIP_SOCKET for commands such as
   gossip task progress $GOSSIP_TASK 'page 3 of 9'
 
-Ctrl-C ends the program once its tasks have ended, and a second time at once.";
+The submitter of a failed task gets the end of standard error. Ctrl-C or SIGTERM ends the worker once its tasks have \
+ended. A second one, or SIGHUP, stops them.";
 const TASKS_EXAMPLES: &str = "\
 Examples:
   gossip tasks
@@ -145,6 +147,15 @@ pub(crate) struct WorkArgs {
     /// Number of tasks to run at a time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) slots: u16,
+    /// Pass the input as an argument: in place of each {}, or else as the last one
+    #[arg(long)]
+    pub(crate) arg: bool,
+    /// End the input with a newline if it has none, as `while read` needs
+    #[arg(long, conflicts_with = "arg")]
+    pub(crate) newline: bool,
+    /// Time from SIGTERM to SIGKILL when a command is stopped
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = duration::parse_or_zero)]
+    pub(crate) grace: Duration,
     /// Command that runs each task, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,

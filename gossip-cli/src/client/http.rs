@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -98,12 +99,14 @@ impl Client {
     }
 
     async fn start(&self, method: Method, path: &str, body: Option<String>) -> Result<Lines, Failure> {
-        let response = self.send(method, path, body).await?;
+        let stream = self.connect().await?;
+        let connection = (method == Method::POST).then(|| stream.as_fd().try_clone_to_owned().ok()).flatten();
+        let response = self.send(stream, method, path, body).await?;
         if response.status() != StatusCode::OK {
             let status = response.status();
             return Err(refusal(status, &collect(response.into_body()).await?));
         }
-        Ok(Lines { body: response.into_body(), buffer: Vec::new(), read: 0 })
+        Ok(Lines { body: response.into_body(), buffer: Vec::new(), read: 0, connection })
     }
 
     async fn ask(&self, method: Method, path: &str, body: Option<String>) -> Result<Value, Failure> {
@@ -117,7 +120,7 @@ impl Client {
         body: Option<String>,
     ) -> Result<Result<Value, Failure>, Failure> {
         let answer = async {
-            let response = self.send(method, path, body).await?;
+            let response = self.send(self.connect().await?, method, path, body).await?;
             Ok((response.status(), collect(response.into_body()).await?))
         };
         let (status, bytes) = self.with_timeout(answer).await?;
@@ -134,11 +137,21 @@ impl Client {
         })?
     }
 
-    async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Response<Incoming>, Failure> {
+    async fn connect(&self) -> Result<UnixStream, Failure> {
         let stream = UnixStream::connect(&self.socket).await.map_err(|error| self.unreachable(&error))?;
         if socket::is_temporary(&self.socket) {
             socket::check_folder(&self.socket)?;
         }
+        Ok(stream)
+    }
+
+    async fn send(
+        &self,
+        stream: UnixStream,
+        method: Method,
+        path: &str,
+        body: Option<String>,
+    ) -> Result<Response<Incoming>, Failure> {
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.broken(&error))?;
         // The task ends with the answer or with this program. Errors of the connection also appear in the answer.
@@ -176,6 +189,8 @@ pub(crate) struct Lines {
     buffer: Vec<u8>,
     /// Number of bytes at the start of the buffer that were already returned.
     read: usize,
+    /// A duplicate of the socket of a POST request, for [`crate::supervisor::hold`].
+    pub(super) connection: Option<OwnedFd>,
 }
 
 impl Lines {

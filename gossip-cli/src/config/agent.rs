@@ -35,6 +35,7 @@ pub(crate) struct AgentTable {
     pub(crate) on_event_at_once: usize,
     pub(crate) on_event_waiting: usize,
     pub(crate) on_event_seconds: u64,
+    pub(crate) on_event_grace_seconds: u64,
     pub(crate) on_event_history: bool,
     pub(crate) watch_history: usize,
     /// Weights for `gossip submit --choose best`.
@@ -60,6 +61,7 @@ impl Default for AgentTable {
             on_event_at_once: 4,
             on_event_waiting: 256,
             on_event_seconds: 30,
+            on_event_grace_seconds: 2,
             on_event_history: false,
             watch_history: 16_384,
             task_weights: [40, 30, 20, 10],
@@ -78,6 +80,7 @@ impl AgentTable {
         within("agent.on_event_at_once", read.on_event_at_once, &AT_ONCE)?;
         within("agent.on_event_waiting", read.on_event_waiting, &WAITING)?;
         within("agent.on_event_seconds", read.on_event_seconds, &SECONDS)?;
+        within("agent.on_event_grace_seconds", read.on_event_grace_seconds, &(0..=*SECONDS.end()))?;
         within("agent.watch_history", read.watch_history, &WATCHED)?;
         Ok(read)
     }

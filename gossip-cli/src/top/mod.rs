@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::args::TopArgs;
 use crate::client::{Client, Lines, Query, described};
 use crate::exit::Failure;
+use crate::supervisor::{Signal, Signals};
 use crate::{socket, task};
 use cluster::Cluster;
 use rates::Rates;
@@ -39,8 +39,9 @@ pub(crate) async fn run(args: TopArgs, socket: Option<PathBuf>, json: bool) -> R
     let (to, looks) = mpsc::channel(1);
     task::spawn(look_again(client, args.interval, to));
     let cannot = |error| Failure::failed(format!("cannot use the terminal: {error}")).hint("`gossip top --once`");
+    let ended = Signals::unless_ignored(&[Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM])?;
     let mut terminal = ratatui::try_init().map_err(cannot)?;
-    let result = watch(&mut terminal, &Client::new(socket), looks).await;
+    let result = watch(&mut terminal, &Client::new(socket), looks, ended).await;
     ratatui::restore();
     result.map_err(cannot)
 }
@@ -67,12 +68,12 @@ async fn watch(
     terminal: &mut DefaultTerminal,
     client: &Client,
     mut looks: mpsc::Receiver<Look>,
+    mut ended: Signals,
 ) -> std::io::Result<()> {
     let mut view = View::default();
     let (to, mut keys) = mpsc::channel(16);
     // The thread waits for a key until the process ends.
     std::thread::spawn(move || while event::read().is_ok_and(|event| to.blocking_send(event).is_ok()) {});
-    let mut ended = signal(SignalKind::terminate())?;
     let mut events = client.lines("/v1/events", Query::new()).await.ok();
     loop {
         terminal.draw(|frame| screen::draw(frame, &mut view))?;

@@ -24,8 +24,8 @@ use crate::task;
 
 /// Default time to wait for a decision, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
-/// Default share of the committee that has to agree to a proposal, in percent.
-const PERCENT: u64 = 67;
+/// Default share of the committee that has to agree to a proposal, in percent: two thirds of up to 49 members.
+const PERCENT: u64 = 66;
 /// Default time for which a proposal is open: a day.
 const OPEN_MS: u64 = 86_400_000;
 /// Maximum time that a request for decisions may wait.
@@ -175,7 +175,8 @@ pub(super) async fn lock(state: &State, body: Body) -> Result<Answer, ApiError> 
     }
     let deadline = timeout_ms.map(|limit| Instant::now() + Duration::from_millis(limit));
     let name = Name { kind: if role { Kind::Role } else { Kind::Lock }, text: name };
-    let claim = state.committee.claim_for(name.clone(), note, time(timeout_ms)).await?;
+    let limit = timeout_ms.map_or(Duration::MAX, Duration::from_millis);
+    let claim = state.committee.claim_for(name.clone(), note, limit).await?;
     let (to, lines) = mpsc::channel(WAITING);
     task::spawn(report(state.committee.clone(), name, claim, deadline, to));
     Ok(Answer::Stream(lines))
@@ -190,7 +191,8 @@ async fn report(
     to: mpsc::Sender<Bytes>,
 ) {
     let mut changes = committee.changes();
-    let mut told = None;
+    let now = || Instant::now() + gossip_committee_handle::suspended();
+    let (mut told, mut written) = (None, now());
     loop {
         let held = claim.state();
         let lock = |layer: &gossip_committee::Committee<Registry>| {
@@ -203,7 +205,7 @@ async fn report(
         });
         if told != news {
             told = news;
-            let line = match held {
+            let mut line = match held {
                 Held::Granted(token) => {
                     let valid = claim
                         .valid_until()
@@ -211,12 +213,19 @@ async fn report(
                     let valid = valid.saturating_sub(GRACE).as_millis() as u64;
                     json!({ "event": "granted", "token": token, "valid_ms": valid })
                 }
-                Held::Ended => json!({ "event": "lost" }),
+                Held::Ended => {
+                    // An agent that stops ends its claims first, and the changes right after.
+                    let closed = async { while changes.next().await {} };
+                    let is_stopping = tokio::time::timeout(Duration::from_millis(50), closed).await.is_ok();
+                    json!({ "event": "lost", "stopping": is_stopping })
+                }
                 Held::Waiting => committee.with(|layer, node, _| {
                     let lock = lock(layer).map(|lock| described(&name, &lock, &node.members()));
                     json!({ "event": "waiting", "lock": lock })
                 }),
             };
+            let before = std::mem::replace(&mut written, now());
+            line["since_ms"] = (written.saturating_duration_since(before).as_millis() as u64).into();
             if to.send(Bytes::from(format!("{line}\n"))).await.is_err() || held == Held::Ended {
                 return;
             }

@@ -2,10 +2,10 @@
 //!
 //! The agent never waits for a handler. At most [`Limits::at_once`] run at a time, and at most [`Limits::waiting`]
 //! events wait. Further events are dropped, counted and logged. A handler that takes longer than [`Limits::time`] is
-//! killed with all that it started.
+//! stopped with all that it started.
 
 mod counts;
-mod process;
+mod job;
 mod question;
 mod rule;
 
@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::event_kind::EventKind;
-use crate::task;
+use crate::{supervisor, task};
 use clap::ValueEnum as _;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
 pub(super) use counts::{Counts, Outcome};
-pub(super) use process::{Context, Job};
+pub(super) use job::{Context, Job};
 pub(super) use question::{QueryRule, check_name};
 pub(super) use rule::Rule;
 
@@ -39,11 +39,13 @@ pub(super) struct Limits {
     pub(super) waiting: usize,
     /// Maximum duration of one run.
     pub(super) time: Duration,
+    /// Time from SIGTERM to SIGKILL.
+    pub(super) grace: Duration,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { at_once: 4, waiting: 256, time: Duration::from_secs(30) }
+        Self { at_once: 4, waiting: 256, time: Duration::from_secs(30), grace: supervisor::GRACE }
     }
 }
 
@@ -136,7 +138,8 @@ impl Task {
         while self.running.len() < limits.at_once
             && let Some(job) = self.waiting.pop_front()
         {
-            self.running.spawn(job.run(limits.time));
+            let run = job.run(limits.time, limits.grace, None);
+            self.running.spawn(async { run.await.0 });
         }
         if self.dropped > 0 && self.waiting.is_empty() {
             tracing::warn!("handlers have caught up; {} events were dropped", std::mem::take(&mut self.dropped));

@@ -1,50 +1,49 @@
-//! Command `lock`.
+//! Commands `lock` and `elect`.
 
+use std::convert::Infallible;
 use std::ffi::OsString;
+use std::path::Path;
 use std::time::Duration;
 
-use rustix::process::Signal;
-use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::Instant;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
-use super::guarded::{Guarded, code};
-use super::millis::millis;
-use crate::args::{ElectArgs, LockArgs};
-use crate::client::http::{Client, Lines};
+use super::claim::{Claim, Wish, now};
+use crate::args::{ElectArgs, HoldArgs, LockArgs};
+use crate::client::http::Client;
 use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
+use crate::supervisor::{self, Command, GRACE, Signal, Signals};
 
 /// Time after which a holder notices that the machine was suspended.
 const LOOK: Duration = Duration::from_millis(100);
+/// Time that a holder which was stopped has for reading the renewals that came meanwhile.
+const CATCH_UP: Duration = Duration::from_secs(1);
+/// Time to stop that is left of a lease once it is no longer valid. One more second is left for SIGKILL.
+const TO_STOP: Duration = Duration::from_secs(2);
 
 /// Runs a command while this agent holds a lock. Ends the process with the exit code of the command.
 pub(in crate::client) async fn lock(client: &Client, args: &LockArgs, json: bool) -> Result<(), Failure> {
-    let body = json!({ "name": args.name, "note": note(&args.command), "timeout_ms": args.timeout.map(millis) });
-    let mut lines = client.post_lines("/v1/committee/lock", &body).await?;
-    let granted = wait_for(&mut lines, &args.name, json).await?;
-    let status = run(&mut lines, &granted, &args.name, &args.command).await?;
-    std::process::exit(status)
+    let note = note(&args.hold, &args.command);
+    let wish = Wish { client, name: &args.name, is_role: false, note, timeout: args.timeout, json };
+    match run(&wish, &args.hold, &args.command).await? {}
 }
 
 /// Takes part in an election. Runs a command while this agent leads, or else prints who does.
 pub(in crate::client) async fn elect(client: &Client, args: &ElectArgs, json: bool) -> Result<(), Failure> {
-    let timeout_ms = args.timeout.map(millis);
-    let body = json!({ "name": args.role, "role": true, "note": note(&args.command), "timeout_ms": timeout_ms });
-    let mut lines = client.post_lines("/v1/committee/lock", &body).await?;
+    let note = note(&args.hold, &args.command);
+    let wish = Wish { client, name: &args.role, is_role: true, note, timeout: args.timeout, json };
     if !args.command.is_empty() {
-        let granted = wait_for(&mut lines, &args.role, json).await?;
-        let status = run(&mut lines, &granted, &args.role, &args.command).await?;
-        std::process::exit(status)
+        match run(&wish, &args.hold, &args.command).await? {}
     }
-    let mut token = Value::Null;
-    while let Some(line) = lines.next().await? {
+    let (mut claim, mut token) = (wish.claim(None).await?, Value::Null);
+    while let Some(line) = claim.next().await? {
         let leader = match line["event"].as_str() {
             Some("granted") => "this member".to_owned(),
             Some("waiting") if line["lock"].is_null() => continue,
             Some("waiting") => printable(&text(&line["lock"]["holder"])),
-            _ => return Err(lost(&args.role)),
+            _ => return Err(wish.lost(line["stopping"] == true).await),
         };
         let current = if line["event"] == "granted" { &line["token"] } else { &line["lock"]["token"] };
         // A renewed lease is no news.
@@ -60,69 +59,69 @@ pub(in crate::client) async fn elect(client: &Client, args: &ElectArgs, json: bo
     Err(Failure::failed("the agent has stopped"))
 }
 
-/// The beginning of a command, for those who look at the lock.
-fn note(command: &[OsString]) -> String {
-    let words: Vec<String> = command.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-    words.join(" ").chars().take(60).collect()
+/// The note that all members see and store. Arguments may hold secrets, so the default is the program's name.
+fn note(args: &HoldArgs, command: &[OsString]) -> String {
+    let program = command.first().and_then(|program| Path::new(program).file_name()).unwrap_or_default();
+    args.note.clone().unwrap_or_else(|| program.to_string_lossy().chars().take(60).collect())
 }
 
-/// Waits until the lock is granted, and returns the line that says so.
-async fn wait_for(lines: &mut Lines, name: &str, json: bool) -> Result<Value, Failure> {
-    let mut holder = String::new();
-    loop {
-        let line = lines.next().await?.ok_or_else(|| Failure::failed("the agent has stopped"))?;
-        match line["event"].as_str() {
-            Some("granted") => return Ok(line),
-            Some("waiting") if line["lock"].is_null() => {}
-            Some("waiting") => {
-                let before = std::mem::replace(&mut holder, printable(&text(&line["lock"]["holder"])));
-                if !json && before.is_empty() {
-                    output::note(&format!("waiting for {}: {holder} has it", printable(name)));
+/// Waits for the lock, runs the command, and ends the process. Returns only a failure.
+async fn run(wish: &Wish<'_>, args: &HoldArgs, words: &[OsString]) -> Result<Infallible, Failure> {
+    let (mut claim, granted) = wish.granted().await?;
+    let (valid, awake) = (claim.valid_until(&granted), Instant::now());
+    let mut signals = Signals::for_commands()?;
+    let variables = vec![("GOSSIP_LOCK_TOKEN", text(&granted["token"]).into()), ("GOSSIP_LOCK_NAME", wish.name.into())];
+    supervisor::hold(claim.connection());
+    let command = Command { words: words.into(), variables, grace: args.grace.unwrap_or(GRACE) };
+    let mut process = command.attach().map_err(|error| {
+        let program = words.first().map(|program| program.to_string_lossy()).unwrap_or_default();
+        Failure::failed(format!("cannot start {program}: {error}"))
+    })?;
+    let (control, mut lost) = (process.control.clone(), None);
+    let status = {
+        let mut loss = std::pin::pin!(loss(&mut claim, valid, awake));
+        loop {
+            tokio::select! {
+                status = process.wait() => break status,
+                signal = signals.recv() => match signal {
+                    Signal::SIGTERM if args.grace.is_some() => control.stop(),
+                    _ => control.pass(signal),
+                },
+                (valid, by_agent) = &mut loss, if lost.is_none() => {
+                    control.stop_within(valid.saturating_duration_since(now()) + TO_STOP);
+                    lost = Some(by_agent);
                 }
             }
-            Some("timeout") => {
-                return Err(Failure::busy(format!("the lock {name:?} is still held by {holder}"))
-                    .hint("`gossip locks` shows who waits; --timeout sets how long"));
-            }
-            _ => return Err(lost(name)),
         }
-    }
-}
-
-fn lost(name: &str) -> Failure {
-    Failure::failed(format!("the lock {name:?} was lost"))
-        .hint("this agent did not reach a majority of the committee in time: `gossip committee` shows who is missing")
-}
-
-/// Runs the command until it ends, or stops it when the lock is lost.
-async fn run(lines: &mut Lines, granted: &Value, name: &str, command: &[OsString]) -> Result<i32, Failure> {
-    // The lease runs on while the machine is suspended, and timers do not.
-    let now = || Instant::now() + gossip_committee_handle::suspended();
-    let until = |line: &Value| now() + Duration::from_millis(line["valid_ms"].as_u64().unwrap_or_default());
-    let mut valid = until(granted);
-    let signals = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()];
-    let [mut terminate, mut interrupt, mut hangup] = signals.map(signal);
-    let (Ok(terminate), Ok(interrupt), Ok(hangup)) = (&mut terminate, &mut interrupt, &mut hangup) else {
-        return Err(Failure::failed("cannot handle signals"));
     };
-    let token = text(&granted["token"]);
-    let mut guarded = Guarded::start(command, &[("GOSSIP_LOCK_TOKEN", &token), ("GOSSIP_LOCK_NAME", name)])?;
+    supervisor::hold(None);
+    drop(claim);
+    if let Some(by_agent) = lost {
+        return Err(wish.lost(by_agent).await);
+    }
+    let status = status.map_err(|error| Failure::failed(format!("cannot wait for the command: {error}")))?;
+    std::process::exit(supervisor::exit_code(status).into())
+}
+
+/// Waits until the lock is lost. Returns until when it is valid, and whether the agent has stopped. `awake` is
+/// the last time at which this process is known to have run.
+async fn loss(claim: &mut Claim, mut valid: Instant, mut awake: Instant) -> (Instant, bool) {
+    let mut caught_up = awake;
     loop {
         tokio::select! {
-            status = guarded.wait() => return status.map(code),
-            _ = terminate.recv() => guarded.signal(Signal::TERM),
-            _ = interrupt.recv() => guarded.signal(Signal::INT),
-            _ = hangup.recv() => guarded.signal(Signal::HUP),
-            line = lines.next() => match line {
-                Ok(Some(line)) if line["event"] == "granted" => valid = until(&line),
-                // Without its agent, nobody renews the lock.
-                _ => break,
+            line = claim.next() => match line {
+                Ok(Some(line)) if line["event"] == "granted" => valid = claim.valid_until(&line),
+                Ok(Some(line)) => return (valid, line["stopping"] == true),
+                _ => return (valid, true),
             },
-            () = tokio::time::sleep(valid.saturating_duration_since(now()).min(LOOK)) => if now() >= valid {
-                break;
-            },
+            () = sleep(LOOK) => {}
+        }
+        let (time, woken) = (now(), Instant::now());
+        if woken - std::mem::replace(&mut awake, woken) > CATCH_UP {
+            caught_up = woken + CATCH_UP;
+        }
+        if time >= valid && woken >= caught_up {
+            return (valid, false);
         }
     }
-    guarded.stop().await;
-    Err(lost(name))
 }

@@ -1,7 +1,7 @@
 //! Commands that need decisions of the cluster's committee.
 
 pub(super) mod agreed;
-mod guarded;
+mod claim;
 mod lock;
 mod millis;
 mod show;

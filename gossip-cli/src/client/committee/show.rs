@@ -47,7 +47,7 @@ fn print(answer: &Value) -> Result<(), Failure> {
             _ => "joining",
         };
         let live = if member["live"] == true { "yes" } else { "no" };
-        vec![printable(&text(&member["name"])), seat.to_owned(), live.to_owned()]
+        vec![text(&member["name"]), seat.to_owned(), live.to_owned()]
     };
     output::table(&["MEMBER", "SEAT", "LIVE"], &[], &members.iter().map(row).collect::<Vec<_>>())?;
     for liar in answer["liars"].as_array().into_iter().flatten() {
@@ -65,9 +65,9 @@ pub(in crate::client) async fn locks(client: &Client, json: bool) -> Result<(), 
     }
     let row = |lock: &Value| {
         let waiting = lock["waiting"].as_array().map_or(&[][..], Vec::as_slice);
-        let waiting: Vec<String> = waiting.iter().map(|claim| printable(&text(&claim["member"]))).collect();
+        let waiting: Vec<String> = waiting.iter().map(|claim| text(&claim["member"])).collect();
         let kind = if lock["role"] == true { "role" } else { "lock" };
-        let [name, holder, note] = ["name", "holder", "note"].map(|field| printable(&text(&lock[field])));
+        let [name, holder, note] = ["name", "holder", "note"].map(|field| text(&lock[field]));
         vec![name, kind.to_owned(), holder, text(&lock["token"]), waiting.join(", "), note]
     };
     let locks = answer["locks"].as_array().map_or(&[][..], Vec::as_slice);

@@ -4,12 +4,12 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::millis::millis;
-use crate::args::{Ballot, ProposeArgs, VoteArgs};
+use crate::args::{Ballot, ProposeArgs, Share, VoteArgs};
 use crate::client::http::{Client, Query};
 use crate::client::input::{Kind, file_or_stdin};
 use crate::client::show::text;
 use crate::exit::Failure;
-use crate::output::{self, printable};
+use crate::output;
 
 /// Puts a text to the vote, and waits for the outcome if that is asked for.
 pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json: bool) -> Result<(), Failure> {
@@ -17,7 +17,17 @@ pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json
         return Err(Failure::input("the proposal is not text in UTF-8"));
     };
     let (open_ms, timeout_ms) = (millis(args.open), millis(args.limit.timeout));
-    let body = json!({ "text": proposal, "percent": args.threshold, "open_ms": open_ms, "timeout_ms": timeout_ms });
+    let percent = match args.threshold {
+        Share::Percent(percent) => percent.into(),
+        // The committee counts in whole percents, and rounds the number of votes up.
+        Share::Fraction(part, whole) => {
+            let committee = client.get("/v1/committee", Query::new()).await?;
+            let members = committee["members"].as_array().into_iter().flatten();
+            let seats = members.filter(|member| member["seat"] == true).count().max(1);
+            100 * (seats * usize::from(part)).div_ceil(whole.into()) / seats
+        }
+    };
+    let body = json!({ "text": proposal, "percent": percent, "open_ms": open_ms, "timeout_ms": timeout_ms });
     let proposed = client.post("/v1/committee/propose", &body).await?;
     let id = text(&proposed["id"]);
     let Some(wait) = args.wait else {
@@ -63,7 +73,7 @@ pub(in crate::client) async fn decisions(client: &Client, json: bool) -> Result<
         return output::json(&answer);
     }
     let vote = |vote: &Value| {
-        let [member, said, reason] = ["member", "vote", "reason"].map(|field| printable(&text(&vote[field])));
+        let [member, said, reason] = ["member", "vote", "reason"].map(|field| text(&vote[field]));
         if reason.is_empty() { format!("{member}: {said}") } else { format!("{member}: {said}, {reason}") }
     };
     let row = |decision: &Value| {
@@ -71,8 +81,8 @@ pub(in crate::client) async fn decisions(client: &Client, json: bool) -> Result<
         let votes: Vec<String> = votes.iter().filter(|vote| !vote["vote"].is_null()).map(vote).collect();
         let proposal = text(&decision["text"]);
         let first = proposal.lines().next().unwrap_or_default();
-        let [id, by, outcome] = ["id", "by", "outcome"].map(|field| printable(&text(&decision[field])));
-        vec![id, outcome, by, printable(first), votes.join("; ")]
+        let [id, by, outcome] = ["id", "by", "outcome"].map(|field| text(&decision[field]));
+        vec![id, outcome, by, first.to_owned(), votes.join("; ")]
     };
     let decisions = answer["decisions"].as_array().map_or(&[][..], Vec::as_slice);
     output::table(

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use signal_hook::low_level::{emulate_default_handler, signal_name};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::exit::Failure;
+use crate::supervisor::{Signal, Signals};
 use crate::task;
 
 /// Time after a signal for which answers of the agent are still awaited.
@@ -19,21 +19,16 @@ impl Interrupt {
     /// Catches SIGINT, SIGTERM and SIGHUP, unless they are ignored.
     pub(super) fn catch() -> Result<Self, Failure> {
         let (to, caught) = watch::channel((0, false));
-        let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
-        for kind in kinds.into_iter().filter(|kind| !is_ignored(kind.as_raw_value())) {
-            let mut signals =
-                signal(kind).map_err(|error| Failure::failed(format!("cannot catch signals: {error}")))?;
-            let (to, number) = (to.clone(), kind.as_raw_value());
-            task::spawn(async move {
-                signals.recv().await;
-                for is_over in [false, true] {
-                    to.send_replace((number, is_over));
-                    tokio::time::sleep(GRACE).await;
-                }
-                // The command is stuck, as in a write to a full pipe.
-                _ = emulate_default_handler(number);
-            });
-        }
+        let mut signals = Signals::unless_ignored(&[Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP])?;
+        task::spawn(async move {
+            let number = signals.recv().await as i32;
+            for is_over in [false, true] {
+                to.send_replace((number, is_over));
+                tokio::time::sleep(GRACE).await;
+            }
+            // The command is stuck, as in a write to a full pipe.
+            _ = emulate_default_handler(number);
+        });
         Ok(Self(caught))
     }
 
@@ -54,11 +49,4 @@ impl Interrupt {
         }
         outcome
     }
-}
-
-/// `nohup` and background jobs of scripts ignore signals. Without `/proc`, SIGHUP and SIGINT are left as they are.
-fn is_ignored(number: i32) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.unwrap_or(0b11) >> (number - 1) & 1 == 1
 }

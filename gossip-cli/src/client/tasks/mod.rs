@@ -3,9 +3,9 @@
 mod batch;
 mod card;
 mod interrupt;
+mod job;
 mod ledger;
 mod link;
-mod process;
 mod result;
 mod submit;
 mod work;

@@ -1,150 +1,307 @@
 //! Command `work`: runs tasks by a command of this machine.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::process::Job;
-use super::result::{result, seconds};
+use super::job;
+use super::result::seconds;
 use crate::args::WorkArgs;
-use crate::client::http::Client;
+use crate::client::http::{Client, Lines, Query};
 use crate::client::input::put_bytes;
 use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
+use crate::supervisor::{self, Control, End, Ended, Signal, Signals};
 
+const WORK: &str = "/v1/tasks/work";
 /// Interval at which a worker looks for an agent that has stopped.
 const RETRY: Duration = Duration::from_secs(1);
-
-/// Why a session with the agent is over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Over {
-    /// All tasks have ended after a signal.
-    Finished,
-    /// The agent has stopped.
-    AgentGone,
-}
+/// Maximum time that a worker which ends waits for its agent, after the last command.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Time for tasks to arrive that the agent has handed out just before the slots were closed.
+const IN_FLIGHT: Duration = Duration::from_millis(50);
+/// Number of tasks after which a worker gives up whose shell has never found its command.
+const NOT_FOUND: usize = 3;
 
 /// Runs tasks until a signal. If the agent stops, it waits for the next one at the socket.
 pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool) -> Result<(), Failure> {
+    job::check(args)?;
     let client = Client::new(socket.clone());
-    let body = json!({ "can": args.can, "slots": args.slots });
-    let (mut interrupts, mut ends) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-    let mut signals = async || {
-        tokio::select! { _ = interrupts.recv() => (), _ = ends.recv() => () }
-    };
-    let mut is_new = true;
+    let (mut signals, mut is_new) = (Signals::for_commands()?, true);
     loop {
-        match client.post_lines("/v1/tasks/work", &body).await {
-            Ok(orders) => {
-                is_new = false;
-                let session = Session { socket: &socket, args, json, runs: JoinSet::new(), handles: HashMap::new() };
-                match session.run(&client, orders, &mut signals).await? {
-                    Over::Finished => return Ok(()),
-                    Over::AgentGone => output::warn("the agent has stopped, and its tasks with it; waiting for it"),
+        let connect = async {
+            if is_new {
+                return register(&client, args).await;
+            }
+            loop {
+                sleep(RETRY).await;
+                if let Ok(registered) = register(&client, args).await {
+                    return Ok(registered);
                 }
             }
-            Err(failure) if is_new => return Err(failure),
-            Err(_) => (),
+        };
+        let (mut orders, max_result) = tokio::select! {
+            registered = connect => registered?,
+            () = async { while Phase::after(signals.recv().await).is_none() {} } => return Ok(()),
+        };
+        is_new = false;
+        supervisor::hold(orders.connection.take());
+        let mut session = Session::new(&socket, args, json, max_result);
+        session.run(&mut orders, &mut signals).await;
+        supervisor::hold(None);
+        if session.is_ending {
+            return session.failure.map_or(Ok(()), Err);
         }
-        tokio::select! {
-            () = tokio::time::sleep(RETRY) => (),
-            () = signals() => return Ok(()),
+        output::warn("the agent has stopped, and its tasks with it; waiting for it");
+    }
+}
+
+/// Registers the worker. Returns the agent's orders, and its limit for the length of a result.
+async fn register(client: &Client, args: &WorkArgs) -> Result<(Lines, usize), Failure> {
+    let config = client.get("/v1/config", Query::new()).await?;
+    let max = config["config"]["tasks"]["max_payload"].as_u64().and_then(|max| usize::try_from(max).ok());
+    let orders = client.post_lines(WORK, &json!({ "can": args.can, "slots": args.slots })).await?;
+    Ok((orders, max.unwrap_or(gossip_tasks::TasksConfig::default().max_payload)))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Working,
+    /// The worker takes no new tasks, and lets the running ones end.
+    Draining,
+    /// The worker stops its commands.
+    Stopping,
+}
+
+impl Phase {
+    /// The phase that a first signal leads to. Other signals are meant for the commands.
+    const fn after(signal: Signal) -> Option<Self> {
+        match signal {
+            Signal::SIGINT | Signal::SIGTERM => Some(Self::Draining),
+            Signal::SIGHUP | Signal::SIGQUIT => Some(Self::Stopping),
+            _ => None,
         }
     }
 }
 
-fn listen(kind: SignalKind) -> Result<tokio::signal::unix::Signal, Failure> {
-    signal(kind).map_err(|error| Failure::failed(format!("cannot wait for signals: {error}")))
-}
-
+/// The work for one connection to the agent.
 struct Session<'a> {
     socket: &'a Path,
     args: &'a WorkArgs,
     json: bool,
-    /// Each run returns the task, and its end for the agent.
-    runs: JoinSet<(String, Value, Duration)>,
-    handles: HashMap<String, AbortHandle>,
+    /// The agent's number for this worker, while the connection lasts. The next agent may give it to another one.
+    seat: Option<u64>,
+    max_result: usize,
+    phase: Phase,
+    /// Whether the worker ends with this session.
+    is_ending: bool,
+    failure: Option<Failure>,
+    /// Orders that wait for a stopped command to end. The agent fills a slot as soon as it has cancelled its task.
+    waiting: VecDeque<Value>,
+    running: HashMap<String, Run>,
+    runs: JoinSet<(Value, Ended)>,
+    /// Requests run beside the session, so that an agent that hangs cannot delay a signal.
+    requests: JoinSet<()>,
+    /// Tasks that ended with a shell's exit code for a missing command, as long as all did.
+    not_found: Option<BTreeSet<String>>,
 }
 
-impl Session<'_> {
-    async fn run(
-        mut self,
-        client: &Client,
-        mut orders: crate::client::http::Lines,
-        signals: &mut impl AsyncFnMut(),
-    ) -> Result<Over, Failure> {
-        let (mut seat, mut is_ending) = (Value::Null, false);
+struct Run {
+    control: Control,
+    began: Instant,
+    /// A run that was stopped has no result.
+    is_stopped: bool,
+}
+
+impl Run {
+    fn stop(&mut self) {
+        self.is_stopped = true;
+        self.control.stop();
+    }
+}
+
+impl<'a> Session<'a> {
+    fn new(socket: &'a Path, args: &'a WorkArgs, json: bool, max_result: usize) -> Self {
+        Self {
+            socket,
+            args,
+            json,
+            seat: None,
+            max_result,
+            phase: Phase::Working,
+            is_ending: false,
+            failure: None,
+            waiting: VecDeque::new(),
+            running: HashMap::new(),
+            runs: JoinSet::new(),
+            requests: JoinSet::new(),
+            not_found: Some(BTreeSet::new()),
+        }
+    }
+
+    /// Returns once no command runs, and the worker ends or the agent is gone.
+    async fn run(&mut self, orders: &mut Lines, signals: &mut Signals) {
+        let (mut is_connected, mut give_up) = (true, None);
         loop {
             tokio::select! {
-                order = orders.next() => match order? {
-                    None => return Ok(Over::AgentGone),
-                    Some(order) if order["event"] == "start" => seat = order["seat"].clone(),
-                    Some(order) if order["event"] == "run" => self.start(&order),
-                    Some(order) => _ = self.handles.remove(&text(&order["task"])).map(|run| run.abort()),
+                order = orders.next(), if is_connected => match order {
+                    Ok(Some(order)) => self.take(order),
+                    gone => {
+                        (is_connected, self.seat) = (false, None);
+                        self.enter(Phase::Stopping);
+                        gone.err().into_iter().for_each(|failure| self.fail(failure));
+                    }
                 },
-                Some(ended) = self.runs.join_next() => {
-                    // A run that was stopped has no end.
-                    if let Ok((task, end, took)) = ended {
-                        self.handles.remove(&task);
-                        self.end(client, &task, &end, took).await?;
-                    }
-                }
-                () = signals() => {
-                    if is_ending {
-                        return Ok(Over::Finished);
-                    }
-                    is_ending = true;
-                    // If the agent is gone, the orders end, too.
-                    _ = client.put("/v1/tasks/work", &json!({ "seat": seat, "slots": 0 })).await;
+                Some(Ok((order, ended))) = self.runs.join_next() => self.ended(&order, ended),
+                Some(_) = self.requests.join_next() => {}
+                signal = signals.recv() => self.signal(signal),
+                () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => {
+                    return output::warn("the agent does not answer: tasks whose results it lacks will run again");
                 }
             }
-            if is_ending && self.runs.is_empty() {
-                return Ok(Over::Finished);
+            self.start_waiting();
+            let is_over = self.phase != Phase::Working && self.runs.is_empty();
+            if is_over && self.requests.is_empty() {
+                return;
             }
+            give_up = is_over.then(|| give_up.unwrap_or_else(|| Instant::now() + PATIENCE));
         }
     }
 
-    fn start(&mut self, order: &Value) {
-        let task = text(&order["task"]);
-        let job = Job {
-            command: self.args.command.clone(),
-            environment: vec![
-                ("GOSSIP_TASK", task.clone().into()),
-                ("GOSSIP_TRY", text(&order["try"]).into()),
-                ("GOSSIP_CAN", text(&order["can"]).into()),
-                ("GOSSIP_SOCKET", self.socket.into()),
-            ],
-            input: result(&json!({ "result": order["data"], "result_hex": order["data_hex"] })),
-            limit: order["timeout_ms"].as_u64().map(Duration::from_millis),
+    fn take(&mut self, order: Value) {
+        match order["event"].as_str() {
+            Some("start") => {
+                self.seat = order["seat"].as_u64();
+                if self.phase != Phase::Working {
+                    self.requests.spawn(self.close_slots());
+                }
+            }
+            Some("run") if self.phase != Phase::Stopping => self.waiting.push_back(order),
+            Some("stop") => {
+                self.waiting.retain(|other| other["task"] != order["task"]);
+                self.running.get_mut(&text(&order["task"])).map(Run::stop);
+            }
+            _ => {}
+        }
+    }
+
+    fn signal(&mut self, signal: Signal) {
+        let Some(phase) = Phase::after(signal) else {
+            return self.running.values().for_each(|run| run.control.pass(signal));
         };
-        let name = task.clone();
-        let run = self.runs.spawn(async move {
-            let began = Instant::now();
-            let mut end = json!({ "task": name });
-            match job.run().await {
-                Ok(output) => put_bytes(&mut end, "result", output),
-                Err(reason) => end["error"] = reason.into(),
-            }
-            (name, end, began.elapsed())
-        });
-        self.handles.insert(task, run);
+        // A terminal that is closed may cause two SIGHUPs.
+        if self.is_ending && self.phase == Phase::Stopping && signal != Signal::SIGHUP {
+            self.running.values().for_each(|run| run.control.stop_within(Duration::ZERO));
+            self.requests.abort_all();
+        }
+        if self.phase == Phase::Working && phase == Phase::Draining && !self.running.is_empty() {
+            output::note(&format!(
+                "ending after the running tasks ({}); another signal stops them",
+                self.running.len()
+            ));
+        }
+        self.is_ending = true;
+        self.enter(if self.phase == Phase::Working { phase } else { Phase::Stopping });
     }
 
-    async fn end(&self, client: &Client, task: &str, end: &Value, took: Duration) -> Result<(), Failure> {
-        // The task may have been cancelled meanwhile, or the agent has stopped.
-        let is_known = client.post("/v1/tasks/end", end).await.is_ok();
-        let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        if self.json {
-            return output::json(
-                &json!({ "task": task, "took_ms": took_ms, "error": end["error"], "counts": is_known }),
-            );
+    fn enter(&mut self, phase: Phase) {
+        if std::mem::replace(&mut self.phase, phase) == Phase::Working {
+            self.requests.spawn(self.close_slots());
         }
-        let how = end["error"].as_str().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
-        output::line(&format!("{task} {how} ({})", seconds(took_ms)))
+        if phase == Phase::Stopping {
+            self.waiting.clear();
+            self.running.values_mut().for_each(Run::stop);
+        }
+    }
+
+    /// Ends the worker with an error, after its running tasks.
+    fn fail(&mut self, failure: Failure) {
+        self.is_ending = true;
+        self.failure.get_or_insert(failure);
+        if self.phase == Phase::Working {
+            self.enter(Phase::Draining);
+        }
+    }
+
+    /// Asks the agent for no more tasks.
+    fn close_slots(&self) -> impl Future<Output = ()> + use<> {
+        let (client, body) =
+            (Client::new(self.socket.into()), self.seat.map(|seat| json!({ "seat": seat, "slots": 0 })));
+        async move {
+            // If the agent is gone, the orders end, too.
+            if let Some(body) = body
+                && client.put(WORK, &body).await.is_ok()
+            {
+                sleep(IN_FLIGHT).await;
+            }
+        }
+    }
+
+    fn start_waiting(&mut self) {
+        while self.running.len() < usize::from(self.args.slots)
+            && let Some(next) = self.waiting.iter().position(|order| !self.running.contains_key(&text(&order["task"])))
+            && let Some(order) = self.waiting.remove(next)
+        {
+            let (task, began) = (text(&order["task"]), Instant::now());
+            match job::start(self.args, self.socket, &order, self.max_result) {
+                Ok((control, run)) => {
+                    self.running.insert(task, Run { control, began, is_stopped: false });
+                    self.runs.spawn(async move { (order, run.await) });
+                }
+                Err(error) => {
+                    let failure = job::cannot_start(self.args, &error);
+                    if supervisor::is_unusable(&error) {
+                        self.fail(failure.clone());
+                    }
+                    self.report(task, Err(failure.message), began);
+                }
+            }
+        }
+    }
+
+    fn ended(&mut self, order: &Value, ended: Ended) {
+        let task = text(&order["task"]);
+        let Some(run) = self.running.remove(&task).filter(|run| !run.is_stopped) else { return };
+        let is_missing = matches!(&ended.end, End::Exited(status) if matches!(status.code(), Some(126 | 127)));
+        self.not_found = self.not_found.take().filter(|_| is_missing);
+        if self.not_found.as_mut().is_some_and(|tasks| tasks.insert(task.clone()) && tasks.len() >= NOT_FOUND) {
+            let message = format!("the first {NOT_FOUND} tasks all ended with exit code 126 or 127");
+            self.fail(Failure::failed(message).hint("a shell cannot find or start a program of the command"));
+        }
+        self.report(task, job::result(ended, order, self.max_result), run.began);
+    }
+
+    /// Tells the agent and the log how a task has ended.
+    fn report(&mut self, task: String, result: Result<Vec<u8>, String>, began: Instant) {
+        let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let mut end = json!({ "task": task });
+        match result {
+            Ok(output) => put_bytes(&mut end, "result", output),
+            Err(reason) => end["error"] = reason.into(),
+        }
+        // The agent fills a free slot at once.
+        let close = (self.phase != Phase::Working).then(|| self.close_slots());
+        let (client, json) = (Client::new(self.socket.into()), self.json);
+        self.requests.spawn(async move {
+            if let Some(close) = close {
+                close.await;
+            }
+            // The task may have been cancelled meanwhile, or the agent has stopped.
+            let is_known = client.post("/v1/tasks/end", &end).await.is_ok();
+            let how = end["error"].as_str().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
+            let line = match json {
+                true => {
+                    json!({ "task": task, "took_ms": took_ms, "error": end["error"], "counts": is_known }).to_string()
+                }
+                false => format!("{task} {how} ({})", seconds(took_ms)),
+            };
+            // The work goes on if the log's reader is slow, or gone.
+            _ = tokio::task::spawn_blocking(move || output::line(&line)).await;
+        });
     }
 }

@@ -1,0 +1,166 @@
+//! A claim to a lock or a role at the agent: waits for it, and names the cause if it fails.
+
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::millis::millis;
+use crate::client::http::{Client, Lines, Query};
+use crate::client::show::text;
+use crate::exit::Failure;
+use crate::output::{self, printable};
+
+/// Time that the committee has for a claim that does not wait for others.
+const ONCE: Duration = Duration::from_secs(10);
+/// Time after which a claim without an answer is mentioned, and which an agent may need beyond a time limit.
+const SLOW: Duration = Duration::from_secs(3);
+/// The time limit of a claim without one: agents of version 0.1.1 would choose ten seconds.
+const FOR_EVER: Duration = Duration::from_secs(100 * 365 * 86_400);
+/// Allowance for each line of the agent, whose clock may run slower.
+const DRIFT: Duration = Duration::from_millis(10);
+
+/// The current time, on a clock that runs on while the machine is suspended, as a lease does.
+pub(super) fn now() -> Instant {
+    Instant::now() + gossip_committee_handle::suspended()
+}
+
+/// A request for a lock or a role.
+pub(super) struct Wish<'a> {
+    pub(super) client: &'a Client,
+    pub(super) name: &'a str,
+    pub(super) is_role: bool,
+    pub(super) note: String,
+    /// Maximum time to wait. With zero, the claim ends if another one is ahead of it.
+    pub(super) timeout: Option<Duration>,
+    pub(super) json: bool,
+}
+
+/// The agent's reports about a claim. The claim ends when this is dropped.
+pub(super) struct Claim {
+    lines: Lines,
+    /// The time at which the agent wrote the last line. It lies far back if this process was stopped.
+    written: Instant,
+}
+
+impl Claim {
+    /// Returns the next line, or `None` if the agent has stopped. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<Option<Value>, Failure> {
+        let line = self.lines.next().await?;
+        let since = line.as_ref().and_then(|line| line["since_ms"].as_u64()).map(Duration::from_millis);
+        self.written =
+            since.and_then(|since| self.written.checked_add(since + DRIFT)).map_or(now(), |at| at.min(now()));
+        Ok(line)
+    }
+
+    /// The time at which the holder has to stop, by the last line.
+    pub(super) fn valid_until(&self, granted: &Value) -> Instant {
+        self.written + Duration::from_millis(granted["valid_ms"].as_u64().unwrap_or_default())
+    }
+
+    pub(super) fn connection(&mut self) -> Option<OwnedFd> {
+        self.lines.connection.take()
+    }
+}
+
+impl Wish<'_> {
+    /// Makes a claim, and waits until the committee has put it in line.
+    pub(super) async fn claim(&self, limit: Option<Duration>) -> Result<Claim, Failure> {
+        let timeout_ms = millis(limit.unwrap_or(FOR_EVER));
+        let body = json!({ "name": self.name, "role": self.is_role, "note": self.note, "timeout_ms": timeout_ms });
+        let mention = async {
+            sleep(SLOW).await;
+            let waits_for = if self.mode().await.is_some() { "a majority of the committee" } else { "the local agent" };
+            self.note(&format!("no answer from {waits_for} yet"));
+            std::future::pending().await
+        };
+        let lines = tokio::select! {
+            lines = self.client.post_lines("/v1/committee/lock", &body) => lines?,
+            never = mention => never,
+        };
+        Ok(Claim { lines, written: now() })
+    }
+
+    /// Waits until the lock is granted, and returns the line that says so.
+    pub(super) async fn granted(&self) -> Result<(Claim, Value), Failure> {
+        let limit = self.timeout.map(|limit| if limit.is_zero() { ONCE } else { limit });
+        let (began, mut holder) = (Instant::now(), None);
+        let wait = async {
+            loop {
+                let mut claim = self.claim(limit.map(|limit| limit.saturating_sub(began.elapsed()))).await?;
+                match self.wait_in_line(&mut claim, &mut holder).await? {
+                    Some(line) => return Ok((claim, line)),
+                    // The agent has missed its lease, and the claim its place. It lines up again.
+                    None => sleep(SLOW / 10).await,
+                }
+            }
+        };
+        timeout(limit.map_or(Duration::MAX, |limit| limit + SLOW), wait).await.unwrap_or_else(|_| Err(silent()))
+    }
+
+    async fn wait_in_line(&self, claim: &mut Claim, holder: &mut Option<String>) -> Result<Option<Value>, Failure> {
+        loop {
+            let line = claim.next().await?.ok_or_else(|| Failure::failed("the agent has stopped"))?;
+            match line["event"].as_str() {
+                // A grant that was read too late is followed by a renewal, or by its loss.
+                Some("granted") if claim.valid_until(&line) > now() => return Ok(Some(line)),
+                Some("granted") => {}
+                Some("waiting") if line["lock"].is_null() => {}
+                Some("waiting") => {
+                    let other = printable(&text(&line["lock"]["holder"]));
+                    if self.timeout == Some(Duration::ZERO) {
+                        return Err(self.held_by(&other));
+                    }
+                    if holder.replace(other.clone()).is_none() {
+                        self.note(&format!("{other} has it"));
+                    }
+                }
+                Some("timeout") => {
+                    return Err(match (holder, self.mode().await.as_deref()) {
+                        (_, Some("read-only")) => Failure::unacknowledged(NO_MAJORITY).hint(WHO_IS_MISSING),
+                        (Some(holder), _) => self.held_by(holder),
+                        (None, _) => Failure::unacknowledged("the committee has not decided in time"),
+                    });
+                }
+                _ if line["stopping"] == true => return Err(Failure::failed("the agent has stopped")),
+                _ => return Ok(None),
+            }
+        }
+    }
+
+    fn note(&self, text: &str) {
+        if !self.json {
+            output::note(&format!("waiting for {}: {text}", printable(self.name)));
+        }
+    }
+
+    fn held_by(&self, holder: &str) -> Failure {
+        Failure::busy(format!("the lock {:?} is still held by {holder}", self.name))
+            .hint("`gossip locks` shows who waits; --timeout sets how long")
+    }
+
+    /// The error for a lock that was lost. It names the local agent or the majority.
+    pub(super) async fn lost(&self, has_agent_stopped: bool) -> Failure {
+        let cause = if has_agent_stopped {
+            Failure::failed("the local agent has stopped").hint("only a running agent renews a lock: see its log")
+        } else if self.mode().await.is_some() {
+            Failure::failed("the agent did not reach a majority of the committee in time").hint(WHO_IS_MISSING)
+        } else {
+            silent()
+        };
+        cause.prefixed(&format!("the lock {:?} was lost: ", self.name))
+    }
+
+    /// The committee's mode, if the agent answers.
+    async fn mode(&self) -> Option<String> {
+        Some(text(&timeout(SLOW / 2, self.client.get("/v1/committee", Query::new())).await.ok()?.ok()?["mode"]))
+    }
+}
+
+const NO_MAJORITY: &str = "this agent does not reach a majority of the committee";
+const WHO_IS_MISSING: &str = "`gossip committee` shows who is missing";
+
+fn silent() -> Failure {
+    Failure::failed("the local agent does not answer").hint("it may hang or have stopped: see its log")
+}

@@ -1,0 +1,107 @@
+//! Turns a task into a run of the worker's command, and the run's end into a result.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::args::WorkArgs;
+use crate::client::show::text;
+use crate::digits;
+use crate::exit::Failure;
+use crate::supervisor::{Capture, Command, Control, End, Ended, check_program};
+
+/// Stands for the input in the command's arguments.
+const PLACE: &[u8] = b"{}";
+
+/// Refuses a command that cannot start, or that would run the input as shell code.
+pub(super) fn check(args: &WorkArgs) -> Result<(), Failure> {
+    let mut from_shell = args.command.iter().skip_while(|word| !is_shell(word));
+    let is_script_flag =
+        |word: &&OsString| word.to_str().is_some_and(|word| word.starts_with('-') && word.ends_with('c'));
+    let script = from_shell.find(is_script_flag).and_then(|_| from_shell.next());
+    if args.arg && script.into_iter().chain(args.command.first()).any(|word| has_place(word)) {
+        return Err(Failure::input("{} in the program or in a shell's script would let tasks run any command")
+            .hint("pass it as an argument: sh -c 'wc -c \"$1\"' sh {}"));
+    }
+    args.command.first().map_or(Ok(()), |program| check_program(program)).map_err(|error| cannot_start(args, &error))
+}
+
+pub(super) fn cannot_start(args: &WorkArgs, error: &io::Error) -> Failure {
+    let program = args.command.first().map(|program| program.to_string_lossy()).unwrap_or_default();
+    Failure::failed(format!("cannot start {program}: {error}"))
+}
+
+fn is_shell(word: &OsStr) -> bool {
+    let name = Path::new(word).file_name().and_then(OsStr::to_str).unwrap_or_default();
+    ["sh", "ash", "bash", "dash", "ksh", "zsh", "fish"].contains(&name)
+}
+
+fn has_place(word: &OsStr) -> bool {
+    word.as_bytes().windows(PLACE.len()).any(|bytes| bytes == PLACE)
+}
+
+/// Starts the command for an order of the agent.
+pub(super) fn start(
+    args: &WorkArgs,
+    socket: &Path,
+    order: &Value,
+    max_output: usize,
+) -> io::Result<(Control, impl Future<Output = Ended> + use<>)> {
+    let data = order["data_hex"].as_str().and_then(digits::read);
+    let mut input = data.unwrap_or_else(|| order["data"].as_str().unwrap_or_default().into());
+    if args.newline && !input.ends_with(b"\n") {
+        input.push(b'\n');
+    }
+    let words = if args.arg { with_input(&args.command, &std::mem::take(&mut input)) } else { args.command.clone() };
+    let variables = vec![
+        ("GOSSIP_TASK", text(&order["task"]).into()),
+        ("GOSSIP_TRY", text(&order["try"]).into()),
+        ("GOSSIP_CAN", text(&order["can"]).into()),
+        ("GOSSIP_SOCKET", socket.into()),
+    ];
+    let time = order["timeout_ms"].as_u64().map(Duration::from_millis);
+    let command = Command { words, variables, grace: args.grace };
+    Capture { input, time, max_output: Some(max_output), keeps_errors: true }.start(&command)
+}
+
+/// Puts the input, without its line end, in place of each `{}`, or else behind the last word.
+fn with_input(words: &[OsString], input: &[u8]) -> Vec<OsString> {
+    let input = input.strip_suffix(b"\r\n").or(input.strip_suffix(b"\n")).unwrap_or(input);
+    let fill = |word: &OsString| {
+        let (mut filled, mut rest) = (Vec::new(), word.as_bytes());
+        while let Some(at) = rest.windows(PLACE.len()).position(|bytes| bytes == PLACE) {
+            filled.extend([&rest[..at], input].concat());
+            rest = &rest[at + PLACE.len()..];
+        }
+        OsString::from_vec([&filled, rest].concat())
+    };
+    let last = (!words.iter().any(|word| has_place(word))).then(|| OsString::from_vec(input.into()));
+    words.iter().map(fill).chain(last).collect()
+}
+
+/// The result of a run, or the reason of its failure with its output and the end of its standard error.
+pub(super) fn result(ended: Ended, order: &Value, max_output: usize) -> Result<Vec<u8>, String> {
+    let (cause, output) = match ended.end {
+        End::Exited(status) if status.success() => return Ok(ended.output),
+        End::Exited(status) => (status.to_string(), ended.output.as_slice()),
+        End::TimedOut => {
+            let limit = Duration::from_millis(order["timeout_ms"].as_u64().unwrap_or_default());
+            (format!("took longer than {limit:?}"), &[][..])
+        }
+        End::TooLong => {
+            (format!("the output is longer than {max_output} bytes: store it, and print its location"), &[][..])
+        }
+        End::Unknown(error) => (format!("cannot wait for the command: {error}"), &[][..]),
+    };
+    let (output, errors) = (String::from_utf8_lossy(output), String::from_utf8_lossy(&ended.errors));
+    // The agent cuts off the end of a reason that is too long.
+    let room = max_output.saturating_sub(cause.len() + errors.len() + 4);
+    let output: String =
+        output.char_indices().take_while(|(at, c)| at + c.len_utf8() <= room).map(|(_, c)| c).collect();
+    let parts = [&cause, output.trim(), errors.trim()];
+    Err(parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": "))
+}

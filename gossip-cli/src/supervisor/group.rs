@@ -1,0 +1,50 @@
+//! Process groups. Each command leads one.
+
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+
+/// Interval at which a group that is being stopped is checked. No system call waits for a group.
+pub(super) const POLL: Duration = Duration::from_millis(10);
+/// Maximum time to wait for a group after SIGKILL. A process that hangs in the kernel may never end.
+pub(super) const AFTER_KILL: Duration = Duration::from_secs(5);
+
+/// A process group, named by the id of its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Group(pub(super) Pid);
+
+impl Group {
+    pub(super) fn signal(self, signal: Signal) {
+        // The group may have ended meanwhile.
+        _ = killpg(self.0, signal);
+    }
+
+    /// Whether a process of the group still runs. Zombies do not count: process 1 may never reap them.
+    pub(super) fn is_alive(self) -> bool {
+        if killpg(self.0, None).is_err() {
+            return false;
+        }
+        let mut members = processes().filter(|process| process.group == self).peekable();
+        members.peek().is_none() || members.any(|process| !process.is_zombie)
+    }
+}
+
+/// An entry of `/proc`.
+pub(super) struct Listed {
+    pub(super) pid: i32,
+    pub(super) group: Group,
+    is_zombie: bool,
+}
+
+/// All processes. The list is empty on systems without `/proc`.
+pub(super) fn processes() -> impl Iterator<Item = Listed> {
+    std::fs::read_dir("/proc").into_iter().flatten().filter_map(|entry| {
+        let pid = entry.ok()?.file_name().to_str()?.parse().ok()?;
+        let stat = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
+        // The fields follow the program's name, which may contain anything.
+        let mut fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?.split_whitespace();
+        let is_zombie = fields.next()? == "Z";
+        Some(Listed { pid, group: Group(Pid::from_raw(fields.nth(1)?.parse().ok()?)), is_zombie })
+    })
+}

@@ -1,0 +1,155 @@
+//! The guard: a second process that kills the running commands if this one dies, even by SIGKILL.
+//!
+//! The guard reads lines from a pipe: `RUN 0` before a command starts, `RUN GROUP` once it has, and `RUN` after its end.
+//! The pipe ends when this process does. `PR_SET_PDEATHSIG` would reach only a command's own process, not its group.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Child, Command, ExitCode, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use nix::sys::signal::{SigSet, Signal};
+use nix::unistd::{Pid, getpgrp};
+
+use super::group::{AFTER_KILL, Group, POLL, processes};
+use super::terminal;
+use crate::output;
+
+/// The guard's name in `ps`. This program becomes a guard when it is started under that name.
+const NAME: &str = "gossip-guard";
+/// Environment variable that names a run. The guard finds a command by it if this process dies while starting it.
+pub(super) const MARK: &str = "GOSSIP_RUN";
+
+static GUARD: Mutex<Guard> = Mutex::new(Guard { process: None, connection: None, runs: BTreeMap::new() });
+
+struct Guard {
+    process: Option<Child>,
+    connection: Option<OwnedFd>,
+    /// The process group of each run, or 0 while it starts.
+    runs: BTreeMap<String, i32>,
+}
+
+fn guard() -> MutexGuard<'static, Guard> {
+    GUARD.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Guard {
+    /// Sends a line to the guard. Starts a guard if none runs.
+    fn tell(&mut self, line: &str) {
+        let pipe = self.process.as_mut().and_then(|process| process.stdin.as_mut());
+        if pipe.is_none_or(|pipe| pipe.write_all(line.as_bytes()).is_err())
+            && !self.runs.is_empty()
+            && let Err(error) = self.start()
+        {
+            output::warn(&format!("cannot start {NAME}, so commands would survive a SIGKILL of gossip: {error}"));
+        }
+    }
+
+    fn start(&mut self) -> io::Result<()> {
+        self.dismiss();
+        // This link stays valid when an upgrade replaces the program's file.
+        let link = Path::new("/proc/self/exe");
+        let connection = self.connection.as_ref().map(OwnedFd::try_clone).transpose()?;
+        let process = Command::new(if link.exists() { link.into() } else { std::env::current_exe()? })
+            .arg0(NAME)
+            .arg(getpgrp().to_string())
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(connection.map_or_else(Stdio::null, Stdio::from))
+            .stderr(Stdio::null())
+            .spawn()?;
+        let lines: String = self.runs.iter().map(|(run, group)| format!("{run} {group}\n")).collect();
+        self.process.insert(process).stdin.as_mut().map_or(Ok(()), |pipe| pipe.write_all(lines.as_bytes()))
+    }
+
+    fn dismiss(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            _ = process.kill().and_then(|()| process.wait());
+        }
+    }
+}
+
+/// Lets the guard keep a connection to the agent open, in place of the previous one. If this process is killed, the
+/// agent then gives up the lock or the slots only after the commands have ended. Call it while no command runs.
+pub(crate) fn hold(connection: Option<OwnedFd>) {
+    let mut guard = guard();
+    guard.dismiss();
+    guard.connection = connection;
+}
+
+/// Waits until no command runs.
+pub(crate) async fn all_ended() {
+    while !guard().runs.is_empty() {
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// A run that the guard knows of, until this is dropped.
+pub(super) struct Guarded(pub(super) String);
+
+impl Guarded {
+    /// Announces a command. It has to get this run's name in the variable [`MARK`].
+    pub(super) fn announce() -> io::Result<Self> {
+        let run = Self(format!("{:016x}", getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?));
+        run.set(Group(Pid::from_raw(0)));
+        Ok(run)
+    }
+
+    pub(super) fn set(&self, group: Group) {
+        let mut guard = guard();
+        guard.runs.insert(self.0.clone(), group.0.as_raw());
+        guard.tell(&format!("{} {}\n", self.0, group.0));
+    }
+}
+
+impl Drop for Guarded {
+    fn drop(&mut self) {
+        let mut guard = guard();
+        guard.runs.remove(&self.0);
+        guard.tell(&format!("{}\n", self.0));
+    }
+}
+
+/// Runs this process as a guard, if it was started as one.
+pub(super) fn take_role() -> Option<ExitCode> {
+    let mut arguments = std::env::args_os();
+    arguments.next().filter(|name| name == NAME)?;
+    let supervisor = Group(Pid::from_raw(arguments.next()?.to_str()?.parse().ok()?));
+    // Signals for all processes of a service, or for all of this program, must not end the guard first.
+    _ = SigSet::all().thread_block();
+    let mut runs = BTreeMap::<String, i32>::new();
+    for line in io::stdin().lines().map_while(Result::ok) {
+        match line.split_once(' ') {
+            Some((run, group)) => runs.insert(run.into(), group.parse().unwrap_or_default()),
+            None => runs.remove(&line),
+        };
+    }
+    let mut groups: Vec<Group> =
+        runs.values().filter(|group| **group > 1).map(|group| Group(Pid::from_raw(*group))).collect();
+    terminal::hand_back(&groups, supervisor);
+    groups.iter().for_each(|group| group.signal(Signal::SIGKILL));
+    for (run, _) in runs.iter().filter(|(_, group)| **group == 0) {
+        // A program's environment appears in `/proc` a moment after its start.
+        std::thread::sleep(10 * POLL);
+        groups.extend(marked(run).inspect(|group| group.signal(Signal::SIGKILL)));
+    }
+    let killed = Instant::now();
+    while groups.iter().any(|group| group.is_alive()) && killed.elapsed() < AFTER_KILL {
+        std::thread::sleep(POLL);
+    }
+    Some(ExitCode::SUCCESS)
+}
+
+/// The groups of the processes that belong to a run.
+fn marked(run: &str) -> impl Iterator<Item = Group> {
+    let mark = format!("{MARK}={run}");
+    let is_marked = move |pid| {
+        let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+        environment.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
+    };
+    processes().filter(move |process| process.group.0.as_raw() > 1 && is_marked(process.pid)).map(|found| found.group)
+}

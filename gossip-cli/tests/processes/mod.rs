@@ -1,0 +1,7 @@
+//! The rules of `docs/processes.md`, each for all users of the supervisor, and the worker on top of it.
+
+mod chaos;
+mod rules;
+mod terminal;
+mod trial;
+mod worker;

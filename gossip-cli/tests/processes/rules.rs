@@ -1,0 +1,201 @@
+//! The rules for the end of a command, for signals, for process 1 and for the log.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::trial::{ALL, GOSSIP, Trial, User, WRAPPERS, children, for_each, state, until, working_in};
+
+/// A job that waits for a child which only SIGKILL ends.
+const STUBBORN: &str =
+    "sh -c 'trap \"echo TERM >> got\" TERM; trap \"\" HUP; echo $$ > child; while :; do sleep 60 & wait; done' & wait";
+
+#[test]
+fn a_command_has_ended_when_its_own_process_has() {
+    for_each(ALL, |user| {
+        let mut trial = Trial::new(user, "sleep 60 & echo $! > child", 60);
+        trial.start("exec sh run");
+        let child = trial.pid("child");
+        trial.wait_for_end("succeeded");
+        assert!(state(child).is_some(), "background processes go on");
+    });
+}
+
+#[test]
+fn a_group_is_stopped_by_sigterm_and_then_sigkill_before_anything_is_given_up() {
+    let test = |user, has_terminal: bool| {
+        // Only the first run of the worker is stubborn. The second one notes whether the first is still there.
+        let second = "if [ -e child ]; then grep -sh '^State:.[^ZX]' /proc/$(cat child)/status > both; exit 1; fi";
+        let mut trial = Trial::new(user, &format!("{second}\n{STUBBORN}"), 2);
+        let began = Instant::now();
+        let _terminal = has_terminal.then(|| trial.start_at_terminal("sh run"));
+        if !has_terminal {
+            trial.start("exec sh run");
+        }
+        let child = trial.pid("child");
+        match user {
+            User::Lock | User::Elect => trial.signal(Signal::SIGTERM),
+            User::Work => {
+                let tasks = trial.ask(&["tasks"]).json();
+                trial.ask(&["task", "cancel", tasks["tasks"][0]["task"].as_str().unwrap()]).ok();
+                trial.trigger();
+            }
+            User::Handler | User::Query => {}
+        }
+        trial.wait_for_end("timed_out");
+        assert_eq!((state(child), trial.read("got").as_str()), (None, "TERM"));
+        assert_eq!(fs::read_to_string(trial.site.path("both")).unwrap_or_default(), "");
+        assert!(began.elapsed() >= Duration::from_secs(1), "the grace time was cut short");
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| for_each(ALL, |user| test(user, true)));
+        for_each(ALL, |user| test(user, false));
+    });
+}
+
+#[test]
+fn the_loss_of_the_agent_stops_the_whole_group() {
+    for_each(ALL, |user| {
+        let mut trial = Trial::new(user, STUBBORN, 60);
+        // An agent that leaves gives handlers of events five seconds first.
+        if user == User::Handler && std::env::var_os("GOSSIP_LONG").is_none() {
+            return;
+        }
+        trial.start("exec sh run");
+        let child = trial.pid("child");
+        match trial.agent.take() {
+            Some(agent) => agent.kill(),
+            None => trial.signal(Signal::SIGTERM),
+        }
+        until("the child's end", || state(child).is_none());
+        assert_eq!(trial.read("got"), "TERM");
+    });
+}
+
+#[test]
+fn no_signal_ends_the_supervisor_and_leaves_the_command() {
+    for_each(ALL, |user| {
+        for signal in [Signal::SIGKILL, Signal::SIGQUIT, Signal::SIGVTALRM] {
+            let mut trial = Trial::new(user, "sleep 60 & echo $! > child; wait", 60);
+            trial.start("exec sh run");
+            trial.pid("child");
+            trial.signal(signal);
+            until("the end of all processes", || working_in(&trial.site).is_empty());
+        }
+    });
+}
+
+#[test]
+fn a_killed_supervisor_gives_up_nothing_before_its_guard_has_ended_the_command() {
+    for_each(WRAPPERS, |user| {
+        let mut trial = Trial::new(user, STUBBORN, 60);
+        trial.start("exec sh run");
+        let child = trial.pid("child");
+        let is_guard = |pid: &Pid| fs::read(format!("/proc/{pid}/cmdline")).unwrap().starts_with(b"gossip-guard");
+        let guard = children(trial.pid("supervisor")).into_iter().find(is_guard).unwrap();
+        // The guard acts when its pipe has no writer left.
+        let delay = File::options().write(true).open(format!("/proc/{guard}/fd/0")).unwrap();
+        trial.signal(Signal::SIGKILL);
+        trial.exit_code();
+        let held = || match user {
+            User::Work => trial.ask(&["tasks"]).json()["tasks"][0]["state"] == "running",
+            _ => trial.ask(&["locks"]).json()["locks"][0]["holder"] == "a",
+        };
+        assert!(held() && held() && held());
+        drop(delay);
+        until("the release", || !held());
+        assert_eq!(state(child), None);
+    });
+}
+
+#[test]
+fn the_guard_finds_a_command_whose_supervisor_died_while_starting_it() {
+    let run = format!("test-{}", std::process::id());
+    let sleep = |run: &str| Command::new("sleep").arg("60").env("GOSSIP_RUN", run).process_group(0).spawn().unwrap();
+    let (mut command, mut other) = (sleep(&run), sleep(&format!("{run}0")));
+    let mut guard = Command::new(GOSSIP).arg0("gossip-guard").arg("0").stdin(Stdio::piped()).spawn().unwrap();
+    writeln!(guard.stdin.take().unwrap(), "{run} 0").unwrap();
+    guard.wait().unwrap();
+    assert_eq!((command.wait().unwrap().signal(), other.try_wait().unwrap()), (Some(9), None));
+    other.kill().and_then(|()| other.wait()).unwrap();
+}
+
+#[test]
+fn signals_are_passed_on_once_and_ignored_ones_stay_ignored() {
+    let job = "for s in HUP USR1 USR2; do trap \"echo $s >> got\" $s; done; trap 'echo > last' ALRM
+        grep SigIgn /proc/$$/status > ignored; while :; do sleep 60 & wait; done";
+    for_each(WRAPPERS, |user| {
+        let mut trial = Trial::new(user, job, 60);
+        trial.start("exec nohup sh run");
+        let ignored = u64::from_str_radix(trial.read("ignored").trim_start_matches("SigIgn:\t"), 16).unwrap();
+        assert_eq!(ignored & 0x7fff_ffff, 1, "the command ignores SIGHUP, and nothing else");
+        trial.signal(Signal::SIGHUP);
+        trial.signal(Signal::SIGUSR1);
+        trial.read("got");
+        trial.signal(Signal::SIGUSR2);
+        until("SIGUSR2", || trial.read("got").contains("USR2"));
+        trial.signal(Signal::SIGALRM);
+        trial.read("last");
+        assert_eq!(trial.read("got"), "USR1\nUSR2");
+    });
+}
+
+#[test]
+fn process_1_reaps_orphans_and_ends_on_sigterm() {
+    const UNSHARE: &str = "unshare --user --map-root-user --pid --fork --mount-proc";
+    if !Command::new("sh").args(["-c", &format!("{UNSHARE} true")]).status().unwrap().success() {
+        return eprintln!("skipped: this machine allows no namespaces");
+    }
+    let job = "(true & echo $! > orphan); while [ -e /proc/$(cat orphan) ]; do sleep 0.02; done; echo > reaped";
+    let end = |trial: &mut Trial| {
+        kill(children(trial.pid("outer"))[0], Signal::SIGTERM).unwrap();
+        trial.exit_code()
+    };
+    for_each(ALL, |user| {
+        let is_holder = matches!(user, User::Lock | User::Elect);
+        let mut trial = Trial::new(user, &format!("{job}; {}", if is_holder { "sleep 60" } else { "" }), 60);
+        trial.start(&format!("echo $$ > outer; exec {UNSHARE} sh run"));
+        trial.read("reaped");
+        assert_eq!((trial.read("supervisor").as_str(), end(&mut trial)), ("1", Some(if is_holder { 143 } else { 0 })));
+    });
+    // A command without children has no handler for SIGTERM, so as process 1 it would not get it.
+    let mut trial = Trial::new(User::Work, "", 60);
+    trial.start(&format!("echo $$ > outer; exec {UNSHARE} '{GOSSIP}' --socket a.sock --json events > events"));
+    trial.read("events");
+    assert_eq!(end(&mut trial), Some(143));
+}
+
+#[test]
+fn the_loss_of_the_logs_reader_ends_nothing() {
+    for_each(ALL, |user| {
+        let is_holder = matches!(user, User::Lock | User::Elect);
+        // A holder's command has the streams themselves. The others fail, so that the supervisor has something to log.
+        let job = if is_holder { "echo ran >> runs" } else { "echo text >&2; echo ran >> runs; exit 1" };
+        let mut trial = Trial::new(user, job, 60);
+        let ahead = is_holder.then(|| {
+            let hold = [if user == User::Lock { "lock" } else { "elect" }, "l", "--", "sh", "-c", "echo 1; sleep 60"];
+            let holder = trial.agent.as_ref().unwrap().stream(&hold);
+            holder.next("the lock", |_| true);
+            holder
+        });
+        let (mut command, (_, log)) = (trial.shell("exec sh run"), std::io::pipe().unwrap());
+        command.stdout(log.try_clone().unwrap()).stderr(log);
+        trial.spawn(command);
+        if is_holder {
+            until("a waiter", || !trial.ask(&["locks"]).json()["locks"][0]["waiting"][0].is_null());
+            drop(ahead);
+            return assert_eq!((trial.exit_code(), trial.read("runs").as_str()), (Some(0), "ran"));
+        }
+        trial.trigger();
+        trial.wait_for_end("failed");
+        trial.trigger();
+        until("the second run", || trial.read("runs") == "ran\nran");
+        trial.signal(Signal::SIGTERM);
+        assert_eq!(trial.exit_code(), Some(0));
+    });
+}
