@@ -7,7 +7,6 @@ mod agent;
 mod args;
 mod client;
 mod config;
-mod event_kind;
 mod identity;
 mod keyring;
 mod maelstrom;
@@ -23,7 +22,8 @@ mod tune;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
-use gossip_cli_common::{catalogue, change, digits, entries, exit, input, lines, output, redact, task, textfile};
+use gossip_api::{change, digits};
+use gossip_cli_common::{catalogue, entries, exit, input, lines, output, redact, task, textfile};
 
 use args::{Cli, Command, ConfigCommand};
 use exit::{Code, Failure};

@@ -5,10 +5,6 @@
 #[doc(hidden)]
 pub mod catalogue;
 #[doc(hidden)]
-pub mod change;
-#[doc(hidden)]
-pub mod digits;
-#[doc(hidden)]
 pub mod entries;
 #[doc(hidden)]
 pub mod exit;
@@ -24,3 +20,5 @@ pub mod redact;
 pub mod task;
 #[doc(hidden)]
 pub mod textfile;
+
+use gossip_api::change;

@@ -50,10 +50,10 @@ impl Backlog {
 
 #[cfg(test)]
 mod tests {
+    use gossip_api::EventKind;
     use serde_json::json;
 
     use super::*;
-    use crate::event_kind::EventKind;
 
     #[tokio::test(start_paused = true)]
     async fn messages_wait_for_older_ones_after_joining_and_not_for_ever() {

@@ -1,54 +1,53 @@
-//! Shows the content of keys as JSON, and applies changes to it.
+//! Converts the content of keys for the API, and applies changes to it.
 
+use gossip_api::{self as api, Entry, Sibling, Value, ValueType, millis};
 use gossip_core::Identity;
 use gossip_core::kv::crdt::{Sketch, Stamp, Value as _};
 use gossip_core::kv::{Blob, Content, Holding, Pen, Typed, Version};
-use serde_json::{Map, Number, Value, json};
+use serde_json::Number;
 
 use crate::change::{Change, Edit, MAX_COUNT};
-use crate::digits::put_text;
+use crate::digits;
 
 /// The quantiles shown for a sketch, in millionths.
 const QUANTILES: [(&str, u32); 5] =
     [("min", 0), ("p50", 500_000), ("p90", 900_000), ("p99", 990_000), ("max", 1_000_000)];
 
-/// Adds everything about a key to a row: its content, its versions, its siblings, and the time until it expires.
-pub(super) fn put_all(row: &mut Map<String, Value>, holding: Holding<'_>) {
-    put_content(row, holding);
-    if let (Some(entry), true) = (holding.entry(), holding.is_plain()) {
-        row.insert("version".into(), entry.version.to_string().into());
-        return;
+/// Everything about a key: its content, its versions, its siblings, and the time until it expires.
+pub(super) fn entry(key: String, holding: Holding<'_>) -> Entry {
+    let version = last_version(holding).map(|version| version.to_string()).unwrap_or_default();
+    let mut entry = Entry { key, content: content(holding), version, ..Entry::default() };
+    if holding.entry().is_some() && holding.is_plain() {
+        return entry;
     }
-    let versions = holding.versions();
-    let version = holding.entry().map(|entry| entry.version).or(versions.last().copied());
-    row.insert("version".into(), version.map(|version| version.to_string()).into());
+    let (versions, siblings) = (holding.versions(), siblings(holding));
     if versions.len() > 1 {
-        row.insert("versions".into(), versions.iter().map(Version::to_string).collect());
+        entry.versions = versions.iter().map(Version::to_string).collect();
     }
-    let siblings = siblings(holding);
     if siblings.len() > 1 {
         let sibling = |(version, value): &(Version, Blob)| {
-            let mut sibling = Map::new();
-            put_text(&mut sibling, "value", value);
-            sibling.insert("version".into(), version.to_string().into());
-            Value::Object(sibling)
+            let (value, value_hex) = digits::split(value);
+            Sibling { value, value_hex, version: version.to_string() }
         };
-        row.insert("siblings".into(), siblings.iter().map(sibling).collect());
+        entry.siblings = siblings.iter().map(sibling).collect();
     }
-    if let Some(left) = holding.expires_in() {
-        row.insert("expires_ms".into(), u64::try_from(left.as_millis()).unwrap_or(u64::MAX).into());
-    }
+    entry.expires_ms = holding.expires_in().map(millis);
+    entry
 }
 
-/// Adds `type` and `value` of a key to a row. If members wrote different types at the same time, `also` has the others.
-pub(super) fn put_content(row: &mut Map<String, Value>, holding: Holding<'_>) {
-    let Some(entry) = holding.entry() else { return put_kinds(row, &holding.content()) };
-    row.insert("type".into(), "register".into());
-    put_text(row, "value", entry.value);
+/// The version of the write that the key shows.
+pub(super) fn last_version(holding: Holding<'_>) -> Option<Version> {
+    holding.entry().map(|entry| entry.version).or_else(|| holding.versions().last().copied())
+}
+
+/// The type and value of a key. If members wrote different types at the same time, `also` has the others.
+pub(super) fn content(holding: Holding<'_>) -> api::Typed {
+    let Some(entry) = holding.entry() else { return kinds(&holding.content()) };
+    let mut register = api::Typed::register(entry.value);
     if !holding.is_plain() {
-        let content = holding.content();
-        put_also(row, content.kinds().filter(|typed| !matches!(typed, Typed::Register(_))));
+        register.also = holding.content().kinds().filter(|it| !matches!(it, Typed::Register(_))).map(typed).collect();
     }
+    register
 }
 
 /// The values that were set at the same time, with their versions.
@@ -62,49 +61,29 @@ pub(super) fn siblings(holding: Holding<'_>) -> Vec<(Version, Blob)> {
     values.map(|(dot, _, value)| (Version::from(dot), value.clone())).collect()
 }
 
-fn put_kinds(row: &mut Map<String, Value>, content: &Content) {
-    let mut kinds = content.kinds();
-    if let Some(first) = kinds.next() {
-        put_typed(row, first);
-    }
-    put_also(row, kinds);
+fn kinds(content: &Content) -> api::Typed {
+    let mut kinds = content.kinds().map(typed);
+    let first = kinds.next().unwrap_or_default();
+    api::Typed { also: kinds.collect(), ..first }
 }
 
-fn put_also<'a>(row: &mut Map<String, Value>, others: impl Iterator<Item = &'a Typed>) {
-    let others: Vec<Value> = others.map(typed).collect();
-    if !others.is_empty() {
-        row.insert("also".into(), others.into());
-    }
-}
-
-fn typed(typed: &Typed) -> Value {
-    let mut row = Map::new();
-    put_typed(&mut row, typed);
-    Value::Object(row)
-}
-
-fn put_typed(row: &mut Map<String, Value>, typed: &Typed) {
-    row.insert("type".into(), type_name(typed).into());
+fn typed(typed: &Typed) -> api::Typed {
+    let element = |element: &Blob| element.to_vec().into();
+    let none = || Value::Other(serde_json::Value::Null);
     let value = match typed {
-        Typed::Register(register) => return put_text(row, "value", register.latest().map_or(&[], |value| value)),
+        Typed::Register(register) => return api::Typed::register(register.latest().map_or(&[], |value| value)),
         Typed::Counter(counter) => number(counter.get()),
-        Typed::Set(set) => set.iter().map(element).collect(),
-        Typed::StrictSet(set) => set.iter().map(element).collect(),
-        Typed::Map(map) => Value::Object(map.iter().map(|(name, content)| (field(name), fields(content))).collect()),
-        Typed::Flag(flag) => flag.is_enabled().into(),
-        Typed::StrictFlag(flag) => flag.is_enabled().into(),
-        Typed::Max(max) => json!(max.get()),
-        Typed::Min(min) => json!(min.get()),
+        Typed::Set(set) => Value::Elements(set.iter().map(element).collect()),
+        Typed::StrictSet(set) => Value::Elements(set.iter().map(element).collect()),
+        Typed::Map(map) => Value::Fields(map.iter().map(|(name, content)| (field(name), kinds(content))).collect()),
+        Typed::Flag(flag) => Value::Flag(flag.is_enabled()),
+        Typed::StrictFlag(flag) => Value::Flag(flag.is_enabled()),
+        Typed::Max(max) => max.get().map_or_else(none, |max| number((*max).into())),
+        Typed::Min(min) => min.get().map_or_else(none, |min| number((*min).into())),
         Typed::Sketch(sketch) => quantiles(sketch),
-        _ => Value::Null,
+        _ => none(),
     };
-    row.insert("value".into(), value);
-}
-
-fn fields(content: &Content) -> Value {
-    let mut row = Map::new();
-    put_kinds(&mut row, content);
-    Value::Object(row)
+    api::Typed { kind: type_of(typed), value: Some(value), ..api::Typed::default() }
 }
 
 /// The name of a field as text. It is escaped if it is not UTF-8.
@@ -112,42 +91,30 @@ fn field(name: &Blob) -> String {
     std::str::from_utf8(name).map_or_else(|_| name.escape_ascii().to_string(), ToString::to_string)
 }
 
-fn element(element: &Blob) -> Value {
-    match std::str::from_utf8(element) {
-        Ok(text) => text.into(),
-        Err(_) => {
-            let mut hex = Map::new();
-            put_text(&mut hex, "value", element);
-            Value::Object(hex)
-        }
-    }
-}
-
 /// A JSON number, or a string of digits if the number is too large for one.
 fn number(number: i128) -> Value {
-    Number::from_i128(number).map_or_else(|| number.to_string().into(), Value::Number)
+    Number::from_i128(number).map_or_else(|| Value::Text(number.to_string()), Value::Integer)
 }
 
 fn quantiles(sketch: &Sketch<Identity>) -> Value {
     let count = u64::try_from(sketch.count()).unwrap_or(u64::MAX);
-    let quantiles = QUANTILES.iter().map(|(name, of)| ((*name).to_string(), json!(sketch.quantile(*of))));
-    let count = [("count".to_string(), json!(count))];
-    Value::Object(count.into_iter().chain(quantiles).collect())
+    let quantiles = QUANTILES.iter().map(|(name, of)| ((*name).to_string(), sketch.quantile(*of)));
+    Value::Sketch(quantiles.chain([("count".to_string(), Some(count))]).collect())
 }
 
-fn type_name(typed: &Typed) -> &'static str {
+fn type_of(typed: &Typed) -> ValueType {
     match typed {
-        Typed::Register(_) => "register",
-        Typed::Counter(_) => "counter",
-        Typed::Set(_) => "set",
-        Typed::StrictSet(_) => "strict-set",
-        Typed::Map(_) => "map",
-        Typed::Flag(_) => "flag",
-        Typed::StrictFlag(_) => "strict-flag",
-        Typed::Max(_) => "max",
-        Typed::Min(_) => "min",
-        Typed::Sketch(_) => "sketch",
-        _ => "unknown",
+        Typed::Register(_) => ValueType::Register,
+        Typed::Counter(_) => ValueType::Counter,
+        Typed::Set(_) => ValueType::Set,
+        Typed::StrictSet(_) => ValueType::StrictSet,
+        Typed::Map(_) => ValueType::Map,
+        Typed::Flag(_) => ValueType::Flag,
+        Typed::StrictFlag(_) => ValueType::StrictFlag,
+        Typed::Max(_) => ValueType::Max,
+        Typed::Min(_) => ValueType::Min,
+        Typed::Sketch(_) => ValueType::Sketch,
+        _ => ValueType::Unknown,
     }
 }
 
@@ -162,8 +129,8 @@ pub(super) struct Misfit {
 
 /// Finds a place where the content has values, but none of the change's type.
 pub(super) fn misfit(content: &Content, change: &Change) -> Option<Misfit> {
-    if !content.kinds().any(|typed| type_name(typed) == change.name()) {
-        let found = content.kinds().next().map(type_name)?;
+    if !content.kinds().any(|typed| type_of(typed).name() == change.name()) {
+        let found = content.kinds().next().map(type_of)?.name();
         return Some(Misfit { path: Vec::new(), found, wanted: change.name() });
     }
     let Change::Map(changes) = change else { return None };
@@ -241,8 +208,10 @@ fn blob(bytes: impl AsRef<[u8]>) -> Blob {
 
 #[cfg(test)]
 mod tests {
+    use gossip_api::Json as _;
     use gossip_core::kv::Scope;
     use gossip_core::{Config, Instant, Node, NodeId};
+    use serde_json::json;
 
     use super::*;
 
@@ -257,10 +226,8 @@ mod tests {
         node
     }
 
-    fn row(node: &Node<u64>) -> Value {
-        let mut row = Map::new();
-        put_all(&mut row, node.kv().key(Scope::Shared, b"k").unwrap());
-        Value::Object(row)
+    fn row(node: &Node<u64>) -> serde_json::Value {
+        content(node.kv().key(Scope::Shared, b"k").unwrap()).to_json()
     }
 
     #[test]
@@ -272,9 +239,7 @@ mod tests {
             json!({ "type": "strict-flag", "value": false }),
         ];
         for expected in changes {
-            let mut row = row(&changed(&[serde_json::from_value(expected.clone()).unwrap()]));
-            assert!(row.as_object_mut().unwrap().remove("version").is_some());
-            assert_eq!(row, expected);
+            assert_eq!(row(&changed(&[serde_json::from_value(expected.clone()).unwrap()])), expected);
         }
     }
 

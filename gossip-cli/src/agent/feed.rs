@@ -4,11 +4,11 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use gossip_api::{self as api, Divergence, EventKind, KeyChange, Split};
 use gossip_core::broadcast::{Message, MessageId};
 use gossip_core::kv::KvEvent;
-use gossip_core::{Event, JoinError, MemberChange, MemberEvent, NodeId, reserved};
+use gossip_core::{Event, MemberChange, MemberEvent, NodeId, reserved};
 use gossip_handle::{Events, Handle};
-use serde_json::{Value, json};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::broadcast::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep_until};
@@ -16,9 +16,8 @@ use tokio::time::{Instant, sleep_until};
 use super::arrivals::Arrivals;
 use super::backlog::Backlog;
 use super::keyname::Shown;
-use super::line::{Line, key_line, message_id, message_line};
+use super::line::{Line, key_change, message_id, message_line};
 use super::past::{Past, Recent};
-use crate::event_kind::EventKind;
 use crate::profile::Profile;
 
 /// Maximum number of local lines queued for a slow reader.
@@ -94,7 +93,7 @@ impl Subscription {
             local = self.local.recv() => Some(match local {
                 Ok(line) if wanted(line.kind) => vec![line],
                 Ok(_) => Vec::new(),
-                Err(RecvError::Lagged(missed)) => vec![lagged(missed)],
+                Err(RecvError::Lagged(missed)) => vec![api::Event::Lagged { missed }.into()],
                 Err(RecvError::Closed) => return None,
             }),
             event = self.events.recv() => Some(self.lines(&event?, wanted)),
@@ -149,81 +148,61 @@ impl Subscription {
     }
 
     fn lines(&mut self, event: &Event<SocketAddr>, wanted: impl Fn(EventKind) -> bool) -> Vec<Line> {
-        let Some(kind) = kind_of(event).filter(|kind| wanted(*kind)) else { return Vec::new() };
-        let line = |body| Line { kind, body };
-        match event {
-            Event::Members(changes) => self.members(changes),
-            Event::Kv(change) => vec![line(self.key(change))],
-            // Agents use reserved topics among themselves. Users do not see those messages.
-            Event::Broadcast(message) if message.topic().starts_with(reserved::topic::PREFIX) => Vec::new(),
-            Event::Broadcast(message) => self.message(message),
-            Event::Join { contact, result } => vec![line(join(*contact, *result))],
-            Event::Lagged(missed) => vec![lagged(*missed)],
-            Event::Partition { reachable, roster } | Event::Healed { reachable, roster } => {
-                vec![line(json!({ "event": kind.name(), "reachable": reachable, "roster": roster }))]
-            }
-            Event::Diverged { lagging, known } => {
-                vec![line(json!({ "event": kind.name(), "lagging": lagging, "known": known }))]
-            }
-            Event::Converged { known } => {
-                vec![line(json!({ "event": kind.name(), "lagging": 0, "known": known }))]
-            }
-            Event::Namesake { id, winner, loser } => vec![line(json!({
-                "event": kind.name(),
-                "name": self.name_of(*id),
-                "id": id.to_string(),
-                "addr": winner.addr.to_string(),
-                "generation": winner.generation,
-                "loser_addr": loser.addr.to_string(),
-                "loser_generation": loser.generation,
-            }))],
-            Event::SeenAt { observed, advertised } => vec![line(json!({
-                "event": kind.name(),
-                "observed": observed.to_string(),
-                "advertised": advertised.to_string(),
-            }))],
-            Event::Stranger { id, addr } => {
-                vec![line(json!({ "event": kind.name(), "id": id.to_string(), "addr": addr.to_string() }))]
-            }
-            Event::Gap { origin, first, last } => vec![line(json!({
-                "event": kind.name(),
-                "from": self.name_of(origin.id),
-                "generation": origin.generation,
-                "first": first,
-                "last": last,
-            }))],
-            Event::Unacknowledged(id) => {
-                vec![line(json!({ "event": kind.name(), "version": message_id(*id) }))]
-            }
-            Event::Left => vec![line(json!({ "event": kind.name() }))],
-            _ => Vec::new(),
+        if !kind_of(event).is_some_and(wanted) {
+            return Vec::new();
         }
+        let event = match *event {
+            Event::Members(ref changes) => return self.members(changes),
+            // Agents use reserved topics among themselves. Users do not see those messages.
+            Event::Broadcast(ref message) if !message.topic().starts_with(reserved::topic::PREFIX) => {
+                return self.message(message);
+            }
+            Event::Kv(ref change) => api::Event::Key(self.key(change)),
+            Event::Join { contact, result } => api::Event::Join {
+                contact: contact.to_string(),
+                members: result.ok(),
+                error: result.err().map(|error| error.to_string()),
+            },
+            Event::Lagged(missed) => api::Event::Lagged { missed },
+            Event::Partition { reachable, roster } => api::Event::Partition(Split { reachable, roster }),
+            Event::Healed { reachable, roster } => api::Event::Healed(Split { reachable, roster }),
+            Event::Diverged { lagging, known } => api::Event::Diverged(Divergence { lagging, known }),
+            Event::Converged { known } => api::Event::Converged(Divergence { lagging: 0, known }),
+            Event::Namesake { id, ref winner, ref loser } => api::Event::Namesake {
+                name: self.name_of(id),
+                id: id.to_string(),
+                addr: winner.addr.to_string(),
+                generation: winner.generation,
+                loser_addr: loser.addr.to_string(),
+                loser_generation: loser.generation,
+            },
+            Event::SeenAt { observed, advertised } => {
+                api::Event::Address { observed: observed.to_string(), advertised: advertised.to_string() }
+            }
+            Event::Stranger { id, addr } => api::Event::Stranger { id: id.to_string(), addr: addr.to_string() },
+            Event::Gap { origin, first, last } => {
+                api::Event::Gap { from: self.name_of(origin.id), generation: origin.generation, first, last }
+            }
+            Event::Unacknowledged(id) => api::Event::Unacknowledged { version: message_id(id) },
+            Event::Left => api::Event::Left,
+            _ => return Vec::new(),
+        };
+        vec![event.into()]
     }
 
     fn member(&self, event: &MemberEvent<SocketAddr>) -> Line {
         let Profile { name, tags } = self.profile_of(event.id);
-        let kind = EventKind::Member;
-        let body = json!({
-            "event": kind.name(),
-            "change": change_name(event.change),
-            "name": name,
-            "tags": tags,
-            "id": event.id.to_string(),
-            "addr": event.addr.to_string(),
-            "generation": event.generation,
-            "incarnation": event.incarnation,
-        });
-        Line { kind, body }
+        let (change, id, addr) = (change_of(event.change), event.id.to_string(), event.addr.to_string());
+        let (generation, incarnation) = (event.generation, event.incarnation);
+        api::Event::Member { change, name, id, addr, generation, incarnation, tags }.into()
     }
 
-    fn key(&self, event: &KvEvent) -> Value {
+    fn key(&self, event: &KvEvent) -> KeyChange {
         self.handle.with(|node, _| {
             let key = Shown::default().key(event.scope, &event.key, &node.members());
             // This is the newest value. If the key was written again meanwhile, another line follows.
             let held = node.kv().key(event.scope, &event.key);
-            let mut line = key_line(key, event.version, held.filter(|_| !event.deleted));
-            line.insert("deleted".into(), event.deleted.into());
-            Value::Object(line)
+            KeyChange { deleted: event.deleted, ..key_change(key, event.version, held.filter(|_| !event.deleted)) }
         })
     }
 
@@ -258,27 +237,14 @@ fn kind_of(event: &Event<SocketAddr>) -> Option<EventKind> {
     })
 }
 
-fn join(contact: SocketAddr, result: Result<usize, JoinError>) -> Value {
-    let (event, contact) = (EventKind::Join.name(), contact.to_string());
-    match result {
-        Ok(members) => json!({ "event": event, "contact": contact, "members": members }),
-        Err(error) => json!({ "event": event, "contact": contact, "error": error.to_string() }),
-    }
-}
-
-fn lagged(missed: u64) -> Line {
-    let kind = EventKind::Lagged;
-    Line { kind, body: json!({ "event": kind.name(), "missed": missed }) }
-}
-
-fn change_name(change: MemberChange) -> &'static str {
+fn change_of(change: MemberChange) -> api::MemberChange {
     match change {
-        MemberChange::Up => "up",
-        MemberChange::Updated => "updated",
-        MemberChange::Flapping => "flapping",
-        MemberChange::Suspect => "suspect",
-        MemberChange::Down => "down",
-        MemberChange::Left => "left",
-        _ => "changed",
+        MemberChange::Up => api::MemberChange::Up,
+        MemberChange::Updated => api::MemberChange::Updated,
+        MemberChange::Flapping => api::MemberChange::Flapping,
+        MemberChange::Suspect => api::MemberChange::Suspect,
+        MemberChange::Down => api::MemberChange::Down,
+        MemberChange::Left => api::MemberChange::Left,
+        _ => api::MemberChange::Changed,
     }
 }

@@ -4,18 +4,16 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use gossip_api::Event;
 use tokio::sync::watch;
 
 use super::api::{HttpListeners, HttpServers, State};
 use super::hooks::Hooks;
-use super::line::Line;
 use super::logs;
 use super::settings::Settings;
 use super::setup::read_keyring;
 use crate::args::AgentArgs;
 use crate::config::{self, Change};
-use crate::event_kind::EventKind;
 use crate::exit::Failure;
 use crate::{identity, keyring};
 
@@ -39,7 +37,7 @@ impl Reloader {
         http: HttpListeners,
     ) -> Self {
         let hooks = watch::Sender::new(settings.hooks.clone());
-        state.set_config(settings.to_json());
+        state.set_config(settings.in_effect());
         let mut reloader = Self { args, state, current: settings, log, hooks, http: HttpServers::default() };
         reloader.follow();
         reloader.http.apply(http, &reloader.state);
@@ -55,19 +53,15 @@ impl Reloader {
     pub(super) async fn reload(&mut self) {
         let outcome = self.try_reload().await;
         self.state.reloads.count(outcome.is_ok());
-        let kind = EventKind::Reload;
-        let body = match outcome {
-            Ok((changed, left)) => {
-                let needs_restart: Vec<&str> = left.iter().map(|change| change.key.as_str()).collect();
-                let changed: Vec<&str> = changed.iter().map(|change| change.key.as_str()).collect();
-                json!({ "event": kind.name(), "changed": changed, "needs_restart": needs_restart })
-            }
+        let keys = |changes: Vec<Change>| Some(changes.into_iter().map(|change| change.key).collect());
+        let event = match outcome {
+            Ok((changed, left)) => Event::Reload { changed: keys(changed), needs_restart: keys(left), error: None },
             Err(failure) => {
                 tracing::error!("SIGHUP: the configuration was not changed: {}", failure.message);
-                json!({ "event": kind.name(), "error": failure.message })
+                Event::Reload { changed: None, needs_restart: None, error: Some(failure.message) }
             }
         };
-        self.state.feed.emit(Line { kind, body });
+        self.state.feed.emit(event.into());
     }
 
     /// Stops the HTTP servers.
@@ -80,7 +74,7 @@ impl Reloader {
         let mut new = Settings::read(&self.args)?;
         let keyring = read_keyring(&self.args)?;
         let signing = identity::read(&self.args)?;
-        let both = config::changes(&document(&self.current), &document(&new));
+        let both = config::changes(&self.current.in_effect().config, &new.in_effect().config);
         let (mut changed, left): (Vec<_>, Vec<_>) = both.into_iter().partition(Change::is_reloadable);
         // The node and the tasks keep the configuration that they were started with.
         new.file.node = self.current.file.node.clone();
@@ -104,7 +98,7 @@ impl Reloader {
         self.state.tasks.with(|tasks, _, _| tasks.set_weights(new.file.agent.task_weights));
         self.hooks.send_replace(new.hooks.clone());
         self.state.member.with(|services, _, now| services.set_contacts(now, new.contact_names()));
-        self.state.set_config(new.to_json());
+        self.state.set_config(new.in_effect());
         self.current = new;
         self.follow();
         report(&changed, &left);
@@ -117,10 +111,6 @@ impl Reloader {
             self.state.committee.follow();
         }
     }
-}
-
-fn document(settings: &Settings) -> Value {
-    settings.to_json()["config"].take()
 }
 
 fn report(changed: &[Change], left: &[Change]) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use gossip_api::Configuration;
 
 use super::api::{HttpSettings, Port, Token};
 use super::contact::Contact;
@@ -70,8 +70,9 @@ impl Settings {
     }
 
     /// The answer of `/v1/config`.
-    pub(super) fn to_json(&self) -> Value {
-        json!({ "config": self.file, "command_line": self.command_line })
+    pub(super) fn in_effect(&self) -> Configuration {
+        let command_line = self.command_line.iter().map(ToString::to_string).collect();
+        Configuration { config: serde_json::to_value(&self.file).unwrap_or_default(), command_line }
     }
 }
 

@@ -1,7 +1,10 @@
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+use gossip_api::{EventKind, Status};
 
 use super::committee::{CommitteeArgs, DecisionsArgs, ElectArgs, LockArgs, LocksArgs, ProposeArgs, VoteArgs};
 use super::direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
@@ -12,7 +15,6 @@ use super::keys::{
 };
 use super::status::{AggregateArgs, ContributeArgs, STATUS_EXAMPLES};
 use super::tasks::{CardCommand, SubmitArgs, TaskCommand, TasksArgs, WorkArgs, WorkersArgs};
-use crate::event_kind::EventKind;
 
 const MEMBERS_EXAMPLES: &str = "\
 Examples:
@@ -220,8 +222,8 @@ pub(crate) struct MembersArgs {
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) tag: Vec<String>,
     /// Show only members with this status. Repeatable: any may match. Default: alive and suspect
-    #[arg(long)]
-    pub(crate) status: Vec<StatusName>,
+    #[arg(long, value_parser = one_of(Status::ALL, |it| (it.name(), it.about())))]
+    pub(crate) status: Vec<Status>,
     /// Show only members with this skill, as workers or by their card
     #[arg(long)]
     pub(crate) skill: Option<String>,
@@ -236,12 +238,17 @@ pub(crate) struct MembersArgs {
     pub(crate) why: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum StatusName {
-    Alive,
-    Suspect,
-    Down,
-    Left,
+/// Parses one of the API's words. Help and completions list them with their descriptions.
+fn one_of<T: Copy + Default + Display + Send + Sync>(
+    all: &'static [T],
+    words: fn(T) -> (&'static str, &'static str),
+) -> impl TypedValueParser<Value = T> {
+    let value = |(name, about): (&'static str, &'static str)| match about.strip_suffix('.') {
+        Some(about) => PossibleValue::new(name).help(about),
+        None => PossibleValue::new(name),
+    };
+    let named = move |name: String| all.iter().copied().find(|word| word.to_string() == name).unwrap_or_default();
+    PossibleValuesParser::new(all.iter().copied().map(words).map(value)).map(named)
 }
 
 #[derive(Args, Debug)]
@@ -330,6 +337,7 @@ pub(crate) struct SubscribeArgs {
 pub(crate) struct EventsArgs {
     /// Show only events of these kinds, and how many events were missed
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    #[arg(value_parser = one_of(EventKind::ALL, |it| (it.name(), it.about())))]
     pub(crate) only: Vec<EventKind>,
     /// Stop after N events
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]

@@ -31,7 +31,7 @@ pub(crate) use committee::{Ballot, CommitteeArgs, ElectArgs, HoldArgs, LockArgs,
 pub(crate) use direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
 pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,
-    SetArgs, SetType, SiblingsArgs, WaitArgs, WatchArgs,
+    SetArgs, SetType, SiblingsArgs, WatchArgs,
 };
 pub(crate) use maelstrom::{MaelstromArgs, Workload};
 pub(crate) use reference::{CompletionsArgs, ManArgs};

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
+use gossip_api::GetConfig;
 use serde_json::{Value, json};
 
-use super::http::{Client, Query};
+use super::http::Client;
 use super::show::text;
 use crate::config::{self, Change, File};
 use crate::exit::{Code, Failure};
@@ -14,17 +15,17 @@ use crate::{agent, output, socket};
 pub(crate) async fn check(file: PathBuf, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let mut wanted = config::load(&file)?;
     let socket = socket::find(socket)?;
-    let running = match Client::new(socket.clone()).get("/v1/config", Query::new()).await {
-        Ok(answer) => Some(answer),
+    let running = match Client::new(socket.clone()).call(&GetConfig).await {
+        Ok(answer) => Some(answer.typed),
         Err(failure) if failure.code == Code::NoAgent => None,
         Err(failure) => return Err(failure),
     };
-    let fixed: Vec<String> = running.iter().flat_map(command_line).collect();
+    let fixed = running.as_ref().map_or(&[][..], |running| &running.command_line);
     // If the agent was started with `--http-allow-remote`, the option applies to the new file, too.
     wanted.agent.http_allow_remote |= fixed.iter().any(|key| key == "agent.http_allow_remote");
     agent::check_file(&wanted).map_err(|failure| failure.prefixed(&format!("{}: ", file.display())))?;
     let base = match &running {
-        Some(answer) => answer["config"].clone(),
+        Some(answer) => answer.config.clone(),
         None => to_json(&File::default())?,
     };
     let changes = config::changes(&base, &to_json(&wanted)?);
@@ -87,10 +88,6 @@ impl Applies {
             Self::Start => "when an agent starts",
         }
     }
-}
-
-fn command_line(answer: &Value) -> Vec<String> {
-    answer["command_line"].as_array().into_iter().flatten().map(text).collect()
 }
 
 fn to_json(file: &File) -> Result<Value, Failure> {

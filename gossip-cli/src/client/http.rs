@@ -98,7 +98,7 @@ impl Client {
         self.start(Method::POST, path, Some(body.to_string())).await
     }
 
-    async fn start(&self, method: Method, path: &str, body: Option<String>) -> Result<Lines, Failure> {
+    pub(super) async fn start(&self, method: Method, path: &str, body: Option<String>) -> Result<Lines, Failure> {
         let stream = self.connect().await?;
         let connection = (method == Method::POST).then(|| stream.as_fd().try_clone_to_owned().ok()).flatten();
         let response = self.send(stream, method, path, body).await?;
@@ -109,7 +109,7 @@ impl Client {
         Ok(Lines { body: response.into_body(), buffer: Vec::new(), read: 0, connection })
     }
 
-    async fn ask(&self, method: Method, path: &str, body: Option<String>) -> Result<Value, Failure> {
+    pub(super) async fn ask(&self, method: Method, path: &str, body: Option<String>) -> Result<Value, Failure> {
         self.exchange(method, path, body).await?
     }
 
@@ -283,7 +283,7 @@ fn refusal(status: StatusCode, bytes: &[u8]) -> Failure {
     }
 }
 
-fn unreadable(what: &str) -> Failure {
+pub(super) fn unreadable(what: &str) -> Failure {
     Failure::failed(format!("cannot read the agent's answer: {what}"))
         .hint("the agent and this command may have different versions")
 }

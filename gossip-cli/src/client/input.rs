@@ -71,6 +71,17 @@ pub(super) async fn file_or_stdin(client: &Client, file: &Path, kind: Kind) -> R
     if input.read_up_to(max, &mut bytes)? { Ok(bytes) } else { Err(too_large(&input.name, what, max).hint(hint)) }
 }
 
+/// Returns the fields `NAME` and `NAME_hex` of a request: text, or digits if the bytes are not UTF-8. Text with many
+/// control characters is also sent as digits: JSON takes six letters for each, and the length of a request is limited.
+pub(super) fn text_or_hex(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
+    let control = bytes.iter().filter(|byte| byte.is_ascii_control()).count();
+    match String::from_utf8(bytes) {
+        Ok(text) if control <= text.len() / 5 => (Some(text), None),
+        Ok(text) => (None, Some(digits::write(text.as_bytes()))),
+        Err(error) => (None, Some(digits::write(error.as_bytes()))),
+    }
+}
+
 /// Adds bytes to a request as text, or as hexadecimal digits if they are not UTF-8. Text with many control characters
 /// is also sent as digits: JSON takes six letters for each, and the agent limits the length of a request.
 pub(super) fn put_bytes(body: &mut Value, name: &str, bytes: Vec<u8>) {

@@ -7,12 +7,12 @@ mod diff;
 mod direct;
 mod http;
 mod input;
-mod keyring;
 mod keys;
 mod mcp;
 mod members;
+mod messages;
 mod reachability;
-mod rtt;
+mod reply;
 mod show;
 mod status;
 mod stream;
@@ -29,7 +29,8 @@ use crate::args::ClientCommand;
 use crate::exit::Failure;
 use crate::socket;
 pub(crate) use check::check;
-pub(crate) use http::{Client, Lines, Query};
+pub(crate) use http::Client;
+pub(crate) use reply::{Reply, Stream};
 pub(crate) use stream::described;
 
 /// Runs one command against the agent at `socket`.
@@ -37,37 +38,37 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
     let socket = socket::find(socket)?;
     let client = Client::new(socket.clone());
     match command {
-        ClientCommand::Members(args) => members::list(&client, &args, json).await,
+        ClientCommand::Members(args) => members::list(&client, args, json).await,
         ClientCommand::Status => status::show(&client, json).await,
         ClientCommand::Aggregate(args) => aggregate::show(&client, &args, json).await,
-        ClientCommand::Contribute(args) => aggregate::contribute(&client, &args, json).await,
-        ClientCommand::Rtt(args) => rtt::show(&client, &args, json).await,
-        ClientCommand::Keyring => keyring::show(&client, json).await,
-        ClientCommand::Info => members::info(&client, json).await,
-        ClientCommand::Join(args) => members::join(&client, &args, json).await,
+        ClientCommand::Contribute(args) => aggregate::contribute(&client, args, json).await,
+        ClientCommand::Rtt(args) => members::rtt(&client, args, json).await,
+        ClientCommand::Keyring => status::keyring(&client, json).await,
+        ClientCommand::Info => status::info(&client, json).await,
+        ClientCommand::Join(args) => members::join(&client, args, json).await,
         ClientCommand::Leave => members::leave(&client, json).await,
-        ClientCommand::ForceLeave(args) => members::force_leave(&client, &args, json).await,
+        ClientCommand::ForceLeave(args) => members::force_leave(&client, args, json).await,
         ClientCommand::Set(args) if args.agreed => committee::agreed::set(&client, &args, json).await,
         ClientCommand::Get(args) if args.agreed => committee::agreed::get(&client, &args, json).await,
         ClientCommand::Delete(args) if args.agreed => committee::agreed::delete(&client, &args, json).await,
         ClientCommand::List(args) if args.agreed => committee::agreed::list(&client, &args, json).await,
-        ClientCommand::Set(args) => keys::set(&client, &args, json).await,
-        ClientCommand::Get(args) => keys::get(&client, &args, json).await,
-        ClientCommand::Delete(args) => keys::delete(&client, &args, json).await,
-        ClientCommand::Incr(args) => typed::incr(&client, &args, json).await,
+        ClientCommand::Set(args) => keys::set(&client, args, json).await,
+        ClientCommand::Get(args) => keys::get(&client, args, json).await,
+        ClientCommand::Delete(args) => keys::delete(&client, args, json).await,
+        ClientCommand::Incr(args) => typed::incr(&client, args, json).await,
         ClientCommand::Add(args) => typed::add(&client, &args, json).await,
         ClientCommand::Remove(args) => typed::remove(&client, &args, json).await,
-        ClientCommand::Siblings(args) => keys::siblings(&client, &args, json).await,
-        ClientCommand::Resolve(args) => keys::resolve(&client, &args, json).await,
-        ClientCommand::List(args) if args.watch => watch::list(&client, &args, json).await,
-        ClientCommand::List(args) => keys::list(&client, &args, json).await,
+        ClientCommand::Siblings(args) => keys::siblings(&client, args, json).await,
+        ClientCommand::Resolve(args) => keys::resolve(&client, args, json).await,
+        ClientCommand::List(args) if args.watch => watch::list(&client, args, json).await,
+        ClientCommand::List(args) => keys::list(&client, args, json).await,
         ClientCommand::Import(args) => transfer::import(&client, &args, json).await,
         ClientCommand::Export(args) => transfer::export(&client, &args).await,
-        ClientCommand::Diff(args) => diff::show(&client, &args, json).await,
-        ClientCommand::Publish(args) => keys::publish(&client, &args, json).await,
-        ClientCommand::Cancel(args) => keys::cancel(&client, &args, json).await,
+        ClientCommand::Diff(args) => diff::show(&client, args, json).await,
+        ClientCommand::Publish(args) => messages::publish(&client, args, json).await,
+        ClientCommand::Cancel(args) => messages::cancel(&client, args, json).await,
         ClientCommand::Subscribe(args) => stream::subscribe(&client, &args, json).await,
-        ClientCommand::Watch(args) => watch::watch(&client, &args, json).await,
+        ClientCommand::Watch(args) => watch::watch(&client, args, json).await,
         ClientCommand::Send(args) => direct::send(&client, &args, json).await,
         ClientCommand::Inbox(args) => direct::inbox(&client, &args, json).await,
         ClientCommand::Query(args) => direct::query(&client, &args, json).await,
@@ -80,7 +81,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Vote(args) => committee::vote(&client, &args, json).await,
         ClientCommand::Decisions(_) => committee::decisions(&client, json).await,
         ClientCommand::Locks(_) => committee::locks(&client, json).await,
-        ClientCommand::Events(args) => stream::events(&client, &args, json).await,
+        ClientCommand::Events(args) => stream::events(&client, args, json).await,
         ClientCommand::Submit(args) if args.each_line => tasks::batch(client, &args, json).await,
         ClientCommand::Submit(args) => tasks::submit(client, &args, json).await,
         ClientCommand::Work(args) => tasks::work(socket, &args, json).await,

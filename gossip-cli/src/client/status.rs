@@ -1,84 +1,94 @@
-//! Command `status`.
+//! Commands `status`, `info` and `keyring`, which show the agent itself.
 
+use gossip_api::{Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, MemberCounts};
 use serde_json::Value;
 
-use super::http::{Client, Query};
+use super::http::Client;
 use super::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
 pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
-    let answer = client.get("/v1/status", Query::new()).await?;
-    if json {
-        output::json(&answer)?;
-    } else {
-        lines(&answer).iter().try_for_each(|line| output::line(&printable(line)))?;
-    }
-    if answer["healthy"] == true { Ok(()) } else { Err(Failure::failed("this agent does not work")) }
+    let answer = client.call(&GetStatus).await?;
+    answer.show(json, |health| lines(health).iter().try_for_each(|line| output::line(&printable(line))))?;
+    if answer.healthy { Ok(()) } else { Err(Failure::failed("this agent does not work")) }
 }
 
-fn lines(answer: &Value) -> Vec<String> {
-    let verdict = match answer["status"].as_str() {
-        Some("ok") => "everything is all right",
-        Some("warning") => "this agent works, but there are problems",
+fn lines(health: &Health) -> Vec<String> {
+    let Health { name, convergence, traffic, .. } = health;
+    let verdict = match health.status {
+        Condition::Ok => "everything is all right",
+        Condition::Warning => "this agent works, but there are problems",
         _ => "this agent does not work",
     };
-    let members = ["alive", "suspect", "down", "left"].map(|status| (status, answer["members"][status].as_u64()));
-    let members =
-        members.iter().filter_map(|(status, count)| Some(format!("{} {status}", (*count).filter(|it| *it > 0)?)));
-    let (convergence, traffic) = (&answer["convergence"], &answer["traffic"]);
+    let MemberCounts { alive, suspect, down, left } = health.members;
+    let members = [(alive, "alive"), (suspect, "suspect"), (down, "down"), (left, "left")];
+    let members = members.iter().filter(|(count, _)| *count > 0).map(|(count, status)| format!("{count} {status}"));
+    let Convergence { holding, known, oldest_ms, .. } = convergence;
+    let oldest = oldest_ms.map(|ms| format!("; the oldest missing one is {} old", seconds(ms))).unwrap_or_default();
     let mut lines = vec![
-        format!("{}: {verdict}", text(&answer["name"])),
+        format!("{name}: {verdict}"),
         format!("  members      {}", members.collect::<Vec<_>>().join(", ")),
-        format!("  convergence  {}", converged(convergence)),
+        format!("  convergence  {holding} of {known} members have all writes of the map{oldest}"),
     ];
-    for lag in convergence["lagging"].as_array().into_iter().flatten() {
-        let (name, status) = (text(&lag["name"]), text(&lag["status"]));
-        let writes = if lag["writes"] == 1 { "write" } else { "writes" };
-        let (count, bytes, time) = (&lag["writes"], &lag["bytes"], seconds(&lag["lag_ms"]));
+    for Lag { name, status, writes: count, bytes, lag_ms } in &convergence.lagging {
+        let (writes, time) = (if *count == 1 { "write" } else { "writes" }, seconds(*lag_ms));
         lines.push(format!("               {name} ({status}) lacks {count} {writes}, about {bytes} bytes, for {time}"));
     }
-    if let (Some(have), Some(asked)) = (answer["messages"]["have"].as_u64(), answer["messages"]["asked"].as_u64()) {
-        lines.push(format!("  messages     {have} of {asked} members that were asked had a recent message"));
+    if let Some(it) = &health.messages {
+        lines.push(format!("  messages     {} of {} members that were asked had a recent message", it.have, it.asked));
     }
-    lines.extend([
-        format!(
-            "  staleness    this agent reads a state that is at most {} old",
-            seconds(&convergence["staleness_ms"])
-        ),
-        format!(
-            "  traffic      sent {} B/s, received {} B/s on average since the start",
-            traffic["sent_per_second"], traffic["received_per_second"]
-        ),
-    ]);
-    let sent = traffic["sent_by_protocol"].as_object().into_iter().flatten();
-    let total = sent.clone().filter_map(|(_, bytes)| bytes.as_u64()).sum::<u64>().max(1);
-    let shares = sent.map(|(name, bytes)| (name, bytes.as_u64().unwrap_or_default() * 100 / total));
+    let (staleness, sent, received) =
+        (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
+    lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old"));
+    lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
+    let total = traffic.sent_by_protocol.values().sum::<u64>().max(1);
+    let shares = traffic.sent_by_protocol.iter().map(|(name, bytes)| (name, bytes * 100 / total));
     let shares = shares.filter(|(_, percent)| *percent > 0).map(|(name, percent)| format!("{name} {percent} %"));
     lines.push(format!("               {}", shares.collect::<Vec<_>>().join(", ")));
-    for problem in answer["problems"].as_array().into_iter().flatten() {
-        let kind = if problem["failure"] == true { "failure" } else { "warning" };
-        lines.push(format!("{kind}: {}", text(&problem["problem"])));
-        if problem["age_ms"].is_u64() {
-            lines.push(format!("  began: {} ago", seconds(&problem["age_ms"])));
-        }
-        lines.push(format!("  next: {}", text(&problem["next"])));
+    for problem in &health.problems {
+        lines.push(format!("{}: {}", if problem.failure { "failure" } else { "warning" }, problem.problem));
+        lines.extend(problem.age_ms.map(|ms| format!("  began: {} ago", seconds(ms))));
+        lines.push(format!("  next: {}", problem.next));
     }
     lines
 }
 
-fn converged(convergence: &Value) -> String {
-    let (holding, known, keys) = (&convergence["holding"], &convergence["known"], "all writes of the map");
-    match convergence["oldest_ms"].is_null() {
-        true => format!("{holding} of {known} members have {keys}"),
-        false => format!(
-            "{holding} of {known} members have {keys}; the oldest missing one is {} old",
-            seconds(&convergence["oldest_ms"])
-        ),
+/// Milliseconds as seconds, with a tenth.
+fn seconds(millis: u64) -> String {
+    format!("{:.1} s", millis as f64 / 1000.0)
+}
+
+/// Prints every field that the agent sends.
+pub(super) async fn info(client: &Client, json: bool) -> Result<(), Failure> {
+    let answer = client.call(&GetInfo).await?;
+    answer.show(json, |_| {
+        let mut lines = Vec::new();
+        flatten("", &answer.json, &mut lines);
+        let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+        lines.iter().try_for_each(|(name, value)| output::line(&format!("{name:width$}  {}", printable(value))))
+    })
+}
+
+fn flatten(prefix: &str, value: &Value, to: &mut Vec<(String, String)>) {
+    match value {
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                let name = if prefix.is_empty() { name.clone() } else { format!("{prefix}.{name}") };
+                flatten(&name, value, to);
+            }
+        }
+        Value::Null => {}
+        other => to.push((prefix.to_string(), text(other))),
     }
 }
 
-/// Milliseconds as seconds, with a tenth.
-fn seconds(millis: &Value) -> String {
-    format!("{:.1} s", millis.as_f64().unwrap_or_default() / 1000.0)
+pub(super) async fn keyring(client: &Client, json: bool) -> Result<(), Failure> {
+    let answer = client.call(&GetKeyring).await?;
+    let rows: Vec<_> = answer.lines.iter().map(|line| vec![line.key.clone(), line.members.join(", ")]).collect();
+    answer.show(json, |_| output::table(&["KEY", "USED BY"], &[], &rows))?;
+    if answer.lines.iter().any(|line| line.key == "unsealed") {
+        return Err(Failure::failed("packets that are not sealed are accepted").hint(&answer.next));
+    }
+    if json { Ok(()) } else { output::line(&answer.next) }
 }

@@ -1,24 +1,27 @@
 //! Commands `incr`, `add` and `remove`, and functions that parse and format values of all types.
 
-use serde_json::{Map, Value, json};
+use gossip_api::{Entry, Typed, Value, ValueType};
+use serde_json::json;
 
 use super::http::Client;
-use super::show::{text, value_bytes};
-use super::write::{acknowledged, write_body, written};
-use crate::args::{ElementsArgs, HowArgs, IncrArgs, SetType};
+use super::show::text;
+use super::write::{acknowledged, change_key, set_key, written};
+use crate::args::{ElementsArgs, IncrArgs, SetType};
 use crate::change::{Both, Bytes, Change, Edit};
 use crate::exit::Failure;
 use crate::{digits, output};
 
-pub(super) async fn incr(client: &Client, args: &IncrArgs, json: bool) -> Result<(), Failure> {
-    let IncrArgs { key, by, field, how } = args;
-    let answer = change(client, key, Change::Counter((*by).into()), field, how).await?;
-    if json {
-        output::json(&answer)?;
-    } else {
-        let value = field.iter().fold(&answer["value"], |value, field| &value[field.as_str()]["value"]);
-        output::line(&text(value))?;
-    }
+pub(super) async fn incr(
+    client: &Client,
+    IncrArgs { key, by, field, how }: IncrArgs,
+    json: bool,
+) -> Result<(), Failure> {
+    let answer = client.call(&change_key(set_key(&key, &how), Some(Change::Counter(by.into())), &field)).await?;
+    let counter = field.iter().fold(answer.content.as_ref(), |map, name| match &map?.value {
+        Some(Value::Fields(fields)) => fields.get(name),
+        _ => None,
+    });
+    answer.show(json, |_| output::line(&text(&counter.map(plain).unwrap_or_default())))?;
     acknowledged(&answer, json)
 }
 
@@ -36,13 +39,7 @@ fn elements(args: &ElementsArgs) -> Vec<Bytes> {
 
 async fn edit(client: &Client, args: &ElementsArgs, edit: Edit, json: bool) -> Result<(), Failure> {
     let of_set = if args.kind == "set" { Change::Set(edit) } else { Change::StrictSet(edit) };
-    written(&change(client, &args.key, of_set, &args.field, &args.how).await?, json)
-}
-
-async fn change(client: &Client, key: &str, change: Change, field: &[String], how: &HowArgs) -> Result<Value, Failure> {
-    let mut body = write_body(key, how);
-    body["change"] = json!(Change::of_field(Some(change), field));
-    client.post("/v1/key", &body).await
+    written(&client.call(&change_key(set_key(&args.key, &args.how), Some(of_set), &args.field)).await?, json)
 }
 
 /// Converts the argument of `set` to a change: to text or bytes, or to a value of the given type.
@@ -63,83 +60,80 @@ pub(super) fn read(kind: Option<SetType>, value: Vec<u8>) -> Result<Change, Fail
 
 /// Formats a value for `get`: text as it is, a set with one element per line, a map as JSON. With `raw` nothing is
 /// escaped, and no newline follows.
-pub(super) fn shown(entry: &Value, raw: bool) -> Result<Vec<u8>, Failure> {
-    let mut shown = match (entry["type"].as_str(), plain(entry)) {
-        (Some("register"), _) => value_bytes(entry),
-        (_, Value::Array(elements)) => {
-            let line = |element: &Value| match element_bytes(element) {
-                bytes if raw => bytes,
-                bytes => output::printable_bytes(&bytes).into_bytes(),
-            };
-            let lines: Vec<Vec<u8>> = elements.iter().map(line).collect();
-            if lines.is_empty() {
-                return Ok(Vec::new());
-            }
-            lines.join(&b'\n')
+pub(super) fn shown(typed: &Typed, raw: bool) -> Vec<u8> {
+    let mut shown = match &typed.value {
+        _ if typed.kind == ValueType::Register => typed.bytes(),
+        Some(Value::Elements(elements)) if elements.is_empty() => return Vec::new(),
+        Some(Value::Elements(elements)) => {
+            let line =
+                |it: &Bytes| if raw { it.as_ref().to_vec() } else { output::printable_bytes(it.as_ref()).into() };
+            elements.iter().map(line).collect::<Vec<_>>().join(&b'\n')
         }
-        (_, value @ Value::Object(_)) => {
-            serde_json::to_vec_pretty(&value).map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))?
-        }
-        (_, value) => text(&value).into_bytes(),
+        Some(Value::Text(digits)) => digits.clone().into(),
+        _ => format!("{:#}", plain(typed)).into(),
     };
     if !raw {
         shown.push(b'\n');
     }
-    Ok(shown)
+    shown
 }
 
-/// Returns the bytes of a set's element: text, or bytes that were sent as hexadecimal digits.
-fn element_bytes(element: &Value) -> Vec<u8> {
-    element.as_str().map_or_else(|| value_bytes(element), Into::into)
-}
-
-/// Formats a key for lists and changes.
-pub(super) fn key(entry: &Value) -> String {
-    let shown = text(&entry["key"]);
-    let Some(bytes) = entry["key_hex"].as_str().and_then(digits::read) else { return output::printable(&shown) };
-    // The digits encode the key without its owner.
-    let owner = shown.split_inclusive('/').next().filter(|owner| owner.starts_with('@')).unwrap_or_default();
-    output::printable(owner) + &output::printable_bytes(&bytes)
+/// Formats an entry for a list.
+pub(super) fn listed(key: &str, key_hex: Option<&str>, typed: &Typed) -> String {
+    let key = match key_hex.and_then(digits::read) {
+        // The digits encode the key without its owner.
+        Some(bytes) => {
+            let owner = key.split_inclusive('/').next().filter(|owner| owner.starts_with('@')).unwrap_or_default();
+            output::printable(owner) + &output::printable_bytes(&bytes)
+        }
+        None => output::printable(key),
+    };
+    match (typed.kind, in_one_line(typed)) {
+        (ValueType::Register, value) => format!("{key}\t{value}"),
+        (kind, value) => format!("{key}\t{value}\t{kind}"),
+    }
 }
 
 /// Formats a value on one line, for lists and changes. Different values look different.
-pub(super) fn in_one_line(entry: &Value) -> String {
-    if entry["value"].is_null() || entry["value"].is_string() {
-        return output::printable_bytes(&value_bytes(entry));
+pub(super) fn in_one_line(typed: &Typed) -> String {
+    match typed.value {
+        None | Some(Value::Text(_)) => output::printable_bytes(&typed.bytes()),
+        _ => output::printable_json(&plain(typed).to_string()),
     }
-    output::printable_json(&plain(entry).to_string())
 }
 
 /// Prints notes on standard error about siblings, and about values of other types under the same key.
-pub(super) fn note_others(entry: &Value) {
-    let kinds = |name: &str| entry[name].as_array().map(Vec::as_slice).unwrap_or_default();
-    for other in kinds("also") {
-        output::note(&format!("the key also holds a {}: {}", text(&other["type"]), in_one_line(other)));
+pub(super) fn note_others(entry: &Entry) {
+    for other in &entry.content.also {
+        output::note(&format!("the key also holds a {}: {}", other.kind, in_one_line(other)));
     }
-    let siblings = kinds("siblings").len();
+    let siblings = entry.siblings.len();
     if siblings > 1 {
         output::note(&format!("one of {siblings} values written at the same time: see `gossip siblings`"));
     }
 }
 
-/// Returns a value without the types of its fields. Bytes stay an object with hexadecimal digits.
-fn plain(entry: &Value) -> Value {
-    match &entry["value"] {
-        Value::Object(fields) if entry["type"] == "map" => {
-            let fields = fields.iter().map(|(name, field)| (name.clone(), plain(field)));
-            Value::Object(fields.collect::<Map<_, _>>())
-        }
-        Value::Null => json!({ "value_hex": entry["value_hex"] }),
-        value => value.clone(),
+/// Returns a value as JSON, without the types of its fields. Bytes stay an object with hexadecimal digits.
+fn plain(typed: &Typed) -> serde_json::Value {
+    match &typed.value {
+        Some(Value::Fields(fields)) => fields.iter().map(|(name, field)| (name.clone(), plain(field))).collect(),
+        Some(value) => json!(value),
+        None => json!({ "value_hex": typed.value_hex }),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use gossip_api::Json as _;
+
     use super::*;
 
-    fn printed(entry: &Value) -> String {
-        String::from_utf8(shown(entry, false).unwrap()).unwrap()
+    fn typed(json: &serde_json::Value) -> Typed {
+        Typed::from_json(json).unwrap()
+    }
+
+    fn printed(entry: &serde_json::Value) -> String {
+        String::from_utf8(shown(&typed(entry), false)).unwrap()
     }
 
     #[test]
@@ -154,9 +148,9 @@ mod tests {
 
     #[test]
     fn a_raw_value_is_byte_for_byte_what_was_written() {
-        assert_eq!(shown(&json!({ "type": "register", "value_hex": "ff00" }), true).unwrap(), [0xff, 0]);
+        assert_eq!(shown(&typed(&json!({ "type": "register", "value_hex": "ff00" })), true), [0xff, 0]);
         assert_eq!(
-            shown(&json!({ "type": "set", "value": ["a\\", { "value_hex": "ff" }] }), true).unwrap(),
+            shown(&typed(&json!({ "type": "set", "value": ["a\\", { "value_hex": "ff" }] })), true),
             b"a\\\n\xff"
         );
     }
@@ -176,7 +170,7 @@ mod tests {
             json!({ "type": "map", "value": { "f": { "type": "register", "value_hex": "ff" } } }),
             json!({ "type": "map", "value": { "f": { "type": "register", "value": "\\xff" } } }),
         ];
-        let shown: std::collections::BTreeSet<String> = entries.iter().map(in_one_line).collect();
+        let shown: std::collections::BTreeSet<String> = entries.iter().map(|it| in_one_line(&typed(it))).collect();
         assert!(
             shown.len() == entries.len() && shown.iter().all(|text| text.is_ascii() || text == "\u{fffd}"),
             "{shown:?}"
@@ -189,8 +183,11 @@ mod tests {
             "n": { "type": "counter", "value": 2 },
             "in": { "type": "map", "value": { "x": { "type": "register", "value": "y" } } },
         } });
-        assert_eq!(in_one_line(&map), r#"{"in":{"x":"y"},"n":2}"#);
-        assert_eq!(serde_json::from_str::<Value>(&printed(&map)).unwrap(), json!({ "in": { "x": "y" }, "n": 2 }));
+        assert_eq!(in_one_line(&typed(&map)), r#"{"in":{"x":"y"},"n":2}"#);
+        assert_eq!(
+            serde_json::from_str::<serde_json::Value>(&printed(&map)).unwrap(),
+            json!({ "in": { "x": "y" }, "n": 2 })
+        );
     }
 
     #[test]

@@ -2,42 +2,35 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
-use super::show::text;
+use gossip_api::{Member, Status};
 
 /// Returns a table row with a member's name, status and explanation.
-pub(super) fn row(member: &Value) -> Vec<String> {
-    vec![text(&member["name"]), text(&member["status"]), why(member)]
+pub(super) fn row(member: &Member) -> Vec<String> {
+    vec![member.name.clone(), member.status.to_string(), why(member)]
 }
 
 /// Explains in a sentence why a member has its status.
-fn why(member: &Value) -> String {
-    let why = &member["why"];
-    let ago = |field: &str| why[field].as_u64().map(|ms| format!("{} ago", age(Duration::from_millis(ms))));
-    let names = |people: &Value| {
-        let people = people.as_array().map(Vec::as_slice).unwrap_or_default();
-        people.iter().map(|person| text(&person["name"])).collect::<Vec<_>>().join(", ")
-    };
-    let verdict = why["verdict"].as_object().map(|verdict| {
-        let mut sentence =
-            format!("held down {}, by {}", ago("down_ms").unwrap_or_default(), text(&verdict["by"]["name"]));
-        if !verdict["accused"].is_null() {
-            sentence += &format!("; accused by {}", text(&verdict["accused"]["name"]));
+fn why(member: &Member) -> String {
+    let why = member.why.clone().unwrap_or_default();
+    let ago = |ms: Option<u64>| ms.map(|ms| format!("{} ago", age(Duration::from_millis(ms))));
+    let verdict = why.verdict.map(|verdict| {
+        let mut sentence = format!("held down {}, by {}", ago(why.down_ms).unwrap_or_default(), verdict.by.name);
+        if let Some(accused) = verdict.accused {
+            sentence += &format!("; accused by {}", accused.name);
         }
-        let confirmed = names(&verdict["confirmed"]);
-        if confirmed.is_empty() { sentence } else { sentence + &format!("; no answer to {confirmed}") }
+        let confirmed: Vec<String> = verdict.confirmed.into_iter().map(|person| person.name).collect();
+        if confirmed.is_empty() { sentence } else { sentence + &format!("; no answer to {}", confirmed.join(", ")) }
     });
     let heard = || {
-        let pinged = ago("pinged_ms").map_or("no ping from it".into(), |ago| format!("its last ping {ago}"));
-        let answers = why["round_trip_us"].as_u64().map(|us| age(Duration::from_micros(us)));
+        let pinged = ago(why.pinged_ms).map_or("no ping from it".into(), |ago| format!("its last ping {ago}"));
+        let answers = why.round_trip_us.map(|us| age(Duration::from_micros(us)));
         answers.map_or(pinged.clone(), |time| format!("{pinged}; it answers within {time}"))
     };
-    match (member["status"].as_str(), verdict) {
-        _ if member["local"] == true => "this agent".into(),
-        (Some("left"), Some(verdict)) => format!("marked as left; before, {verdict}"),
-        (Some("left"), None) => "it left the cluster".into(),
-        (Some("suspect"), _) => format!("it does not answer this agent, which asks others; {}", heard()),
+    match (member.status, verdict) {
+        _ if member.local => "this agent".into(),
+        (Status::Left, Some(verdict)) => format!("marked as left; before, {verdict}"),
+        (Status::Left, None) => "it left the cluster".into(),
+        (Status::Suspect, _) => format!("it does not answer this agent, which asks others; {}", heard()),
         (_, Some(verdict)) => verdict,
         (_, None) => heard(),
     }
@@ -59,7 +52,8 @@ fn age(time: Duration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use gossip_api::Json as _;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -79,6 +73,7 @@ mod tests {
 
     #[test]
     fn the_reason_names_who_decided_who_accused_and_who_got_no_answer() {
+        let why = |member: &Value| why(&Member::from_json(member).unwrap());
         let person = |name: &str| json!({ "name": name, "id": "0" });
         let verdict = json!({ "by": person("b"), "accused": person("c"), "confirmed": [person("b"), person("c")] });
         let mut member = json!({ "status": "down", "local": false, "why": { "verdict": verdict, "down_ms": 12_000 } });

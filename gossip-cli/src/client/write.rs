@@ -1,57 +1,42 @@
 //! Requests that write a key, and their answers.
 
-use serde_json::{Value, json};
+use gossip_api::{Acks, ChangeKey, SetKey, Written, millis};
 
-use super::show::text;
-use crate::args::{HowArgs, WaitArgs};
+use super::reply::Reply;
+use crate::args::HowArgs;
+use crate::change::Change;
 use crate::exit::Failure;
 use crate::output;
 
-/// Returns the request fields that all writes have in common: the key and the options.
-pub(super) fn write_body(key: &str, how: &HowArgs) -> Value {
-    let mut body = json!({ "key": key, "own": how.own });
-    let millis = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let expires = how.expires.map(|time| ("expires_ms", millis(time).into()));
-    for (name, value) in wait_fields(&how.wait).chain(expires) {
-        body[name] = value;
-    }
-    body
+/// Returns a write of a key with these options, still without a value.
+pub(super) fn set_key(key: &str, how: &HowArgs) -> SetKey {
+    let (expires_ms, timeout_ms) = (how.expires.map(millis), how.wait.timeout.map(millis));
+    SetKey { key: key.into(), own: how.own, expires_ms, wait: how.wait.wait.clone(), timeout_ms, ..SetKey::default() }
 }
 
-pub(super) fn wait_fields(args: &WaitArgs) -> impl Iterator<Item = (&'static str, Value)> {
-    let timeout = args.timeout.map(|timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
-    let wait = args.wait.as_deref().map(|wait| ("wait", wait.into()));
-    wait.into_iter().chain(timeout.map(|timeout| ("timeout_ms", timeout.into())))
-}
-
-/// Prints the version of a write or a message.
-pub(super) fn version(answer: &Value, json: bool) -> Result<(), Failure> {
-    if json { output::json(answer) } else { output::line(&text(&answer["version"])) }
+/// Turns a write into the change of a key or of its field. Without a change it removes the field.
+pub(super) fn change_key(write: SetKey, change: Option<Change>, field: &[String]) -> ChangeKey {
+    let SetKey { key, own, expires_ms, if_absent, if_version, wait, timeout_ms, .. } = write;
+    let change = Change::of_field(change, field).unwrap_or_default();
+    ChangeKey { key, change, own, expires_ms, if_absent, if_version, wait, timeout_ms }
 }
 
 /// Prints the version of a write, and its acknowledgements if the command waited for them.
-pub(super) fn written(answer: &Value, json: bool) -> Result<(), Failure> {
-    version(answer, json)?;
+pub(super) fn written(answer: &Reply<Written>, json: bool) -> Result<(), Failure> {
+    answer.show(json, |written| output::line(&written.version))?;
     acknowledged(answer, json)
 }
 
 /// Prints the acknowledgements of a write, if the command waited for them. Fails if there are too few.
-pub(super) fn acknowledged(answer: &Value, json: bool) -> Result<(), Failure> {
-    let acks = &answer["acks"];
-    if acks.is_null() {
-        return Ok(());
-    }
-    let names = |field: &str| acks[field].as_array().into_iter().flatten().map(text).collect::<Vec<_>>();
-    let (have, missing) = (names("have"), names("missing"));
+pub(super) fn acknowledged(answer: &Written, json: bool) -> Result<(), Failure> {
+    let Some(Acks { enough, have, missing }) = &answer.acks else { return Ok(()) };
     let (some, all) = (have.len(), have.len() + missing.len());
-    if !json {
-        for (label, names) in [(format!("acknowledged by {some} of {all}:"), &have), ("missing:".into(), &missing)] {
-            if !names.is_empty() {
-                output::line(&output::printable(&format!("{label} {}", names.join(" "))))?;
-            }
+    for (label, names) in [(format!("acknowledged by {some} of {all}:"), have), ("missing:".into(), missing)] {
+        if !json && !names.is_empty() {
+            output::line(&output::printable(&format!("{label} {}", names.join(" "))))?;
         }
     }
-    if acks["enough"] == true {
+    if *enough {
         return Ok(());
     }
     let missing = output::printable(&missing.join(", "));

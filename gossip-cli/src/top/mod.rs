@@ -9,12 +9,13 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use gossip_api::{self as api, GetInfo, WatchEvents};
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use tokio::sync::mpsc;
 
 use crate::args::TopArgs;
-use crate::client::{Client, Lines, Query, described};
+use crate::client::{Client, Stream, described};
 use crate::exit::Failure;
 use crate::supervisor::{Signal, Signals};
 use crate::{socket, task};
@@ -35,7 +36,7 @@ pub(crate) async fn run(args: TopArgs, socket: Option<PathBuf>, json: bool) -> R
     }
     let client = Client::new(socket.clone());
     // A missing agent is reported before the screen is cleared.
-    client.get("/v1/info", Query::new()).await?;
+    client.call(&GetInfo).await?;
     let (to, looks) = mpsc::channel(1);
     task::spawn(look_again(client, args.interval, to));
     let cannot = |error| Failure::failed(format!("cannot use the terminal: {error}")).hint("`gossip top --once`");
@@ -74,7 +75,7 @@ async fn watch(
     let (to, mut keys) = mpsc::channel(16);
     // The thread waits for a key until the process ends.
     std::thread::spawn(move || while event::read().is_ok_and(|event| to.blocking_send(event).is_ok()) {});
-    let mut events = client.lines("/v1/events", Query::new()).await.ok();
+    let mut events = client.stream(&WatchEvents::default()).await.ok();
     loop {
         terminal.draw(|frame| screen::draw(frame, &mut view))?;
         tokio::select! {
@@ -91,7 +92,7 @@ async fn watch(
                 Some(Ok((cluster, rates))) => {
                     (view.cluster, view.rates, view.error) = (cluster, rates, None);
                     if events.is_none() {
-                        events = client.lines("/v1/events", Query::new()).await.ok();
+                        events = client.stream(&WatchEvents::default()).await.ok();
                     }
                 }
                 Some(Err(failure)) => view.error = Some(failure.message),
@@ -108,11 +109,11 @@ async fn watch(
 }
 
 /// Waits for the next event and describes it. `None` means that the agent has stopped.
-async fn next(events: &mut Option<Lines>) -> Option<String> {
+async fn next(events: &mut Option<Stream<api::Event>>) -> Option<String> {
     match events {
         Some(lines) => loop {
             let event = lines.next().await.ok()??;
-            if event["event"] != "start" {
+            if !matches!(*event, api::Event::Start { .. }) {
                 return Some(described(&event));
             }
         },

@@ -32,7 +32,7 @@ fn object(cluster: &Cluster, rates: &Rates) -> Value {
         })
     };
     let members: Vec<Value> = cluster.rows.iter().map(member).collect();
-    json!({ "name": cluster.info["name"], "status": cluster.status, "rates": rates, "members": members })
+    json!({ "name": cluster.info.name, "status": cluster.status.json, "rates": rates, "members": members })
 }
 
 fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use gossip_api::Info;
 
 /// Number of rates that are kept for the curves.
 const KEPT: usize = 240;
@@ -21,11 +21,10 @@ pub(super) struct Rates {
 
 impl Rates {
     /// Adds the counters of an answer of `/v1/info`.
-    pub(super) fn add(&mut self, now: Instant, info: &Value) {
-        let stat = |name: &str| info["stats"][name].as_u64().unwrap_or_default();
-        let revision = info["kv"]["revision"].as_str().unwrap_or_default();
+    pub(super) fn add(&mut self, now: Instant, info: &Info) {
+        let stat = |name: &str| info.stats.get(name).copied().unwrap_or_default();
         // The number of the last change follows the name of the run.
-        let (run, changes) = revision.rsplit_once('-').unwrap_or_default();
+        let (run, changes) = info.kv.revision.rsplit_once('-').unwrap_or_default();
         let counters = [
             stat("bytes_sent"),
             stat("bytes_received"),
@@ -66,13 +65,17 @@ pub(super) fn short(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use gossip_api::Json as _;
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn a_rate_is_a_difference_over_time_and_a_restart_begins_anew() {
-        let info = |run: &str, bytes: u64, changes: u64| json!({ "stats": { "bytes_sent": bytes }, "kv": { "revision": format!("{run}-{changes}") } });
+        let info = |run: &str, bytes: u64, changes: u64| {
+            let info = json!({ "stats": { "bytes_sent": bytes }, "kv": { "revision": format!("{run}-{changes}") } });
+            Info::from_json(&info).unwrap()
+        };
         let (mut rates, start) = (Rates::default(), Instant::now());
         rates.add(start, &info("a-1", 1000, 5));
         assert_eq!(rates.now(), [0.0; 5]);

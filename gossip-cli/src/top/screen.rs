@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use gossip_api::Status;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
@@ -54,7 +55,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
         None if view.cluster.rows.is_empty() => "asking the agent".into(),
         None => view.cluster.verdict(),
     };
-    let name = view.cluster.rows.iter().find(|row| view.cluster.info["id"] == row.id.as_str());
+    let name = view.cluster.rows.iter().find(|row| view.cluster.info.id == row.id);
     let name = name.map_or_else(String::new, |row| printable(&format!("{} {}  ", row.name, row.addr)));
     frame.render_widget(Line::from(vec![Span::styled(name, BOLD), Span::styled(state, colour)]), title);
     frame.render_widget(Paragraph::new(problems.into_iter().map(Line::from).collect::<Vec<_>>()), trouble);
@@ -89,10 +90,10 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
     let cells = |row: &Row| {
         let [name, status, rtt, lacks, zone, addr] = row.cells().map(|cell| printable(&cell));
         let lacks = Cell::new(lacks).style(if row.lacks.is_some() { UNSURE } else { Style::new() });
-        let status = Cell::new(status).style(match row.status.as_str() {
-            "alive" => GOOD,
-            "suspect" => UNSURE,
-            "down" => BAD,
+        let status = Cell::new(status).style(match row.status {
+            Status::Alive => GOOD,
+            Status::Suspect => UNSURE,
+            Status::Down => BAD,
             _ => DIM,
         });
         let rtt = Cell::new(Line::from(rtt).right_aligned());
@@ -113,11 +114,17 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
 
 #[cfg(test)]
 mod tests {
+    use gossip_api::Member;
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use serde_json::json;
 
     use super::*;
+    use crate::client::Reply;
+
+    fn member(name: &str, status: Status) -> Member {
+        Member { id: name.into(), name: name.into(), status, addr: "a:1".into(), ..Member::default() }
+    }
 
     fn screen(view: &mut View, width: u16, height: u16) -> String {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
@@ -128,21 +135,20 @@ mod tests {
     #[test]
     fn a_name_cannot_control_the_terminal() {
         let mut view = View::default();
-        view.cluster.rows = vec![Row::new(&json!({ "id": "a", "name": "\u{1b}[2J" }), None, None)];
-        view.cluster.info = json!({ "id": "a" });
+        view.cluster.rows = vec![Row::new(member("\u{1b}[2J", Status::Alive), None, None)];
+        view.cluster.info.id = "\u{1b}[2J".into();
         assert_eq!(screen(&mut view, 80, 24).matches("\\u{1b}[2J").count(), 2);
     }
 
     #[test]
     fn the_screen_shows_members_with_problems_first_and_fits_any_size() {
-        let member = |name: String, status| json!({ "id": name, "name": name, "status": status, "addr": "a:1" });
         let mut rows: Vec<Row> =
-            (0..30).map(|at| Row::new(&member(format!("m{at}"), "alive"), Some(1.5), None)).collect();
-        rows.insert(0, Row::new(&member("gone".into(), "down"), None, Some((2, 9.0))));
+            (0..30).map(|at| Row::new(member(&format!("m{at}"), Status::Alive), Some(1.5), None)).collect();
+        rows.insert(0, Row::new(member("gone", Status::Down), None, Some((2, 9.0))));
         let problems = json!([{ "problem": "1 member is down: gone", "next": "see" }]);
         let mut view = View::default();
-        (view.cluster.info, view.cluster.rows) = (json!({ "id": "m0" }), rows);
-        view.cluster.status = json!({ "keys": 7, "problems": problems });
+        (view.cluster.info.id, view.cluster.rows) = ("m0".into(), rows);
+        view.cluster.status = Reply::read(json!({ "keys": 7, "problems": problems })).unwrap();
         view.events.push_front("key k = v".into());
         let text = screen(&mut view, 80, 24);
         for words in

@@ -1,17 +1,15 @@
 //! Aggregates over the values that the live members contribute.
 
-use gossip_core::aggregate::{Aggregate, AggregateError, Contribution, Numbers, Quality, Texts, Values};
-use gossip_core::{Member, Node};
+use gossip_api::{self as api, AggregateName, AggregateType, Aggregates, Bin, Contribute, Contributed, GetAggregates};
+use gossip_api::{Quantile, Summary, TopNumber, TopText, millis};
+use gossip_core::aggregate::{Aggregate, AggregateError, Contribution, Quality, Values};
+use gossip_core::{Member, Members, Node};
 use hyper::StatusCode;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-use super::answer::Answer;
 use super::error::{ApiError, of_key};
 use super::names::name_of;
 use super::prometheus::Page;
-use super::request::{Body, Query};
 use super::state::State;
 use crate::profile::Profile;
 
@@ -24,87 +22,53 @@ const MAX_METRICS: usize = 100;
 /// Default number of values in `top`.
 const TOP: u64 = 10;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Contribute {
-    name: String,
-    value: Given,
-}
-
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Given {
-    Number(f64),
-    Text(String),
-}
-
 /// Shows one aggregate, or the names of all.
-pub(super) fn show(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["name", "by", "quantile", "top"])?;
-    let Some(name) = query.one("name") else { return Ok(all(state).into()) };
-    let share = |text: &str| text.parse().ok().filter(|share| (0.0..=1.0).contains(share));
-    let wrong = |text: &str| ApiError::input(format!("`quantile` must be a number from 0 to 1, not `{text}`"));
-    let more =
-        query.all("quantile").map(|text| share(text).ok_or_else(|| wrong(text))).collect::<Result<Vec<f64>, _>>()?;
-    let shares = if more.is_empty() { SHARES.to_vec() } else { more };
-    let top = usize::try_from(query.number("top")?.unwrap_or(TOP)).unwrap_or(usize::MAX);
+pub(super) fn show(state: &State, request: &GetAggregates) -> Result<Aggregates, ApiError> {
+    let Some(name) = &request.name else { return Ok(all(state)) };
     state.handle.with(|node, _| {
-        let aggregates = node.aggregates();
-        let member = |id| name_of(&node.members(), id);
-        let shown = |aggregate: &Aggregate| match &aggregate.values {
-            Values::Numbers(numbers) => of_numbers(numbers, aggregate.quality, &shares, top, &member),
-            Values::Texts(texts) => of_texts(texts, aggregate.quality, top),
-        };
+        let (aggregates, members) = (node.aggregates(), node.members());
         let whole = aggregates.get(name).map_err(|error| refused(name, error))?;
-        let mut answer = shown(&whole);
-        answer["name"] = name.into();
-        if let Some(tag) = query.one("by") {
-            let groups = aggregates.grouped(name, |member| group_of(member, tag));
-            let groups = groups.map_err(|error| refused(name, error))?;
-            let with_name = |(group, aggregate): (String, Aggregate)| {
-                let mut answer = shown(&aggregate);
-                answer["group"] = group.into();
-                answer
-            };
-            answer["groups"] = groups.into_iter().map(with_name).collect();
-        }
-        Ok(answer.into())
+        let groups = request.by.as_deref().map(|tag| aggregates.grouped(name, |member| group_of(member, tag)));
+        let of_group = |(group, aggregate): (String, Aggregate)| {
+            shown(&aggregate, Summary { group: Some(group), ..Summary::default() }, request, &members)
+        };
+        let groups = groups.transpose().map_err(|error| refused(name, error))?;
+        let groups = groups.map(|groups| groups.into_iter().map(of_group).collect());
+        let summary = Summary { name: Some(name.clone()), groups, ..Summary::default() };
+        Ok(Aggregates::One(Box::new(shown(&whole, summary, request, &members))))
     })
 }
 
 /// Sets the value that this agent contributes.
-pub(super) async fn contribute(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Contribute { name, value } = body.json().await?;
+pub(super) fn contribute(state: &State, Contribute { name, value }: Contribute) -> Result<Contributed, ApiError> {
     let value = match value {
-        Given::Number(number) => Contribution::Number(number),
-        Given::Text(text) => Contribution::Text(text),
+        api::Contribution::Number(number) => Contribution::Number(number),
+        api::Contribution::Text(text) => Contribution::Text(text),
     };
     let done = state.handle.with(|node, now| node.aggregates_mut(now).contribute(&name, &value));
     done.map_err(|error| refused(&name, error))?;
-    Ok(json!({ "name": name, "contributed": true }).into())
+    Ok(Contributed { name, contributed: true })
 }
 
 /// Withdraws this agent's value.
-pub(super) fn withdraw(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["name"])?;
-    let name = query.required("name")?;
-    let done = state.handle.with(|node, now| node.aggregates_mut(now).withdraw(name));
+pub(super) fn withdraw(state: &State, name: String) -> Result<Contributed, ApiError> {
+    let done = state.handle.with(|node, now| node.aggregates_mut(now).withdraw(&name));
     done.map_err(|error| match error {
         AggregateError::Unknown => ApiError::not_found(format!("this agent contributes nothing to {name:?}")),
-        other => refused(name, other),
+        other => refused(&name, other),
     })?;
-    Ok(json!({ "name": name, "contributed": false }).into())
+    Ok(Contributed { name, contributed: false })
 }
 
-fn all(state: &State) -> Value {
+fn all(state: &State) -> Aggregates {
     state.handle.with(|node, _| {
         let aggregates = node.aggregates();
         let row = |name: String| {
             let aggregate = aggregates.get(&name).ok()?;
-            let kind = if matches!(aggregate.values, Values::Numbers(_)) { "number" } else { "text" };
-            Some(with_quality(json!({ "name": name, "type": kind }), aggregate.quality))
+            let kind = if aggregate.values.numbers().is_some() { AggregateType::Number } else { AggregateType::Text };
+            Some(AggregateName { name, kind, quality: quality(aggregate.quality) })
         };
-        json!({ "aggregates": aggregates.names().into_iter().filter_map(row).collect::<Vec<_>>() })
+        Aggregates::All { aggregates: aggregates.names().into_iter().filter_map(row).collect() }
     })
 }
 
@@ -152,51 +116,42 @@ fn group_of(member: &Member<'_, SocketAddr>, tag: &str) -> String {
     tagged.unwrap_or_else(zone)
 }
 
-fn of_numbers(
-    numbers: &Numbers,
-    quality: Quality,
-    shares: &[f64],
-    top: usize,
-    member: &dyn Fn(gossip_core::NodeId) -> String,
-) -> Value {
-    let quantile = |share: &f64| json!({ "share": share, "value": numbers.quantile(*share) });
-    let answer = json!({
-        "type": "number",
-        "count": numbers.count(),
-        "sum": numbers.sum(),
-        "mean": numbers.mean(),
-        "min": numbers.min(),
-        "max": numbers.max(),
-        "deviation": numbers.deviation(),
-        "distinct": numbers.distinct(),
-        "quantiles": shares.iter().map(quantile).collect::<Vec<_>>(),
-        "top": numbers.top(top).map(|(id, value)| json!({ "member": member(id), "value": value })).collect::<Vec<_>>(),
-        "histogram": numbers
-            .histogram(BINS)
-            .iter()
-            .map(|bin| json!({ "from": bin.from, "to": bin.to, "count": bin.count }))
-            .collect::<Vec<_>>(),
-    });
-    with_quality(answer, quality)
+/// Completes a summary that has only its names and groups.
+fn shown(
+    aggregate: &Aggregate,
+    summary: Summary,
+    request: &GetAggregates,
+    members: &Members<'_, SocketAddr>,
+) -> api::Aggregate {
+    let summary = Summary { quality: quality(aggregate.quality), ..summary };
+    let shares = if request.quantile.is_empty() { &SHARES[..] } else { &request.quantile };
+    let top = usize::try_from(request.top.unwrap_or(TOP)).unwrap_or(usize::MAX);
+    match &aggregate.values {
+        Values::Numbers(numbers) => api::Aggregate::Number {
+            summary: Summary { count: numbers.count(), distinct: numbers.distinct(), ..summary },
+            sum: numbers.sum(),
+            mean: numbers.mean(),
+            min: numbers.min(),
+            max: numbers.max(),
+            deviation: numbers.deviation(),
+            quantiles: shares.iter().map(|&share| Quantile { share, value: numbers.quantile(share) }).collect(),
+            top: numbers.top(top).map(|(id, value)| TopNumber { member: name_of(members, id), value }).collect(),
+            histogram: numbers
+                .histogram(BINS)
+                .iter()
+                .map(|it| Bin { from: it.from, to: it.to, count: it.count })
+                .collect(),
+        },
+        Values::Texts(texts) => api::Aggregate::Text {
+            summary: Summary { count: texts.count(), distinct: texts.distinct(), ..summary },
+            top: texts.top(top).into_iter().map(|(text, count)| TopText { value: text.into(), count }).collect(),
+        },
+    }
 }
 
-fn of_texts(texts: &Texts, quality: Quality, top: usize) -> Value {
-    let top = texts.top(top);
-    let top = top.iter().map(|(text, count)| json!({ "value": text, "count": count })).collect::<Vec<_>>();
-    with_quality(json!({ "type": "text", "count": texts.count(), "distinct": texts.distinct(), "top": top }), quality)
-}
-
-fn with_quality(mut answer: Value, quality: Quality) -> Value {
-    answer["quality"] = json!({
-        "error": quality.error,
-        "quantile_error": quality.quantile_error,
-        "distinct_error": quality.distinct_error,
-        "covered": quality.covered,
-        "known": quality.known,
-        "refused": quality.refused,
-        "oldest_ms": u64::try_from(quality.oldest.as_millis()).unwrap_or(u64::MAX),
-    });
-    answer
+fn quality(quality: Quality) -> api::Quality {
+    let Quality { error, quantile_error, distinct_error, covered, known, refused, oldest, .. } = quality;
+    api::Quality { error, quantile_error, distinct_error, covered, known, refused, oldest_ms: millis(oldest) }
 }
 
 fn refused(name: &str, error: AggregateError) -> ApiError {

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use gossip_api::{Json, Text};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use hyper::header::HeaderValue;
 use serde_json::Value;
@@ -23,6 +24,23 @@ pub(super) enum Answer {
     Stream(mpsc::Receiver<Bytes>),
     /// The media type, and a text that comes in pieces, since it is too long to be held as a whole.
     Pieces(&'static str, mpsc::Receiver<Bytes>),
+}
+
+/// The result of a handler, for a route whose answer has the type `T`.
+pub(super) trait Reply<T> {
+    fn into_answer(self) -> Answer;
+}
+
+impl<T: Json> Reply<T> for T {
+    fn into_answer(self) -> Answer {
+        Answer::Json(self.to_json())
+    }
+}
+
+impl Reply<Text> for Answer {
+    fn into_answer(self) -> Answer {
+        self
+    }
 }
 
 impl From<Value> for Answer {

@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
+use gossip_api::{self as api, DiffMethod, Difference};
 use gossip_core::kv::{Cost, Diff, End, KvError, Version, Way};
 use hyper::StatusCode;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
-use super::answer::Answer;
 use super::error::ApiError;
 use super::names::member_named;
-use super::request::{Body, Query, whole};
 use super::state::State;
 use crate::agent::keyname::Shown;
 use crate::exit::Failure;
@@ -22,30 +19,13 @@ const MAX_TIMEOUT_MS: u64 = 60_000;
 /// Default for the maximum number of keys that are named.
 const LIMIT: usize = 100;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Ask {
-    member: String,
-    #[serde(default, deserialize_with = "whole")]
-    limit: Option<u64>,
-    #[serde(default, deserialize_with = "whole")]
-    timeout_ms: Option<u64>,
-}
-
 /// Compares the keys with a member's, and answers with the differences.
-pub(super) async fn compare(state: &State, body: Body) -> Result<Answer, ApiError> {
-    answer(state, body.json().await?).await
-}
-
-/// As [`compare`], for a web page of this agent, which cannot send a body.
-pub(super) async fn show(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["member", "limit", "timeout_ms"])?;
-    let member = query.required("member")?.to_string();
-    answer(state, Ask { member, limit: query.number("limit")?, timeout_ms: query.number("timeout_ms")? }).await
-}
-
-async fn answer(state: &State, ask: Ask) -> Result<Answer, ApiError> {
-    let Ask { member, limit, timeout_ms } = ask;
+pub(super) async fn compare(
+    state: &State,
+    member: &str,
+    limit: Option<u64>,
+    timeout_ms: Option<u64>,
+) -> Result<api::Diff, ApiError> {
     let timeout = timeout_ms.unwrap_or(TIMEOUT_MS);
     if !(MIN_TIMEOUT_MS..=MAX_TIMEOUT_MS).contains(&timeout) {
         return Err(ApiError::input(format!(
@@ -53,7 +33,7 @@ async fn answer(state: &State, ask: Ask) -> Result<Answer, ApiError> {
         ))
         .hint("--timeout must be 100ms to 60s"));
     }
-    let (name, id) = member_named(state, &member)?;
+    let (name, id) = member_named(state, member)?;
     if id == state.me {
         return Err(ApiError::input(format!("{name:?} is this agent itself")).hint("name another member"));
     }
@@ -67,7 +47,7 @@ async fn answer(state: &State, ask: Ask) -> Result<Answer, ApiError> {
             ));
     }
     let limit = limit.map_or(LIMIT, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-    Ok(shown(state, &name, &diff, limit).into())
+    Ok(shown(state, name, &diff, limit))
 }
 
 fn refused(name: &str, error: KvError) -> ApiError {
@@ -82,44 +62,40 @@ fn refused(name: &str, error: KvError) -> ApiError {
     }
 }
 
-fn shown(state: &State, name: &str, diff: &Diff, limit: usize) -> Value {
+fn shown(state: &State, member: String, diff: &Diff, limit: usize) -> api::Diff {
     let count = |is: fn(bool, bool) -> bool| {
         diff.differences.iter().filter(|key| is(!key.here.is_empty(), !key.there.is_empty())).count()
     };
     let versions = |versions: &[Version]| versions.iter().map(ToString::to_string).collect::<Vec<_>>();
     let mut names = Shown::default();
-    let keys: Vec<Value> = state.handle.with(|node, _| {
+    let keys = state.handle.with(|node, _| {
         let members = node.members();
-        let shown = diff.differences.iter().take(limit).map(|key| {
-            let name = names.key(key.scope, &key.key, &members);
-            json!({ "key": name, "here": versions(&key.here), "there": versions(&key.there) })
+        let shown = diff.differences.iter().take(limit).map(|key| Difference {
+            key: names.key(key.scope, &key.key, &members),
+            here: versions(&key.here),
+            there: versions(&key.there),
         });
         shown.collect()
     });
-    json!({
-        "member": name,
-        "equal": diff.end == End::Complete && diff.differences.is_empty(),
-        "complete": diff.end == End::Complete,
-        "way": match diff.way {
-            Some(Way::Equal) => "fingerprint",
-            Some(Way::Cells) => "cells",
-            _ => "ranges",
+    api::Diff {
+        member,
+        equal: diff.end == End::Complete && diff.differences.is_empty(),
+        complete: diff.end == End::Complete,
+        way: match diff.way {
+            Some(Way::Equal) => DiffMethod::Fingerprint,
+            Some(Way::Cells) => DiffMethod::Cells,
+            _ => DiffMethod::Ranges,
         },
-        "only_here": count(|_, there| !there),
-        "only_there": count(|here, _| !here),
-        "different": count(|here, there| here && there),
-        "keys": keys,
-        "comparison": cost(&diff.comparison),
-        "exchange": cost(&diff.exchange),
-        "time_ms": diff.time.as_micros() as f64 / 1e3,
-    })
+        only_here: count(|_, there| !there),
+        only_there: count(|here, _| !here),
+        different: count(|here, there| here && there),
+        keys,
+        comparison: cost(&diff.comparison),
+        exchange: cost(&diff.exchange),
+        time_ms: diff.time.as_micros() as f64 / 1e3,
+    }
 }
 
-fn cost(cost: &Cost) -> Value {
-    json!({
-        "bytes_sent": cost.bytes_sent,
-        "bytes_received": cost.bytes_received,
-        "packets_sent": cost.packets_sent,
-        "packets_received": cost.packets_received,
-    })
+fn cost(&Cost { bytes_sent, bytes_received, packets_sent, packets_received, .. }: &Cost) -> api::Cost {
+    api::Cost { bytes_sent, bytes_received, packets_sent, packets_received }
 }

@@ -3,11 +3,12 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 
+use gossip_api::{Error, Invalid, Json as _};
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
 use gossip_handle::Handle;
 use hyper::StatusCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::exit::{Code, Failure};
 
@@ -45,8 +46,8 @@ impl ApiError {
     }
 
     pub(super) fn body(&self) -> Value {
-        let Failure { code, message, hint } = &self.failure;
-        json!({ "error": message, "hint": hint, "exit": code.number() })
+        let Failure { code, message, hint } = self.failure.clone();
+        Error { error: message, hint, exit: code.number() }.to_json()
     }
 }
 
@@ -54,6 +55,12 @@ impl From<Failure> for ApiError {
     fn from(failure: Failure) -> Self {
         let status = if failure.code == Code::Input { StatusCode::BAD_REQUEST } else { StatusCode::CONFLICT };
         Self { status, failure }
+    }
+}
+
+impl From<Invalid> for ApiError {
+    fn from(Invalid { message, hint }: Invalid) -> Self {
+        Failure { code: Code::Input, message, hint }.into()
     }
 }
 

@@ -3,14 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use gossip_api::{Join, JoinOutcome, Joined};
 use gossip_handle::{Handle, JoinFailure};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::answer::Answer;
 use super::error::ApiError;
-use super::request::Body;
 use super::state::State;
 use crate::agent::address::is_own;
 use crate::agent::contact::Contact;
@@ -19,18 +16,11 @@ use crate::exit::{Code, Failure};
 /// Maximum wait for each further outcome once one contact has answered.
 const GRACE: Duration = Duration::from_secs(1);
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Join {
-    contacts: Vec<String>,
-}
-
 /// The address that answered, and how many live members it knows.
 type Outcome = Result<(SocketAddr, usize), Failure>;
 
 /// Joins through all contacts at once. One that answers is enough.
-pub(super) async fn join(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Join { contacts } = body.json().await?;
+pub(super) async fn join(state: &State, Join { contacts }: Join) -> Result<Joined, ApiError> {
     if contacts.is_empty() {
         return Err(ApiError::input("`contacts` is empty: name a member to join through"));
     }
@@ -53,8 +43,8 @@ pub(super) async fn join(state: &State, body: Body) -> Result<Answer, ApiError> 
         outcomes[index] = Some(outcome);
     }
     let Some((contact, live)) = first else { return Err(refused(outcomes.into_iter().flatten())) };
-    let each: Vec<Value> = contacts.iter().zip(&outcomes).map(|(contact, outcome)| to_json(contact, outcome)).collect();
-    Ok(json!({ "joined": true, "contact": contact.to_string(), "members": live, "contacts": each }).into())
+    let contacts = contacts.into_iter().zip(outcomes).map(|(contact, outcome)| reported(contact, outcome)).collect();
+    Ok(Joined { joined: true, contact: contact.to_string(), members: live, contacts })
 }
 
 /// Joins through all addresses of a contact, except this member's own, until one answers.
@@ -87,11 +77,10 @@ async fn through(handle: &Handle<SocketAddr>, bound: SocketAddr, advertised: Soc
     })
 }
 
-fn to_json(contact: &str, outcome: &Option<Outcome>) -> Value {
-    match outcome {
-        Some(Ok((addr, live))) => json!({ "contact": contact, "addr": addr.to_string(), "members": live }),
-        Some(Err(failure)) => json!({ "contact": contact, "error": failure.message }),
-        None => json!({ "contact": contact, "error": format!("no answer from {contact} yet") }),
+fn reported(contact: String, outcome: Option<Outcome>) -> JoinOutcome {
+    match outcome.unwrap_or_else(|| Err(Failure::failed(format!("no answer from {contact} yet")))) {
+        Ok((addr, live)) => JoinOutcome { contact, addr: Some(addr.to_string()), members: Some(live), error: None },
+        Err(failure) => JoinOutcome { contact, addr: None, members: None, error: Some(failure.message) },
     }
 }
 

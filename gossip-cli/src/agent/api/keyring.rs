@@ -1,20 +1,13 @@
 //! Shows which members use which line of the keyring.
 
-use serde_json::{Value, json};
+use gossip_api::{Keyring, KeyringLine as Line};
 
-use super::answer::Answer;
 use super::error::ApiError;
 use super::names::name_of;
 use super::state::State;
 use crate::exit::Failure;
 
-/// A line of the keyring, and the live members that packets go to by it.
-struct Line {
-    key: String,
-    members: Vec<String>,
-}
-
-pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
+pub(super) fn show(state: &State) -> Result<Keyring, ApiError> {
     let lines = state.handle.with(|node, _| {
         let members = node.members();
         let line = |key| {
@@ -29,9 +22,7 @@ pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
         Failure::failed("this agent has no keyring, so its packets are not sealed")
             .hint("`gossip keygen FILE` creates a keyring, and `gossip agent --keyring FILE` uses it")
     })?;
-    let next = next_step(&lines);
-    let lines: Vec<Value> = lines.iter().map(|line| json!({ "key": line.key, "members": line.members })).collect();
-    Ok(json!({ "lines": lines, "next": next }).into())
+    Ok(Keyring { next: next_step(&lines), lines })
 }
 
 /// The next step towards a keyring with one key, which all members hold.

@@ -2,19 +2,16 @@
 
 use std::net::SocketAddr;
 
+use gossip_api::{Entries, Entry, Json as _, ListKeys};
 use gossip_handle::Handle;
 use hyper::body::Bytes;
-use serde_json::{Map, Value};
 use tokio::sync::mpsc;
 
-use super::answer::Answer;
-use super::error::ApiError;
-use super::request::Query;
+use super::answer::{Answer, Reply};
 use super::selection::{Pages, Selection};
 use super::state::State;
-use crate::agent::content::put_all;
-use crate::digits::put_text;
-use crate::task;
+use crate::agent::content;
+use crate::{digits, task};
 
 /// Length at which a piece of the answer is sent, in bytes.
 const PIECE: usize = 64 << 10;
@@ -23,24 +20,28 @@ const WHOLE: usize = 1 << 20;
 /// Maximum number of pieces queued for a slow reader.
 const WAITING: usize = 4;
 
-/// Answers with an object whose `entries` are on a line each.
-pub(super) fn list(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["prefix", "own"])?;
-    let pages = Pages::new(Selection::read(state, &query)?);
-    let mut listing = Listing { handle: state.handle.clone(), pages, begun: false };
-    let mut text = String::from("{\"entries\":[");
-    while text.len() < WHOLE {
-        if !listing.read(&mut text) {
-            return Ok(Answer::Text("application/json", text));
+pub(super) fn list(state: &State, request: ListKeys) -> Listing {
+    let pages = Pages::new(Selection::new(state, request.prefix, request.own));
+    Listing { handle: state.handle.clone(), pages, begun: false }
+}
+
+/// Each of the `entries` is on a line of its own, so that commands can read them one at a time.
+impl Reply<Entries> for Listing {
+    fn into_answer(mut self) -> Answer {
+        let mut text = String::from("{\"entries\":[");
+        while text.len() < WHOLE {
+            if !self.read(&mut text) {
+                return Answer::Text("application/json", text);
+            }
         }
+        let (to, pieces) = mpsc::channel(WAITING);
+        task::spawn(self.send(text, to));
+        Answer::Pieces("application/json", pieces)
     }
-    let (to, pieces) = mpsc::channel(WAITING);
-    task::spawn(listing.send(text, to));
-    Ok(Answer::Pieces("application/json", pieces))
 }
 
 /// A list that is being read.
-struct Listing {
+pub(super) struct Listing {
     handle: Handle<SocketAddr>,
     pages: Pages,
     /// Whether an entry was written.
@@ -54,14 +55,10 @@ impl Listing {
         let end = text.len() + PIECE;
         let more = handle.with(|node, _| {
             pages.next(node, |key, entry| {
-                let mut row = Map::new();
-                row.insert("key".into(), key.into());
-                if std::str::from_utf8(entry.key()).is_err() {
-                    put_text(&mut row, "key", entry.key());
-                }
-                put_all(&mut row, entry);
+                let key_hex = str::from_utf8(entry.key()).is_err().then(|| digits::write(entry.key()));
+                let row = Entry { key_hex, ..content::entry(key, entry) };
                 text.push_str(if std::mem::replace(begun, true) { ",\n" } else { "\n" });
-                text.push_str(&Value::Object(row).to_string());
+                text.push_str(&row.to_json().to_string());
                 text.len() < end
             })
         });

@@ -1,75 +1,85 @@
-//! Lists members, and makes them leave.
+//! Lists members, explains their status, and makes them leave.
 
 use std::collections::HashSet;
 use std::net::SocketAddr;
 
-use gossip_core::{CommandError, Member, Status};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use gossip_api::{self as api, Left, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
+use gossip_core::{CommandError, Instant, Members, NodeId, Status};
 
-use super::answer::Answer;
 use super::card;
 use super::error::ApiError;
-use super::names::member_named;
-use super::request::{Body, Query};
+use super::names::{member_named, name_of};
 use super::state::State;
-use super::why;
 use crate::profile::{Profile, parse_tag};
 
 /// Selects members. Every condition that is given must match.
 struct Filter {
-    statuses: Vec<Status>,
+    statuses: Vec<api::Status>,
     name: Option<String>,
     tags: Vec<(String, String)>,
-    skill: Option<String>,
-    /// Adds the reasons for the status of the members. If this is a name, only that member is shown.
-    why: Option<String>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ForceLeave {
-    member: String,
-}
-
-pub(super) fn list(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let filter = Filter::new(query)?;
-    let skilled = filter.skill.as_deref().map(|skill| card::skilled(state, skill));
-    let mut members: Vec<(Profile, Value)> = state.handle.with(|node, _| {
-        let rows = node.members();
+pub(super) fn list(state: &State, request: &ListMembers) -> Result<api::Members, ApiError> {
+    let filter = Filter::new(request)?;
+    let skilled = request.skill.as_deref().map(|skill| card::skilled(state, skill));
+    let only =
+        request.why.as_deref().filter(|name| !name.is_empty()).map(|name| member_named(state, name)).transpose()?;
+    let is_asked =
+        |id| only.as_ref().is_none_or(|(_, only)| *only == id) && skilled.as_ref().is_none_or(|ids| ids.contains(&id));
+    let mut members: Vec<api::Member> = state.handle.with(|node, now| {
+        let members = node.members();
         let neighbours: HashSet<&SocketAddr> = node.neighbours().collect();
-        let rows = rows.iter().map(|member| (Profile::decode(member.id, member.metadata), member));
-        let has_skill = |member: &Member<'_, SocketAddr>| skilled.as_ref().is_none_or(|ids| ids.contains(&member.id));
-        let chosen = rows.filter(|(profile, member)| filter.matches(profile, member.status) && has_skill(member));
-        let row = |(profile, member): (Profile, Member<'_, SocketAddr>)| {
-            let mut row = row(&profile, &member, member.id == state.me);
-            row["neighbour"] = neighbours.contains(member.addr).into();
-            if node.takes_unsigned().is_some() {
-                row["signed"] = node.is_signed(member.id).into();
-            }
-            (profile, row)
-        };
-        chosen.map(row).collect()
+        let rows = members.iter().filter(|member| is_asked(member.id)).filter_map(|member| {
+            let (profile, status) = (Profile::decode(member.id, member.metadata), status_of(member.status));
+            filter.matches(&profile, status).then(|| api::Member {
+                name: profile.name,
+                id: member.id.to_string(),
+                addr: member.addr.to_string(),
+                generation: member.generation,
+                incarnation: member.incarnation,
+                status,
+                tags: profile.tags,
+                local: member.id == state.me,
+                zone: String::from_utf8_lossy(member.zone).into_owned(),
+                neighbour: neighbours.contains(member.addr),
+                signed: node.takes_unsigned().map(|_| node.is_signed(member.id)),
+                why: request.why.as_ref().map(|_| why(&members, member.id, now)),
+            })
+        });
+        rows.collect()
     });
-    members.sort_by(|(a, row_a), (b, row_b)| (&a.name, row_a["id"].as_str()).cmp(&(&b.name, row_b["id"].as_str())));
-    let mut members: Vec<Value> = members.into_iter().map(|(_, row)| row).collect();
-    if let Some(named) = &filter.why {
-        why::explain(state, named, &mut members)?;
+    members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+    Ok(api::Members { members })
+}
+
+/// The reasons for a member's status: who accused and confirmed, when, and what this agent itself hears of it.
+fn why(members: &Members<'_, SocketAddr>, id: NodeId, now: Instant) -> Why {
+    let ms = |at: Instant| millis(now.since(at));
+    let person = |id: NodeId| Person { name: name_of(members, id), id: id.to_string() };
+    let (verdict, hearing) = (members.why(id), members.hearing(id));
+    let round_trip = hearing.and_then(|hearing| hearing.round_trip);
+    Why {
+        verdict: verdict.map(|verdict| Verdict {
+            by: person(verdict.by),
+            accused: verdict.accused.map(person),
+            confirmed: verdict.confirmed.iter().copied().map(person).collect(),
+        }),
+        down_ms: verdict.map(|verdict| ms(verdict.at)),
+        pinged_ms: hearing.and_then(|hearing| hearing.pinged).map(ms),
+        round_trip_us: round_trip.map(|time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX)),
     }
-    Ok(json!({ "members": members }).into())
 }
 
 /// Asks the agent to leave and stop, and answers when it has left.
-pub(super) async fn leave(state: &State) -> Result<Answer, ApiError> {
+pub(super) async fn leave(state: &State) -> Left {
     state.leave.notify_one();
     state.handle.leave().await;
-    Ok(json!({ "left": true }).into())
+    Left { left: true }
 }
 
 /// Marks a member that is down as left.
-pub(super) async fn force_leave(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let ForceLeave { member } = body.json().await?;
-    let (name, id) = member_named(state, &member)?;
+pub(super) fn force_leave(state: &State, member: &str) -> Result<MarkedLeft, ApiError> {
+    let (name, id) = member_named(state, member)?;
     let refused = |error: CommandError| {
         let refusal = ApiError::failed(format!("{name}: {error}"));
         match error {
@@ -84,60 +94,40 @@ pub(super) async fn force_leave(state: &State, body: Body) -> Result<Answer, Api
         }
     };
     state.handle.force_leave(id).map_err(refused)?;
-    Ok(json!({ "name": name, "id": id.to_string(), "left": true }).into())
+    Ok(MarkedLeft { name, id: id.to_string(), left: true })
 }
 
 impl Filter {
-    fn new(query: Option<&str>) -> Result<Self, ApiError> {
-        let query = Query::parse(query, &["all", "name", "skill", "status", "tag", "why"])?;
-        let why = query.one("why").map(ToString::to_string);
-        let named = query.all("status").map(status_named).collect::<Result<Vec<_>, _>>()?;
-        let statuses = match (named.is_empty(), query.flag("all")? || why.is_some()) {
-            (false, _) => named,
-            (true, true) => vec![Status::Alive, Status::Suspect, Status::Down, Status::Left],
-            (true, false) => vec![Status::Alive, Status::Suspect],
+    fn new(request: &ListMembers) -> Result<Self, ApiError> {
+        let statuses = match (request.status.is_empty(), request.all || request.why.is_some()) {
+            (false, _) => &request.status[..],
+            (true, true) => api::Status::ALL,
+            (true, false) => &[api::Status::Alive, api::Status::Suspect],
         };
-        let tags = query.all("tag").map(parse_tag).collect::<Result<_, _>>()?;
-        let text = |name| query.one(name).map(ToString::to_string);
-        Ok(Self { statuses, name: text("name"), tags, skill: text("skill"), why })
+        let tags = request.tag.iter().map(|tag| parse_tag(tag)).collect::<Result<_, _>>()?;
+        Ok(Self { statuses: statuses.to_vec(), name: request.name.clone(), tags })
     }
 
-    fn matches(&self, profile: &Profile, status: Status) -> bool {
+    fn matches(&self, profile: &Profile, status: api::Status) -> bool {
         self.statuses.contains(&status)
             && self.name.as_deref().is_none_or(|pattern| matches(pattern, &profile.name))
             && self.tags.iter().all(|(key, value)| profile.tags.get(key) == Some(value))
     }
 }
 
-fn row(profile: &Profile, member: &Member<'_, SocketAddr>, local: bool) -> Value {
-    json!({
-        "name": profile.name,
-        "id": member.id.to_string(),
-        "addr": member.addr.to_string(),
-        "generation": member.generation,
-        "incarnation": member.incarnation,
-        "status": status_name(member.status),
-        "tags": profile.tags,
-        "zone": String::from_utf8_lossy(member.zone),
-        "local": local,
-    })
-}
-
-/// The name of a status in the API and in the metrics.
-pub(super) fn status_name(status: Status) -> &'static str {
+pub(super) fn status_of(status: Status) -> api::Status {
     match status {
-        Status::Alive => "alive",
-        Status::Suspect => "suspect",
-        Status::Down => "down",
-        Status::Left => "left",
+        Status::Alive => api::Status::Alive,
+        Status::Suspect => api::Status::Suspect,
+        Status::Down => api::Status::Down,
+        Status::Left => api::Status::Left,
     }
 }
 
-fn status_named(name: &str) -> Result<Status, ApiError> {
-    let all = [Status::Alive, Status::Suspect, Status::Down, Status::Left];
-    all.into_iter().find(|status| status_name(*status) == name).ok_or_else(|| {
-        ApiError::input(format!("unknown status `{name}`")).hint("a status is alive, suspect, down or left")
-    })
+pub(super) fn count_members(members: &Members<'_, SocketAddr>) -> MemberCounts {
+    let [alive, suspect, down, left] = [Status::Alive, Status::Suspect, Status::Down, Status::Left]
+        .map(|status| members.iter().filter(|member| member.status == status).count());
+    MemberCounts { alive, suspect, down, left }
 }
 
 /// Whether the name fits the pattern, in which `*` stands for any text.
@@ -153,6 +143,8 @@ fn matches(pattern: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use gossip_api::Request as _;
+
     use super::*;
 
     #[test]
@@ -173,11 +165,12 @@ mod tests {
     #[test]
     fn without_a_status_the_filter_shows_live_members() {
         let profile = Profile::new("a", [("role".to_string(), "web".to_string())].into()).unwrap();
-        let shown = |query, status| Filter::new(Some(query)).ok().unwrap().matches(&profile, status);
+        let shown = |query, status| {
+            Filter::new(&ListMembers::decode(query, b"").unwrap()).unwrap().matches(&profile, status_of(status))
+        };
         assert!(shown("", Status::Suspect) && !shown("", Status::Down));
         assert!(shown("all=true", Status::Left));
         assert!(shown("status=down", Status::Down) && !shown("status=down", Status::Alive));
         assert!(shown("tag=role%3Dweb", Status::Alive) && !shown("tag=role%3Ddb", Status::Alive));
-        assert!(Filter::new(Some("status=dead")).is_err());
     }
 }

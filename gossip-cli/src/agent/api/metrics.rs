@@ -9,7 +9,7 @@ use super::aggregates;
 use super::answer::Answer;
 use super::counters::{COUNTERS, TRANSPORT};
 use super::guard::Refusal;
-use super::members::status_name;
+use super::members::status_of;
 use super::prometheus::Page;
 use super::state::State;
 use crate::agent::hooks::Outcome;
@@ -38,7 +38,7 @@ fn node(page: &mut Page, state: &State) {
         page.family("members", "gauge", "Members in the table, by status.");
         for status in [Status::Alive, Status::Suspect, Status::Down, Status::Left] {
             let count = members.iter().filter(|member| member.status == status).count();
-            page.sample("members", Some(("status", status_name(status))), count);
+            page.sample("members", Some(("status", status_of(status).name())), count);
         }
         page.gauge("kv_entries", "Keys in the map.", kv.len());
         page.gauge("kv_tombstones", "Deleted keys that are still remembered.", kv.tombstones());

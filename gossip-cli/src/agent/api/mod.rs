@@ -52,6 +52,7 @@ mod committee;
 mod counters;
 mod diff;
 mod direct;
+mod dispatch;
 mod error;
 mod exchange;
 mod guard;
@@ -86,7 +87,6 @@ mod token;
 mod typed;
 mod wait;
 mod watch;
-mod why;
 mod writes;
 
 pub(super) use guard::Port;

@@ -30,3 +30,10 @@ pub(super) fn member_named(state: &State, named: &str) -> Result<(String, NodeId
 pub(super) fn name_of(members: &Members<'_, SocketAddr>, id: NodeId) -> String {
     Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name
 }
+
+/// The names of members, sorted.
+pub(super) fn names_of(members: &Members<'_, SocketAddr>, ids: &[NodeId]) -> Vec<String> {
+    let mut names: Vec<String> = ids.iter().map(|id| name_of(members, *id)).collect();
+    names.sort_unstable();
+    names
+}

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use hyper::StatusCode;
-use hyper::body::Incoming;
+use hyper::body::{Bytes, Incoming};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize as _, Deserializer};
 use serde_json::Number;
@@ -84,6 +84,11 @@ impl Body {
         self,
         too_long: impl FnOnce(usize) -> Option<ApiError>,
     ) -> Result<T, ApiError> {
+        serde_json::from_slice(&self.read(too_long).await?)
+            .map_err(|error| ApiError::input(format!("the body is invalid: {error}")))
+    }
+
+    pub(super) async fn read(self, too_long: impl FnOnce(usize) -> Option<ApiError>) -> Result<Bytes, ApiError> {
         let max = self.max;
         let collected = tokio::select! {
             biased;
@@ -100,8 +105,7 @@ impl Body {
                 }),
                 None => ApiError::input(format!("cannot read the body: {error}")),
             })?;
-        serde_json::from_slice(&collected.to_bytes())
-            .map_err(|error| ApiError::input(format!("the body is invalid: {error}")))
+        Ok(collected.to_bytes())
     }
 }
 

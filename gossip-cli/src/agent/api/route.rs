@@ -12,10 +12,7 @@ use super::error::ApiError;
 use super::exchange::Exchange;
 use super::guard::Guard;
 use super::state::State;
-use super::{
-    aggregates, agreed, card, committee, diff, direct, import, info, join, keyring, keys, listing, members, messages,
-    metrics, openapi, page, reachability, request, rtt, status, stream, tasks, typed, watch,
-};
+use super::{agreed, card, committee, direct, dispatch, import, metrics, openapi, page, request, tasks};
 
 /// All operations of the API, by method and path.
 pub(super) static ROUTES: [Route; 54] = [
@@ -198,33 +195,10 @@ async fn answer(
             Ok(Answer::Stream(mpsc::channel(1).1))
         }
         Operation::Page => page::show(),
-        Operation::Info => info::show(state),
-        Operation::Status => status::show(state),
-        Operation::Config => Ok(state.config().into()),
-        Operation::Members => members::list(state, query),
-        Operation::Rtt => rtt::show(state, query),
-        Operation::Aggregates => aggregates::show(state, query),
-        Operation::Contribute => aggregates::contribute(state, body).await,
-        Operation::Withdraw => aggregates::withdraw(state, query),
-        Operation::Keyring => keyring::show(state),
-        Operation::Join => join::join(state, body).await,
-        Operation::Leave => members::leave(state).await,
-        Operation::ForceLeave => members::force_leave(state, body).await,
-        Operation::GetKey => keys::get(state, query),
-        Operation::SetKey => keys::set(state, body).await,
-        Operation::ChangeKey => typed::change(state, body).await,
-        Operation::DeleteKey => keys::delete(state, query).await,
-        Operation::ListKeys => listing::list(state, query),
         Operation::ImportKeys => import::import(state, body).await,
-        Operation::ShowDiff => diff::show(state, query).await,
-        Operation::Diff => diff::compare(state, body).await,
-        Operation::Publish => messages::publish(state, body).await,
-        Operation::Cancel => messages::cancel(state, body).await,
-        Operation::Watch => watch::watch(state, query),
         Operation::Send => direct::send(state, body).await,
         Operation::Inbox => direct::inbox(state, query),
         Operation::Query => direct::query(state, body).await,
-        Operation::Reachability => reachability::ask(state, body).await,
         Operation::Committee => Ok(committee::show(state)),
         Operation::SetCommittee => committee::set(state, body).await,
         Operation::Locks => committee::locks(state).await,
@@ -236,7 +210,6 @@ async fn answer(
         Operation::SetAgreed => agreed::set(state, body).await,
         Operation::DeleteAgreed => agreed::delete(state, query).await,
         Operation::ListAgreed => agreed::list(state, query).await,
-        Operation::Events => stream::events(state, query),
         Operation::ListTasks => tasks::list(state, query),
         Operation::SubmitTask => tasks::submit(state, body).await,
         Operation::ShowTask => tasks::show(state, query).await,
@@ -251,6 +224,12 @@ async fn answer(
         Operation::ShowCard => card::show(state),
         Operation::Metrics => Ok(metrics::show(state)),
         Operation::OpenApi => Ok(openapi::show()),
+        _ => {
+            let method = if head.method == Method::HEAD { "GET" } else { head.method.as_str() };
+            let route = gossip_api::ROUTES.iter().find(|route| route.path == head.uri.path() && route.method == method);
+            let route = route.ok_or_else(|| ApiError::failed("the request has no handler"))?;
+            dispatch::answer(state, route, query.unwrap_or_default(), body).await
+        }
     }
 }
 

@@ -6,8 +6,6 @@ use gossip_core::Node;
 use gossip_core::kv::{Holding, Kv, Scope};
 use gossip_core::{Members, NodeId};
 
-use super::error::ApiError;
-use super::request::Query;
 use super::state::State;
 use crate::agent::keyname::Shown;
 
@@ -24,10 +22,8 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    /// Reads the parameters `prefix` and `own`.
-    pub(super) fn read(state: &State, query: &Query) -> Result<Self, ApiError> {
-        let prefix = query.one("prefix").unwrap_or_default().to_string();
-        Ok(Self { prefix, own: query.flag("own")?.then_some(state.me) })
+    pub(super) fn new(state: &State, prefix: Option<String>, own: bool) -> Self {
+        Self { prefix: prefix.unwrap_or_default(), own: own.then_some(state.me) }
     }
 
     /// The keys after `last` that may be selected, in the order of the map. [`Self::holds`] has to check each.

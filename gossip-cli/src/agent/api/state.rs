@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use gossip_adapter_tokio_udp::UdpNode;
+use gossip_api::Configuration;
 use gossip_core::{Keyring, NodeId, Roster};
 use gossip_handle::Handle;
-use serde_json::Value;
 use tokio::sync::Notify;
 
 use super::guard::{Access, Port};
@@ -40,7 +40,7 @@ pub(in crate::agent) struct State {
     /// Numbers of reloads of the configuration.
     pub(in crate::agent) reloads: Reloads,
     /// The answer of `/v1/config`.
-    pub(super) config: Mutex<Value>,
+    pub(super) config: Mutex<Configuration>,
     pub(super) http: Access,
     pub(super) http_addr: Mutex<[Option<SocketAddr>; 2]>,
     pub(in crate::agent) feed: Feed,
@@ -118,11 +118,11 @@ impl State {
     }
 
     /// Sets the configuration in effect, for clients that ask.
-    pub(in crate::agent) fn set_config(&self, config: Value) {
+    pub(in crate::agent) fn set_config(&self, config: Configuration) {
         *self.config.lock().unwrap_or_else(PoisonError::into_inner) = config;
     }
 
-    pub(super) fn config(&self) -> Value {
+    pub(super) fn config(&self) -> Configuration {
         self.config.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

@@ -1,17 +1,15 @@
 //! Answers that go on for as long as the client reads: one JSON object on each line.
 
 use std::future::Future;
+use std::marker::PhantomData;
 
+use gossip_api::{Event, EventKind, Json, Lines, WatchEvents};
 use hyper::body::Bytes;
-use serde_json::json;
 use tokio::sync::mpsc;
 
-use super::answer::Answer;
-use super::error::ApiError;
-use super::request::Query;
+use super::answer::{Answer, Reply};
 use super::state::State;
 use crate::agent::feed::Subscription;
-use crate::event_kind::EventKind;
 use crate::task;
 
 /// Maximum number of lines queued for a reader. If the reader is slower, the source counts the lines that it misses.
@@ -23,33 +21,36 @@ pub(super) trait Source: Send + 'static {
     fn next(&mut self) -> impl Future<Output = Option<Vec<String>>> + Send;
 }
 
+/// The lines of an answer, each of which is a `T`.
+pub(super) struct Stream<T>(mpsc::Receiver<Bytes>, PhantomData<T>);
+
+impl<T> Reply<Lines<T>> for Stream<T> {
+    fn into_answer(self) -> Answer {
+        Answer::Stream(self.0)
+    }
+}
+
 /// Starts an answer with these lines, followed by those of the source.
-pub(super) fn start(first: Vec<String>, source: impl Source) -> Answer {
+pub(super) fn start<T: Json>(first: &T, more: Vec<String>, source: impl Source) -> Stream<T> {
     let (to, lines) = mpsc::channel(WAITING);
-    task::spawn(forward(first, source, to));
-    Answer::Stream(lines)
+    task::spawn(forward([text(first)].into_iter().chain(more).collect(), source, to));
+    Stream(lines, PhantomData)
+}
+
+pub(super) fn text(line: &impl Json) -> String {
+    line.to_json().to_string()
 }
 
 /// Streams events of the kinds that were asked for. The first line says that the stream has begun.
-pub(super) fn events(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["kind", "history"])?;
-    let kinds = query.all("kind").map(kind_named).collect::<Result<Vec<_>, _>>()?;
-    let history = query.flag("history")?;
+pub(super) fn events(state: &State, WatchEvents { kind: kinds, history }: WatchEvents) -> Stream<Event> {
     if kinds.is_empty() || kinds.iter().any(|kind| kind.is_of_committee()) {
         state.committee.follow();
     }
     let mut source = state.feed.subscribe(history);
-    let mut first = vec![json!({ "event": "start", "name": state.name }).to_string()];
-    if history && (kinds.is_empty() || kinds.contains(&EventKind::Message)) {
-        first.extend(source.history().iter().map(|line| line.body.to_string()));
-    }
-    Ok(start(first, Events { source, kinds }))
-}
-
-fn kind_named(name: &str) -> Result<EventKind, ApiError> {
-    EventKind::named(name).ok_or_else(|| {
-        ApiError::input(format!("unknown kind of event `{name}`")).hint(format!("the kinds are {}", EventKind::names()))
-    })
+    let has_history = history && (kinds.is_empty() || kinds.contains(&EventKind::Message));
+    let past =
+        if has_history { source.history().iter().map(|line| line.body.to_string()).collect() } else { Vec::new() };
+    start(&Event::Start { name: state.name.clone() }, past, Events { source, kinds })
 }
 
 /// Events of these kinds, or of all kinds if none is given. `lagged` is always sent: wanted events may be missing.

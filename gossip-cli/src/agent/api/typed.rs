@@ -1,44 +1,25 @@
 //! Changes typed values: counters, sets, maps and so on.
 
+use gossip_api::{ChangeKey, Written};
 use gossip_core::kv::KvError;
-use serde::Deserialize;
-use serde_json::Map;
 
-use super::answer::Answer;
-use super::error::{ApiError, of_key, of_long_value};
-use super::request::Body;
+use super::error::{ApiError, of_key};
 use super::state::State;
 use super::terms::Terms;
 use super::wait::Wait;
-use crate::agent::content::{Misfit, apply, has_nothing_for, misfit, put_content};
+use crate::agent::content::{self, Misfit, apply, has_nothing_for, misfit};
 use crate::agent::keyname;
 use crate::change::Change;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Request {
-    key: String,
-    change: Change,
-    #[serde(default)]
-    own: bool,
-    expires_ms: Option<u64>,
-    #[serde(default)]
-    if_absent: bool,
-    if_version: Option<String>,
-    wait: Option<String>,
-    timeout_ms: Option<u64>,
-}
-
 /// Changes a key, and answers with its new content. A key that holds another type is left as it is.
-pub(super) async fn change(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let body = body.json_or(|max| of_long_value(&state.handle, max)).await?;
-    let Request { key: text, change, own, expires_ms, if_absent, if_version, wait, timeout_ms } = body;
+pub(super) async fn change(state: &State, request: ChangeKey) -> Result<Written, ApiError> {
+    let ChangeKey { key: text, change, own, expires_ms, if_absent, if_version, wait, timeout_ms } = request;
     change.check().map_err(ApiError::input)?;
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let terms = Terms::read(expires_ms, if_absent, if_version, wait.quorum)?;
     let (scope, key) = keyname::parse(&text, own, state.me)?;
     let key = key.as_bytes();
-    let mut held = Map::new();
+    let mut held = None;
     let written = state.write(&text, &terms, |node, now| {
         let found = node.kv().key(scope, key);
         let options = terms.check(&text, found)?;
@@ -55,12 +36,10 @@ pub(super) async fn change(state: &State, body: Body) -> Result<Answer, ApiError
         let stamp = kv.stamp();
         let written = kv.update_with(scope, key, &options, |content, pen| apply(content, pen, stamp, &change));
         let (version, ()) = written.map_err(|error| of_key(&text, error))?;
-        if let Some(found) = node.kv().key(scope, key) {
-            put_content(&mut held, found);
-        }
+        held = node.kv().key(scope, key).map(content::content);
         Ok(version)
     })?;
-    wait.answer_with(state, &text, written, held).await
+    Ok(Written { content: held, ..wait.answer(state, text, written).await? })
 }
 
 fn nothing_there(shown: &str, change: &Change) -> ApiError {

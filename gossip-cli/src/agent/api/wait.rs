@@ -3,17 +3,15 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use gossip_core::NodeId;
-use gossip_core::kv::{Quorum, Version};
+use gossip_api::{self as api, Acks};
+use gossip_core::kv::Quorum;
 use gossip_handle::Awaited;
-use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
-use super::answer::Answer;
 use super::error::ApiError;
+use super::names::names_of;
 use super::state::State;
 use super::writes::Written;
-use crate::profile::Profile;
 
 /// Default and maximum time to wait, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
@@ -41,46 +39,19 @@ impl Wait {
         Ok(Self { quorum, until: Instant::now() + Duration::from_millis(timeout) })
     }
 
-    /// As [`Self::read`], for the parameters of a query.
-    pub(super) fn parameters(wait: Option<&str>, timeout_ms: Option<&str>) -> Result<Self, ApiError> {
-        let number = |text: &str| {
-            text.parse().map_err(|_| ApiError::input(format!("`timeout_ms` must be a whole number, not `{text}`")))
-        };
-        Self::read(wait, timeout_ms.map(number).transpose()?)
-    }
-
-    /// Answers once the write is on disk, and acknowledged or out of time. `shown` is the key as the user wrote it.
-    pub(super) async fn answer(self, state: &State, shown: &str, written: Written) -> Result<Answer, ApiError> {
-        self.answer_with(state, shown, written, Map::new()).await
-    }
-
-    /// As [`Self::answer`], with the new content of the key.
-    pub(super) async fn answer_with(
-        self,
-        state: &State,
-        shown: &str,
-        written: Written,
-        held: Map<String, Value>,
-    ) -> Result<Answer, ApiError> {
+    /// Answers once the write is on disk, and acknowledged or out of time. `key` is the key as the user wrote it.
+    pub(super) async fn answer(self, state: &State, key: String, written: Written) -> Result<api::Written, ApiError> {
         let (version, awaited) = written.kept().await?;
-        let mut answer = written_row(shown, version);
-        answer.extend(held);
-        if let Some(awaited) = awaited {
-            answer.insert("acks".into(), self.acks(state, awaited).await);
-        }
-        Ok(Value::Object(answer).into())
+        let acks = if let Some(awaited) = awaited { Some(self.acks(state, awaited).await) } else { None };
+        Ok(api::Written { key, version: version.to_string(), content: None, acks })
     }
 
-    async fn acks(self, state: &State, mut awaited: Awaited<SocketAddr>) -> Value {
+    async fn acks(self, state: &State, mut awaited: Awaited<SocketAddr>) -> Acks {
         let enough = tokio::time::timeout_at(self.until, awaited.enough()).await.unwrap_or(false);
         let (have, missing) = awaited.have_and_missing();
-        json!({ "enough": enough, "have": names(state, &have), "missing": names(state, &missing) })
+        let [have, missing] = state.handle.with(|node, _| [have, missing].map(|ids| names_of(&node.members(), &ids)));
+        Acks { enough, have, missing }
     }
-}
-
-fn written_row(shown: &str, version: Version) -> Map<String, Value> {
-    let pairs = [("key", shown.to_string()), ("version", version.to_string())];
-    pairs.into_iter().map(|(name, text)| (name.to_string(), text.into())).collect()
 }
 
 fn quorum(text: &str) -> Result<Quorum, ApiError> {
@@ -94,16 +65,6 @@ fn quorum(text: &str) -> Result<Quorum, ApiError> {
             }
         },
     }
-}
-
-fn names(state: &State, ids: &[NodeId]) -> Vec<String> {
-    let mut names: Vec<String> = state.handle.with(|node, _| {
-        let members = node.members();
-        let name = |id: &NodeId| Profile::decode(*id, members.get(*id).map_or(&[], |member| member.metadata)).name;
-        ids.iter().map(name).collect()
-    });
-    names.sort_unstable();
-    names
 }
 
 #[cfg(test)]
@@ -127,6 +88,5 @@ mod tests {
         assert!(Wait::read(Some("all"), Some(0)).is_err());
         assert!(Wait::read(Some("all"), Some(60_001)).is_err());
         assert!(Wait::read(None, Some(5)).is_err());
-        assert!(Wait::parameters(Some("all"), Some("soon")).is_err());
     }
 }

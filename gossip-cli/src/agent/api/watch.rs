@@ -3,29 +3,29 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use gossip_api::{KeyChange, WatchKeys, WatchLine};
 use gossip_core::kv::Scope;
 use gossip_handle::Handle;
-use serde_json::{Map, Value, json};
 use tokio::sync::watch::Receiver;
 
-use super::answer::Answer;
 use super::error::ApiError;
-use super::request::Query;
 use super::selection::{Pages, Selection};
 use super::state::State;
-use super::stream::{self, Source};
+use super::stream::{self, Source, Stream, text};
 use crate::agent::changes::{Changes, Tip};
-use crate::agent::line::key_line;
-use crate::event_kind::EventKind;
+use crate::agent::content::last_version;
+use crate::agent::line::key_change;
 
 /// Length at which a page of the list ends, in bytes.
 const PIECE: usize = 64 << 10;
 
 /// Streams the list of keys if that is asked for, and then their changes: from now on, or after a revision.
-pub(super) fn watch(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["prefix", "own", "from", "list"])?;
-    let (selection, list, run) = (Selection::read(state, &query)?, query.flag("list")?, state.run());
-    let from = query.one("from").map(|text| number_of(&run, text)).transpose()?;
+pub(super) fn watch(
+    state: &State,
+    WatchKeys { prefix, own, from, list }: WatchKeys,
+) -> Result<Stream<WatchLine>, ApiError> {
+    let (selection, run) = (Selection::new(state, prefix, own), state.run());
+    let from = from.map(|text| number_of(&run, &text)).transpose()?;
     if list && from.is_some() {
         return Err(ApiError::input("`list` and `from` cannot be used together"));
     }
@@ -35,10 +35,10 @@ pub(super) fn watch(state: &State, query: Option<&str>) -> Result<Answer, ApiErr
     let now = state.handle.with(|node, _| changes.revision(node));
     let after = from.unwrap_or(now);
     check_kept(after, now, &changes)?;
-    let first = json!({ "event": "start", "name": state.name, "revision": format!("{run}-{after}") });
+    let first = WatchLine::Start { name: state.name.clone(), revision: format!("{run}-{after}") };
     let (handle, pages) = (state.handle.clone(), Pages::new(selection));
     let list = list.then(List::default);
-    Ok(stream::start(vec![first.to_string()], Watcher { handle, changes, tip, pages, run, after, list }))
+    Ok(stream::start(&first, Vec::new(), Watcher { handle, changes, tip, pages, run, after, list }))
 }
 
 /// Parses a revision of this run, and returns its number.
@@ -125,8 +125,7 @@ impl Watcher {
         handle.with(|node, _| {
             let revision = changes.revision(node);
             let more = pages.next(node, |key, entry| {
-                let version = entry.entry().map(|entry| entry.version).or(entry.versions().last().copied());
-                let line = version.map(|version| Value::Object(key_line(key, version, Some(entry))).to_string());
+                let line = last_version(entry).map(|last| text(&WatchLine::Key(key_change(key, last, Some(entry)))));
                 len += line.as_ref().map_or(0, String::len);
                 lines.extend(line);
                 len < PIECE
@@ -138,8 +137,7 @@ impl Watcher {
         });
         list.entries += lines.len();
         if list.end.is_some() {
-            let revision = format!("{run}-{after}");
-            lines.push(json!({ "event": "listed", "entries": list.entries, "revision": revision }).to_string());
+            lines.push(text(&WatchLine::Listed { entries: list.entries, revision: format!("{run}-{after}") }));
         }
         lines
     }
@@ -152,9 +150,7 @@ impl Watcher {
             *after = page.through;
             let (members, mut lines) = (node.members(), Vec::new());
             if page.missed > 0 {
-                let revision = format!("{run}-{}", page.floor);
-                let kind = EventKind::Lagged.name();
-                lines.push(json!({ "event": kind, "missed": page.missed, "revision": revision }).to_string());
+                lines.push(text(&WatchLine::Lagged { missed: page.missed, revision: format!("{run}-{}", page.floor) }));
             }
             for (number, change) in &page.changes {
                 let is_listed = list.as_ref().is_some_and(|list| list.shows(*number, change.scope, &change.key));
@@ -163,10 +159,8 @@ impl Watcher {
                 }
                 // The node is locked, and this is the key's last change, so the map holds its result.
                 let held = node.kv().key(change.scope, &change.key);
-                let mut line: Map<String, Value> =
-                    key_line(shown.key(change.scope, &change.key, &members), change.version, held);
-                line.insert("revision".into(), format!("{run}-{number}").into());
-                lines.push(Value::Object(line).to_string());
+                let line = key_change(shown.key(change.scope, &change.key, &members), change.version, held);
+                lines.push(text(&WatchLine::Key(KeyChange { revision: Some(format!("{run}-{number}")), ..line })));
             }
             (lines, page.more)
         })

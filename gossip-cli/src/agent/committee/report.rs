@@ -3,15 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use gossip_api::{self as api, Event};
 use gossip_committee::registry::{Kind, Outcome, Poll, Registry};
 use gossip_committee::{Mode, Trouble};
 use gossip_committee_handle::CommitteeHandle;
 use gossip_core::{Members, NodeId};
-use serde_json::{Value, json};
 
 use crate::agent::feed::Feed;
-use crate::agent::line::Line;
-use crate::event_kind::EventKind;
 use crate::profile::Profile;
 
 /// Reports changes for as long as the node runs.
@@ -58,12 +56,12 @@ impl Reporter {
         let now: BTreeMap<String, (NodeId, u64)> = roles.filter_map(leader).collect();
         let before = std::mem::take(&mut self.leaders);
         for role in before.keys().filter(|role| !now.contains_key(*role)) {
-            self.emit(EventKind::Leader, json!({ "role": role, "leader": null, "token": null }));
+            self.feed.emit(Event::Leader { role: role.clone(), leader: None, token: None }.into());
         }
         for (role, (leader, token)) in now.iter().filter(|(role, leader)| before.get(*role) != Some(leader)) {
             let metadata = members.get(*leader).map_or(&[][..], |member| member.metadata);
             let name = Profile::decode(*leader, metadata).name;
-            self.emit(EventKind::Leader, json!({ "role": role, "leader": name, "token": token }));
+            self.feed.emit(Event::Leader { role: role.clone(), leader: Some(name), token: Some(*token) }.into());
         }
         self.leaders = now;
     }
@@ -76,7 +74,7 @@ impl Reporter {
         if let Some((before, from)) = self.open.replace((open, next)) {
             let is_news = |id: &u64, poll: &Poll| *id >= from || before.contains(id) && poll.outcome != Outcome::Open;
             for (id, poll) in polls().filter(|(id, poll)| is_news(id, poll)) {
-                self.emit(EventKind::Decision, json!({ "id": id, "outcome": outcome_name(poll.outcome) }));
+                self.feed.emit(Event::Decision { id, outcome: outcome_name(poll.outcome) }.into());
             }
         }
     }
@@ -87,30 +85,25 @@ impl Reporter {
         if mode != before && (before, mode) != (Mode::None, Mode::ReadOnly) {
             self.mode = mode;
             if before != Mode::None {
-                self.emit(EventKind::Mode, json!({ "mode": mode_name(mode) }));
+                self.feed.emit(Event::Mode { mode: mode_name(mode) }.into());
             }
         }
     }
-
-    fn emit(&self, kind: EventKind, mut body: Value) {
-        body["event"] = kind.name().into();
-        self.feed.emit(Line { kind, body });
-    }
 }
 
-pub(in crate::agent) fn mode_name(mode: Mode) -> &'static str {
+pub(in crate::agent) fn mode_name(mode: Mode) -> api::Mode {
     match mode {
-        Mode::None => "none",
-        Mode::Normal => "normal",
-        Mode::ReadOnly => "read-only",
+        Mode::None => api::Mode::None,
+        Mode::Normal => api::Mode::Normal,
+        Mode::ReadOnly => api::Mode::ReadOnly,
     }
 }
 
-pub(in crate::agent) fn outcome_name(outcome: Outcome) -> &'static str {
+pub(in crate::agent) fn outcome_name(outcome: Outcome) -> api::Outcome {
     match outcome {
-        Outcome::Open => "open",
-        Outcome::Accepted => "accepted",
-        Outcome::Rejected => "rejected",
-        Outcome::Expired => "expired",
+        Outcome::Open => api::Outcome::Open,
+        Outcome::Accepted => api::Outcome::Accepted,
+        Outcome::Rejected => api::Outcome::Rejected,
+        Outcome::Expired => api::Outcome::Expired,
     }
 }

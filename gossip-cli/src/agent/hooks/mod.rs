@@ -13,9 +13,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event_kind::EventKind;
 use crate::{supervisor, task};
-use clap::ValueEnum as _;
+use gossip_api::EventKind;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -61,7 +60,7 @@ pub(super) struct Hooks {
 impl Hooks {
     /// Whether handlers wait for events that only agents get which follow the committee.
     pub(super) fn need_committee(&self) -> bool {
-        let kinds = EventKind::value_variants().iter().filter(|kind| kind.is_of_committee());
+        let kinds = EventKind::ALL.iter().filter(|kind| kind.is_of_committee());
         kinds.into_iter().any(|kind| self.rules.iter().any(|rule| rule.wants(*kind)))
     }
 }

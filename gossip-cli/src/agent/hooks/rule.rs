@@ -1,6 +1,7 @@
 //! Parses one `--on-event`: `CMD`, or `KIND[,KIND]=CMD`.
 
-use crate::event_kind::EventKind;
+use gossip_api::EventKind;
+
 use crate::exit::Failure;
 use crate::profile::split_assignment;
 

@@ -9,7 +9,6 @@ use crate::args::{DeleteArgs, GetArgs, ListArgs, SetArgs};
 use crate::client::http::{Client, Query};
 use crate::client::input::{Kind, argument_or_stdin, put_bytes};
 use crate::client::show::{text, value_bytes};
-use crate::client::write;
 use crate::exit::Failure;
 use crate::output;
 
@@ -20,7 +19,8 @@ pub(in crate::client) async fn set(client: &Client, args: &SetArgs, json: bool) 
     let mut body =
         json!({ "key": args.key, "if_version": if_version, "timeout_ms": args.how.wait.timeout.map(millis) });
     put_bytes(&mut body, "value", argument_or_stdin(client, &args.value, Kind::AgreedValue).await?);
-    write::version(&client.put(KEY, &body).await?, json)
+    let answer = client.put(KEY, &body).await?;
+    if json { output::json(&answer) } else { output::line(&text(&answer["version"])) }
 }
 
 pub(in crate::client) async fn get(client: &Client, args: &GetArgs, json: bool) -> Result<(), Failure> {

@@ -157,6 +157,7 @@ mod count {
 
 /// Elements to add, or elements to add and to remove.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Edit {
     Add(Vec<Bytes>),
@@ -165,6 +166,7 @@ pub enum Edit {
 
 /// Elements to add and to remove.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct Both {
     pub add: Vec<Bytes>,
@@ -173,6 +175,7 @@ pub struct Both {
 
 /// Value that an import writes under a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Stored {
     Text(String),

@@ -1,0 +1,13 @@
+//! Requests and answers: their types, their routes, and the document that describes them.
+
+#[macro_use]
+mod declare;
+mod codec;
+mod openapi;
+mod routes;
+mod types;
+
+pub use codec::{Encoded, Invalid, Json, Lines, Text, millis};
+pub use openapi::openapi;
+pub use routes::{Operation, ROUTES, Request, Route};
+pub use types::*;

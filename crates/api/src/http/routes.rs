@@ -1,0 +1,193 @@
+//! The table of routes.
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+
+use super::codec::{Encoded, Input, Invalid, Lines, Text};
+use super::types::*;
+
+const JSON: &str = "application/json";
+const LINES: &str = "application/x-ndjson";
+const HTML: &str = "text/html; charset=utf-8";
+const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// A request to the agent.
+pub trait Request: Sized {
+    /// The answer with status 200. Any other status comes with an [`Error`].
+    type Answer;
+
+    /// Converts the request to a method, a target and a body.
+    fn encode(&self) -> Encoded;
+
+    /// Reads the request from its query, without the question mark, and its body.
+    fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid>;
+}
+
+/// An operation, with its place and its formats.
+#[derive(Debug)]
+pub struct Route {
+    pub operation: Operation,
+    pub method: &'static str,
+    pub path: &'static str,
+    /// Whether the request has a JSON body.
+    pub has_body: bool,
+    /// The media type of the answer.
+    pub media_type: &'static str,
+    /// The `operationId` in the OpenAPI document.
+    pub(super) id: &'static str,
+    pub(super) request: fn(&mut SchemaGenerator) -> Schema,
+    pub(super) answer: fn(&mut SchemaGenerator) -> Schema,
+}
+
+impl Route {
+    /// Whether the answer goes on while the client reads.
+    pub fn is_stream(&self) -> bool {
+        self.media_type == LINES
+    }
+}
+
+fn target(path: &str, query: &str) -> String {
+    if query.is_empty() { path.into() } else { format!("{path}?{query}") }
+}
+
+macro_rules! routes {
+    ($($method:ident $path:literal as $id:literal: $request:ident => $answer:ty, $media_type:ident;)*) => {
+        /// The operations, each named like its request.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Operation {
+            $($request,)*
+        }
+
+        /// All routes of the agent.
+        pub static ROUTES: &[Route] = &[$(Route {
+            operation: Operation::$request,
+            method: stringify!($method),
+            path: $path,
+            has_body: $request::HAS_BODY,
+            media_type: $media_type,
+            id: $id,
+            request: $request::json_schema,
+            answer: SchemaGenerator::subschema_for::<$answer>,
+        }),*];
+
+        $(#[doc = concat!("`", stringify!($method), " ", $path, "`")]
+        impl Request for $request {
+            type Answer = $answer;
+
+            fn encode(&self) -> Encoded {
+                Encoded { method: stringify!($method), target: target($path, &self.query()), body: self.body() }
+            }
+
+            fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid> {
+                Self::read(query, body)
+            }
+        })*
+    };
+}
+
+routes! {
+    GET "/" as "page": GetPage => Text, HTML;
+    GET "/v1/info" as "info": GetInfo => Info, JSON;
+    GET "/v1/status" as "status": GetStatus => Health, JSON;
+    GET "/v1/config" as "config": GetConfig => Configuration, JSON;
+    GET "/v1/members" as "members": ListMembers => Members, JSON;
+    GET "/v1/rtt" as "rtt": GetRtt => Distances, JSON;
+    GET "/v1/aggregates" as "aggregates": GetAggregates => Aggregates, JSON;
+    PUT "/v1/aggregates" as "contribute": Contribute => Contributed, JSON;
+    DELETE "/v1/aggregates" as "withdraw": Withdraw => Contributed, JSON;
+    GET "/v1/keyring" as "keyring": GetKeyring => Keyring, JSON;
+    POST "/v1/join" as "join": Join => Joined, JSON;
+    POST "/v1/leave" as "leave": Leave => Left, JSON;
+    POST "/v1/force-leave" as "force_leave": ForceLeave => MarkedLeft, JSON;
+    GET "/v1/key" as "getKey": GetKey => Entry, JSON;
+    PUT "/v1/key" as "setKey": SetKey => Written, JSON;
+    POST "/v1/key" as "changeKey": ChangeKey => Written, JSON;
+    DELETE "/v1/key" as "deleteKey": DeleteKey => Written, JSON;
+    GET "/v1/keys" as "listKeys": ListKeys => Entries, JSON;
+    POST "/v1/keys" as "importKeys": ImportKeys => ImportOutcome, JSON;
+    GET "/v1/diff" as "showDiff": ShowDiff => Diff, JSON;
+    POST "/v1/diff" as "diff": Compare => Diff, JSON;
+    POST "/v1/publish" as "publish": Publish => Published, JSON;
+    POST "/v1/cancel" as "cancel": CancelMessage => Cancelled, JSON;
+    POST "/v1/send" as "send": SendMessage => Delivered, JSON;
+    GET "/v1/inbox" as "inbox": ReadInbox => Lines<Received>, LINES;
+    POST "/v1/query" as "query": Query => Lines<QueryLine>, LINES;
+    POST "/v1/reachability" as "reachability": TestReachability => Reachability, JSON;
+    GET "/v1/watch" as "watch": WatchKeys => Lines<WatchLine>, LINES;
+    GET "/v1/committee" as "committee": GetCommittee => Committee, JSON;
+    PUT "/v1/committee" as "setCommittee": SetCommittee => Committee, JSON;
+    GET "/v1/committee/locks" as "locks": ListLocks => Locks, JSON;
+    POST "/v1/committee/lock" as "lock": ClaimLock => Lines<ClaimLine>, LINES;
+    POST "/v1/committee/propose" as "propose": Propose => Proposed, JSON;
+    POST "/v1/committee/vote" as "vote": Vote => Voted, JSON;
+    GET "/v1/committee/decisions" as "decisions": ListDecisions => Decisions, JSON;
+    GET "/v1/committee/key" as "getAgreed": GetAgreed => Agreed, JSON;
+    PUT "/v1/committee/key" as "setAgreed": SetAgreed => AgreedWrite, JSON;
+    DELETE "/v1/committee/key" as "deleteAgreed": DeleteAgreed => AgreedWrite, JSON;
+    GET "/v1/committee/keys" as "listAgreed": ListAgreed => AgreedKeys, JSON;
+    GET "/v1/events" as "events": WatchEvents => Lines<Event>, LINES;
+    GET "/v1/tasks" as "listTasks": ListTasks => Tasks, JSON;
+    POST "/v1/tasks" as "submitTask": SubmitTask => Task, JSON;
+    GET "/v1/tasks/show" as "showTask": ShowTask => Task, JSON;
+    GET "/v1/tasks/watch" as "watchTask": WatchTask => Lines<Task>, LINES;
+    POST "/v1/tasks/cancel" as "cancelTask": CancelTask => Task, JSON;
+    POST "/v1/tasks/retry" as "retryTask": RetryTask => Task, JSON;
+    POST "/v1/tasks/work" as "work": Work => Lines<Order>, LINES;
+    PUT "/v1/tasks/work" as "setSlots": SetSlots => Slots, JSON;
+    POST "/v1/tasks/progress" as "reportProgress": ReportProgress => Progress, JSON;
+    POST "/v1/tasks/end" as "endTask": EndTask => Ended, JSON;
+    GET "/v1/tasks/workers" as "listWorkers": ListWorkers => Workers, JSON;
+    GET "/.well-known/agent-card.json" as "agentCard": GetCard => Object, JSON;
+    GET "/metrics" as "metrics": GetMetrics => Text, PROMETHEUS;
+    GET "/openapi.json" as "openapi": GetOpenApi => Object, JSON;
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::Json as _;
+
+    #[test]
+    fn a_query_is_escaped_and_leaves_out_unset_parameters() {
+        let get = |own| GetKey { key: "@a/b c&".into(), own }.encode().target;
+        assert_eq!(get(true), "/v1/key?key=%40a%2Fb+c%26&own=true");
+        assert_eq!(get(false), "/v1/key?key=%40a%2Fb+c%26");
+        assert_eq!(ListMembers::default().encode().target, "/v1/members");
+    }
+
+    #[test]
+    fn parameters_are_decoded_and_may_repeat() {
+        let request = ListMembers::decode("tag=a%3Db&tag=c%3D%C3%A4&all=true&status=down&why=", b"").unwrap();
+        assert_eq!(request.tag, ["a=b", "c=ä"]);
+        assert_eq!((request.all, request.status, request.why), (true, vec![Status::Down], Some(String::new())));
+    }
+
+    #[test]
+    fn an_unknown_missing_or_strange_parameter_is_refused_by_name() {
+        for (query, message) in [
+            ("key=k&x=1", "unknown parameter `x`"),
+            ("own=true", "the parameter `key` is missing"),
+            ("key=k&own=maybe", "`own` must be true or false, not `maybe`"),
+            ("key=k&timeout_ms=soon", "`timeout_ms` must be a whole number, not `soon`"),
+        ] {
+            assert_eq!(DeleteKey::decode(query, b"").unwrap_err().message, message);
+        }
+        assert!(ListMembers::decode("status=unknown", b"").is_err() && ReadInbox::decode("count=0", b"").is_err());
+    }
+
+    #[test]
+    fn a_body_leaves_out_unset_options() {
+        let body = Compare { member: "b".into(), ..Compare::default() }.encode().body;
+        assert_eq!(body.unwrap(), r#"{"member":"b"}"#);
+    }
+
+    #[test]
+    fn answers_of_older_and_newer_agents_are_read() {
+        let member = Member::from_json(&json!({ "name": "a", "status": "asleep", "mood": "calm" })).unwrap();
+        assert_eq!((member.name.as_str(), member.status, member.neighbour), ("a", Status::Unknown, false));
+        assert!(matches!(Event::from_json(&json!({ "event": "eclipse", "at": 5 })), Ok(Event::Unknown)));
+        let entry = json!({ "key": "k", "type": "list", "value": [[1.5]], "version": "v" });
+        assert_eq!(Entry::from_json(&entry).unwrap().content.kind, ValueType::Unknown);
+    }
+}

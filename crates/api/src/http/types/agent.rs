@@ -1,0 +1,243 @@
+//! The agent itself: its identity, health, counters and configuration.
+
+use std::collections::BTreeMap;
+
+use super::members::Status;
+
+/// Counters by name.
+pub type Counters = BTreeMap<String, u64>;
+/// A JSON object whose form is defined elsewhere.
+pub type Object = serde_json::Map<String, serde_json::Value>;
+
+json_for!(Object);
+
+plain! {
+    /// Show the cluster live, as a web page.
+    pub struct GetPage;
+
+    /// Show the agent's identity, address, state and counters.
+    pub struct GetInfo;
+
+    /// Show whether everything is all right, and what to do if not.
+    pub struct GetStatus;
+
+    /// Show the configuration in effect.
+    pub struct GetConfig;
+
+    /// Show which members use which key of the keyring, and the next step of a key change.
+    pub struct GetKeyring;
+
+    /// Show the agent card of this member, as in the A2A protocol.
+    pub struct GetCard;
+
+    /// Show counters and gauges in the text format of Prometheus.
+    pub struct GetMetrics;
+
+    /// Show this document.
+    pub struct GetOpenApi;
+}
+
+words! {
+    /// `warning`: the agent works, but there are problems. `failing`: it cannot do its work.
+    pub enum Condition {
+        Ok = "ok",
+        Warning = "warning",
+        Failing = "failing",
+    }
+}
+
+answers! {
+    /// The answer with any status other than 200.
+    pub struct Error {
+        pub error: String,
+        pub hint: Option<String>,
+        /// Exit code for the command that sent the request.
+        pub exit: u8,
+    }
+
+    pub struct Info {
+        pub name: String,
+        pub id: String,
+        pub generation: u64,
+        pub incarnation: Option<u64>,
+        /// Address at which other members reach this one.
+        pub addr: Option<String>,
+        /// Address that the agent is bound to.
+        pub bind: String,
+        /// Label of the cluster.
+        pub cluster: String,
+        /// Identity of the cluster; null while the member was never in one.
+        pub cluster_id: Option<String>,
+        /// Address at which other members see this one, if it differs from `addr`.
+        pub seen_at: Option<String>,
+        pub tags: Option<BTreeMap<String, String>>,
+        pub socket: String,
+        /// Address of the HTTP port.
+        pub http: Option<String>,
+        /// Address of the read-only HTTP port.
+        pub http_read_only: Option<String>,
+        pub data_dir: Option<String>,
+        pub version: String,
+        pub uptime_s: u64,
+        /// Number of members by status.
+        pub members: MemberCounts,
+        pub kv: KvInfo,
+        pub broadcast: BroadcastInfo,
+        /// State of the data directory; null without one.
+        pub disk: Option<DiskInfo>,
+        /// Counters of the node.
+        pub stats: Counters,
+        /// Numbers of tasks: `waiting` and `running` here, `started` and `submitted` here, and the submitted ones by
+        /// the state in which they ended.
+        pub tasks: Counters,
+        /// Number of open connections of the stream lane.
+        pub connections: u64,
+        /// Counters of the transport.
+        pub transport: Counters,
+        pub direct: DirectInfo,
+        /// Event handlers: running, waiting events, runs by result, and dropped events.
+        pub on_event: Counters,
+        /// Query handlers: running, waiting queries, runs by result, and dropped queries.
+        pub on_query: Counters,
+        /// Dropped questions and replies of queries, by reason.
+        pub query_dropped: Counters,
+        /// Reloads of the configuration, by result.
+        pub reloads: Counters,
+        /// Requests and connections that were refused unread, by reason.
+        pub http_refused: Counters,
+    }
+
+    pub struct MemberCounts {
+        pub alive: usize,
+        pub suspect: usize,
+        pub down: usize,
+        pub left: usize,
+    }
+
+    pub struct KvInfo {
+        pub entries: usize,
+        pub tombstones: usize,
+        /// Equal on members that have the same entries.
+        pub fingerprint: String,
+        /// Current revision of the keys, as used by `from` in /v1/watch.
+        pub revision: String,
+    }
+
+    pub struct BroadcastInfo {
+        pub history: usize,
+        pub history_bytes: usize,
+    }
+
+    pub struct DirectInfo {
+        /// Number of direct messages that wait for an acknowledgement.
+        pub pending: usize,
+    }
+
+    pub struct DiskInfo {
+        /// Size of the files in bytes.
+        pub bytes: u64,
+        pub writes_waiting: usize,
+        /// Number of writes to the journal since the start.
+        pub commits: u64,
+        /// Number of snapshots since the start.
+        pub snapshots: u64,
+        /// Whether writes are refused now, because the disk cannot store them.
+        pub refusing: bool,
+        pub last_error: Option<String>,
+    }
+
+    pub struct Health {
+        pub status: Condition,
+        /// False if this agent cannot do its work: for health checks.
+        pub healthy: bool,
+        pub name: String,
+        pub uptime_s: u64,
+        pub members: MemberCounts,
+        pub convergence: Convergence,
+        /// How many members have the messages of the last minutes. Null: there were none.
+        pub messages: Option<RecentCoverage>,
+        pub traffic: Traffic,
+        pub keys: usize,
+        pub problems: Vec<Problem>,
+    }
+
+    pub struct Convergence {
+        /// Whether all members have all writes, as far as this agent knows.
+        pub converged: bool,
+        /// Number of members that have all writes.
+        pub holding: usize,
+        /// Number of members, without those that left.
+        pub known: usize,
+        /// For how long the oldest write has been missing on a member. Null: none is missing.
+        pub oldest_ms: Option<u64>,
+        /// Maximum age of the state that this agent reads.
+        pub staleness_ms: u64,
+        /// Members that lack writes, at most 20, the longest lag first.
+        pub lagging: Vec<Lag>,
+    }
+
+    pub struct Lag {
+        pub name: String,
+        pub status: Status,
+        pub writes: u64,
+        /// Approximate length of these writes.
+        pub bytes: u64,
+        pub lag_ms: u64,
+    }
+
+    pub struct RecentCoverage {
+        /// Number of members that had a message about which they were asked.
+        pub have: usize,
+        /// Number of members that were asked and answered.
+        #[schemars(range(min = 1))]
+        pub asked: usize,
+        #[schemars(range(min = 0, max = 1))]
+        pub coverage: f64,
+    }
+
+    pub struct Traffic {
+        pub bytes_sent: u64,
+        pub bytes_received: u64,
+        /// Average since the start.
+        pub sent_per_second: u64,
+        /// Average since the start.
+        pub received_per_second: u64,
+        /// Bytes sent for `membership`, `broadcast`, `map`, `monitor`, `aggregates` and `direct`, without the headers
+        /// of packets.
+        pub sent_by_protocol: Counters,
+    }
+
+    pub struct Problem {
+        /// The kind of the problem, as in the metric `gossip_problems`.
+        pub kind: String,
+        /// For how long the problem has lasted, if that is known.
+        pub age_ms: Option<u64>,
+        /// Whether this agent cannot do its work.
+        pub failure: bool,
+        pub problem: String,
+        /// The next step.
+        pub next: String,
+    }
+
+    pub struct Configuration {
+        /// Fields as listed by `gossip config default`.
+        #[schemars(with = "Object")]
+        pub config: serde_json::Value,
+        /// Dotted paths of the fields that the command line overrides.
+        pub command_line: Vec<String>,
+    }
+
+    pub struct Keyring {
+        /// The lines of this agent's keyring, the preferred one first.
+        pub lines: Vec<KeyringLine>,
+        /// The next step.
+        pub next: String,
+    }
+
+    pub struct KeyringLine {
+        /// Id of the key, or `unsealed`.
+        pub key: String,
+        /// Names of the live members that packets go to by this line.
+        pub members: Vec<String>,
+    }
+}

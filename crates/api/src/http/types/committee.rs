@@ -1,0 +1,286 @@
+//! The committee: its members, locks, votes and agreed keys.
+
+use crate::http::codec::whole;
+
+plain! {
+    /// Show the committee, and whether it can decide.
+    pub struct GetCommittee;
+
+    /// List locks and roles.
+    pub struct ListLocks;
+}
+
+parameters! {
+    /// List proposals, their votes and their outcomes.
+    pub struct ListDecisions {
+        /// Only this proposal.
+        pub id: Option<u64>,
+        /// Answer once there is an outcome, or after this time.
+        #[schemars(range(max = 60_000))]
+        pub wait_ms: Option<u64>,
+    }
+
+    /// Read a key that the committee writes.
+    pub struct GetAgreed {
+        /// The key.
+        pub key: String,
+        /// Answer at once, with the value that this agent knows. Otherwise the answer contains every earlier write.
+        pub local: bool,
+        /// Maximum time to wait for the committee.
+        #[schemars(extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Have the committee delete a key.
+    pub struct DeleteAgreed {
+        /// The key.
+        pub key: String,
+        /// Delete only if the key has this version.
+        pub if_version: Option<u64>,
+        /// Maximum time to wait for the committee.
+        #[schemars(extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// List the keys that the committee writes, as this agent knows them.
+    pub struct ListAgreed {
+        /// Only keys that start with this prefix.
+        pub prefix: Option<String>,
+    }
+}
+
+bodies! {
+    /// Create the committee, or change its members.
+    pub struct SetCommittee {
+        /// Names or ids.
+        #[serde(default)]
+        #[schemars(length(max = 13))]
+        pub members: Vec<String>,
+        /// Instead of `members`: the committee grows to this size by itself.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1, max = 13))]
+        pub size: Option<u64>,
+        /// Tags that its members must have, as KEY=VALUE. Without `size`, all of them are chosen, once.
+        #[serde(default)]
+        pub tags: Vec<String>,
+        /// Tolerate members that lie. Only a new committee can do so.
+        #[serde(default)]
+        pub byzantine: bool,
+        /// Maximum time to wait for the committee.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Claim a lock or a role for as long as the request lasts.
+    pub struct ClaimLock {
+        pub name: String,
+        /// Claims a role, for which members are elected.
+        #[serde(default)]
+        pub role: bool,
+        /// A note for people, of at most 256 bytes.
+        #[serde(default)]
+        pub note: String,
+        /// Maximum time to wait. Without it there is no limit.
+        #[serde(default, deserialize_with = "whole")]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Put a text to the vote of the committee.
+    pub struct Propose {
+        /// At most 8192 bytes.
+        pub text: String,
+        /// Share of the committee that has to agree.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1, max = 100), extend("default" = 67))]
+        pub percent: Option<u64>,
+        /// Time for which it is open.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(extend("default" = 86_400_000))]
+        pub open_ms: Option<u64>,
+        /// Maximum time to wait for the committee.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Vote for this agent.
+    pub struct Vote {
+        pub id: u64,
+        pub yes: bool,
+        /// At most 512 bytes.
+        #[serde(default)]
+        pub reason: String,
+        /// Maximum time to wait for the committee.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Have the committee write a key.
+    pub struct SetAgreed {
+        /// 1 to 256 bytes.
+        pub key: String,
+        /// At most 8192 bytes.
+        pub value: Option<String>,
+        /// The value as hexadecimal digits, instead of `value`.
+        pub value_hex: Option<String>,
+        /// Write only if the key has this version; 0 if it must not exist. Otherwise the status is 412.
+        #[serde(default, deserialize_with = "whole")]
+        pub if_version: Option<u64>,
+        /// Maximum time to wait for the committee.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+}
+
+words! {
+    /// `read-only`: too few members of the committee are live for a decision. `none`: there is no committee.
+    pub enum Mode {
+        None = "none",
+        Normal = "normal",
+        ReadOnly = "read-only",
+    }
+
+    /// The state of a proposal.
+    pub enum Outcome {
+        Open = "open",
+        Accepted = "accepted",
+        Rejected = "rejected",
+        Expired = "expired",
+    }
+
+    /// A member's vote.
+    pub enum Choice {
+        Yes = "yes",
+        No = "no",
+    }
+}
+
+variants! {
+    /// One line about a claim.
+    #[serde(tag = "event", rename_all = "lowercase")]
+    pub enum ClaimLine {
+        Waiting {
+            /// The lock and its holder.
+            lock: Option<Lock>,
+        },
+        Granted {
+            /// The fencing token.
+            token: u64,
+            /// The time after which the holder has to stop, unless another line extends it.
+            valid_ms: u64,
+        },
+        Lost,
+        Timeout,
+        /// A line of a newer version.
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+}
+
+answers! {
+    pub struct Committee {
+        pub members: Vec<CommitteeMember>,
+        /// The number of the last decision that this agent knows.
+        pub height: u64,
+        /// The member that proposes the next decision.
+        pub leader: Option<String>,
+        pub mode: Mode,
+        /// Whether it tolerates members that lie.
+        pub byzantine: bool,
+        /// Members that are proved to have lied.
+        pub liars: Vec<Liar>,
+    }
+
+    pub struct CommitteeMember {
+        pub name: String,
+        pub id: String,
+        /// Whether it may vote.
+        pub seat: bool,
+        /// Whether it shall have a seat. If it has one nevertheless, it leaves once the new members have joined.
+        pub wanted: bool,
+        pub live: bool,
+    }
+
+    pub struct Liar {
+        pub name: String,
+        /// The decision about which it has signed two different votes.
+        pub height: u64,
+    }
+
+    pub struct Locks {
+        pub locks: Vec<Lock>,
+    }
+
+    pub struct Lock {
+        pub name: String,
+        /// Whether it is a role, for which members are elected.
+        pub role: bool,
+        /// The fencing token: higher for each holder.
+        pub token: u64,
+        pub holder: Option<String>,
+        pub note: Option<String>,
+        /// Claims that wait, in order.
+        pub waiting: Vec<Waiter>,
+    }
+
+    pub struct Waiter {
+        pub member: String,
+        pub note: String,
+    }
+
+    pub struct Proposed {
+        pub id: u64,
+    }
+
+    pub struct Voted {
+        pub id: u64,
+        pub vote: Choice,
+    }
+
+    pub struct Decisions {
+        pub decisions: Vec<Decision>,
+    }
+
+    pub struct Decision {
+        pub id: u64,
+        pub by: String,
+        pub text: String,
+        pub outcome: Outcome,
+        /// Number of members that have to agree.
+        pub needed: usize,
+        pub votes: Vec<Ballot>,
+    }
+
+    pub struct Ballot {
+        pub member: String,
+        pub vote: Option<Choice>,
+        pub reason: Option<String>,
+    }
+
+    pub struct AgreedKeys {
+        pub entries: Vec<Agreed>,
+    }
+
+    pub struct Agreed {
+        pub key: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub value: Option<String>,
+        /// The value as hexadecimal digits, if it is not text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub value_hex: Option<String>,
+        /// Grows with each write.
+        pub version: u64,
+        /// Member that wrote it.
+        pub by: String,
+    }
+
+    pub struct AgreedWrite {
+        pub key: String,
+        /// 0 after a deletion.
+        pub version: u64,
+    }
+}

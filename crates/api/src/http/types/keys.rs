@@ -1,0 +1,337 @@
+//! The key-value store: reading, writing, listing, watching and comparing keys.
+
+use super::values::Typed;
+use crate::change::{Change, Stored};
+use crate::http::codec::whole;
+
+/// The form of `wait`.
+const QUORUM: &str = "^([1-9][0-9]*|all|majority)$";
+
+parameters! {
+    /// Read a key.
+    pub struct GetKey {
+        /// A shared key, or @NAME/KEY for the own key of member NAME.
+        pub key: String,
+        /// Use this member's own keys.
+        pub own: bool,
+    }
+
+    /// Delete a key.
+    pub struct DeleteKey {
+        /// The key.
+        pub key: String,
+        /// Use this member's own keys.
+        pub own: bool,
+        /// Delete only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
+        pub if_version: Option<String>,
+        /// Members that must have the write before it is answered: a number of other members, all live ones, or a
+        /// majority of the live ones, including this one. The answer shows whether this was reached in time.
+        #[schemars(regex(pattern = QUORUM))]
+        pub wait: Option<String>,
+        /// Maximum time to wait, in milliseconds. Only with `wait`.
+        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// List keys and values.
+    ///
+    /// A long list is sent in pieces. Keys that are written or deleted meanwhile may be missing.
+    pub struct ListKeys {
+        /// Only keys with this prefix; @NAME/ selects the own keys of member NAME.
+        pub prefix: Option<String>,
+        /// Use this member's own keys.
+        pub own: bool,
+    }
+
+    /// Stream changes of keys as they happen: one JSON object per line.
+    ///
+    /// The first line is the event `start`. With `list`, a line for each current key follows, and then the event
+    /// `listed`. Later changes follow without a gap or a repetition. A slow reader, or one that uses `from`, gets each
+    /// changed key once, with its current value. The event `lagged` has the number of changes that may have been missed.
+    pub struct WatchKeys {
+        /// Only keys with this prefix; @NAME/ selects the own keys of member NAME.
+        pub prefix: Option<String>,
+        /// Use this member's own keys.
+        pub own: bool,
+        /// Start after this revision. Revisions that are too old, or from another agent or run, are refused.
+        pub from: Option<String>,
+        /// Start with the current keys.
+        pub list: bool,
+    }
+
+    /// Compare the keys of this agent with those of another member, and exchange missing writes.
+    pub struct ShowDiff {
+        /// Name or id of the member.
+        pub member: String,
+        /// Maximum number of keys to list.
+        #[schemars(extend("default" = 100))]
+        pub limit: Option<u64>,
+        /// Maximum time to wait for the member, in milliseconds.
+        #[schemars(range(min = 100, max = 60_000), extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+}
+
+bodies! {
+    /// Write a key.
+    #[schemars(extend("oneOf" = [{ "required": ["value"] }, { "required": ["value_hex"] }, { "required": ["pick"] }]))]
+    pub struct SetKey {
+        /// A shared key, at most 255 bytes; it may not start with @.
+        pub key: String,
+        /// Text that replaces everything in the key, as far as this agent has seen it.
+        pub value: Option<String>,
+        /// Bytes as pairs of hexadecimal digits, instead of `value`.
+        #[schemars(regex(pattern = "^([0-9a-fA-F]{2})*$"))]
+        pub value_hex: Option<String>,
+        /// Version of the sibling to keep, instead of a value. Status 412 if there is none.
+        pub pick: Option<String>,
+        /// Use this member's own keys.
+        #[serde(default)]
+        pub own: bool,
+        /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
+        #[schemars(range(min = 1))]
+        pub expires_ms: Option<u64>,
+        /// Write only if this agent sees no such key. Otherwise status 412.
+        #[serde(default)]
+        pub if_absent: bool,
+        /// Write only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
+        pub if_version: Option<String>,
+        /// Members that must have the write before it is answered: a number of other members, all live ones, or a
+        /// majority of the live ones, including this one. The answer shows whether this was reached in time.
+        #[schemars(regex(pattern = QUORUM))]
+        pub wait: Option<String>,
+        /// Maximum time to wait, in milliseconds. Only with `wait`.
+        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Change a typed value: count, add to a set, write a field of a map.
+    pub struct ChangeKey {
+        /// A shared key, at most 255 bytes; it may not start with @.
+        pub key: String,
+        pub change: Change,
+        /// Use this member's own keys.
+        #[serde(default)]
+        pub own: bool,
+        /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
+        #[schemars(range(min = 1))]
+        pub expires_ms: Option<u64>,
+        /// Write only if this agent sees no such key. Otherwise status 412.
+        #[serde(default)]
+        pub if_absent: bool,
+        /// Write only if this version is the key's only last write, as far as this agent sees it. Otherwise status 412.
+        pub if_version: Option<String>,
+        /// Members that must have the write before it is answered: a number of other members, all live ones, or a
+        /// majority of the live ones, including this one. The answer shows whether this was reached in time.
+        #[schemars(regex(pattern = QUORUM))]
+        pub wait: Option<String>,
+        /// Maximum time to wait, in milliseconds. Only with `wait`.
+        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Write many keys; the limit is 1 MiB at a TCP port and 80 MiB at the socket.
+    ///
+    /// If any key cannot be written, none is.
+    pub struct ImportKeys {
+        /// Keys, each with the text or the typed values that replace everything in it. A key is shared, or @NAME/KEY for
+        /// an own key. Own keys of other members are left out.
+        pub entries: Vec<(String, Stored)>,
+        /// Write the entries as this member's own keys.
+        #[serde(default)]
+        pub own: bool,
+        /// Write nothing, but check that all entries could be written after this number of other new keys. Clients check
+        /// all parts of a large import before they write the first one.
+        pub check: Option<usize>,
+    }
+
+    /// Compare the keys of this agent with those of another member, and exchange missing writes.
+    pub struct Compare {
+        /// Name or id of the member.
+        pub member: String,
+        /// Maximum number of keys to list.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(extend("default" = 100))]
+        pub limit: Option<u64>,
+        /// Maximum time to wait for the member, in milliseconds.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 100, max = 60_000), extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+}
+
+/// An empty change of a map, so that [`ChangeKey`] has a default like all requests.
+impl Default for Change {
+    fn default() -> Self {
+        Self::Map(std::collections::BTreeMap::new())
+    }
+}
+
+words! {
+    /// Method of a comparison: equal fingerprints, cells of a rateless IBLT, or ranges of keys.
+    pub enum DiffMethod {
+        Fingerprint = "fingerprint",
+        Cells = "cells",
+        Ranges = "ranges",
+    }
+}
+
+variants! {
+    #[serde(untagged)]
+    pub enum ImportOutcome {
+        /// The answer to a check.
+        Checked {
+            /// Number of new keys, including those counted by `check`.
+            new: usize,
+        },
+        Imported(Imported),
+    }
+
+    /// One line. The field `event` has its kind.
+    #[serde(tag = "event", rename_all = "lowercase")]
+    #[schemars(rename = "Change")]
+    pub enum WatchLine {
+        Start {
+            name: String,
+            /// Revision after which the changes begin.
+            revision: String,
+        },
+        Key(KeyChange),
+        Listed {
+            /// Number of keys in the list.
+            entries: usize,
+            /// Revision of the agent: its id, its start time and the number of changes since.
+            revision: String,
+        },
+        Lagged {
+            /// Number of changes that may have been missed. Read the list again if that matters.
+            missed: u64,
+            /// Revision of the agent: its id, its start time and the number of changes since.
+            revision: String,
+        },
+        /// A line of a newer version.
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+}
+
+answers! {
+    pub struct Entries {
+        pub entries: Vec<Entry>,
+    }
+
+    pub struct Entry {
+        pub key: String,
+        /// Bytes of the key, if it is not UTF-8 text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub key_hex: Option<String>,
+        #[serde(flatten)]
+        pub content: Typed,
+        /// Version of the last write.
+        pub version: String,
+        /// Versions of the last writes, if there are several at the same time.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub versions: Vec<String>,
+        /// Values that were written at the same time, if there are several. `value` is the latest of them by the
+        /// writers' clocks.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub siblings: Vec<Sibling>,
+        /// Time in milliseconds until the key is removed, if it expires.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub expires_ms: Option<u64>,
+    }
+
+    pub struct Sibling {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub value: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub value_hex: Option<String>,
+        pub version: String,
+    }
+
+    /// A write. After a change of a typed value it has the new value, if one is left.
+    pub struct Written {
+        pub key: String,
+        /// The version of the write.
+        pub version: String,
+        #[serde(flatten)]
+        pub content: Option<Typed>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub acks: Option<Acks>,
+    }
+
+    /// Acknowledgements, with the names of the members. Only with `wait`.
+    pub struct Acks {
+        /// Whether enough members acknowledged the write in time. It is made in any case.
+        pub enough: bool,
+        /// Other members that have the write.
+        pub have: Vec<String>,
+        /// Members that were alive when the write was made and have not acknowledged it. They may have it.
+        pub missing: Vec<String>,
+    }
+
+    #[schemars(inline)]
+    pub struct KeyChange {
+        pub key: String,
+        /// The version of the write.
+        pub version: String,
+        pub deleted: bool,
+        #[serde(flatten)]
+        pub content: Option<Typed>,
+        /// Revision of the agent at this change. Only in /v1/watch, and missing in its initial list.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub revision: Option<String>,
+    }
+
+    pub struct Imported {
+        pub imported: usize,
+        /// Size of all values in bytes.
+        pub bytes: usize,
+        /// The version of the last write.
+        pub version: Option<String>,
+        /// Number of entries left out, if there are any.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schemars(range(min = 1))]
+        pub left_out: Option<usize>,
+        /// Reason for the first one left out.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub why: Option<String>,
+    }
+
+    pub struct Diff {
+        pub member: String,
+        /// Whether both have the same keys.
+        pub equal: bool,
+        /// Whether all differences are counted. At most 8192 keys are, and only those that arrived in time.
+        pub complete: bool,
+        pub way: DiffMethod,
+        /// Number of keys that only this agent had.
+        pub only_here: usize,
+        /// Number of keys that only the other member had.
+        pub only_there: usize,
+        /// Number of keys with different last writes.
+        pub different: usize,
+        pub keys: Vec<Difference>,
+        pub comparison: Cost,
+        pub exchange: Cost,
+        #[schemars(range(min = 0))]
+        pub time_ms: f64,
+    }
+
+    pub struct Difference {
+        pub key: String,
+        /// Last writes here; empty if this agent did not have the key.
+        pub here: Vec<String>,
+        /// Last writes there; empty if the other member did not have the key.
+        pub there: Vec<String>,
+    }
+
+    /// Traffic of the comparison, or of the exchanged entries.
+    pub struct Cost {
+        pub bytes_sent: u64,
+        pub bytes_received: u64,
+        pub packets_sent: u64,
+        pub packets_received: u64,
+    }
+}

@@ -1,0 +1,197 @@
+//! Broadcast messages, direct messages and queries.
+
+use std::num::NonZeroU64;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::http::codec::whole;
+
+parameters! {
+    /// Read messages that members sent to this agent: one JSON object per line.
+    ///
+    /// The first line is the event `start`. Waiting messages follow, and then new ones as they arrive. Each message is
+    /// sent once, to one reader at a time; a second reader is refused. If 1024 messages wait and nobody reads, senders
+    /// get the error that the inbox is full.
+    pub struct ReadInbox {
+        /// Stop after this number of messages.
+        pub count: Option<NonZeroU64>,
+    }
+}
+
+bodies! {
+    /// Send a message to all members.
+    pub struct Publish {
+        /// At most 255 bytes.
+        pub topic: String,
+        pub payload: Option<String>,
+        /// Bytes as pairs of hexadecimal digits, instead of `payload`.
+        pub payload_hex: Option<String>,
+        #[serde(default)]
+        pub class: Class,
+        /// Time in milliseconds after which the message is no longer delivered.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1))]
+        pub expires_ms: Option<u64>,
+        /// 1 to 64 bytes. The message replaces older ones of this agent with the same topic and key that are still
+        /// spreading.
+        pub key: Option<String>,
+        /// Deliver the message after earlier ordered messages of this agent, on every member.
+        #[serde(default)]
+        pub ordered: bool,
+        /// Answer when this share of the other members have the message with 95 % confidence, or after the timeout.
+        #[schemars(range(min = 0, max = 1))]
+        pub wait_coverage: Option<f64>,
+        /// Maximum time to wait, in milliseconds. Only with `wait_coverage`.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Stop a message of this agent from reaching members that do not have it yet.
+    pub struct CancelMessage {
+        /// Version of the message, as returned by /v1/publish.
+        pub version: String,
+    }
+
+    /// Send a message to one member, and answer when it is delivered.
+    ///
+    /// The message is repeated until the member acknowledges it, for at most direct.timeout. If it is not delivered, the
+    /// error has the reason.
+    pub struct SendMessage {
+        /// Name or id of the member.
+        pub to: String,
+        /// Text.
+        pub data: Option<String>,
+        /// Bytes as pairs of hexadecimal digits, instead of `data`.
+        pub data_hex: Option<String>,
+    }
+
+    /// Ask all members, or some of them, and stream their replies: one JSON object per line.
+    ///
+    /// The answer ends when all members have answered, failed or reported that they have no handler, or after the
+    /// timeout.
+    pub struct Query {
+        /// Name of the query, as in `on_query`.
+        pub name: String,
+        /// Text.
+        pub data: Option<String>,
+        /// Bytes as pairs of hexadecimal digits, instead of `data`.
+        pub data_hex: Option<String>,
+        /// Only members with all these tags are asked, each as KEY=VALUE.
+        #[serde(default)]
+        pub tags: Vec<String>,
+        /// Maximum time to wait for answers, in milliseconds.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1, max = 3_600_000), extend("default" = 5000))]
+        pub timeout_ms: Option<u64>,
+    }
+}
+
+/// Urgent messages use more links, bulk messages are sent when nothing else waits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Class {
+    Urgent,
+    #[default]
+    Normal,
+    Bulk,
+}
+
+variants! {
+    /// One line of the inbox.
+    #[serde(tag = "event", rename_all = "lowercase")]
+    pub enum Received {
+        Start,
+        Direct {
+            /// Name of the sender.
+            from: String,
+            /// Id of the sender.
+            id: String,
+            /// Text.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            data: Option<String>,
+            /// Bytes as pairs of hexadecimal digits, instead of `data`.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            data_hex: Option<String>,
+        },
+        /// A line of a newer version.
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+
+    /// One line of the replies to a query. `from` is the name of the member.
+    #[serde(tag = "event", rename_all = "snake_case")]
+    pub enum QueryLine {
+        Start {
+            query: String,
+            /// Number of live members with the tags.
+            asked: usize,
+        },
+        Acknowledged { from: String },
+        Answer {
+            from: String,
+            /// Text.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            data: Option<String>,
+            /// Bytes as pairs of hexadecimal digits, instead of `data`.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            data_hex: Option<String>,
+            /// Reason why there is no answer.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            error: Option<String>,
+        },
+        NoHandler { from: String },
+        End(QueryCounts),
+        /// A line of a newer version.
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+}
+
+answers! {
+    pub struct Published {
+        pub topic: String,
+        /// Version of the message.
+        pub version: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub coverage: Option<Coverage>,
+    }
+
+    /// Coverage of the message. Only with `wait_coverage`.
+    pub struct Coverage {
+        /// Whether the requested share was confirmed.
+        pub reached: bool,
+        /// Share of the sampled members that have the message.
+        pub estimate: f64,
+        /// Share of all other members that have the message at least, with 95 % confidence.
+        pub at_least: f64,
+        pub have: usize,
+        pub asked: usize,
+        /// Number of other live members.
+        pub members: usize,
+    }
+
+    pub struct Cancelled {
+        pub version: String,
+        /// Version of the message that announces the cancellation.
+        pub taken_back_by: String,
+    }
+
+    pub struct Delivered {
+        pub to: String,
+        pub id: String,
+        pub delivered: bool,
+    }
+
+    #[schemars(inline)]
+    pub struct QueryCounts {
+        pub asked: usize,
+        pub acknowledged: usize,
+        pub answered: usize,
+        pub failed: usize,
+        pub no_handler: usize,
+    }
+}

@@ -1,0 +1,21 @@
+//! The types of all requests and answers, by topic.
+
+mod agent;
+mod aggregates;
+mod committee;
+mod events;
+mod keys;
+mod members;
+mod messages;
+mod tasks;
+mod values;
+
+pub use agent::*;
+pub use aggregates::*;
+pub use committee::*;
+pub use events::*;
+pub use keys::*;
+pub use members::*;
+pub use messages::*;
+pub use tasks::*;
+pub use values::*;

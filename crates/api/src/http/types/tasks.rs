@@ -1,0 +1,267 @@
+//! Tasks: submitting, watching and running them.
+
+use crate::http::codec::whole;
+
+plain! {
+    /// List the live workers, and the experience of this agent with them.
+    pub struct ListWorkers;
+}
+
+parameters! {
+    /// List tasks: unfinished ones first, then the latest ends.
+    pub struct ListTasks {
+        /// Also list the copies that this agent keeps for other members.
+        pub all: bool,
+        /// List only tasks for this skill.
+        pub can: Option<String>,
+        /// Maximum number of tasks.
+        #[schemars(extend("default" = 1000))]
+        pub limit: Option<u64>,
+    }
+
+    /// Show a task with its result, wherever it is.
+    pub struct ShowTask {
+        /// Id of the task.
+        pub task: String,
+    }
+
+    /// Stream the states of a task until it has ended: one JSON object per line.
+    pub struct WatchTask {
+        /// Id of the task.
+        pub task: String,
+    }
+}
+
+bodies! {
+    /// Submit a task, and answer once it is safe.
+    ///
+    /// A task is safe when this agent and two others have it. Some worker with the skill runs it at least once, and one
+    /// result is kept. Status 503: too many tasks have not ended yet.
+    pub struct SubmitTask {
+        /// Skill that a worker needs.
+        pub can: String,
+        /// Input as text.
+        pub data: Option<String>,
+        /// Input as pairs of hexadecimal digits, instead of `data`.
+        pub data_hex: Option<String>,
+        /// Compare some free workers, and give the task to the best one. Otherwise the first one gets it.
+        #[serde(default)]
+        pub best: bool,
+        /// Tasks of a higher priority start first.
+        #[serde(default)]
+        pub priority: u8,
+        /// How often the task may start again after a failure.
+        #[schemars(extend("default" = 2))]
+        pub retries: Option<u8>,
+        /// The committee permits the start, so that the task starts once in all, even in a partition. `retries` is 0 then.
+        #[serde(default)]
+        pub once: bool,
+        /// The task ends as `expired` if it has to wait longer.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1))]
+        pub expires_ms: Option<u64>,
+        /// A run that takes longer has failed.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1))]
+        pub timeout_ms: Option<u64>,
+    }
+
+    /// Cancel a task, wherever it is.
+    pub struct CancelTask {
+        /// Id of the task.
+        pub task: String,
+    }
+
+    /// Submit a task again that was not done.
+    ///
+    /// The new task belongs to this agent, and has a new id.
+    pub struct RetryTask {
+        /// Id of the task.
+        pub task: String,
+    }
+
+    /// Run tasks: one JSON object per line, as long as the client reads.
+    ///
+    /// The first line is the event `start`. End each task with /v1/tasks/end. The tasks of a client that goes away start
+    /// elsewhere.
+    pub struct Work {
+        /// Skills of this worker.
+        #[schemars(length(min = 1, max = 16))]
+        pub can: Vec<String>,
+        /// Number of tasks to run at a time.
+        #[schemars(range(min = 1))]
+        pub slots: u16,
+    }
+
+    /// Change the number of tasks that a worker runs at a time.
+    ///
+    /// Without slots the worker finishes its tasks, and gets no more.
+    pub struct SetSlots {
+        /// `seat` of the event `start`.
+        pub seat: u64,
+        /// The new number.
+        pub slots: u16,
+    }
+
+    /// Report the progress of a task that runs at this agent.
+    pub struct ReportProgress {
+        /// Id of the task.
+        pub task: String,
+        /// Text for people. 200 bytes are kept.
+        pub text: String,
+    }
+
+    /// End a task that runs at this agent.
+    pub struct EndTask {
+        /// Id of the task.
+        pub task: String,
+        /// Output as text, at most 60000 bytes.
+        pub result: Option<String>,
+        /// Output as pairs of hexadecimal digits, instead of `result`.
+        pub result_hex: Option<String>,
+        /// The reason why the run has failed, instead of an output.
+        pub error: Option<String>,
+    }
+}
+
+words! {
+    /// `lost`: its last worker disappeared with it; a late result still counts.
+    pub enum TaskState {
+        Waiting = "waiting",
+        Running = "running",
+        Done = "done",
+        Failed = "failed",
+        Lost = "lost",
+        Cancelled = "cancelled",
+        Expired = "expired",
+    }
+}
+
+impl TaskState {
+    /// Whether the task neither waits nor runs.
+    pub const fn has_ended(self) -> bool {
+        !matches!(self, Self::Waiting | Self::Running)
+    }
+}
+
+variants! {
+    /// One line for a program that runs tasks.
+    #[serde(tag = "event", rename_all = "lowercase")]
+    pub enum Order {
+        Start { seat: u64 },
+        Run(Run),
+        Stop {
+            /// A task whose result nobody needs any more.
+            task: String,
+        },
+        /// A line of a newer version.
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+}
+
+answers! {
+    #[schemars(inline)]
+    pub struct Run {
+        /// Id of the task, the same for each start.
+        pub task: String,
+        pub can: String,
+        /// Number of this start, from 1.
+        #[serde(rename = "try")]
+        pub attempt: u32,
+        /// A run that takes longer has failed: end it.
+        pub timeout_ms: Option<u64>,
+        /// Input as text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data: Option<String>,
+        /// Input as hexadecimal digits, if it is not text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data_hex: Option<String>,
+    }
+
+    pub struct Tasks {
+        pub tasks: Vec<Task>,
+        /// Number of further tasks.
+        pub more: usize,
+    }
+
+    /// A task, as far as this agent knows it.
+    pub struct Task {
+        /// Id of the task.
+        pub task: String,
+        pub state: TaskState,
+        /// Skill that a worker needs.
+        pub can: String,
+        /// Member that decides about the task.
+        pub owner: Option<String>,
+        /// Members that keep copies.
+        pub copies: Vec<String>,
+        /// Number of other live members that hold a copy. Only the owner knows it.
+        pub copies_held: Option<usize>,
+        /// Number of copies that the task should have: 2, or 1 in a cluster of two, or 0 if the agent was never in a
+        /// cluster. Only the owner knows it.
+        pub copies_promised: Option<usize>,
+        /// Set while the task has fewer copies than promised.
+        pub warning: Option<String>,
+        /// The worker, or the member that ended the task.
+        pub worker: Option<String>,
+        /// Number of starts.
+        #[serde(rename = "try")]
+        pub attempt: u32,
+        pub retries: u8,
+        pub priority: u8,
+        /// Time since it was submitted.
+        pub age_ms: u64,
+        /// Time since it came into this state.
+        pub state_ms: u64,
+        /// Last words of the worker about its progress.
+        pub progress: Option<String>,
+        /// The reason why the task waits, or was not done.
+        pub why: Option<String>,
+        /// Output, or the reason why there is none. Only for a single task that has ended.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub result: Option<String>,
+        /// The same as hexadecimal digits, if it is not text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub result_hex: Option<String>,
+    }
+
+    pub struct Slots {
+        pub seat: u64,
+        pub slots: u16,
+    }
+
+    pub struct Progress {
+        pub task: String,
+        pub progress: String,
+    }
+
+    pub struct Ended {
+        pub task: String,
+        pub done: bool,
+    }
+
+    pub struct Workers {
+        pub workers: Vec<Worker>,
+    }
+
+    pub struct Worker {
+        pub name: String,
+        pub id: String,
+        pub can: Vec<String>,
+        pub slots: u16,
+        /// Tasks of this agent that the worker did. Old ones count less: half after ten minutes.
+        #[schemars(range(min = 0))]
+        pub done: f64,
+        #[schemars(range(min = 0))]
+        pub failed: f64,
+        /// Tasks that disappeared with the worker.
+        #[schemars(range(min = 0))]
+        pub lost: f64,
+        /// Typical time from the start of a task to its result.
+        pub typical_ms: Option<u64>,
+        /// Time for which the worker gets no tasks from this agent, because it failed too often.
+        pub rests_ms: u64,
+    }
+}

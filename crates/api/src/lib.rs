@@ -1,0 +1,10 @@
+#![doc = include_str!("../README.md")]
+#![allow(missing_docs, reason = "a comment on a field becomes its description, and most names need none")]
+
+pub mod change;
+pub mod digits;
+#[cfg(feature = "routes")]
+mod http;
+
+#[cfg(feature = "routes")]
+pub use http::*;
