@@ -104,8 +104,9 @@ impl Metrics {
 
     /// Adds aggregates, each with its quality: numbers as a summary, and the most frequent texts.
     fn aggregates(&mut self, all: &[(Aggregate, String)]) {
-        self.family("aggregate", "summary", "Numbers that the live members contribute.");
-        for (numbers, name) in all.iter().filter_map(|(it, name)| Some((it.values.numbers()?, name.as_str()))) {
+        self.family("aggregate", "summary", "Numbers that the live members contribute. Sum and count may fall.");
+        let numbers = || all.iter().filter_map(|(it, name)| Some((it.values.numbers()?, name.as_str())));
+        for (numbers, name) in numbers() {
             for (share, label) in QUANTILES {
                 let value = numbers.quantile(share).unwrap_or(f64::NAN);
                 self.sample("aggregate", &[("name", name), ("quantile", label)], value);
@@ -113,6 +114,11 @@ impl Metrics {
             self.sample("aggregate_sum", &[("name", name)], numbers.sum());
             self.sample("aggregate_count", &[("name", name)], numbers.count());
         }
+        // Prometheus takes the sum and the count of a summary for counters, so both are gauges, too.
+        self.family("aggregate_summed", "gauge", "Sum of the numbers that the live members contribute now.");
+        numbers().for_each(|(numbers, name)| self.sample("aggregate_summed", &[("name", name)], numbers.sum()));
+        self.family("aggregate_counted", "gauge", "Count of the numbers that the live members contribute now.");
+        numbers().for_each(|(numbers, name)| self.sample("aggregate_counted", &[("name", name)], numbers.count()));
         let mut gauge = |metric: &str, help: &str, value: fn(&Quality) -> f64| {
             self.family(metric, "gauge", help);
             all.iter().for_each(|(it, name)| self.sample(metric, &[("name", name)], value(&it.quality)));

@@ -3,13 +3,12 @@
 use gossip_api::{self as api, AggregateName, AggregateType, Aggregates, Bin, Contribute, Contributed, GetAggregates};
 use gossip_api::{Quantile, Summary, TopNumber, TopText, millis};
 use gossip_core::aggregate::{Aggregate, AggregateError, Contribution, Quality, Values};
-use gossip_core::{Member, Members, Node};
+use gossip_core::{Member, Members};
 use hyper::StatusCode;
 use std::net::SocketAddr;
 
 use super::error::{ApiError, of_key};
 use super::names::name_of;
-use super::prometheus::Page;
 use super::state::State;
 use crate::profile::Profile;
 
@@ -17,8 +16,6 @@ use crate::profile::Profile;
 const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 0.999];
 /// Number of bins of a histogram.
 const BINS: usize = 10;
-/// Maximum number of aggregates among the metrics.
-const MAX_METRICS: usize = 100;
 /// Default number of values in `top`.
 const TOP: u64 = 10;
 
@@ -70,43 +67,6 @@ fn all(state: &State) -> Aggregates {
         };
         Aggregates::All { aggregates: aggregates.names().into_iter().filter_map(row).collect() }
     })
-}
-
-/// Adds all aggregates to the metrics, each with its quality: numbers as a summary, and the most frequent texts.
-pub(super) fn metrics(node: &Node<SocketAddr>, page: &mut Page) {
-    let aggregates = node.aggregates();
-    let named = |name: String| Some((aggregates.get(&name).ok()?, name));
-    let all: Vec<(Aggregate, String)> = aggregates.names().into_iter().take(MAX_METRICS).filter_map(named).collect();
-    let numbers = || all.iter().filter_map(|(aggregate, name)| Some((aggregate.values.numbers()?, name.as_str())));
-    page.family("aggregate", "summary", "Numbers that the live members contribute. Sum and count may fall.");
-    for (numbers, name) in numbers() {
-        for (share, label) in SHARES.iter().zip(["0.5", "0.9", "0.99", "0.999"]) {
-            let labels = [("name", name), ("quantile", label)];
-            page.labelled("aggregate", &labels, numbers.quantile(*share).unwrap_or(f64::NAN));
-        }
-        page.labelled("aggregate_sum", &[("name", name)], numbers.sum());
-        page.labelled("aggregate_count", &[("name", name)], numbers.count());
-    }
-    // Prometheus takes the sum and the count of a summary for counters, so both are gauges, too.
-    page.family("aggregate_summed", "gauge", "Sum of the numbers that the live members contribute now.");
-    numbers().for_each(|(numbers, name)| page.labelled("aggregate_summed", &[("name", name)], numbers.sum()));
-    page.family("aggregate_counted", "gauge", "Count of the numbers that the live members contribute now.");
-    numbers().for_each(|(numbers, name)| page.labelled("aggregate_counted", &[("name", name)], numbers.count()));
-    let mut gauge = |metric: &str, help: &str, value: &dyn Fn(&Quality) -> f64| {
-        page.family(metric, "gauge", help);
-        all.iter().for_each(|(it, name)| page.labelled(metric, &[("name", name)], value(&it.quality)));
-    };
-    gauge("aggregate_error", "Expected relative error of sum and count; 0 if they are exact.", &|it| it.error);
-    gauge("aggregate_covered", "Live members whose value is in the aggregate.", &|it| it.covered as f64);
-    gauge("aggregate_refused", "Live members whose value is of another type or not valid.", &|it| it.refused as f64);
-    gauge("aggregate_age_seconds", "Age of the oldest value in the aggregate.", &|it| it.oldest.as_secs_f64());
-    page.family("aggregate_texts", "gauge", "Live members that contribute a text, for the most frequent texts.");
-    for (aggregate, name) in &all {
-        let Values::Texts(texts) = &aggregate.values else { continue };
-        for (text, count) in texts.top(TOP as usize) {
-            page.labelled("aggregate_texts", &[("name", name), ("text", text)], count);
-        }
-    }
 }
 
 /// The zone of a member, or the value of one of its tags.

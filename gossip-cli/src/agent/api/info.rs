@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use gossip_api::{BroadcastInfo, Counters, DirectInfo, DiskInfo, Info, KvInfo};
+use gossip_core::{CounterInfo, Stats};
+use gossip_handle::TransportStats;
 
-use super::counters::{COUNTERS, Counter, TRANSPORT};
 use super::guard::{Port, Refusal};
 use super::members::count_members;
 use super::state::State;
@@ -52,11 +53,11 @@ pub(super) fn show(state: &State) -> Info {
             },
             broadcast: BroadcastInfo { history: broadcasts.history_len(), history_bytes: broadcasts.history_bytes() },
             disk,
-            stats: counters(COUNTERS, node.stats()),
+            stats: counters(Stats::COUNTERS, node.stats()),
             direct: DirectInfo { pending: node.directs().pending() },
             tasks,
             connections: transport.connections,
-            transport: counters(TRANSPORT, &transport),
+            transport: counters(TransportStats::COUNTERS, &transport),
             on_event: handlers(&state.hooks),
             on_query,
             query_dropped,
@@ -83,7 +84,7 @@ fn handlers(counts: &Counts) -> Counters {
     named(Outcome::ALL.map(|outcome| (outcome.name(), counts.ended(outcome))).into_iter().chain(load))
 }
 
-fn counters<S>(counters: &[Counter<S>], stats: &S) -> Counters {
+fn counters<S>(counters: &[CounterInfo<S>], stats: &S) -> Counters {
     named(counters.iter().map(|counter| (counter.field, (counter.read)(stats))))
 }
 
