@@ -45,3 +45,11 @@ pub async fn bind_on(
 fn start(addr: SocketAddr, options: Options, spawn: Arc<dyn Fn(Work) + Send + Sync>) -> Result<UdpNode, BindError> {
     gossip_udp::bind(&Reactor::new(spawn), addr, options)
 }
+
+/// Opens the sockets as [`bind_on`] does, for a node that the application creates itself.
+///
+/// # Errors
+/// See [`BindError`].
+pub fn open(addr: SocketAddr, options: &Options, spawn: Arc<dyn Fn(Work) + Send + Sync>) -> Result<Bound, BindError> {
+    Bound::open(&Reactor::new(spawn), addr, options)
+}

@@ -90,12 +90,13 @@ impl Behaviour {
     ///
     /// # Errors
     /// If the configuration is invalid, or the snapshot or the journal is refused.
+    #[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn new(me: PeerId, config: Config) -> Result<Self, Error> {
         let addr = Libp2pPeer::try_from(me).map_err(Error::Peer)?;
-        let transport = config.node.transport.clone();
         let clock = gossip_handle::clock();
         let identity = Identity::new(addr.node_id(), config.generation);
-        let mut node = Node::new(identity, addr, config.node, config.seed, clock.now()).map_err(Error::Config)?;
+        let mut node =
+            Node::new(identity, addr, config.node.clone(), config.seed, clock.now()).map_err(Error::Config)?;
         if let Some(id) = config.cluster_id {
             node.resume_cluster(id);
         }
@@ -105,12 +106,19 @@ impl Behaviour {
         for (batch, bytes) in config.journal.iter().enumerate() {
             node.restore(clock.now(), bytes).map_err(|source| Error::Journal { batch, source })?;
         }
+        Ok(Self::with_node(me, &config, node, clock))
+    }
+
+    /// Runs a node that the application has created with instants of `clock`. Its address must be `me`, and its id
+    /// [`Libp2pPeer::node_id`]. Node, generation, seed and the stored state of the configuration are not used.
+    pub fn with_node(me: PeerId, config: &Config, node: Node<Libp2pPeer>, clock: Clock) -> Self {
+        let transport = node.config().transport.clone();
         let (driver, handle) = Driver::new(node, clock);
         if config.skip_history {
             handle.skip_history();
         }
         let counters = driver.transport();
-        Ok(Self {
+        Self {
             driver,
             events: handle.events(),
             handle,
@@ -130,7 +138,7 @@ impl Behaviour {
             timer: Delay::new(IDLE),
             timer_at: Instant::now() + IDLE,
             wanted: true,
-        })
+        }
     }
 
     /// The application's interface to the node. Clones may outlive the behaviour, and report it as closed then.

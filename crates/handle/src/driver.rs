@@ -37,7 +37,14 @@ pub struct Turn<'a, P: Peer> {
 impl<P: Peer> Driver<P> {
     /// Takes a node that was created with instants of `clock`.
     pub fn new(node: Node<P>, clock: Clock) -> (Self, Handle<P>) {
-        let shared = Arc::new(Shared::new(node, clock));
+        let shared = Arc::new(Shared::new(node, clock, None));
+        (Self { shared: Arc::clone(&shared) }, Handle::new(shared))
+    }
+
+    /// Takes a node that runs in virtual time. `read` returns the node's time, and the Unix time in milliseconds. Set
+    /// timers by [`Turn::next_timeout`].
+    pub fn with_clock(node: Node<P>, read: impl Fn() -> (Instant, u64) + Send + Sync + 'static) -> (Self, Handle<P>) {
+        let shared = Arc::new(Shared::new(node, Clock::new(), Some(Box::new(read))));
         (Self { shared: Arc::clone(&shared) }, Handle::new(shared))
     }
 
@@ -130,7 +137,11 @@ impl<P: Peer> Turn<'_, P> {
 
     /// Returns when [`Turn::handle_timeout`] is due next. Read it last, since everything else in a turn may change it.
     pub fn deadline(&self) -> Option<std::time::Instant> {
-        let deadlines = self.state.node.poll_timeout().into_iter().chain(self.state.layers.poll_timeout());
-        deadlines.min().map(|deadline| self.clock.to_std(deadline))
+        self.next_timeout().map(|deadline| self.clock.to_std(deadline))
+    }
+
+    /// As [`Turn::deadline`], in the node's time.
+    pub fn next_timeout(&self) -> Option<Instant> {
+        self.state.node.poll_timeout().into_iter().chain(self.state.layers.poll_timeout()).min()
     }
 }

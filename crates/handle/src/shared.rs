@@ -20,9 +20,14 @@ use crate::transport::TransportCounters;
 /// Time between updates of the node's wall clock.
 const WALL_CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Returns the node's time, and the Unix time in milliseconds.
+pub(crate) type ReadClock = Box<dyn Fn() -> (Instant, u64) + Send + Sync>;
+
 /// State shared by handles and the driver.
 pub(crate) struct Shared<P: Peer> {
     clock: Clock,
+    /// Replaces the clocks of the system.
+    read_clock: Option<ReadClock>,
     state: Mutex<State<P>>,
     driver: AtomicWaker,
     /// Whether a handle changed something that the driver has not seen yet.
@@ -46,7 +51,7 @@ pub(crate) struct State<P: Peer> {
 }
 
 impl<P: Peer> Shared<P> {
-    pub(crate) fn new(node: Node<P>, clock: Clock) -> Self {
+    pub(crate) fn new(node: Node<P>, clock: Clock, read_clock: Option<ReadClock>) -> Self {
         let state = State {
             node: Box::new(node),
             hub: Hub::default(),
@@ -60,6 +65,7 @@ impl<P: Peer> Shared<P> {
         };
         Self {
             clock,
+            read_clock,
             state: Mutex::new(state),
             driver: AtomicWaker::new(),
             work: AtomicBool::new(true),
@@ -81,8 +87,9 @@ impl<P: Peer> Shared<P> {
     /// The part of [`Shared::run`] before the call. Not generic over the call, so that it is compiled once.
     fn begin(&self) -> (MutexGuard<'_, State<P>>, Instant) {
         let mut state = self.lock();
-        let now = self.clock.now();
-        state.update_wall_clock(now);
+        let (now, unix_ms) = self.read_clock.as_ref().map(|read| read()).unzip();
+        let now = now.unwrap_or_else(|| self.clock.now());
+        state.update_wall_clock(now, unix_ms);
         let State { node, inboxes, layers, .. } = &mut *state;
         inboxes.update_rooms(node.node_mut());
         layers.open_ports(node.node_mut());
@@ -147,14 +154,14 @@ impl<P: Peer> fmt::Debug for Shared<P> {
 }
 
 impl<P: Peer> State<P> {
-    fn update_wall_clock(&mut self, now: Instant) {
+    fn update_wall_clock(&mut self, now: Instant, unix_ms: Option<u64>) {
         if now < self.wall_clock_due {
             return;
         }
         self.wall_clock_due = now + WALL_CLOCK_INTERVAL;
         // Ignore a clock set before 1970. The node then orders writes by the stamps that it receives.
-        if let Ok(since_1970) = SystemTime::now().duration_since(UNIX_EPOCH) {
-            let unix_ms = u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX);
+        let system = || u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_millis()).ok();
+        if let Some(unix_ms) = unix_ms.or_else(system) {
             self.node.handle_wall_clock(now, unix_ms);
         }
     }

@@ -165,8 +165,11 @@ impl<P: Peer> Contacts<P> {
 
     /// Follows the members at the contacts' addresses. Call it with every event of the node.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
-        if !matches!(event, Event::Members(_) | Event::Join { .. } | Event::ForeignKey { .. }) {
-            return;
+        match event {
+            Event::Members(_) | Event::Join { .. } => {}
+            #[cfg(feature = "identities")]
+            Event::ForeignKey { .. } => {}
+            _ => return,
         }
         for contact in &mut self.contacts {
             match event {
@@ -177,6 +180,7 @@ impl<P: Peer> Contacts<P> {
                     }
                 }
                 Event::Join { contact: addr, result: Ok(_) } => contact.saw(addr, None),
+                #[cfg(feature = "identities")]
                 Event::ForeignKey { peer, .. } if contact.addresses().any(|at| at.addr == *peer) => {
                     contact.foreign_key = true;
                 }
@@ -223,6 +227,7 @@ impl<P: Peer> Contacts<P> {
                 }
                 None if contact.foreign_key => (contact.since, ContactFault::ForeignKey),
                 None if alone && unread != [0; 4] => (contact.since, ContactFault::Unreadable),
+                #[cfg(feature = "identities")]
                 None if alone && node.keyring().is_some() => (contact.since, ContactFault::SilentSealed),
                 None => (contact.since, ContactFault::Silent),
             };

@@ -2,11 +2,14 @@
 
 mod contacts;
 mod disk;
+#[cfg(feature = "committee")]
 mod growth;
 mod health;
+#[cfg(feature = "tasks")]
 mod leaving;
 mod member;
 mod output;
+#[cfg(all(feature = "tasks", feature = "committee"))]
 mod permits;
 mod profile;
 pub mod query;
@@ -15,6 +18,7 @@ mod services;
 
 pub use contacts::{ContactFault, ContactTrouble, Contacts};
 pub use disk::{Batch, DiskStats, File, Stored, Write};
+#[cfg(feature = "committee")]
 pub use growth::Growth;
 pub use health::{Kind, Problem};
 pub use member::{Member, OpenError, Settings};

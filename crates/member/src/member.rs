@@ -2,16 +2,20 @@
 
 use std::fmt;
 
+#[cfg(feature = "committee")]
 use gossip_committee::registry::Client;
 use gossip_core::reserved::topic;
 use gossip_core::wire::direct::PORTS;
-use gossip_core::{
-    Config, ConfigError, Identity, Instant, KeyPair, Keyring, Layer as _, Node, NodeId, Peer, Roster, SnapshotError,
-};
+use gossip_core::{Config, ConfigError, Identity, Instant, Layer as _, Node, NodeId, Peer, SnapshotError};
+#[cfg(feature = "identities")]
+use gossip_core::{KeyPair, Keyring, Roster};
+#[cfg(feature = "tasks")]
 use gossip_tasks::{Tasks, TasksConfig};
 use siphasher::sip::SipHasher24;
 
 use crate::contacts::Contacts;
+#[cfg(feature = "tasks")]
+use crate::disk::TaskFiles;
 use crate::disk::{Disk, Stored};
 use crate::output::Output;
 use crate::profile::{Profile, ProfileError};
@@ -23,6 +27,8 @@ use crate::services::Services;
 pub struct Settings<P> {
     /// Name and tags. The member's id follows from the name, unless it has a key pair.
     pub profile: Profile,
+    /// The id, for a transport that derives it from the address. A key pair must have the same one.
+    pub id: Option<NodeId>,
     /// The generation. It must be higher than in every earlier run, and than every one that the disk has.
     pub generation: u64,
     /// The address at which others reach the member.
@@ -32,20 +38,36 @@ pub struct Settings<P> {
     /// The Unix time in milliseconds.
     pub unix_ms: u64,
     /// The keys that encrypt and authenticate all packets.
+    #[cfg(feature = "identities")]
     pub keyring: Option<Keyring>,
     /// The member's key pair, and the members that it accepts.
+    #[cfg(feature = "identities")]
     pub signing: Option<(KeyPair, Roster)>,
     /// Members to join through. The driver resolves these names: see [`Output::Lookup`].
     pub contacts: Vec<String>,
     /// The limits of tasks.
+    #[cfg(feature = "tasks")]
     pub tasks: TasksConfig,
 }
 
 impl<P> Settings<P> {
     /// Settings without keys and contacts.
     pub fn new(profile: Profile, generation: u64, addr: P, config: Config, unix_ms: u64) -> Self {
-        let (contacts, tasks) = (Vec::new(), TasksConfig::default());
-        Self { profile, generation, addr, config, unix_ms, keyring: None, signing: None, contacts, tasks }
+        Self {
+            profile,
+            id: None,
+            generation,
+            addr,
+            config,
+            unix_ms,
+            #[cfg(feature = "identities")]
+            keyring: None,
+            #[cfg(feature = "identities")]
+            signing: None,
+            contacts: Vec::new(),
+            #[cfg(feature = "tasks")]
+            tasks: TasksConfig::default(),
+        }
     }
 }
 
@@ -59,6 +81,8 @@ pub enum OpenError {
     Profile(ProfileError),
     /// The certificate of the key pair is for another member or cluster.
     Certificate,
+    /// The key pair has another id than [`Settings::id`].
+    OtherId,
     /// [`Stored::node`] is damaged.
     Snapshot(SnapshotError),
     /// A batch of [`Stored::keys`] is damaged.
@@ -73,6 +97,7 @@ impl fmt::Display for OpenError {
             Self::Config(error) => write!(f, "invalid configuration: {error}"),
             Self::Profile(error) => error.fmt(f),
             Self::Certificate => f.write_str("the certificate of the key pair is for another member or cluster"),
+            Self::OtherId => f.write_str("this transport gives the member its id, so it cannot have a key pair"),
             Self::Snapshot(error) => write!(f, "cannot restore the snapshot: {error}"),
             Self::Journal(error) => write!(f, "cannot restore the journal: {error}"),
             Self::Tasks => f.write_str("the stored tasks are damaged"),
@@ -100,39 +125,62 @@ impl<P: Peer> Member<P> {
     ///
     /// # Errors
     /// See [`OpenError`].
+    #[cfg_attr(not(feature = "tasks"), allow(clippy::needless_pass_by_value))]
     pub fn open(
         settings: Settings<P>,
         stored: Option<Stored>,
         seed: [u8; 32],
         now: Instant,
     ) -> Result<Self, OpenError> {
-        let Settings { profile, generation, addr, mut config, unix_ms, keyring, signing, contacts, tasks } = settings;
-        let key = signing.as_ref().map(|(key, _)| key.clone());
+        let Settings { profile, id, generation, addr, mut config, unix_ms, contacts, .. } = settings;
+        #[cfg(feature = "identities")]
+        let key = settings.signing.as_ref().map(|(key, _)| key.clone());
+        #[cfg(feature = "identities")]
         if key.as_ref().and_then(|key| key.is_admitted(&config.cluster)) == Some(false) {
             return Err(OpenError::Certificate);
         }
+        #[cfg(feature = "identities")]
+        let id = id.or(key.as_ref().map(KeyPair::id));
         let metadata = profile.encode(config.membership.max_metadata).map_err(OpenError::Profile)?;
-        let id = key.as_ref().map_or_else(|| NodeId::from_name(&profile.name), KeyPair::id);
+        let id = id.unwrap_or_else(|| NodeId::from_name(&profile.name));
         add_reserved(&mut config.broadcast.topics);
         let mut node = Node::new(Identity::new(id, generation), addr, config, seed, now).map_err(OpenError::Config)?;
         node.handle_wall_clock(now, unix_ms);
-        if let Some(keyring) = keyring {
+        #[cfg(feature = "identities")]
+        if let Some(keyring) = settings.keyring {
             node.set_keyring(now, keyring);
         }
         if let Some(stored) = &stored {
             restore(&mut node, now, stored)?;
         }
-        if let Some((key, roster)) = signing {
-            node.set_key_pair(now, key, roster).expect("the id is that of the key pair");
+        #[cfg(feature = "identities")]
+        if let Some((key, roster)) = settings.signing {
+            node.set_key_pair(now, key, roster).map_err(|_| OpenError::OtherId)?;
         }
         node.set_metadata(now, &metadata).expect("the length is checked");
 
-        let log = stored.as_ref().and_then(|stored| stored.committee.as_deref());
-        let committee = Client::open(&node, now, log, stored.as_ref().map_or(0, |it| it.committee_synced), key);
-        let mut tasks = Tasks::new(&node, tasks);
-        let disk = stored.map(|stored| Disk::open(&mut node, now, &mut tasks, &stored));
-        let disk = disk.transpose().map_err(|_| OpenError::Tasks)?;
-        let services = Services::new(Contacts::new(contacts, now), committee, tasks, disk, query_seed(seed));
+        #[cfg(feature = "committee")]
+        let committee = {
+            let log = stored.as_ref().and_then(|stored| stored.committee.as_deref());
+            Client::open(&node, now, log, stored.as_ref().map_or(0, |it| it.committee_synced), key)
+        };
+        #[allow(unused_mut, reason = "only tasks change it")]
+        let mut disk = stored.as_ref().map(|_| Disk::default());
+        #[cfg(feature = "tasks")]
+        let mut tasks = Tasks::new(&node, settings.tasks);
+        #[cfg(feature = "tasks")]
+        if let Some((disk, stored)) = disk.as_mut().zip(stored) {
+            disk.tasks = TaskFiles::open(&mut tasks, &mut node, now, &stored).map_err(|_| OpenError::Tasks)?;
+        }
+        let services = Services::new(
+            Contacts::new(contacts, now),
+            #[cfg(feature = "committee")]
+            committee,
+            #[cfg(feature = "tasks")]
+            tasks,
+            disk,
+            query_seed(seed),
+        );
         Ok(Self { node, services })
     }
 

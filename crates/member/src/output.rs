@@ -1,7 +1,9 @@
 //! The things that a member hands to its driver and to the application.
 
+#[cfg(feature = "committee")]
 use gossip_committee::registry::ClientNews;
 use gossip_core::Event;
+#[cfg(feature = "tasks")]
 use gossip_tasks::{News, TaskId};
 
 use crate::disk::Write;
@@ -31,10 +33,13 @@ pub enum Output<P> {
     /// The findings of the reachability test with this number.
     Reach(u64, Findings),
     /// News of the committee.
+    #[cfg(feature = "committee")]
     Committee(ClientNews),
     /// News of the tasks. The changes that led to it are on disk, unless the disk refuses them.
+    #[cfg(feature = "tasks")]
     Task(News),
     /// Takes the place of [`News::Kept`] for a task that is not on this member's disk.
+    #[cfg(feature = "tasks")]
     TaskNotSaved {
         /// Id of the task.
         id: TaskId,

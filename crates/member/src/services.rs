@@ -2,18 +2,25 @@
 
 use std::collections::VecDeque;
 
+#[cfg(feature = "committee")]
 use gossip_committee::registry::{Client, ClientNews};
 use gossip_core::kv::Version;
 use gossip_core::reserved::port;
 use gossip_core::{Event, Instant, Layer, Node, Peer};
+#[cfg(feature = "tasks")]
 use gossip_tasks::{News, Tasks};
 
 use crate::contacts::Contacts;
-use crate::disk::{Disk, DiskStats, File, Write};
+#[cfg(feature = "committee")]
+use crate::disk::Write;
+use crate::disk::{Disk, DiskStats, File};
+#[cfg(feature = "committee")]
 use crate::growth::Growing;
 use crate::health::{self, Problem, Symptoms};
+#[cfg(feature = "tasks")]
 use crate::leaving::Leaving;
 use crate::output::Output;
+#[cfg(all(feature = "tasks", feature = "committee"))]
 use crate::permits::{Cx, Permits};
 use crate::query::Queries;
 use crate::reach::Reach;
@@ -25,30 +32,48 @@ pub struct Services<P: Peer> {
     contacts: Contacts<P>,
     queries: Queries,
     reach: Reach,
+    #[cfg(feature = "committee")]
     committee: Client,
+    #[cfg(feature = "committee")]
     growing: Growing,
+    #[cfg(feature = "tasks")]
     tasks: Tasks,
+    #[cfg(all(feature = "tasks", feature = "committee"))]
     permits: Permits,
+    #[cfg(feature = "tasks")]
     leaving: Leaving,
     disk: Option<Disk>,
     /// The number of the committee's write in flight.
+    #[cfg(feature = "committee")]
     logging: Option<u64>,
     symptoms: Symptoms<P>,
     outputs: VecDeque<Output<P>>,
 }
 
 impl<P: Peer> Services<P> {
-    pub(crate) fn new(contacts: Contacts<P>, committee: Client, tasks: Tasks, disk: Option<Disk>, seed: u64) -> Self {
+    pub(crate) fn new(
+        contacts: Contacts<P>,
+        #[cfg(feature = "committee")] committee: Client,
+        #[cfg(feature = "tasks")] tasks: Tasks,
+        disk: Option<Disk>,
+        seed: u64,
+    ) -> Self {
         Self {
             contacts,
             queries: Queries::new(seed),
             reach: Reach::new(seed),
+            #[cfg(feature = "committee")]
             committee,
+            #[cfg(feature = "committee")]
             growing: Growing::default(),
+            #[cfg(feature = "tasks")]
             tasks,
+            #[cfg(all(feature = "tasks", feature = "committee"))]
             permits: Permits::default(),
+            #[cfg(feature = "tasks")]
             leaving: Leaving::No,
             disk,
+            #[cfg(feature = "committee")]
             logging: None,
             symptoms: Symptoms::default(),
             outputs: VecDeque::new(),
@@ -66,11 +91,13 @@ impl<P: Peer> Services<P> {
     }
 
     /// The committee, for commands. Its news and writes come from [`Self::poll`].
+    #[cfg(feature = "committee")]
     pub fn committee(&mut self) -> &mut Client {
         &mut self.committee
     }
 
     /// The tasks, for commands. Their news and writes come from [`Self::poll`]. Permits are obtained without the caller.
+    #[cfg(feature = "tasks")]
     pub fn tasks(&mut self) -> &mut Tasks {
         &mut self.tasks
     }
@@ -119,22 +146,34 @@ impl<P: Peer> Services<P> {
                 self.outputs.push_back(Output::Saved { through, result: result.map(drop) });
             }
             File::Node => disk.keys.handle_snapshot(now, &result),
+            #[cfg(feature = "tasks")]
             File::Tasks => {
                 let held = disk.tasks.handle_appended(now, &result);
                 held.into_iter().for_each(|news| self.handle_task_news(node, now, news));
             }
+            #[cfg(feature = "tasks")]
             File::TaskSnapshot => disk.tasks.handle_snapshot(now, &result),
+            #[cfg(feature = "committee")]
             File::Committee => match self.logging.take() {
                 Some(number) if result.is_ok() => self.committee.written(node, now, number),
                 Some(number) => self.committee.write_failed(now, number),
                 None => {}
             },
+            #[cfg(not(all(feature = "tasks", feature = "committee")))]
+            _ => _ = node,
         }
     }
 
     /// Begins to hand the tasks over to other members. [`Output::WorkStopped`] and [`Output::HandedOver`] follow.
+    #[cfg(feature = "tasks")]
     pub fn leave(&mut self, node: &mut Node<P>, now: Instant) {
         self.leaving = Leaving::begin(&mut self.tasks, node, now);
+    }
+
+    /// Reports [`Output::HandedOver`] at once: a member without tasks has nothing to hand over.
+    #[cfg(not(feature = "tasks"))]
+    pub fn leave(&mut self, _: &mut Node<P>, _: Instant) {
+        self.outputs.push_back(Output::HandedOver);
     }
 
     /// Asks for the last writes, after the node has left. The member may end when [`Self::poll`] returns `None` and no write
@@ -149,62 +188,91 @@ impl<P: Peer> Services<P> {
         problems.extend(self.symptoms.problems(now));
         problems.extend(self.contacts.troubles(node, now).iter().map(health::contact));
         problems.extend(self.disk.iter().flat_map(health::disk));
+        #[cfg(feature = "committee")]
         problems.extend(self.committee.troubles(node, now).iter().map(|trouble| health::committee(node, trouble)));
+        #[cfg(feature = "tasks")]
         problems.extend(self.tasks.troubles(node, now).iter().map(|trouble| health::tasks(node, trouble)));
         problems
     }
 
     /// Returns the next job or news.
+    #[cfg_attr(not(any(feature = "tasks", feature = "committee")), allow(clippy::never_loop))]
     pub fn poll(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
         loop {
             if let Some(output) = self.outputs.pop_front() {
                 return Some(output);
             }
+            #[cfg(feature = "committee")]
             if let Some(news) = self.committee.poll_news() {
                 self.handle_committee_news(node, now, news);
+                continue;
             } else if let Some(write) = self.committee.take_write() {
                 if self.disk.is_some() {
                     self.logging = Some(write.number);
                     return Some(Output::Write(Write::Committee { bytes: write.bytes, replace: write.replace }));
                 }
                 self.committee.written(node, now, write.number);
-            } else if let Some(write) = self.disk.as_mut().and_then(|disk| disk.poll_write(node, now, &mut self.tasks))
+                continue;
+            }
+            if let Some(write) = self.disk.as_mut().and_then(|disk| disk.keys.poll_write(node, now)) {
+                return Some(Output::Write(write));
+            }
+            #[cfg(feature = "tasks")]
+            if let Some(write) =
+                self.disk.as_mut().and_then(|disk| disk.tasks.poll_write(&mut self.tasks, now, node.wall_clock(now)))
             {
                 return Some(Output::Write(write));
             } else if let Some(news) = self.are_tasks_saved().then(|| self.tasks.poll_news()).flatten() {
                 self.handle_task_news(node, now, news);
-            } else {
-                return (self.contacts.poll_lookup().map(Output::Lookup))
-                    .or_else(|| self.queries.poll_news().map(Output::Query))
-                    .or_else(|| self.reach.poll_news().map(|(round, findings)| Output::Reach(round, findings)))
-                    .or_else(|| self.leaving.poll(&mut self.tasks, node, now));
+                continue;
             }
+            let output = (self.contacts.poll_lookup().map(Output::Lookup))
+                .or_else(|| self.queries.poll_news().map(Output::Query))
+                .or_else(|| self.reach.poll_news().map(|(round, findings)| Output::Reach(round, findings)));
+            #[cfg(feature = "tasks")]
+            let output = output.or_else(|| self.leaving.poll(&mut self.tasks, node, now));
+            return output;
         }
     }
 
-    fn layers(&mut self) -> [&mut dyn Layer<P>; 4] {
-        [&mut self.committee, &mut self.tasks, &mut self.queries, &mut self.reach]
+    fn layers(&mut self) -> impl Iterator<Item = &mut dyn Layer<P>> {
+        let layers = [
+            #[cfg(feature = "committee")]
+            (&mut self.committee as &mut dyn Layer<P>),
+            #[cfg(feature = "tasks")]
+            (&mut self.tasks as &mut dyn Layer<P>),
+            &mut self.queries as &mut dyn Layer<P>,
+            &mut self.reach,
+        ];
+        layers.into_iter()
     }
 
     /// Whether no change of the tasks is on its way to the disk.
+    #[cfg(feature = "tasks")]
     fn are_tasks_saved(&self) -> bool {
         self.disk.as_ref().is_none_or(|disk| !disk.tasks.is_writing())
     }
 
+    #[cfg_attr(not(feature = "tasks"), allow(unused_variables))]
+    #[cfg(feature = "committee")]
     fn handle_committee_news(&mut self, node: &mut Node<P>, now: Instant, news: ClientNews) {
         self.growing.plan(&self.committee, now);
-        let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
-        let is_own = match &news {
-            ClientNews::Answer { ticket, .. } | ClientNews::Refused { ticket, .. } => {
-                self.permits.handle_answer(cx, *ticket)
-            }
-            _ => false,
-        };
-        self.outputs.extend((!is_own).then_some(Output::Committee(news)));
+        #[cfg(feature = "tasks")]
+        if let ClientNews::Answer { ticket, .. } | ClientNews::Refused { ticket, .. } = &news
+            && self
+                .permits
+                .handle_answer(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee }, *ticket)
+        {
+            return;
+        }
+        self.outputs.push_back(Output::Committee(news));
     }
 
+    #[cfg_attr(not(feature = "committee"), allow(unused_variables))]
+    #[cfg(feature = "tasks")]
     fn handle_task_news(&mut self, node: &mut Node<P>, now: Instant, news: News) {
         match (news, self.disk.as_ref().and_then(|disk| disk.tasks.refusal())) {
+            #[cfg(feature = "committee")]
             (News::MayStart { id, start }, _) => {
                 let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
                 self.permits.obtain(cx, id, start);
@@ -219,40 +287,56 @@ impl<P: Peer> Services<P> {
 
 impl<P: Peer> Layer<P> for Services<P> {
     fn port(&self) -> u8 {
-        port::COMMITTEE
+        port::QUERIES
     }
 
     fn uses_port(&self, port: u8) -> bool {
-        [port::QUERIES, port::REACHABILITY, port::TASKS, port::COMMITTEE].contains(&port)
+        [
+            port::QUERIES,
+            port::REACHABILITY,
+            #[cfg(feature = "tasks")]
+            port::TASKS,
+            #[cfg(feature = "committee")]
+            port::COMMITTEE,
+        ]
+        .contains(&port)
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
         self.contacts.handle_event(node, now, event);
         self.symptoms.handle_event(node, now, event);
-        self.layers().into_iter().any(|layer| layer.handle_event(node, now, event))
+        self.layers().any(|layer| layer.handle_event(node, now, event))
     }
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
-        let due = self.layers().into_iter().filter(|layer| layer.poll_timeout().is_some_and(|at| at <= now));
+        let due = self.layers().filter(|layer| layer.poll_timeout().is_some_and(|at| at <= now));
         due.for_each(|layer| layer.handle_timeout(node, now));
         if self.contacts.poll_timeout().is_some_and(|at| at <= now) {
             self.contacts.handle_timeout(node, now);
         }
+        #[cfg(feature = "committee")]
         self.growing.handle_timeout(&mut self.committee, node, now);
+        #[cfg(all(feature = "tasks", feature = "committee"))]
         self.permits.handle_timeout(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee });
+        #[cfg(feature = "tasks")]
         self.outputs.extend(self.leaving.poll(&mut self.tasks, node, now));
         self.disk.iter_mut().for_each(|disk| disk.handle_timeout(node, now));
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
         let deadlines = [
+            #[cfg(feature = "committee")]
             Layer::<P>::poll_timeout(&self.committee),
+            #[cfg(feature = "tasks")]
             Layer::<P>::poll_timeout(&self.tasks),
             Layer::<P>::poll_timeout(&self.queries),
             Layer::<P>::poll_timeout(&self.reach),
             self.contacts.poll_timeout(),
+            #[cfg(feature = "committee")]
             self.growing.poll_timeout(),
+            #[cfg(all(feature = "tasks", feature = "committee"))]
             self.permits.poll_timeout(),
+            #[cfg(feature = "tasks")]
             self.leaving.poll_timeout(),
             self.disk.as_ref().and_then(Disk::poll_timeout),
         ];
@@ -260,13 +344,18 @@ impl<P: Peer> Layer<P> for Services<P> {
     }
 
     fn has_news(&self) -> bool {
+        #[cfg(feature = "committee")]
+        if Layer::<P>::has_news(&self.committee) {
+            return true;
+        }
+        #[cfg(feature = "tasks")]
+        if (self.are_tasks_saved() && Layer::<P>::has_news(&self.tasks)) || self.leaving.is_done(&self.tasks) {
+            return true;
+        }
         !self.outputs.is_empty()
-            || Layer::<P>::has_news(&self.committee)
-            || (self.are_tasks_saved() && Layer::<P>::has_news(&self.tasks))
             || self.disk.as_ref().is_some_and(Disk::has_write)
             || Layer::<P>::has_news(&self.queries)
             || Layer::<P>::has_news(&self.reach)
             || self.contacts.has_lookups()
-            || self.leaving.is_done(&self.tasks)
     }
 }

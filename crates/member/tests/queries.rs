@@ -144,3 +144,20 @@ fn bad_queries_are_refused_and_bad_questions_are_counted() {
     world.lab.with(0, |queries, _, _| queries.cancel(ids[0]));
     assert!(world.ask(query("hang")).is_ok());
 }
+
+#[test]
+fn a_request_goes_to_one_member_and_ends_when_it_cannot_arrive() {
+    let mut world = World::new(3);
+    let to = world.lab.with(1, |_, node, _| node.identity().id).unwrap();
+    let request = |world: &mut World, name: &str| {
+        let query = Query { name: name.into(), data: b"ab".into(), tags: [].into(), timeout: 60 * S };
+        world.lab.with(0, |queries, node, now| queries.request(node, now, to, query)).unwrap().unwrap();
+        world.run(10 * S);
+        std::mem::take(&mut world.replies)
+    };
+    assert_eq!(request(&mut world, "echo"), [Reply::Answer(b"abab".into())]);
+    assert_eq!(request(&mut world, "other"), [Reply::NoHandler]);
+    world.lab.crash(1);
+    assert!(matches!(&request(&mut world, "echo")[..], [Reply::Failed(why)] if why.contains("not delivered")));
+    assert!(world.ends.len() == 3 && world.ends.iter().all(|counts| counts.asked == 1));
+}

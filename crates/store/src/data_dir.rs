@@ -1,4 +1,5 @@
-//! The data folder, by which a member outlives its process: its identity, its generation, its keys and its member list.
+//! The data directory, by which a member outlives its process: its identity, its generation, its keys and its member
+//! list.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
@@ -26,7 +27,7 @@ const CLUSTER_MARK: &str = "cluster.mark";
 /// is refused as a whole.
 const RESERVE: u64 = 1 << 20;
 
-/// An open data folder. No other agent can open it as long as this lives.
+/// An open data directory. No other agent can open it as long as this lives.
 #[derive(Debug)]
 pub struct DataDir {
     folder: PathBuf,
@@ -37,12 +38,12 @@ pub struct DataDir {
     _lock: File,
 }
 
-/// The content of the folder, for the life that begins now.
+/// The content of the folder, for the generation that begins now.
 #[derive(Debug)]
 pub struct Start {
     /// The name of the member.
     pub name: String,
-    /// Its id, and the generation of this life.
+    /// Its id, and the generation of this generation.
     pub identity: Identity,
     /// The identity of the member's cluster, if it was ever in one.
     pub cluster: Option<u64>,
@@ -52,13 +53,14 @@ pub struct Start {
     pub state_missing: bool,
     /// The journal's batches, in their order: all writes since the snapshot, and perhaps older ones.
     pub batches: Vec<Batch>,
-    /// The journal for the writes of this life.
+    /// The journal for the writes of this generation.
     pub journal: Journal,
 }
 
 impl DataDir {
-    /// Opens the folder, or creates it, and begins a new life in it. The new generation is higher than all before, and
-    /// on disk when this returns. `name` is the name that the user gave. Without one, a new folder takes `otherwise`.
+    /// Opens the folder, or creates it, and begins a new generation in it. The new generation is higher than all
+    /// before, and on disk when this returns. `name` is the name that the user gave. Without one, a new folder takes
+    /// `otherwise`.
     pub fn open(
         folder: &Path,
         name: Option<&str>,
@@ -174,10 +176,11 @@ impl DataDir {
         Ok(last)
     }
 
-    /// Begins the next life, with a generation above the last one and above any that the journal's writes show.
+    /// Begins the next generation, with a generation above the last one and above any that the journal's writes show.
     fn next_life(&self, last: Record, written: Option<u64>, now_ms: u64) -> Result<Record, Error> {
         let newest = last.generation.max(written.unwrap_or(0));
-        // The generation is not below the clock either: a life without this folder took its generation from the clock.
+        // The generation is not below the clock either: a generation without this folder took its generation from the
+        // clock.
         let generation = newest.checked_add(1).map(|next| next.max(now_ms)).ok_or_else(|| {
             let file = self.folder.join(IDENTITY);
             Error::damaged(&file, "its generation is the highest possible one")

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 const FORMAT: u32 = 1;
 
-/// The name of the folder's member, and the generation of its newest life.
+/// The name of the folder's member, and the generation of its newest generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) name: String,

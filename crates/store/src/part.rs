@@ -1,4 +1,4 @@
-//! A subfolder of the data folder, with a journal and a snapshot of its own.
+//! A subfolder of the data directory, with a journal and a snapshot of its own.
 //!
 //! ```text
 //! state.bin    "gossipP2" | number of the last batch that it contains 8 | state | checksum of all before 8
@@ -17,7 +17,7 @@ use crate::journal::{Batch, Journal};
 const STATE: &str = "state.bin";
 const MAGIC: &[u8] = b"gossipP2";
 
-/// An open subfolder. The lock on the data folder protects it, too.
+/// An open subfolder. The lock on the data directory protects it, too.
 #[derive(Debug)]
 pub struct Part {
     folder: PathBuf,
@@ -36,7 +36,7 @@ pub struct Saved {
 }
 
 impl Part {
-    /// Opens the subfolder `name` of the data folder, or creates it.
+    /// Opens the subfolder `name` of the data directory, or creates it.
     pub fn open(data_dir: &Path, name: &str) -> Result<(Self, Saved), Error> {
         let folder = data_dir.join(name);
         atomic::create_folder(&folder).map_err(|error| Error::cannot("create", &folder, &error))?;

@@ -1,4 +1,4 @@
-//! Ids of the last messages that this member received. Its next life gets those messages again from the others'
+//! Ids of the last messages that this member received. Its next generation gets those messages again from the others'
 //! histories, and must not hand them out again.
 //!
 //! ```text
@@ -30,7 +30,7 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// Reads the ids that former lives received. None if there was no such life, or it was always alone.
+    /// Reads the ids that former generations received. None if there was no such generation, or it was always alone.
     pub fn read(folder: &Path) -> io::Result<Option<HashSet<MessageId>>> {
         let mut seen = None;
         for name in [OLD, FILE] {

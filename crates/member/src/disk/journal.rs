@@ -55,6 +55,7 @@ impl Journal {
 
     /// Empties the pending batches if they take more than `max` bytes, and returns whether it did. One empty batch stays,
     /// so that the disk is still tried.
+    #[cfg(feature = "tasks")]
     pub(super) fn shed(&mut self, max: usize) -> bool {
         let is_full = self.pending.iter().map(|batch| size_of::<Batch>() + batch.bytes.len()).sum::<usize>() > max;
         if is_full {

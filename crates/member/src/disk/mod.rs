@@ -4,40 +4,32 @@
 mod contract;
 mod journal;
 mod keys;
+#[cfg(feature = "tasks")]
 mod tasks;
 
 use gossip_core::{Instant, Node, Peer};
-use gossip_tasks::{Damaged, Tasks};
 
 pub use contract::{Batch, DiskStats, File, Stored, Write};
 use keys::KeyFiles;
-use tasks::TaskFiles;
+#[cfg(feature = "tasks")]
+pub(crate) use tasks::TaskFiles;
 
 /// The state of the files of keys and tasks. The committee keeps that of its log.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Disk {
     pub(crate) keys: KeyFiles,
+    #[cfg(feature = "tasks")]
     pub(crate) tasks: TaskFiles,
     full: Option<Refusal>,
 }
 
 impl Disk {
-    /// Restores the stored tasks. The node has its own part already.
-    pub(crate) fn open<P: Peer>(
-        node: &mut Node<P>,
-        now: Instant,
-        tasks: &mut Tasks,
-        stored: &Stored,
-    ) -> Result<Self, Damaged> {
-        Ok(Self { keys: KeyFiles::default(), tasks: TaskFiles::open(tasks, node, now, stored)?, full: None })
-    }
-
     pub(crate) fn has_write(&self) -> bool {
-        self.keys.has_write() || self.tasks.has_write()
-    }
-
-    pub(crate) fn poll_write<P: Peer>(&mut self, node: &Node<P>, now: Instant, tasks: &mut Tasks) -> Option<Write> {
-        self.keys.poll_write(node, now).or_else(|| self.tasks.poll_write(tasks, now, node.wall_clock(now)))
+        #[cfg(feature = "tasks")]
+        if self.tasks.has_write() {
+            return true;
+        }
+        self.keys.has_write()
     }
 
     pub(crate) fn handle_room(&mut self, now: Instant, room: Result<(), String>) {
@@ -49,19 +41,45 @@ impl Disk {
         self.keys.refusal().or(self.full.as_ref())
     }
 
+    /// The reason why keys or tasks are refused.
+    pub(crate) fn refusal(&self) -> Option<&Refusal> {
+        let refusals = [
+            self.key_refusal(),
+            #[cfg(feature = "tasks")]
+            self.tasks.refusal(),
+        ];
+        refusals.into_iter().flatten().next()
+    }
+
+    pub(crate) fn snapshot_refusal(&self) -> Option<&Refusal> {
+        let refusals = [
+            self.keys.snapshot_refusal(),
+            #[cfg(feature = "tasks")]
+            self.tasks.snapshot_refusal(),
+        ];
+        refusals.into_iter().flatten().next()
+    }
+
     /// Ends all pauses, so that every file with changes is written once more.
     pub(crate) fn close(&mut self) {
         self.keys.close();
+        #[cfg(feature = "tasks")]
         self.tasks.handle_timeout(Instant::FAR_FUTURE);
     }
 
     pub(crate) fn handle_timeout<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         self.keys.handle_timeout(node, now);
+        #[cfg(feature = "tasks")]
         self.tasks.handle_timeout(now);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.keys.poll_timeout().into_iter().chain(self.tasks.poll_timeout()).min()
+        let deadlines = [
+            self.keys.poll_timeout(),
+            #[cfg(feature = "tasks")]
+            self.tasks.poll_timeout(),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 }
 

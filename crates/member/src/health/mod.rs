@@ -96,17 +96,18 @@ pub(crate) fn contact(trouble: &ContactTrouble) -> Problem {
 
 pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
     const NEXT: &str = "free space on the disk of the data directory, or repair it; `gossip info` shows its path";
-    let refusal = disk.key_refusal().or(disk.tasks.refusal()).map(|Refusal { reason, since }| {
+    let refusal = disk.refusal().map(|Refusal { reason, since }| {
         let message = format!("the disk does not accept writes, so this agent refuses them: {reason}");
         Problem::failure(Kind::Disk, Some(*since), message, NEXT)
     });
-    let snapshot = disk.keys.snapshot_refusal().or(disk.tasks.snapshot_refusal()).map(|Refusal { reason, since }| {
+    let snapshot = disk.snapshot_refusal().map(|Refusal { reason, since }| {
         let message = format!("the disk does not accept a snapshot, so the journal grows: {reason}");
         Problem::warning(Kind::Snapshot, Some(*since), message, NEXT)
     });
     refusal.into_iter().chain(snapshot)
 }
 
+#[cfg(feature = "committee")]
 pub(crate) fn committee<P: Peer>(node: &Node<P>, trouble: &gossip_committee::Trouble) -> Problem {
     use gossip_committee::Trouble;
     let text = || trouble.to_string();
@@ -151,6 +152,7 @@ pub(crate) fn committee<P: Peer>(node: &Node<P>, trouble: &gossip_committee::Tro
     Problem::warning(kind, Some(trouble.since()), message, next)
 }
 
+#[cfg(feature = "tasks")]
 pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) -> Problem {
     let since = Some(trouble.since());
     if let gossip_tasks::Trouble::UnreachableWorker { worker, .. } = trouble {

@@ -40,6 +40,7 @@ impl<P> Default for Symptoms<P> {
 }
 
 impl<P: Peer> Symptoms<P> {
+    #[cfg_attr(not(feature = "identities"), allow(unused_variables, clippy::single_match))]
     pub(crate) fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
             Event::Gap { .. } => {
@@ -48,6 +49,7 @@ impl<P: Peer> Symptoms<P> {
                 self.gaps = Some(Symptom { since, until: now + LOSS_SHOWN, fact: gaps.saturating_add(1) });
             }
             // Anybody can send such a packet, so only the addresses of members count.
+            #[cfg(feature = "identities")]
             Event::ForeignKey { peer, .. } if node.members().iter().any(|member| member.addr == peer) => {
                 let since = Symptom::current(self.foreign_key.as_ref(), now).map_or(now, |it| it.since);
                 self.foreign_key = Some(Symptom { since, until: now + FOREIGN_KEY_SHOWN, fact: peer.clone() });

@@ -22,8 +22,10 @@ pub struct Question {
     /// Nobody waits for an answer after this time.
     pub deadline: Instant,
     /// The broadcast that brought the question, unless this member asks itself. Others send their history to a member
-    /// that joins, so an earlier life may have answered it already.
+    /// that joins, so an earlier generation may have answered it already.
     pub message: Option<Message>,
+    /// Whether this member alone is asked. Then the answer may be as long as a frame.
+    pub is_request: bool,
     query: u64,
 }
 
@@ -81,12 +83,21 @@ impl Queries {
         output: Result<Vec<u8>, String>,
     ) {
         let max = max_answer(node);
-        let reply = match output {
-            Ok(output) if output.len() > max => Reply::Failed(format!("the answer is longer than {max} bytes")),
-            Ok(output) => Reply::Answer(output),
-            Err(why) => Reply::Failed(why),
-        };
-        self.send(node, now, &question, &reply);
+        match output {
+            // Only the node knows whether both members have a stream lane.
+            Ok(output) if output.len() > max && question.is_request => {
+                match node.send_to(now, question.from, port::QUERIES, &Reply::Answer(output).encode(question.query)) {
+                    Ok(id) => _ = self.sent.insert(id, None),
+                    Err(error) => {
+                        self.send(node, now, &question, &Reply::Failed(format!("cannot answer: {error}")));
+                    }
+                }
+            }
+            Ok(output) if output.len() > max => {
+                self.send(node, now, &question, &Reply::Failed(format!("the answer is longer than {max} bytes")));
+            }
+            output => _ = self.send(node, now, &question, &output.map_or_else(Reply::Failed, Reply::Answer)),
+        }
         self.running = self.running.saturating_sub(1);
         self.start(node, now);
     }
@@ -119,8 +130,23 @@ impl Queries {
             data: data.to_vec(),
             deadline: now + Duration::from_millis(head.ms.min(MAX_TIMEOUT_MS)),
             message: message.cloned(),
+            is_request: false,
             query: head.id,
         }));
+    }
+
+    pub(super) fn handle_request<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, from: NodeId, bytes: &[u8]) {
+        let Some((Head { id, name, ms, .. }, data)) = Head::decode(bytes) else {
+            return self.count(Dropped::Malformed);
+        };
+        let deadline = now + Duration::from_millis(ms.min(MAX_TIMEOUT_MS));
+        let question =
+            Question { from, name, data: data.to_vec(), deadline, message: None, is_request: true, query: id };
+        if self.news.len() >= MAX_NEWS {
+            self.count(Dropped::SlowReader);
+            return self.refuse(node, now, &question, &Reply::Failed("too many queries wait for a handler".into()));
+        }
+        self.news.push_back(News::Question(question));
     }
 
     /// Acknowledges waiting questions while handlers are free. A handler runs only if its acknowledgement arrives.
@@ -128,6 +154,11 @@ impl Queries {
         while self.running < self.limits.at_once
             && let Some(question) = self.waiting.pop_front()
         {
+            if question.is_request && question.deadline > now {
+                self.running += 1;
+                self.news.push_back(News::Run(question));
+                continue;
+            }
             match (question.deadline > now).then(|| self.send(node, now, &question, &Reply::Acknowledged)).flatten() {
                 Some(id) => {
                     self.running += 1;

@@ -5,14 +5,17 @@ use std::fmt;
 use std::time::Duration;
 
 use gossip_core::broadcast::BroadcastError;
-use gossip_core::reserved::topic;
-use gossip_core::{Instant, Node, NodeId, Peer};
+use gossip_core::direct::{DirectId, Undelivered};
+use gossip_core::reserved::{port, topic};
+use gossip_core::{CommandError, Instant, Node, NodeId, Peer};
 
-use super::message::{Head, MAX_TIMEOUT_MS, Reply};
+use super::message::{Head, MAX_TIMEOUT_MS, REQUEST, Reply};
 use super::{Dropped, MAX_NEWS, News, Queries};
 
-/// Maximum number of queries that a member may have under way.
+/// Maximum number of queries that a member may have in flight.
 const MAX_ASKING: usize = 64;
+/// The same for requests.
+const MAX_REQUESTS: usize = 1024;
 
 /// A query to ask.
 #[derive(Clone, Debug)]
@@ -48,10 +51,12 @@ pub struct Counts {
 pub enum AskError {
     /// The time for answers is out of range.
     Timeout,
-    /// Too many queries are under way.
+    /// Too many queries are in flight.
     TooMany,
     /// The node refused the question.
     Broadcast(BroadcastError),
+    /// The node refused the request.
+    Direct(CommandError),
 }
 
 impl fmt::Display for AskError {
@@ -60,13 +65,14 @@ impl fmt::Display for AskError {
             Self::Timeout => f.write_str("the time for answers must be between 1 ms and 1 h"),
             Self::TooMany => f.write_str("too many queries are under way"),
             Self::Broadcast(error) => write!(f, "cannot send the query: {error}"),
+            Self::Direct(error) => write!(f, "cannot send the request: {error}"),
         }
     }
 }
 
 impl std::error::Error for AskError {}
 
-/// A query under way.
+/// A query in flight.
 #[derive(Debug)]
 pub(super) struct Asking {
     pub(super) deadline: Instant,
@@ -75,11 +81,17 @@ pub(super) struct Asking {
     /// Members that have replied at all.
     heard: BTreeSet<NodeId>,
     counts: Counts,
+    /// The member that a request is for.
+    only: Option<NodeId>,
 }
 
 /// Maximum length of a question in bytes, with its name and tags.
 pub fn max_question<P: Peer>(node: &Node<P>) -> usize {
     node.broadcasts().one_piece().saturating_sub(topic::QUERY.len())
+}
+
+fn millis(timeout: Duration) -> Result<u64, AskError> {
+    u64::try_from(timeout.as_millis()).ok().filter(|ms| (1..=MAX_TIMEOUT_MS).contains(ms)).ok_or(AskError::Timeout)
 }
 
 impl Queries {
@@ -89,9 +101,10 @@ impl Queries {
     /// # Errors
     /// See [`AskError`].
     pub fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, query: Query) -> Result<(u64, usize), AskError> {
-        let ms = u64::try_from(query.timeout.as_millis()).ok().filter(|ms| (1..=MAX_TIMEOUT_MS).contains(ms));
-        let ms = ms.ok_or(AskError::Timeout)?;
-        if self.asking.len() >= MAX_ASKING || self.news.len() >= MAX_NEWS {
+        let ms = millis(query.timeout)?;
+        if self.asking.values().filter(|asking| asking.only.is_none()).count() >= MAX_ASKING
+            || self.news.len() >= MAX_NEWS
+        {
             return Err(AskError::TooMany);
         }
         let (id, until) = (self.next_id, node.wall_clock(now).saturating_add(ms));
@@ -106,13 +119,49 @@ impl Queries {
         let asked = members.iter().filter(|member| member.status.is_live() && head.selects(&members, member.id));
         let open: BTreeSet<NodeId> = asked.map(|member| member.id).collect();
         let counts = Counts { asked: open.len(), ..Counts::default() };
-        self.asking.insert(id, Asking { deadline: now + query.timeout, open, heard: BTreeSet::new(), counts });
+        self.asking
+            .insert(id, Asking { deadline: now + query.timeout, open, heard: BTreeSet::new(), counts, only: None });
         // A broadcast does not come back to its sender.
         self.handle_question(node, now, None, &question);
         if counts.asked == 0 {
             self.end(id);
         }
         Ok((id, counts.asked))
+    }
+
+    /// Asks one member, whatever its tags. Returns the id of the query. One [`News::Reply`] follows, unless the time runs
+    /// out, and then [`News::Ended`]. Members of version 0.1.1 do not reply.
+    ///
+    /// # Errors
+    /// See [`AskError`].
+    pub fn request<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        to: NodeId,
+        query: Query,
+    ) -> Result<u64, AskError> {
+        let ms = millis(query.timeout)?;
+        if self.asking.len() >= MAX_REQUESTS || self.news.len() >= MAX_NEWS {
+            return Err(AskError::TooMany);
+        }
+        let (id, until) = (self.next_id, node.wall_clock(now).saturating_add(ms));
+        let head = Head { id, name: query.name, ms, until, tags: BTreeMap::new() };
+        let request = [&[REQUEST][..], &head.encode(&query.data)].concat();
+        self.requests.insert(node.send_to(now, to, port::QUERIES, &request).map_err(AskError::Direct)?, id);
+        self.next_id = id.wrapping_add(1);
+        let (deadline, counts) = (now + query.timeout, Counts { asked: 1, ..Counts::default() });
+        self.asking.insert(id, Asking { deadline, open: [to].into(), heard: BTreeSet::new(), counts, only: Some(to) });
+        Ok(id)
+    }
+
+    /// Handles the outcome of a message. Returns false if it was no request.
+    pub(super) fn settle_request(&mut self, id: DirectId, failure: Option<Undelivered>) -> bool {
+        let Some(query) = self.requests.remove(&id) else { return false };
+        if let Some((to, failure)) = self.asking.get(&query).and_then(|asking| asking.only).zip(failure) {
+            self.take_reply(query, to, Reply::Failed(format!("the request was not delivered: {failure}")));
+        }
+        true
     }
 
     /// Ends a query early, without news. Further replies are dropped.
@@ -122,7 +171,12 @@ impl Queries {
 
     pub(super) fn handle_reply(&mut self, from: NodeId, bytes: &[u8]) {
         let Some((query, reply)) = Reply::decode(bytes) else { return self.count(Dropped::Malformed) };
-        let Some(asking) = self.asking.get_mut(&query) else { return self.count(Dropped::Unasked) };
+        self.take_reply(query, from, reply);
+    }
+
+    fn take_reply(&mut self, query: u64, from: NodeId, reply: Reply) {
+        let asking = self.asking.get_mut(&query).filter(|asking| asking.only.is_none_or(|only| only == from));
+        let Some(asking) = asking else { return self.count(Dropped::Unasked) };
         if self.news.len() >= MAX_NEWS {
             return self.count(Dropped::SlowReader);
         }

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! question = one line of JSON (Head), then the data
+//! request  = 5, then a question: a direct message to the one member that is asked
 //! reply    = kind (1 byte), id of the query (8 bytes, big-endian), the rest by kind
 //! ```
 
@@ -15,6 +16,8 @@ use crate::Profile;
 
 /// Maximum time for answers, in milliseconds.
 pub(super) const MAX_TIMEOUT_MS: u64 = 3_600_000;
+/// The first byte of a request. It is no kind of a reply.
+pub(super) const REQUEST: u8 = 5;
 /// Length of a reply without its answer, in bytes.
 const REPLY_OVERHEAD: usize = 9;
 /// Difference between two clocks up to which a question in time is not taken for an old one.

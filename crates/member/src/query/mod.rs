@@ -2,6 +2,8 @@
 //!
 //! The question is a broadcast. A member with a handler for it acknowledges the question, runs the handler, and sends
 //! the output. A member without one says so. Each reply is a direct message.
+//!
+//! A request is a question to one member, as a direct message. It needs no acknowledgement, and may be as long as a frame.
 
 mod answer;
 mod ask;
@@ -25,6 +27,8 @@ const MAX_NEWS: usize = 4096;
 pub struct Queries {
     next_id: u64,
     asking: BTreeMap<u64, ask::Asking>,
+    /// Requests on their way, and the ids of their queries.
+    requests: BTreeMap<DirectId, u64>,
     limits: Limits,
     /// Accepted questions that wait for a free handler.
     waiting: VecDeque<Question>,
@@ -72,7 +76,7 @@ pub enum Dropped {
     Malformed,
     /// The time of the question was over, or the member that asked was gone.
     Late,
-    /// The reply belongs to no query under way.
+    /// The reply belongs to no query in flight.
     Unasked,
     /// The application took the news too slowly.
     SlowReader,
@@ -97,11 +101,12 @@ impl Dropped {
 }
 
 impl Queries {
-    /// Creates the layer. The ids of its queries follow from `seed`, which must be random in each life.
+    /// Creates the layer. The ids of its queries follow from `seed`, which must be random in each generation.
     pub fn new(seed: u64) -> Self {
         Self {
             next_id: seed,
             asking: BTreeMap::new(),
+            requests: BTreeMap::new(),
             limits: Limits::default(),
             waiting: VecDeque::new(),
             running: 0,
@@ -136,15 +141,21 @@ impl<P: Peer> Layer<P> for Queries {
         self.started.get_or_insert(now);
         match event {
             Event::Direct(direct) if direct.port == port::QUERIES => {
-                self.handle_reply(direct.from.id, &direct.data);
+                match direct.data.split_first() {
+                    Some((&message::REQUEST, question)) => self.handle_request(node, now, direct.from.id, question),
+                    _ => self.handle_reply(direct.from.id, &direct.data),
+                }
                 return true;
             }
-            Event::Sent { id, result } => return self.settle(node, now, *id, result.is_ok()),
+            Event::Sent { id, result } => {
+                return self.settle_request(*id, result.err()) || self.settle(node, now, *id, result.is_ok());
+            }
             Event::Broadcast(message) if message.topic() == topic::QUERY => {
                 self.handle_question(node, now, Some(message), message.payload());
             }
             Event::Left => Vec::from_iter(self.asking.keys().copied()).into_iter().for_each(|id| self.end(id)),
             Event::Lagged(_) => {
+                self.requests.retain(|id, _| node.directs().is_pending(*id));
                 let over: Vec<DirectId> =
                     self.sent.keys().copied().filter(|id| !node.directs().is_pending(*id)).collect();
                 over.into_iter().for_each(|id| _ = self.settle(node, now, id, false));

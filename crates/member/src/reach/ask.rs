@@ -23,7 +23,7 @@ pub enum AskError {
     Timeout,
     /// The node sends no direct messages.
     NoDirect,
-    /// A round of this member is under way, or began less than a second ago.
+    /// A round of this member is in flight, or began less than a second ago.
     Busy,
     /// The node refused the question.
     Broadcast(BroadcastError),
@@ -42,7 +42,7 @@ impl fmt::Display for AskError {
 
 impl std::error::Error for AskError {}
 
-/// This member's round under way.
+/// This member's round in flight.
 #[derive(Debug)]
 pub(super) struct Asking {
     round: u64,

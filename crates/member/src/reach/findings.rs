@@ -25,9 +25,9 @@ pub struct Findings {
     pub unheard: Vec<NodeId>,
     /// Live members that did not report, but are heard.
     pub silent: Vec<NodeId>,
-    /// Members that the asking member holds down, and that did not report.
+    /// Members that the asking member considers down, and that did not report.
     pub down: Vec<NodeId>,
-    /// Pairs of members: the first one holds the second one down, although that one reported.
+    /// Pairs of members: the first one considers the second one down, although that one reported.
     pub contested: Vec<(NodeId, NodeId)>,
 }
 
@@ -73,7 +73,7 @@ impl Findings {
         findings
     }
 
-    /// Whether no link is known to be broken, and no member is unheard, down or held down by another.
+    /// Whether no link is known to be broken, and no member is unheard, down or declared down by another.
     pub fn all_reachable(&self) -> bool {
         self.broken.is_empty() && self.unheard.is_empty() && self.down.is_empty() && self.contested.is_empty()
     }

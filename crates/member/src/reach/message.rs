@@ -67,7 +67,7 @@ pub(super) struct Link {
     pub(super) acknowledged: bool,
     /// The other one's token came.
     pub(super) heard: bool,
-    /// The member holds the other one down, so it could not send a token.
+    /// The member considers the other one down, so it could not send a token.
     pub(super) down: bool,
 }
 

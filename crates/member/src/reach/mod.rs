@@ -56,7 +56,7 @@ pub struct Reach {
 }
 
 impl Reach {
-    /// Creates the layer. The ids of its rounds follow from `seed`, which must be random in each life.
+    /// Creates the layer. The ids of its rounds follow from `seed`, which must be random in each generation.
     pub fn new(seed: u64) -> Self {
         Self { next_round: seed, ..Self::default() }
     }

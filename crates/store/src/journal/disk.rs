@@ -29,7 +29,8 @@ impl Disk {
         Ok(Self { file, lost: Arc::clone(lost) })
     }
 
-    /// Writes the file's content again and syncs it. A sync may have failed in a former life, so it may not be on disk.
+    /// Writes the file's content again and syncs it. A sync may have failed in a former generation, so it may not be on
+    /// disk.
     pub(super) fn renew(path: &Path, content: &[u8]) -> io::Result<()> {
         let file = OpenOptions::new().write(true).open(path)?;
         file.write_all_at(content, 0)?;
