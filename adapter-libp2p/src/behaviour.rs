@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_core::Stream;
 use futures_timer::Delay;
-use gossip_core::{CommandError, Identity, Lane, MemberChange, Node, Transmit};
+use gossip_core::{Clock, CommandError, Identity, Lane, MemberChange, Node, Transmit};
 use gossip_handle::{Driver, Events, Handle, TransportCounters, Turn};
 use libp2p_core::multiaddr::Protocol;
 use libp2p_core::transport::PortUse;

@@ -3,4 +3,5 @@
 mod conformance;
 mod interop;
 mod loopback;
+mod mesh;
 mod same_application;

@@ -1,0 +1,40 @@
+//! A service in a cluster: `service NAME BIND DATA_DIR [CONTACT...]`. The first member has no contact.
+
+use gossip_mesh::{BoxError, Mesh};
+use tokio::main;
+
+#[derive(Debug, serde::Deserialize, serde::Serialize)]
+struct Service {
+    starts: u32,
+}
+
+#[main]
+async fn main() -> Result<(), BoxError> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let [name, bind, data, contacts @ ..] = &args[..] else { return Err("usage: NAME BIND DIR [CONTACT...]".into()) };
+    let node = Mesh::builder(name).tag("role", "web").bind(bind).join(contacts).data_dir(data).start().await?;
+    node.serve("load", |_| async { Ok("0.25") })?; // Answers `gossip query load`, too.
+    node.work("upper", 4, |task| async move { Ok(task.input.to_ascii_uppercase()) })?;
+    if contacts.is_empty() {
+        node.found_committee([name]).await?;
+    }
+
+    let (services, mut deploys) = (node.map::<Service>("svc/"), node.topic("deploy").subscribe());
+    let lock = node.lock("deploy").await?;
+    services.set(name, Service { starts: services.get(name)?.map_or(1, |it| it.starts + 1) }).await?;
+    node.topic("deploy").publish(format!("token {}", lock.token())).await?;
+    drop(lock);
+    println!("{name} at {} got {:?}", node.local_addr(), deploys.next().await.transpose()?.map(|it| it.payload));
+
+    for member in node.members().list() {
+        println!("{} {:?} has the load {:?}", member.name, member.tags, node.request(&member.name, "load", "").await);
+    }
+    println!("the task gave {:?}", node.submit("upper", "hello").await?.result().await?);
+    node.contribute("connections", 12.0)?;
+
+    let mut changes = services.watch(); // Lists first, and survives lag.
+    while let Some(change) = changes.next().await {
+        println!("{change:?}");
+    }
+    Ok(node.stopped().await?)
+}

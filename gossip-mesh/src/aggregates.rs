@@ -1,0 +1,54 @@
+//! Sums, means and quantiles over a value of each live member.
+
+use gossip_core::aggregate::{Aggregate, AggregateError, Contribution};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::Mesh;
+use crate::transport::Address;
+
+impl<P: Address> Mesh<P> {
+    /// Sets this member's number in an aggregate. It counts while the member is live.
+    ///
+    /// # Errors
+    /// If the name or the number is invalid, or other members contribute texts.
+    pub fn contribute(&self, name: &str, number: f64) -> Result<()> {
+        self.contribute_any(name, &Contribution::Number(number))
+    }
+
+    /// Sets this member's text in an aggregate, such as its version.
+    ///
+    /// # Errors
+    /// If the name or the text is invalid, or other members contribute numbers.
+    pub fn contribute_text(&self, name: &str, text: &str) -> Result<()> {
+        self.contribute_any(name, &Contribution::Text(text.into()))
+    }
+
+    fn contribute_any(&self, name: &str, value: &Contribution) -> Result<()> {
+        self.handle()
+            .with(|node, now| node.aggregates_mut(now).contribute(name, value))
+            .map_err(|error| refused(name, error))
+    }
+
+    /// Takes this member's value out of an aggregate.
+    ///
+    /// # Errors
+    /// If it has none there.
+    pub fn withdraw(&self, name: &str) -> Result<()> {
+        self.handle().with(|node, now| node.aggregates_mut(now).withdraw(name)).map_err(|error| refused(name, error))
+    }
+
+    /// The values of the live members, as far as they have arrived. None if nobody contributes.
+    pub fn aggregate(&self, name: &str) -> Option<Aggregate> {
+        self.handle().with(|node, _| node.aggregates().get(name).ok())
+    }
+}
+
+fn refused(name: &str, error: AggregateError) -> Error {
+    let kind = match error {
+        AggregateError::Kv(error) => return Error::of_key(name, error),
+        AggregateError::Unknown => ErrorKind::NotFound,
+        AggregateError::OtherType => ErrorKind::Conflict,
+        _ => ErrorKind::Invalid,
+    };
+    Error::new(kind, format!("the aggregate {name:?}: {error}"))
+}

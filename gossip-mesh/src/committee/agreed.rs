@@ -1,0 +1,98 @@
+//! Keys whose reads and writes are linearizable.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use gossip_committee::registry::{Command, Condition, Reply};
+
+use super::PATIENCE;
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::Mesh;
+use crate::transport::Address;
+
+/// The keys that the committee agrees on, from [`Mesh::agreed`]. Each call is one decision. After ten seconds without one
+/// it ends with [`ErrorKind::Timeout`], and a write may still be made later.
+#[derive(Clone, Debug)]
+pub struct AgreedKeys<P: Address = SocketAddr>(Mesh<P>);
+
+/// The value of an agreed key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Agreed {
+    /// The value.
+    pub value: Bytes,
+    /// A number that rises with each write.
+    pub version: u64,
+}
+
+impl<P: Address> Mesh<P> {
+    /// The keys that the committee agrees on.
+    pub fn agreed(&self) -> AgreedKeys<P> {
+        AgreedKeys(self.clone())
+    }
+}
+
+impl<P: Address> AgreedKeys<P> {
+    /// Reads a key, with every write that was answered before this call.
+    ///
+    /// # Errors
+    /// If there is no committee, or no decision in time.
+    pub async fn get(&self, key: &str) -> Result<Option<Agreed>> {
+        match self.decide(Command::Read { key: key.into() }).await? {
+            Reply::Value(agreed) => Ok(Some(Agreed { value: agreed.value.into(), version: agreed.version })),
+            Reply::Unknown => Ok(None),
+            other => Err(denied(key, &other)),
+        }
+    }
+
+    /// Sets a key, and returns its new version.
+    ///
+    /// # Errors
+    /// As [`AgreedKeys::get`], and if key or value are too long.
+    pub async fn set(&self, key: &str, value: impl Into<Bytes>) -> Result<u64> {
+        self.write(key, Some(value.into()), Condition::Always).await
+    }
+
+    /// Sets a key only if it has this version. A key that does not exist has version 0.
+    ///
+    /// # Errors
+    /// As [`AgreedKeys::set`], and [`ErrorKind::Conflict`].
+    pub async fn set_if(&self, key: &str, version: u64, value: impl Into<Bytes>) -> Result<u64> {
+        self.write(key, Some(value.into()), Condition::Version(version)).await
+    }
+
+    /// Deletes a key. Returns false if it did not exist.
+    ///
+    /// # Errors
+    /// As [`AgreedKeys::get`].
+    pub async fn delete(&self, key: &str) -> Result<bool> {
+        match self.decide(Command::Write { key: key.into(), value: None, condition: Condition::Always }).await? {
+            Reply::Done(_) => Ok(true),
+            Reply::Unknown => Ok(false),
+            other => Err(denied(key, &other)),
+        }
+    }
+
+    async fn write(&self, key: &str, value: Option<Bytes>, condition: Condition) -> Result<u64> {
+        match self.decide(Command::Write { key: key.into(), value: value.map(Vec::from), condition }).await? {
+            Reply::Done(version) => Ok(version),
+            other => Err(denied(key, &other)),
+        }
+    }
+
+    async fn decide(&self, command: Command) -> Result<Reply> {
+        let committee = self.0.committee();
+        committee.exists().await?;
+        committee.decide(&command, PATIENCE).await
+    }
+}
+
+fn denied(key: &str, reply: &Reply) -> Error {
+    let (kind, why) = match reply {
+        Reply::Conflict(0) => (ErrorKind::Conflict, "does not exist".into()),
+        Reply::Conflict(version) => (ErrorKind::Conflict, format!("has version {version}")),
+        Reply::Full => (ErrorKind::Busy, "does not fit: the committee has too many keys".into()),
+        _ => (ErrorKind::Invalid, "is empty or too long, or its value is too long".into()),
+    };
+    Error::new(kind, format!("the agreed key {key:?} {why}"))
+}

@@ -1,0 +1,138 @@
+//! Locks, elections and agreed keys. A committee of some members decides them by majority, for all members.
+//!
+//! A cluster has no committee until [`Mesh::found_committee`] or `gossip committee` founds one. Three or five members
+//! with data directories are best. Without a majority nothing is decided.
+
+mod agreed;
+mod lock;
+mod seats;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_committee::Refused;
+use gossip_committee::registry::{Command, Name, Registry, Reply};
+pub use gossip_committee::{Faults, Mode};
+use gossip_committee_handle::{Claim, CommitteeHandle, Error as Refusal};
+use gossip_core::Members;
+pub use gossip_member::Growth;
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::{Mesh, Shared};
+use crate::transport::Address;
+pub use agreed::{Agreed, AgreedKeys};
+pub use lock::Lock;
+
+/// Time for a decision, and for the news that a committee exists.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// Interval at which a member without a committee looks for one.
+const SEARCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// The commands of the committee one by one, from [`Mesh::committee`]. It also has those of [`CommitteeHandle`], such as
+/// proposals and votes, which have no time limit. Cheap to clone.
+#[derive(Clone)]
+pub struct Committee<P: Address = SocketAddr>(Arc<Shared<P>>);
+
+impl<P: Address> std::ops::Deref for Committee<P> {
+    type Target = CommitteeHandle<P>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0.committee
+    }
+}
+
+impl<P: Address> Mesh<P> {
+    /// The commands of the committee one by one.
+    pub fn committee(&self) -> Committee<P> {
+        Committee(Arc::clone(&self.shared))
+    }
+}
+
+impl<P: Address> Committee<P> {
+    /// Calls `f` with the state that this member knows. None if there is no committee.
+    ///
+    /// # Errors
+    /// If no member of the committee sends its state in time.
+    pub async fn read<R>(&self, timeout: Duration, f: impl Fn(&Registry, &Members<'_, P>) -> R) -> Result<Option<R>> {
+        let hint = "`gossip committee` shows who is missing";
+        let late =
+            || Error::new(ErrorKind::Timeout, "no member of the committee has sent its state in time").hint(hint);
+        self.0.runtime.timeout(timeout, self.known(f)).await.ok_or_else(late)?.map_err(failure)
+    }
+
+    /// Asks for a decision, and waits for it.
+    ///
+    /// # Errors
+    /// If there is no committee, or no decision in time. The command may still be decided then.
+    pub async fn decide(&self, command: &Command, timeout: Duration) -> Result<Reply> {
+        self.within(timeout, self.ask(command)).await
+    }
+
+    /// Claims a lock or a role, and returns once the claim has its place among those that wait.
+    ///
+    /// # Errors
+    /// As [`Committee::decide`].
+    pub async fn claim_for(&self, name: Name, note: String, timeout: Duration) -> Result<Claim<P>> {
+        self.within(timeout, self.claim(name, note)).await
+    }
+
+    fn is_known(&self) -> bool {
+        self.with(|layer, _, _| !layer.seats().is_empty())
+    }
+
+    /// Waits for the news of a committee. A member that has just started or joined does not have them yet.
+    pub(crate) async fn exists(&self) -> Result<()> {
+        let search = async {
+            while !self.is_known() && !self.0.handle.is_closed() {
+                self.0.runtime.sleep(SEARCH_PAUSE).await;
+            }
+        };
+        self.0.runtime.timeout(PATIENCE, search).await.ok_or_else(|| {
+            Error::new(ErrorKind::NotFound, Refused::NoCommittee)
+                .hint("found one with `Mesh::found_committee` or `gossip committee`, best with three or five members")
+        })
+    }
+
+    async fn within<T>(&self, timeout: Duration, call: impl Future<Output = Result<T, Refusal>>) -> Result<T> {
+        let (message, hint) = match self.0.runtime.timeout(timeout, call).await {
+            Some(result) => return result.map_err(failure),
+            None if self.mode() == Mode::None => (
+                "not all named members have consented to the founding in time",
+                "it goes on, and `gossip status` shows who is missing; name other members to replace it",
+            ),
+            None if self.mode() == Mode::Normal => ("the committee has not decided in time", "it may still do so"),
+            None => (
+                "this member does not reach a majority of the committee",
+                "it is decided once a majority is back; `gossip committee` shows who is missing",
+            ),
+        };
+        Err(Error::new(ErrorKind::Timeout, message).hint(hint))
+    }
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn failure(error: Refusal) -> Error {
+    let of = |kind| Error::new(kind, &error);
+    match error {
+        Refusal::Refused(Refused::NoCommittee) => of(ErrorKind::NotFound)
+            .hint("found one with `gossip committee NAME NAME NAME`, best with three or five members"),
+        Refusal::Refused(Refused::Exists) => {
+            Error::new(ErrorKind::Conflict, "a committee of other members was founded meanwhile")
+                .hint("`gossip committee` shows it; run this command again to change its members")
+        }
+        Refusal::Refused(Refused::NoKey) => {
+            of(ErrorKind::Other).hint("give the member a key pair, an agent by --identity FILE")
+        }
+        Refusal::Refused(Refused::Members | Refused::TooLong) => of(ErrorKind::Invalid),
+        Refusal::Refused(Refused::Busy) => of(ErrorKind::Busy).hint("try again a little later"),
+        Refusal::Denied(Reply::Invalid) => Error::invalid("the name or the note is too long: 256 bytes are allowed"),
+        Refusal::Denied(Reply::Full) => Error::new(ErrorKind::Other, "the committee has too many locks"),
+        Refusal::Denied(Reply::Unknown) => {
+            Error::new(ErrorKind::Other, "the committee knows a later start of this member")
+        }
+        Refusal::Lost => of(ErrorKind::Other).hint("look whether it is done before you try again"),
+        Refusal::Stopped => of(ErrorKind::Stopped),
+        _ => of(ErrorKind::Other),
+    }
+}

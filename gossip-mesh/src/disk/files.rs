@@ -1,0 +1,165 @@
+//! The data directory as the member's disk. All calls block.
+
+use std::collections::HashSet;
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use gossip_core::broadcast::MessageId;
+use gossip_core::{Peer, SnapshotPieces, SnapshotSum};
+use gossip_handle::Handle;
+use gossip_member::{Batch, OpenError, Stored, Write};
+use gossip_store::{DataDir, Journal, Log, Part, Seen};
+
+use super::Opened;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock;
+
+/// Size of the pieces of the snapshot that are read under one lock of the node, in bytes.
+const PIECE: usize = 64 << 10;
+
+/// The open files of a member. Each has a lock of its own, so that a slow one delays no other.
+#[derive(Debug)]
+pub(crate) struct Files {
+    dir: DataDir,
+    name: String,
+    keys: Mutex<Journal>,
+    tasks: Mutex<Part>,
+    committee: Mutex<Log>,
+    seen: Option<SeenFile>,
+}
+
+impl Files {
+    /// Opens a data directory. It must have this name if that `is_binding`.
+    pub(crate) fn open(folder: &Path, name: String, is_binding: bool, unix_ms: u64) -> Result<Opened> {
+        let wanted = is_binding.then(|| name.clone());
+        let (dir, start) = DataDir::open(folder, wanted.as_deref(), || name, unix_ms).map_err(failure)?;
+        if start.state_missing {
+            tracing::warn!("the data folder has no snapshot of the last run: starting without its older keys");
+        }
+        let (tasks, saved) = Part::open(folder, "tasks").map_err(failure)?;
+        let (committee, logged) = Log::open(folder).map_err(failure)?;
+        let before = Seen::read(folder)
+            .map_err(|error| Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display())))?;
+        let seen = Some(SeenFile { folder: folder.into(), before, file: None, has_failed: false });
+        let read = |batch: gossip_store::Batch| Batch { stamp: batch.generation, bytes: batch.writes };
+        let stored = Stored {
+            cluster: start.cluster,
+            node: start.state,
+            keys: start.batches.into_iter().map(read).collect(),
+            task_snapshot: saved.state,
+            tasks: saved.batches.into_iter().map(read).collect(),
+            committee_synced: logged.as_ref().map_or(0, |logged| logged.synced),
+            committee: logged.map(|logged| logged.bytes),
+        };
+        let (keys, tasks, committee) = (Mutex::new(start.journal), Mutex::new(tasks), Mutex::new(committee));
+        let files = Self { dir, name: start.name.clone(), keys, tasks, committee, seen };
+        Ok(Opened { name: start.name, generation: start.identity.generation, files, stored })
+    }
+
+    pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {
+        self.seen.take()
+    }
+
+    pub(crate) fn check_room(&self) -> Result<(), String> {
+        self.dir.check_room().map_err(|error| error.message)
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.dir.bytes()
+    }
+
+    /// Names the file whose content a member has refused, if that is the error.
+    pub(crate) fn damage(&self, error: &OpenError) -> Option<Error> {
+        match error {
+            OpenError::Snapshot(reason) => Some(self.dir.damaged_state(reason)),
+            OpenError::Journal(reason) => Some(self.dir.damaged_journal(reason)),
+            OpenError::Tasks => Some(lock(&self.tasks).damaged()),
+            _ => None,
+        }
+        .map(failure)
+    }
+
+    /// Makes a write. It is on disk when this returns.
+    pub(crate) fn write<P: Peer>(&self, write: Write, node: &Handle<P>) -> Result<u64, String> {
+        match write {
+            Write::Keys { batches, covered } => lock(&self.keys).append(&entries(batches), covered),
+            Write::Node { generation, cluster } => {
+                self.dir.save(&self.name, generation, cluster, |file| write_snapshot(node, file)).map(|()| 0)
+            }
+            Write::Tasks { batches } => lock(&self.tasks).append(&entries(batches)),
+            Write::TaskSnapshot { bytes, covered } => lock(&self.tasks).save(&bytes, covered).map(|()| 0),
+            Write::Committee { bytes, replace } => lock(&self.committee).write(&bytes, replace).map(|()| 0),
+        }
+        .map_err(|error| error.message)
+    }
+}
+
+/// The ids of the messages that this member has received.
+#[derive(Debug)]
+pub(crate) struct SeenFile {
+    folder: PathBuf,
+    /// Those of the last generation. None if there was none, or it was always alone.
+    before: Option<HashSet<MessageId>>,
+    /// Opened when this member first sees another live one.
+    file: Option<Seen>,
+    has_failed: bool,
+}
+
+impl SeenFile {
+    /// Whether the last generation has received a message. None if there was none, or it was always alone.
+    pub(crate) fn had(&self, id: MessageId) -> Option<bool> {
+        Some(self.before.as_ref()?.contains(&id))
+    }
+
+    /// Writes an id, and keeps at least the last `max`. Without an id it only creates the file.
+    pub(crate) fn record(&mut self, id: Option<MessageId>, max: usize) {
+        let mut write = || {
+            let file = match &mut self.file {
+                Some(file) => file,
+                None => self.file.insert(Seen::open(&self.folder, max)?),
+            };
+            id.map_or(Ok(()), |id| file.add(id))
+        };
+        let written = write();
+        if let (false, Err(error)) = (std::mem::replace(&mut self.has_failed, written.is_err()), written) {
+            let path = self.folder.display();
+            tracing::warn!(
+                "cannot write the list of received messages to {path}, so they may be repeated after a restart: {error}"
+            );
+        }
+    }
+}
+
+fn failure(error: gossip_store::Error) -> Error {
+    let kind = if error.kind == gossip_store::ErrorKind::WrongName { ErrorKind::Invalid } else { ErrorKind::Disk };
+    Error { kind, message: error.message, hint: error.hint }
+}
+
+fn entries(batches: Vec<Batch>) -> Vec<gossip_store::Batch> {
+    batches.into_iter().map(|batch| gossip_store::Batch { generation: batch.stamp, writes: batch.bytes }).collect()
+}
+
+/// Writes a snapshot piece by piece, while the node goes on working.
+fn write_snapshot<P: Peer>(handle: &Handle<P>, file: &mut File) -> io::Result<()> {
+    let (mut pieces, mut buffer, mut more) = (SnapshotPieces::new(), Vec::with_capacity(2 * PIECE), true);
+    while more {
+        more = handle.with(|node, _| node.snapshot().piece(&mut pieces, PIECE, &mut buffer));
+        file.write_all(&buffer)?;
+        buffer.clear();
+    }
+    let (at, count) = pieces.count();
+    file.seek(SeekFrom::Start(at))?;
+    file.write_all(&count)?;
+    // The checksum covers the whole file, with the number that was just written.
+    file.rewind()?;
+    let mut sum = SnapshotSum::default();
+    buffer.resize(PIECE, 0);
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return file.write_all(&sum.finish()),
+            len => sum.add(&buffer[..len]),
+        }
+    }
+}

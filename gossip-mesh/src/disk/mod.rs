@@ -1,0 +1,80 @@
+//! The data directory, and the writers that wait for it.
+
+#[cfg_attr(all(unix, feature = "data-dir"), path = "files.rs")]
+#[cfg_attr(not(all(unix, feature = "data-dir")), path = "no_files.rs")]
+mod files;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use gossip_core::{Instant, Node};
+use gossip_member::{Services, Stored};
+use tokio::sync::oneshot;
+
+use crate::lock;
+use crate::mesh::Shared;
+use crate::transport::Address;
+pub(crate) use files::{Files, SeenFile};
+
+/// An open data directory with its content.
+#[derive(Debug)]
+pub(crate) struct Opened {
+    pub(crate) name: String,
+    pub(crate) generation: u64,
+    pub(crate) files: Files,
+    pub(crate) stored: Stored,
+}
+
+type Saved = Result<(), String>;
+
+pub(crate) struct Disk {
+    /// `None` without a data directory, and after the last write.
+    files: Mutex<Option<Arc<Files>>>,
+    /// Writers whose write is not on disk yet, by its ticket. Locked after the node.
+    writers: Mutex<BTreeMap<u64, oneshot::Sender<Saved>>>,
+}
+
+impl Disk {
+    pub(crate) fn new(files: Option<Files>) -> Self {
+        Self { files: Mutex::new(files.map(Arc::new)), writers: Mutex::default() }
+    }
+
+    pub(crate) fn files(&self) -> Option<Arc<Files>> {
+        lock(&self.files).clone()
+    }
+
+    /// Waits for the outcome of a ticket.
+    pub(crate) fn wait(&self, ticket: u64) -> oneshot::Receiver<Saved> {
+        let (to, saved) = oneshot::channel();
+        let mut writers = lock(&self.writers);
+        if lock(&self.files).is_some() {
+            writers.insert(ticket, to);
+        }
+        saved
+    }
+
+    pub(crate) fn answer(&self, through: u64, result: &Saved) {
+        let mut writers = lock(&self.writers);
+        while let Some(writer) = writers.first_entry().filter(|first| *first.key() <= through) {
+            // The writer may have stopped waiting.
+            _ = writer.remove().send(result.clone());
+        }
+    }
+
+    /// Frees the directory for the next process or member.
+    pub(crate) fn close(&self) {
+        lock(&self.files).take();
+        lock(&self.writers).clear();
+    }
+}
+
+impl<P: Address> Shared<P> {
+    /// Locks the member, after telling it whether the disk has room.
+    pub(crate) fn with_room<R>(&self, f: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> R) -> R {
+        let room = self.disk.files().map_or(Ok(()), |files| files.check_room());
+        self.services.with(|services, node, now| {
+            services.handle_room(now, room);
+            f(services, node, now)
+        })
+    }
+}

@@ -1,0 +1,53 @@
+//! Takes the place of `files.rs` where there is no data directory. Its types have no values.
+
+use std::path::Path;
+
+use gossip_core::Peer;
+use gossip_core::broadcast::MessageId;
+use gossip_handle::Handle;
+use gossip_member::{OpenError, Write};
+
+use super::Opened;
+use crate::error::{Error, Result};
+
+#[derive(Debug)]
+pub(crate) enum Files {}
+
+#[derive(Debug)]
+pub(crate) enum SeenFile {}
+
+impl Files {
+    pub(crate) fn open(folder: &Path, _: String, _: bool, _: u64) -> Result<Opened> {
+        Err(Error::invalid(format!("cannot open {}: a data directory needs a Unix system", folder.display())))
+    }
+
+    pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {
+        match *self {}
+    }
+
+    pub(crate) fn damage(&self, _: &OpenError) -> Option<Error> {
+        match *self {}
+    }
+
+    pub(crate) fn check_room(&self) -> Result<(), String> {
+        match *self {}
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        match *self {}
+    }
+
+    pub(crate) fn write<P: Peer>(&self, _: Write, _: &Handle<P>) -> Result<u64, String> {
+        match *self {}
+    }
+}
+
+impl SeenFile {
+    pub(crate) fn had(&self, _: MessageId) -> Option<bool> {
+        match *self {}
+    }
+
+    pub(crate) fn record(&mut self, _: Option<MessageId>, _: usize) {
+        match *self {}
+    }
+}

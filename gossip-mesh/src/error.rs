@@ -1,0 +1,127 @@
+//! The one error of this crate.
+
+use std::fmt::{self, Display};
+
+use gossip_core::broadcast::BroadcastError;
+use gossip_core::kv::KvError;
+use gossip_member::ProfileError;
+
+/// The result of a call to this crate.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// The error of a handler or a worker. Its text goes to the member that asked.
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+/// A failure, with a kind for programs, and a message and often a hint for people.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Error {
+    /// The kind.
+    pub kind: ErrorKind,
+    /// The problem.
+    pub message: String,
+    /// The next step.
+    pub hint: Option<String>,
+}
+
+/// The kind of an [`Error`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// An argument or a setting is wrong or too long. The same call will never work.
+    Invalid,
+    /// There is no such member, handler, task or committee.
+    NotFound,
+    /// A limit is reached. The same call may work a little later.
+    Busy,
+    /// There was no answer in time. The call may still take effect.
+    Timeout,
+    /// A key has another version than the write requires.
+    Conflict,
+    /// A value has another type than the one that was asked for.
+    Decode,
+    /// A subscription has missed messages. It goes on.
+    Lagged,
+    /// A handler or a task has failed, or was not reached.
+    Remote,
+    /// The data directory is damaged, full or in use.
+    Disk,
+    /// Another socket has the address.
+    AddressInUse,
+    /// A socket cannot be opened for another reason, or a contact does not answer.
+    Network,
+    /// Another live member has the same name and keeps it.
+    Namesake,
+    /// The member has left or was stopped.
+    Stopped,
+    /// Anything else.
+    Other,
+}
+
+impl Error {
+    /// Creates an error without a hint.
+    pub fn new(kind: ErrorKind, message: impl Display) -> Self {
+        Self { kind, message: message.to_string(), hint: None }
+    }
+
+    /// Sets the hint.
+    #[must_use]
+    pub fn hint(self, hint: impl Display) -> Self {
+        Self { hint: Some(hint.to_string()), ..self }
+    }
+
+    pub(crate) fn invalid(message: impl Display) -> Self {
+        Self::new(ErrorKind::Invalid, message)
+    }
+
+    pub(crate) fn stopped() -> Self {
+        Self::new(ErrorKind::Stopped, "the member has left or was stopped")
+    }
+
+    pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
+        self.message.insert_str(0, prefix);
+        self
+    }
+
+    pub(crate) fn of_profile(error: ProfileError) -> Self {
+        Self::invalid(error.message).hint(error.hint)
+    }
+
+    pub(crate) fn of_key(key: &str, error: KvError) -> Self {
+        let kind = match error {
+            KvError::Full { .. } | KvError::TooManyWriters { .. } | KvError::TooManyAwaited { .. } => ErrorKind::Busy,
+            KvError::NotFound => ErrorKind::NotFound,
+            KvError::Changed { .. } => ErrorKind::Conflict,
+            KvError::Leaving => ErrorKind::Stopped,
+            _ => ErrorKind::Invalid,
+        };
+        Self::new(kind, format!("the key {key:?}: {error}"))
+    }
+
+    pub(crate) fn of_broadcast(message: impl Display, error: BroadcastError) -> Self {
+        match error {
+            BroadcastError::Busy { .. } => Self::new(ErrorKind::Busy, message).hint("try again a little later"),
+            BroadcastError::Disabled => {
+                Self::new(ErrorKind::Other, message).hint("set broadcast.enabled in the configuration")
+            }
+            BroadcastError::Leaving => Self::new(ErrorKind::Stopped, message),
+            _ => Self::invalid(message),
+        }
+    }
+}
+
+impl Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)?;
+        self.hint.iter().try_for_each(|hint| write!(f, " ({hint})"))
+    }
+}
+
+/// A sentence, because `main` and `unwrap` print this form.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {self}", self.kind)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,168 @@
+//! All events of a member in one stream.
+
+use std::collections::{HashSet, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_lite::future::{or, pending};
+use gossip_core::broadcast::MessageId;
+use gossip_core::reserved::topic::PREFIX;
+use gossip_core::{MemberChange, MemberEvent};
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::RecvError;
+
+use crate::lock;
+use crate::members::Arrivals;
+use crate::mesh::{Mesh, Shared};
+use crate::messages::{Backlog, Kept, Message};
+use crate::subscription::{Source, Subscription};
+use crate::transport::Address;
+
+/// An item of [`Mesh::events`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Event<P = SocketAddr> {
+    /// A member has changed. A new one is reported once its name is known, or after two seconds without one.
+    Member(MemberEvent<P>),
+    /// A message of any topic, also one of this member.
+    Message(Message),
+    /// Any other event of the node, such as a changed key, a partition, or the number of events that a slow reader missed.
+    Node(gossip_core::Event<P>),
+}
+
+impl<P: Address> Mesh<P> {
+    /// Subscribes to all events from now on, for logs and monitors.
+    pub fn events(&self) -> Subscription<Event<P>> {
+        Subscription::new(Events::new(&self.shared, false))
+    }
+
+    /// As [`Mesh::events`], and begins with the recent messages, the oldest first. They include those from before this
+    /// member joined, and those that it received before a restart.
+    pub fn events_with_history(&self) -> Subscription<Event<P>> {
+        Subscription::new(Events::new(&self.shared, true))
+    }
+}
+
+pub(crate) struct Events<P: Address> {
+    pub(crate) shared: Arc<Shared<P>>,
+    node: gossip_handle::Events<P>,
+    own: Receiver<Kept>,
+    arrivals: Arrivals<P>,
+    /// Messages that wait for older ones. Only a subscription with history has a backlog.
+    backlog: Option<Backlog<Kept>>,
+    /// Messages of the history, whose events are skipped.
+    listed: HashSet<MessageId>,
+    ready: VecDeque<Event<P>>,
+}
+
+enum Woken<P> {
+    Own(Result<Kept, RecvError>),
+    Node(Option<gossip_core::Event<P>>),
+    Due,
+}
+
+impl<P: Address> Events<P> {
+    pub(crate) fn new(shared: &Arc<Shared<P>>, has_history: bool) -> Self {
+        let mut events = Self {
+            shared: Arc::clone(shared),
+            node: shared.handle.events(),
+            own: shared.topics.own.subscribe(),
+            arrivals: Arrivals::new(),
+            backlog: has_history.then(Backlog::new),
+            listed: HashSet::new(),
+            ready: VecDeque::new(),
+        };
+        if has_history {
+            let recent = lock(&shared.past).recent();
+            events.listed.extend(recent.iter().map(|kept| kept.id));
+            recent.into_iter().filter(|kept| !kept.topic.starts_with(PREFIX)).for_each(|kept| events.report(kept));
+        }
+        events
+    }
+
+    /// Reports every live member as if it had just come up.
+    pub(crate) fn repeat_members(&mut self) {
+        let up = |row: gossip_core::Member<'_, P>| MemberEvent {
+            id: row.id,
+            generation: row.generation,
+            incarnation: row.incarnation,
+            addr: row.addr.clone(),
+            change: MemberChange::Up,
+        };
+        let live = self
+            .shared
+            .handle
+            .with(|node, _| node.members().iter().filter(|row| row.status.is_live()).map(up).collect());
+        self.take_members(live);
+    }
+
+    fn take_members(&mut self, changes: Vec<MemberEvent<P>>) {
+        let Self { shared, arrivals, ready, .. } = self;
+        shared.handle.with(|node, now| {
+            for change in changes {
+                let is_named = node.members().get(change.id).is_some_and(|row| !row.metadata.is_empty());
+                ready.extend(arrivals.take(now, change, is_named).into_iter().map(Event::Member));
+            }
+        });
+    }
+
+    fn take_message(&mut self, message: &gossip_core::broadcast::Message) {
+        if self.listed.remove(&message.id) || message.topic().starts_with(PREFIX) {
+            return;
+        }
+        let (kept, is_new) = self.shared.receive(message);
+        let passed = match &mut self.backlog {
+            Some(backlog) => {
+                let joined = lock(&self.shared.past).joined;
+                backlog.take(self.shared.now(), joined, kept.sent, !is_new, kept)
+            }
+            None => is_new.then_some(kept),
+        };
+        passed.into_iter().for_each(|kept| self.report(kept));
+    }
+
+    fn report(&mut self, kept: Kept) {
+        self.ready.push_back(Event::Message(self.shared.named(kept)));
+    }
+
+    async fn wait(&mut self) -> Woken<P> {
+        let due = self.arrivals.due().into_iter().chain(self.backlog.as_ref().and_then(Backlog::due)).min();
+        let Self { shared, node, own, .. } = self;
+        let timer = async {
+            match due {
+                Some(due) => shared.runtime.sleep(due.since(shared.now())).await,
+                None => pending().await,
+            }
+            Woken::Due
+        };
+        // Own messages come first, so that those from before the node's end are not lost.
+        or(async { Woken::Own(own.recv().await) }, or(async { Woken::Node(node.recv().await) }, timer)).await
+    }
+}
+
+impl<P: Address> Source for Events<P> {
+    type Item = Event<P>;
+
+    async fn next(&mut self) -> Option<Event<P>> {
+        while self.ready.is_empty() {
+            match self.wait().await {
+                Woken::Own(Ok(kept)) if self.listed.remove(&kept.id) => {}
+                Woken::Own(Ok(kept)) => self.report(kept),
+                Woken::Own(Err(RecvError::Lagged(missed))) => {
+                    return Some(Event::Node(gossip_core::Event::Lagged(missed)));
+                }
+                Woken::Own(Err(RecvError::Closed)) | Woken::Node(None) => return None,
+                Woken::Node(Some(gossip_core::Event::Members(changes))) => self.take_members(changes),
+                Woken::Node(Some(gossip_core::Event::Broadcast(message))) => self.take_message(&message),
+                Woken::Node(Some(other)) => return Some(Event::Node(other)),
+                Woken::Due => {
+                    let now = self.shared.now();
+                    self.ready.extend(self.arrivals.take_due(now).into_iter().map(Event::Member));
+                    let sorted = self.backlog.as_mut().map(|backlog| backlog.take_due(now));
+                    sorted.into_iter().flatten().for_each(|kept| self.report(kept));
+                }
+            }
+        }
+        self.ready.pop_front()
+    }
+}

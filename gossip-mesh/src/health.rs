@@ -1,0 +1,117 @@
+//! The problems and the counters of a member.
+
+pub use gossip_handle::Metrics;
+use gossip_member::query::Dropped;
+pub use gossip_member::{DiskStats, Kind, Problem};
+
+use crate::mesh::Mesh;
+use crate::transport::Address;
+
+/// The state of the data directory.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct DiskState {
+    /// Total size of the files, in bytes.
+    pub bytes: u64,
+    /// The reason why writes are refused now.
+    pub refusal: Option<String>,
+    /// The counters of writes.
+    pub stats: DiskStats,
+}
+
+/// The load of the handlers of queries and requests.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct QueryStats {
+    /// Handlers that run.
+    pub running: usize,
+    /// Questions that wait for a handler.
+    pub waiting: usize,
+    /// Questions that were refused because too many waited.
+    pub refused: u64,
+    /// Questions and replies that were dropped, by the name of the reason.
+    pub dropped: Vec<(&'static str, u64)>,
+}
+
+impl<P: Address> Mesh<P> {
+    /// Everything that is wrong with this member or its cluster, as `gossip status` shows it. Empty if all parts work.
+    pub fn problems(&self) -> Vec<Problem> {
+        self.shared.with_room(|services, node, now| services.problems(node, now))
+    }
+
+    /// The state of the data directory, if there is one.
+    pub fn disk(&self) -> Option<DiskState> {
+        let bytes = self.shared.disk.files()?.bytes();
+        self.shared.with_room(|services, _, _| {
+            Some(DiskState { bytes, refusal: services.disk_refusal().map(String::from), stats: services.disk_stats()? })
+        })
+    }
+
+    /// The counters of queries and requests.
+    pub fn query_stats(&self) -> QueryStats {
+        let refused = self.shared.queries.refused();
+        self.with(|services, _, _| {
+            let queries = services.queries();
+            let ((running, waiting), dropped) =
+                (queries.load(), Dropped::ALL.map(|why| (why.name(), queries.dropped(why))));
+            QueryStats { running, waiting, refused, dropped: dropped.into() }
+        })
+    }
+
+    /// All metrics of the member, under the names that an agent gives them. [`Metrics::into_text`] returns the page for
+    /// Prometheus, after the application has added its own.
+    pub fn metrics(&self) -> Metrics {
+        let mut page = Metrics::default();
+        self.handle().with(|node, _| page.node(node));
+        page.transport(&self.handle().transport());
+        queries(&mut page, &self.query_stats());
+        #[cfg(feature = "tasks")]
+        self.with(|services, _, _| tasks(&mut page, services.tasks()));
+        let problems = self.problems();
+        page.family("problems", "gauge", "Problems that `gossip status` shows, by reason.");
+        for kind in Kind::ALL {
+            page.sample("problems", &[("reason", kind.name())], problems.iter().filter(|it| it.kind == *kind).count());
+        }
+        self.disk().inspect(|state| disk(&mut page, state));
+        page
+    }
+}
+
+fn queries(page: &mut Metrics, stats: &QueryStats) {
+    page.family("query_dropped_total", "counter", "Questions and replies of queries that were dropped, by reason.");
+    for (why, count) in [("too_many_waiting", stats.refused)].iter().chain(&stats.dropped) {
+        page.sample("query_dropped_total", &[("reason", why)], count);
+    }
+    page.gauge("query_handlers_running", "Query handlers that are running.", stats.running);
+    page.gauge("queries_waiting", "Queries that are waiting for a handler.", stats.waiting);
+}
+
+#[cfg(feature = "tasks")]
+fn tasks(page: &mut Metrics, tasks: &gossip_tasks::Tasks) {
+    let count = tasks.counters();
+    page.gauge("tasks_waiting", "Tasks that wait here for a worker.", tasks.waiting());
+    page.gauge("tasks_running", "Tasks that run here.", tasks.running());
+    page.counter("tasks_started_total", "Tasks that started here.", count.started);
+    page.counter("tasks_submitted_total", "Tasks that were submitted here.", count.submitted);
+    page.family("tasks_ended_total", "counter", "Tasks from here that have ended, by result.");
+    let ended = [
+        ("done", count.done),
+        ("failed", count.failed),
+        ("lost", count.lost),
+        ("cancelled", count.cancelled),
+        ("expired", count.expired),
+    ];
+    for (result, count) in ended {
+        page.sample("tasks_ended_total", &[("result", result)], count);
+    }
+}
+
+fn disk(page: &mut Metrics, disk: &DiskState) {
+    page.gauge("disk_bytes", "Size of the files in the data directory, in bytes.", disk.bytes);
+    page.gauge("disk_writes_waiting", "Local writes that are waiting for the disk.", disk.stats.waiting);
+    let help = "1 if writes are refused because the disk does not accept them, otherwise 0.";
+    page.gauge("disk_refusing", help, u8::from(disk.refusal.is_some()));
+    let help = "Writes to the journal, each with all local writes that were waiting.";
+    page.counter("disk_commits_total", help, disk.stats.commits);
+    page.counter("disk_snapshots_total", "Snapshots written.", disk.stats.snapshots);
+}

@@ -1,0 +1,229 @@
+//! The key-value store, of which every member has a replica. Reads are local, and writes reach the others soon after.
+
+mod change_log;
+mod watch;
+mod write;
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use gossip_core::NodeId;
+pub use gossip_core::kv::Version;
+use gossip_core::kv::{Scope, Typed, WriteOptions};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::Mesh;
+use crate::subscription::Subscription;
+use crate::transport::Address;
+pub use change_log::{ChangeLog, Page, Tip};
+pub use watch::Change;
+pub use write::Written;
+
+/// Number of keys whose last change is kept at first.
+const LOGGED_KEYS: usize = 16_384;
+
+/// The keys that begin with a prefix, with values of one type. Its methods take and return keys without the prefix.
+///
+/// If members write a key at the same time, all of them show the write with the latest clock.
+pub struct Map<T, P: Address = SocketAddr> {
+    mesh: Mesh<P>,
+    view: View<T>,
+    encode: fn(&T) -> Result<Bytes, String>,
+}
+
+/// The part of the store that a map shows.
+struct View<T> {
+    scope: Scope,
+    prefix: String,
+    decode: fn(Bytes) -> Result<T, String>,
+}
+
+/// A number that all members can add to at the same time, from [`Mesh::counter`].
+#[derive(Clone, Debug)]
+pub struct Counter<P: Address = SocketAddr> {
+    mesh: Mesh<P>,
+    key: String,
+}
+
+impl<P: Address> Mesh<P> {
+    /// The shared keys with a prefix, whose values are bytes.
+    pub fn keys(&self, prefix: &str) -> Map<Bytes, P> {
+        let view = View { scope: Scope::Shared, prefix: prefix.into(), decode: Ok };
+        Map { mesh: self.clone(), view, encode: |value| Ok(value.clone()) }
+    }
+
+    /// The shared keys with a prefix, whose values are stored as JSON. So `gossip get` and `gossip set` work with them.
+    #[cfg(feature = "serde")]
+    pub fn map<T: serde::Serialize + serde::de::DeserializeOwned>(&self, prefix: &str) -> Map<T, P> {
+        let decode = |bytes: Bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string());
+        let encode = |value: &T| serde_json::to_vec(value).map(Bytes::from).map_err(|error| error.to_string());
+        Map { mesh: self.clone(), view: View { scope: Scope::Shared, prefix: prefix.into(), decode }, encode }
+    }
+
+    /// The counter at a shared key.
+    pub fn counter(&self, key: &str) -> Counter<P> {
+        Counter { mesh: self.clone(), key: key.into() }
+    }
+
+    /// The log of changes, which begins with the first call or the first watch.
+    pub fn change_log(&self) -> &Arc<ChangeLog<P>> {
+        self.shared.changes.get_or_init(|| ChangeLog::spawn(&*self.shared.runtime, self.handle(), LOGGED_KEYS))
+    }
+}
+
+impl<T: 'static, P: Address> Map<T, P> {
+    /// The same prefix among the own keys of a member. Only that member can write them.
+    #[must_use]
+    pub fn owned_by(mut self, member: NodeId) -> Self {
+        self.view.scope = Scope::Own(member);
+        self
+    }
+
+    /// Reads a key.
+    ///
+    /// # Errors
+    /// If its value has another type.
+    pub fn get(&self, key: &str) -> Result<Option<T>> {
+        let value = self.mesh.handle().with(|node, _| self.view.read(node.kv(), key).map(|(_, value)| value));
+        value.map(|value| self.view.decode(key, value)).transpose()
+    }
+
+    /// Reads all keys.
+    ///
+    /// # Errors
+    /// If a value has another type.
+    pub fn list(&self) -> Result<BTreeMap<String, T>> {
+        let keys: Vec<String> = self.mesh.handle().with(|node, _| self.view.keys(node.kv()).collect());
+        keys.into_iter().filter_map(|key| self.get(&key).transpose().map(|value| Ok((key, value?)))).collect()
+    }
+
+    /// Lists the keys, and then reports changes. A slow reader skips values, and always arrives at the present ones.
+    /// A value of another type is an [`ErrorKind::Decode`], after which the watch goes on.
+    pub fn watch(&self) -> Subscription<Result<Change<T>>> {
+        Subscription::new(watch::Watch::new(&self.mesh, self.view.clone()))
+    }
+
+    /// Sets a key. With a data directory, the write is on disk when this returns.
+    ///
+    /// # Errors
+    /// If key or value are too long, or the store or the disk is full.
+    pub async fn set(&self, key: &str, value: impl Borrow<T>) -> Result<Version> {
+        let written = self.put(key, value.borrow(), None)?;
+        written.saved().await
+    }
+
+    /// Sets a key that is deleted after a time, unless it is set again.
+    ///
+    /// # Errors
+    /// As [`Map::set`].
+    pub async fn set_for(&self, key: &str, value: impl Borrow<T>, time: Duration) -> Result<Version> {
+        let written = self.put(key, value.borrow(), Some(time))?;
+        written.saved().await
+    }
+
+    /// Deletes a key. Returns false if this member does not have it.
+    ///
+    /// # Errors
+    /// If the disk refuses the write.
+    pub async fn delete(&self, key: &str) -> Result<bool> {
+        let (scope, key) = (self.view.scope, self.view.whole(key));
+        let deleted = self.mesh.write(|node, now| {
+            node.kv_mut(now).delete(scope, key.as_bytes()).map_err(|error| Error::of_key(&key, error))
+        });
+        match deleted {
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(false),
+            deleted => deleted?.saved().await.map(|_| true),
+        }
+    }
+
+    fn put(&self, key: &str, value: &T, expires: Option<Duration>) -> Result<Written> {
+        let (scope, key) = (self.view.scope, self.view.whole(key));
+        let value = (self.encode)(value).map_err(|error| Error::invalid(format!("the key {key:?}: {error}")))?;
+        let options = WriteOptions { expires, ..WriteOptions::default() };
+        self.mesh.write(|node, now| {
+            node.kv_mut(now)
+                .set_bytes(scope, key.as_bytes(), value, &options)
+                .map_err(|error| Error::of_key(&key, error))
+        })
+    }
+}
+
+impl<T> View<T> {
+    fn whole(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
+    }
+
+    /// Returns a key of the store without the prefix, if the view shows it.
+    fn strip<'a>(&self, scope: Scope, key: &'a [u8]) -> Option<&'a str> {
+        std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix).filter(|_| scope == self.scope)
+    }
+
+    fn keys<'a>(&'a self, kv: gossip_core::kv::Kv<'a>) -> impl Iterator<Item = String> {
+        let held = kv.keys(Some(self.scope), self.prefix.as_bytes());
+        held.filter_map(|held| self.strip(held.scope(), held.key()).map(String::from))
+    }
+
+    /// Returns the last write of a key and its value. A counter or a set has no such value.
+    fn read(&self, kv: gossip_core::kv::Kv<'_>, key: &str) -> Option<(Option<Version>, Option<Bytes>)> {
+        let held = kv.key(self.scope, self.whole(key).as_bytes())?;
+        Some((held.entry().map(|entry| entry.version), held.value_bytes()))
+    }
+
+    fn decode(&self, key: &str, value: Option<Bytes>) -> Result<T> {
+        value.ok_or_else(|| "it holds a counter, a set or the like".into()).and_then(self.decode).map_err(|reason| {
+            Error::new(
+                ErrorKind::Decode,
+                format!("the key {:?} has a value of another type: {reason}", self.whole(key)),
+            )
+        })
+    }
+}
+
+impl<P: Address> Counter<P> {
+    /// Adds a number, which may be negative.
+    ///
+    /// # Errors
+    /// As [`Map::set`].
+    pub async fn add(&self, amount: i64) -> Result<Version> {
+        let written = self.mesh.write(|node, now| {
+            let added = node
+                .kv_mut(now)
+                .update(Scope::Shared, self.key.as_bytes(), |content, pen| content.counter().add(pen, amount));
+            added.map(|(version, _)| version).map_err(|error| Error::of_key(&self.key, error))
+        });
+        written?.saved().await
+    }
+
+    /// The sum of all additions that have arrived here.
+    pub fn get(&self) -> i128 {
+        let content = self.mesh.handle().with(|node, _| node.kv().content(Scope::Shared, self.key.as_bytes()));
+        let count = |typed: &Typed| if let Typed::Counter(counter) = typed { Some(counter.get()) } else { None };
+        content.and_then(|content| content.kinds().find_map(count)).unwrap_or(0)
+    }
+}
+
+impl<T> Clone for View<T> {
+    fn clone(&self) -> Self {
+        Self { prefix: self.prefix.clone(), ..*self }
+    }
+}
+
+impl<T, P: Address> Clone for Map<T, P> {
+    fn clone(&self) -> Self {
+        Self { mesh: self.mesh.clone(), view: self.view.clone(), encode: self.encode }
+    }
+}
+
+impl<T, P: Address> fmt::Debug for Map<T, P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Map")
+            .field("scope", &self.view.scope)
+            .field("prefix", &self.view.prefix)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,48 @@
+#![doc = include_str!("../README.md")]
+
+// The libp2p transport uses only the public interface, under the crate's name.
+#[cfg(feature = "libp2p")]
+extern crate self as gossip_mesh;
+
+mod aggregates;
+mod builder;
+#[cfg(feature = "committee")]
+pub mod committee;
+mod disk;
+mod error;
+mod events;
+pub mod health;
+pub mod keys;
+#[cfg(feature = "libp2p")]
+#[path = "transport/libp2p.rs"]
+pub mod libp2p;
+mod log;
+pub mod members;
+mod mesh;
+pub mod messages;
+mod pump;
+pub mod queries;
+#[cfg(feature = "encryption")]
+pub mod secrets;
+mod subscription;
+#[cfg(feature = "tasks")]
+pub mod tasks;
+#[cfg(feature = "testing")]
+pub mod testing;
+pub mod transport;
+
+pub use builder::Builder;
+pub use bytes::Bytes;
+pub use error::{BoxError, Error, ErrorKind, Result};
+pub use events::Event;
+pub use futures_lite::Stream;
+/// The node's own types, for [`Config`], [`Mesh::handle`] and [`Mesh::write`].
+pub use gossip_core as node;
+pub use gossip_core::{Config, NodeId};
+pub use mesh::Mesh;
+pub use subscription::Subscription;
+
+/// Locks a mutex. A panic of the application leaves no state of this crate half changed, so poison is ignored.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -1,0 +1,152 @@
+//! Logs what happens to the member.
+
+use std::collections::HashSet;
+
+use gossip_core::{Claimant, Event, JoinError, MemberChange, MemberEvent, NodeId, Status};
+use gossip_member::Profile;
+
+use crate::error::{Error, ErrorKind};
+use crate::lock;
+use crate::mesh::Shared;
+use crate::transport::Address;
+
+pub(crate) struct Log<'a, P: Address> {
+    shared: &'a Shared<P>,
+    /// Live members that were logged by name. The name arrives some time after the first event of a member.
+    announced: HashSet<NodeId>,
+}
+
+impl<'a, P: Address> Log<'a, P> {
+    pub(crate) fn new(shared: &'a Shared<P>) -> Self {
+        Self { shared, announced: HashSet::new() }
+    }
+
+    pub(crate) fn event(&mut self, event: &Event<P>) {
+        match event {
+            Event::Members(changes) => changes.iter().for_each(|change| self.member(change)),
+            Event::Join { contact, result: Ok(live) } => {
+                tracing::info!("joined through {contact}: {live} live members");
+            }
+            Event::Join { contact, result: Err(JoinError::NoAnswer) } if !self.is_alone() => {
+                tracing::info!("{contact} did not answer; others did");
+            }
+            Event::Join { contact, result: Err(JoinError::NoAnswer) } => {
+                tracing::warn!(
+                    "no answer from the contact {contact}, trying again: check that a member with the same --cluster \
+                     label and --keyring runs there, and that no firewall blocks UDP"
+                );
+            }
+            Event::Partition { reachable, roster } => {
+                tracing::warn!("partition: {reachable} of {roster} members are reachable from here");
+            }
+            Event::Healed { reachable, roster } => {
+                tracing::info!("the partition has healed: {reachable} of {roster} members are reachable");
+            }
+            Event::SeenAt { observed, advertised } if observed == advertised => {
+                tracing::info!("other members now see this one at {observed}, its advertised address");
+            }
+            Event::SeenAt { observed, advertised } => tracing::warn!(
+                "other members see this one at {observed}, but it advertises {advertised}: if they show it as down, \
+                 --advertise is wrong, or its address is translated on the way"
+            ),
+            Event::NarrowPath { peer } => tracing::warn!(
+                "datagrams of the usual length do not reach {peer}, so it gets shorter ones; if large messages do not \
+                 arrive there, lower transport.datagram_mtu on all members"
+            ),
+            Event::Stranger { addr, .. } => tracing::warn!(
+                "a member of another cluster at {addr} tried to join and was kept out; `gossip join {addr}` merges the clusters"
+            ),
+            #[cfg(feature = "encryption")]
+            Event::ForeignKey { peer, mark } => {
+                let keys = self
+                    .shared
+                    .handle
+                    .with(|node, _| node.keyring().map(crate::secrets::key_names))
+                    .unwrap_or_default();
+                tracing::warn!(
+                    "{peer} seals its packets by a key whose id begins with {mark:02x}, but this keyring has {keys}; all \
+                     members need the same keyring"
+                );
+            }
+            Event::Namesake { id, winner, loser } => self.namesake(*id, winner, loser),
+            Event::ClockSkew { ahead_ms } => tracing::warn!(
+                "a member's clock is {ahead_ms} ms ahead of this one, so its values are shown if others were written \
+                 at the same time; synchronise the clocks of all machines"
+            ),
+            Event::Lagged(missed) => tracing::debug!("{missed} events were not logged: too many at once"),
+            _ => {}
+        }
+    }
+
+    fn is_alone(&self) -> bool {
+        self.shared.handle.with(|node, _| node.members().live() <= 1)
+    }
+
+    fn namesake(&self, id: NodeId, winner: &Claimant<P>, loser: &Claimant<P>) {
+        let (me, addr, metadata) = self.shared.handle.with(|node, _| {
+            let (me, members) = (node.identity().id, node.members());
+            let own = members.get(me).map(|member| member.addr.clone());
+            (me, own, members.get(id).map(|member| member.metadata.to_vec()).unwrap_or_default())
+        });
+        let name = Profile::decode(id, &metadata).name;
+        let (winner, loser) = (&winner.addr, &loser.addr);
+        if id == me && addr.as_ref() != Some(winner) {
+            tracing::error!("another live member has the name {name}, too: {winner} started later and keeps it");
+            let error = Error::new(
+                ErrorKind::Namesake,
+                format!("another live member bears this one's name: {winner} keeps it"),
+            );
+            *lock(&self.shared.fault) = Some(error.hint("give each member its own name, and its own data directory"));
+        } else {
+            tracing::warn!("two live members have the name {name}: {winner} keeps it, {loser} stops");
+        }
+    }
+
+    /// Warns if a new member has the address of a failed one: it may have merged another cluster into this one.
+    fn replaced(&self, event: &MemberEvent<P>, name: &str) {
+        let former = self.shared.handle.with(|node, _| {
+            let members = node.members();
+            let former = members
+                .iter()
+                .find(|other| other.status == Status::Down && *other.addr == event.addr && other.id != event.id);
+            former.map(|former| Profile::decode(former.id, former.metadata).name)
+        });
+        if let Some(former) = former {
+            tracing::warn!(
+                "{name} has the address {} of {former}, which failed: if it came from another cluster, the two have \
+                 merged; --cluster LABEL keeps clusters apart",
+                event.addr
+            );
+        }
+    }
+
+    fn member(&mut self, event: &MemberEvent<P>) {
+        let metadata =
+            self.shared.handle.with(|node, _| node.members().get(event.id).map(|member| member.metadata.to_vec()));
+        let metadata = metadata.unwrap_or_default();
+        let (name, addr) = (Profile::decode(event.id, &metadata).name, &event.addr);
+        match event.change {
+            MemberChange::Up | MemberChange::Updated if metadata.is_empty() => {
+                tracing::debug!("{name} at {addr} is up");
+            }
+            MemberChange::Up | MemberChange::Updated if self.announced.insert(event.id) => {
+                tracing::info!("{name} at {addr} is up");
+                self.replaced(event, &name);
+            }
+            MemberChange::Down => {
+                self.announced.remove(&event.id);
+                tracing::warn!("{name} at {addr} is down");
+            }
+            MemberChange::Left => {
+                self.announced.remove(&event.id);
+                tracing::info!("{name} at {addr} has left");
+            }
+            MemberChange::Flapping => {
+                self.announced.insert(event.id);
+                tracing::warn!("{name} at {addr} is up, but flapping: it failed and came back several times");
+            }
+            MemberChange::Suspect => tracing::debug!("{name} at {addr} is suspected"),
+            _ => tracing::debug!("{name} at {addr} was updated"),
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! The members of the cluster, with names and tags.
+
+mod arrivals;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+
+use gossip_core::{NodeId, Status};
+use gossip_handle::JoinFailure;
+use gossip_member::Profile;
+use tokio::sync::mpsc;
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::events::{Event, Events};
+use crate::mesh::Mesh;
+use crate::subscription::{Source, Subscription};
+use crate::transport::Address;
+pub(crate) use arrivals::Arrivals;
+
+/// A member as this one sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Member<P = SocketAddr> {
+    /// The name. A bare node has the first eight digits of its id.
+    pub name: String,
+    /// The tags.
+    pub tags: BTreeMap<String, String>,
+    /// The id.
+    pub id: NodeId,
+    /// A number that rises with each restart.
+    pub generation: u64,
+    /// The address at which it is reached.
+    pub addr: P,
+}
+
+/// An item of [`Members::watch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MemberChange<P = SocketAddr> {
+    /// The member is live: it was there already, is new, or is back.
+    Up(Member<P>),
+    /// A live member has other tags, another address or a new generation.
+    Updated(Member<P>),
+    /// The member was declared down.
+    Down(Member<P>),
+    /// The member has left.
+    Left(Member<P>),
+}
+
+/// The live members, this one included, from [`Mesh::members`].
+#[derive(Clone, Debug)]
+pub struct Members<P: Address = SocketAddr>(Mesh<P>);
+
+impl<P: Address> Member<P> {
+    fn of(row: &gossip_core::Member<'_, P>) -> Self {
+        let Profile { name, tags } = Profile::decode(row.id, row.metadata);
+        Self { name, tags, id: row.id, generation: row.generation, addr: row.addr.clone() }
+    }
+}
+
+impl<P: Address> Mesh<P> {
+    /// The live members.
+    pub fn members(&self) -> Members<P> {
+        Members(self.clone())
+    }
+
+    /// Joins through one more contact now. Returns the address that has answered, and the number of live members there.
+    ///
+    /// # Errors
+    /// If the contact is invalid or this member itself, or does not answer. The node then keeps trying it while it is alone.
+    pub async fn join(&self, contact: &str) -> Result<(P, usize)> {
+        let addresses = self.link.resolve(contact).await?;
+        let mut refusal = Error::invalid(format!("{contact} is this member itself")).hint("name another member");
+        let (to, mut outcomes) = mpsc::unbounded_channel();
+        for address in addresses {
+            let (handle, to) = (self.handle().clone(), to.clone());
+            self.shared
+                .runtime
+                .spawn(Box::pin(async move { _ = to.send((handle.join(address.clone()).await, address)) }));
+        }
+        drop(to);
+        while let Some((outcome, address)) = outcomes.recv().await {
+            refusal = match outcome {
+                Ok(live) => return Ok((address, live)),
+                Err(JoinFailure::NoAnswer) => Error::new(ErrorKind::Network, format!("no answer from {contact}")).hint(
+                    "check that a member with the same cluster label and keyring runs there, and that no firewall blocks \
+                     UDP; this one keeps trying in the background",
+                ),
+                Err(other) => Error::new(ErrorKind::Network, format!("cannot join through {contact}: {other}")),
+            };
+        }
+        Err(refusal)
+    }
+
+    /// The address at which others see this member, if it is not the advertised one.
+    pub fn seen_at(&self) -> Option<P> {
+        crate::lock(&self.shared.seen_at).clone()
+    }
+}
+
+impl<P: Address> Members<P> {
+    /// All live members, sorted by name.
+    pub fn list(&self) -> Vec<Member<P>> {
+        let mut all: Vec<_> = self.0.handle().with(|node, _| {
+            node.members().iter().filter(|row| row.status.is_live()).map(|row| Member::of(&row)).collect()
+        });
+        all.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+        all
+    }
+
+    /// The live member with this name. Members with key pairs can share a name: then it is the one that started last.
+    pub fn get(&self, name: &str) -> Option<Member<P>> {
+        self.0.handle().with(|node, _| {
+            let members = node.members();
+            let named = |row: gossip_core::Member<'_, P>| {
+                Some(Member::of(&row)).filter(|it| row.status.is_live() && it.name == name)
+            };
+            let by_id = members.get(NodeId::from_name(name)).and_then(named);
+            by_id.or_else(|| members.iter().filter_map(named).max_by_key(|member| member.generation))
+        })
+    }
+
+    /// Waits until a member with this name is live.
+    ///
+    /// # Errors
+    /// If this member stops first.
+    pub async fn wait_for(&self, name: &str) -> Result<Member<P>> {
+        if let Some(member) = self.get(name) {
+            return Ok(member);
+        }
+        let mut changes = self.watch();
+        loop {
+            match changes.next().await.ok_or_else(Error::stopped)? {
+                MemberChange::Up(member) | MemberChange::Updated(member) if member.name == name => return Ok(member),
+                _ => {}
+            }
+        }
+    }
+
+    /// Lists the live members as [`MemberChange::Up`], and then reports changes. A slow reader skips states, and always
+    /// arrives at the present one.
+    pub fn watch(&self) -> Subscription<MemberChange<P>> {
+        let mut events = Events::new(&self.0.shared, false);
+        events.repeat_members();
+        Subscription::new(Watch { events, live: BTreeMap::new(), unsure: VecDeque::new() })
+    }
+}
+
+struct Watch<P: Address> {
+    events: Events<P>,
+    /// The members that the reader takes for live.
+    live: BTreeMap<NodeId, Member<P>>,
+    /// Members whose events may have been missed.
+    unsure: VecDeque<NodeId>,
+}
+
+impl<P: Address> Watch<P> {
+    /// Compares a member with the reader's picture of it.
+    fn compare(&mut self, id: NodeId) -> Option<MemberChange<P>> {
+        let now =
+            self.events.shared.handle.with(|node, _| node.members().get(id).map(|row| (row.status, Member::of(&row))));
+        match now {
+            Some((status, member)) if status.is_live() => match self.live.insert(id, member.clone()) {
+                None => Some(MemberChange::Up(member)),
+                Some(before) => (before != member).then_some(MemberChange::Updated(member)),
+            },
+            Some((Status::Left, _)) => self.live.remove(&id).map(MemberChange::Left),
+            _ => self.live.remove(&id).map(MemberChange::Down),
+        }
+    }
+}
+
+impl<P: Address> Source for Watch<P> {
+    type Item = MemberChange<P>;
+
+    async fn next(&mut self) -> Option<MemberChange<P>> {
+        loop {
+            while let Some(id) = self.unsure.pop_front() {
+                if let Some(change) = self.compare(id) {
+                    return Some(change);
+                }
+            }
+            match self.events.next().await? {
+                Event::Member(event) => self.unsure.push_back(event.id),
+                Event::Node(gossip_core::Event::Lagged(_)) => {
+                    self.unsure.extend(self.live.keys());
+                    self.events.repeat_members();
+                }
+                _ => {}
+            }
+        }
+    }
+}

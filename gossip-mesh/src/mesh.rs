@@ -1,0 +1,200 @@
+//! The running member, and its end.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use gossip_core::{Instant, Node, NodeId};
+use gossip_handle::{Attached, Handle};
+use gossip_member::{Profile, Services};
+use tokio::sync::watch;
+
+use crate::disk::{Disk, Files};
+use crate::error::{Error, Result};
+use crate::keys::ChangeLog;
+use crate::messages::{Past, Topics};
+use crate::transport::{Address, Link, Runtime};
+use crate::{lock, queries};
+
+/// A running member of a cluster. Cheap to clone, and callable from any thread.
+///
+/// [`Mesh::leave`] ends it in good order. It also stops when the last clone is dropped, which looks like a crash to the
+/// others. Maps, topics and locks count as clones, and so does a clone inside a handler.
+#[derive(Clone)]
+pub struct Mesh<P: Address = SocketAddr> {
+    pub(crate) shared: Arc<Shared<P>>,
+    pub(crate) link: Arc<dyn Link<P>>,
+}
+
+/// The state that the application shares with the member's tasks. It does not keep the node running.
+pub(crate) struct Shared<P: Address> {
+    pub(crate) name: String,
+    pub(crate) id: NodeId,
+    pub(crate) handle: Handle<P>,
+    pub(crate) services: Attached<P, Services<P>>,
+    pub(crate) runtime: Arc<dyn Runtime>,
+    pub(crate) phase: watch::Sender<Phase>,
+    /// The reason why the node has ended by itself.
+    pub(crate) fault: Mutex<Option<Error>>,
+    pub(crate) seen_at: Mutex<Option<P>>,
+    pub(crate) disk: Disk,
+    pub(crate) changes: OnceLock<Arc<ChangeLog<P>>>,
+    pub(crate) past: Mutex<Past>,
+    pub(crate) topics: Topics,
+    pub(crate) queries: queries::Waiting,
+    #[cfg(feature = "tasks")]
+    pub(crate) tasks: Mutex<crate::tasks::Clients>,
+    #[cfg(feature = "committee")]
+    pub(crate) committee: gossip_committee_handle::CommitteeHandle<P>,
+}
+
+/// The steps of a member's end, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Phase {
+    Running,
+    Leaving,
+    /// Other members have the tasks.
+    HandedOver,
+    /// The node sends and receives nothing more.
+    Closed,
+    /// The last writes are on disk, and the data directory is free.
+    Ended,
+}
+
+impl<P: Address> Shared<P> {
+    pub(crate) fn new(
+        name: String,
+        handle: Handle<P>,
+        services: Attached<P, Services<P>>,
+        mut files: Option<Files>,
+        runtime: Arc<dyn Runtime>,
+    ) -> Self {
+        #[cfg(feature = "committee")]
+        let host = services.clone();
+        let (id, history) = handle.with(|node, _| (node.identity().id, node.config().broadcast.history_bytes));
+        Self {
+            past: Mutex::new(Past::new(files.as_mut().and_then(Files::take_seen), history)),
+            name,
+            id,
+            handle,
+            services,
+            runtime,
+            phase: watch::Sender::new(Phase::Running),
+            fault: Mutex::default(),
+            seen_at: Mutex::default(),
+            disk: Disk::new(files),
+            changes: OnceLock::new(),
+            topics: Topics::default(),
+            queries: queries::Waiting::default(),
+            #[cfg(feature = "tasks")]
+            tasks: Mutex::default(),
+            #[cfg(feature = "committee")]
+            committee: gossip_committee_handle::CommitteeHandle::hosted(move |f| {
+                host.with(|services, node, now| f(services.committee(), node, now));
+            }),
+        }
+    }
+
+    /// Moves on to a phase. Returns false if the member is there or further already.
+    pub(crate) fn enter(&self, phase: Phase) -> bool {
+        self.phase.send_if_modified(|now| std::mem::replace(now, phase.max(*now)) < phase)
+    }
+
+    pub(crate) async fn reached(&self, phase: Phase) {
+        // The sender lives as long as `self`.
+        _ = self.phase.subscribe().wait_for(|now| *now >= phase).await;
+    }
+
+    pub(crate) fn now(&self) -> Instant {
+        self.handle.with(|_, now| now)
+    }
+
+    pub(crate) fn name_of(&self, id: NodeId) -> String {
+        self.handle.with(|node, _| Profile::of(&node.members(), id).name)
+    }
+}
+
+impl<P: Address> Mesh<P> {
+    /// The name of this member.
+    pub fn name(&self) -> &str {
+        &self.shared.name
+    }
+
+    /// The id of this member. It follows from the name, or from the key pair if there is one.
+    pub fn id(&self) -> NodeId {
+        self.shared.id
+    }
+
+    /// The address that the member listens on.
+    pub fn local_addr(&self) -> SocketAddr {
+        self.link.local_addr()
+    }
+
+    /// Replaces the tags of this member.
+    ///
+    /// # Errors
+    /// If a key is invalid, or name and tags are longer than `membership.max_metadata`.
+    pub fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<()> {
+        let profile = Profile::new(self.name(), tags).map_err(Error::of_profile)?;
+        self.handle().with(|node, now| {
+            let metadata = profile.encode(node.config().membership.max_metadata).map_err(Error::of_profile)?;
+            node.set_metadata(now, &metadata).map_err(|_| Error::stopped())
+        })
+    }
+
+    /// Replaces the contacts of [`Builder::join`](crate::Builder::join).
+    pub fn set_contacts(&self, contacts: impl IntoIterator<Item: ToString>) {
+        let contacts = contacts.into_iter().map(|contact| contact.to_string()).collect();
+        self.with(|services, _, now| services.set_contacts(now, contacts));
+    }
+
+    /// Waits for a time on the member's clock, on any runtime.
+    pub async fn sleep(&self, time: std::time::Duration) {
+        self.shared.runtime.sleep(time).await;
+    }
+
+    /// Hands the tasks over, tells the others, and makes the last writes. It takes a few seconds at most, plus the time
+    /// of the disk. The member goes on leaving if this future is dropped.
+    pub async fn leave(&self) {
+        if self.shared.enter(Phase::Leaving) {
+            #[cfg(feature = "tasks")]
+            lock(&self.shared.tasks).close();
+            self.with(|services, node, now| services.leave(node, now));
+            let mesh = self.clone();
+            self.shared.runtime.spawn(Box::pin(async move {
+                mesh.shared.reached(Phase::HandedOver).await;
+                mesh.link.leave().await;
+            }));
+        }
+        self.shared.reached(Phase::Ended).await;
+        self.link.leave().await;
+    }
+
+    /// Waits until the member has ended and its data directory is free.
+    ///
+    /// # Errors
+    /// If it has not left by [`Mesh::leave`], most of all [`Namesake`](crate::ErrorKind::Namesake).
+    pub async fn stopped(&self) -> Result<()> {
+        self.shared.reached(Phase::Ended).await;
+        lock(&self.shared.fault).clone().map_or(Ok(()), Err)
+    }
+
+    /// The node below the member, for direct messages, acknowledged writes and its other functions. Its writes of keys
+    /// reach the disk only with the next snapshot: [`Mesh::write`] waits for the disk.
+    pub fn handle(&self) -> &Handle<P> {
+        &self.shared.handle
+    }
+
+    /// Locks the member's state machine, for everything that has no method here. `f` must be quick, must not call this
+    /// member, and must leave [`Services::poll`] to it.
+    pub fn with<R>(&self, f: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> R) -> R {
+        self.shared.services.with(f)
+    }
+}
+
+impl<P: Address> fmt::Debug for Mesh<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Mesh").field("name", &self.name()).field("id", &self.id()).finish_non_exhaustive()
+    }
+}

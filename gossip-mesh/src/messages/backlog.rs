@@ -1,0 +1,76 @@
+//! Sorts messages for a reader that wants the history. Just after this member has joined, the others' history arrives
+//! in any order. Until it is complete, messages wait here. Then they are reported with the oldest first.
+
+use std::time::Duration;
+
+use gossip_core::Instant;
+
+/// The history counts as complete once no old message has come for this time.
+const QUIET: Duration = Duration::from_secs(2);
+/// Maximum time after joining for which messages are kept back.
+const LONGEST: Duration = Duration::from_secs(10);
+
+/// Waiting messages, each with the time at which it was sent.
+#[derive(Debug)]
+pub(crate) struct Backlog<T> {
+    waiting: Vec<(Instant, T)>,
+    due: Option<Instant>,
+}
+
+impl<T> Backlog<T> {
+    pub(crate) fn new() -> Self {
+        Self { waiting: Vec::new(), due: None }
+    }
+
+    /// Keeps a message while the history is incomplete, and returns it otherwise.
+    pub(crate) fn take(
+        &mut self,
+        now: Instant,
+        joined: Option<Instant>,
+        sent: Instant,
+        is_old: bool,
+        message: T,
+    ) -> Option<T> {
+        let Some(joined) = joined.filter(|joined| now < *joined + LONGEST) else { return Some(message) };
+        if self.due.is_none() && now >= joined + QUIET && !is_old {
+            return Some(message);
+        }
+        if is_old || self.due.is_none() {
+            self.due = Some((joined + LONGEST).min(now + QUIET));
+        }
+        self.waiting.push((sent, message));
+        None
+    }
+
+    /// The time at which the waiting messages are to be reported.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Removes and returns all waiting messages if their time has come, the oldest first.
+    pub(crate) fn take_due(&mut self, now: Instant) -> Vec<T> {
+        if self.due.take_if(|due| *due <= now).is_none() {
+            return Vec::new();
+        }
+        self.waiting.sort_by_key(|(sent, _)| *sent);
+        self.waiting.drain(..).map(|(_, message)| message).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_wait_for_older_ones_after_joining_and_not_for_ever() {
+        let (mut backlog, joined) = (Backlog::new(), Some(Instant::ZERO));
+        let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
+        let mut keeps = |number, now, is_old| backlog.take(at(now), joined, at(number), is_old, number).is_none();
+        assert!(keeps(3, 0, false) && keeps(1, 1, true) && keeps(2, 1, true) && keeps(4, 2, false));
+        assert!(!keeps(9, 10, true));
+        assert_eq!((backlog.due(), backlog.take_due(at(2))), (Some(at(1) + QUIET), vec![]));
+        assert_eq!(backlog.take_due(at(3)), [1, 2, 3, 4]);
+        assert_eq!(backlog.take(at(3), joined, at(0), false, 5), Some(5));
+        assert_eq!(backlog.take(at(3), None, at(0), true, 5), Some(5), "alone there is no history to come");
+    }
+}

@@ -1,0 +1,193 @@
+//! The member's two tasks. The rules are in the state machine. One task moves its writes to the disk, its look-ups to the
+//! transport, and its news to those that wait. The other one reads the node's events.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+
+use futures_lite::future::{self, or};
+use gossip_handle::Events;
+use gossip_member::{File, Output, Write};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock;
+use crate::log::Log;
+use crate::mesh::{Mesh, Phase, Shared};
+use crate::messages::FIRST_SUBSCRIPTION;
+use crate::transport::{Address, Link};
+
+/// Number of events after which other tasks get their turn.
+const EVENTS_PER_TURN: u32 = 128;
+
+/// The outcome of a job.
+enum Done<P> {
+    Written(File, Result<u64, String>),
+    Resolved(String, Result<Vec<P>>),
+}
+
+struct Pump<P: Address> {
+    shared: Arc<Shared<P>>,
+    link: Weak<dyn Link<P>>,
+    done: mpsc::UnboundedSender<Done<P>>,
+    /// Number of writes in flight.
+    writing: usize,
+    /// Files whose last write failed.
+    refused: BTreeSet<File>,
+    /// Contacts whose failed look-up was logged.
+    unresolved: BTreeSet<String>,
+}
+
+/// Ends all waiting when the pump ends, also by a panic or with its runtime.
+struct End<P: Address>(Arc<Shared<P>>);
+
+pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
+    let (shared, runtime) = (|| Arc::clone(&mesh.shared), &mesh.shared.runtime);
+    let ((done, outcomes), (listening, listened)) = (mpsc::unbounded_channel(), oneshot::channel());
+    let (link, refused, unresolved) = (Arc::downgrade(&mesh.link), BTreeSet::new(), BTreeSet::new());
+    let (pump, end) = (Pump { shared: shared(), link, done, writing: 0, refused, unresolved }, End(shared()));
+    runtime.spawn(Box::pin(listen(shared(), events, listening)));
+    runtime.spawn(Box::pin(async move {
+        pump.run(outcomes).await;
+        _ = listened.await;
+        drop(end);
+    }));
+    let (early, time) = (Arc::downgrade(&mesh.shared), runtime.sleep(FIRST_SUBSCRIPTION));
+    runtime.spawn(Box::pin(async move {
+        time.await;
+        early.upgrade().inspect(|shared| shared.topics.drop_unclaimed());
+    }));
+    #[cfg(feature = "encryption")]
+    runtime.spawn(Box::pin(crate::secrets::remind(shared())));
+}
+
+async fn listen<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P>, _listening: oneshot::Sender<()>) {
+    let (mut log, mut count) = (Log::new(&shared), 0_u32);
+    while let Some(event) = events.recv().await {
+        shared.note(&event);
+        log.event(&event);
+        count = count.wrapping_add(1);
+        if count.is_multiple_of(EVENTS_PER_TURN) {
+            future::yield_now().await;
+        }
+    }
+    shared.topics.close();
+}
+
+impl<P: Address> Pump<P> {
+    async fn run(mut self, mut outcomes: mpsc::UnboundedReceiver<Done<P>>) {
+        loop {
+            self.take_outputs();
+            let news = async { Err(self.shared.services.news().await) };
+            match or(async { outcomes.recv().await.ok_or(false) }, news).await {
+                Ok(done) => self.finish(done),
+                Err(true) => future::yield_now().await,
+                Err(false) => break,
+            }
+        }
+        self.shared.close();
+        self.shared.services.with(|services, _, _| services.close());
+        self.take_outputs();
+        while self.writing > 0
+            && let Some(done) = outcomes.recv().await
+        {
+            self.finish(done);
+            self.take_outputs();
+        }
+    }
+
+    fn take_outputs(&mut self) {
+        let shared = Arc::clone(&self.shared);
+        let outputs: Vec<_> =
+            shared.services.with(|services, node, now| std::iter::from_fn(|| services.poll(node, now)).collect());
+        for output in outputs {
+            match output {
+                Output::Write(write) => self.write(write),
+                Output::Lookup(name) => self.look_up(name),
+                Output::Saved { through, result } => shared.disk.answer(through, &result),
+                Output::Query(news) => shared.deliver_query(news),
+                Output::Reach(round, findings) => shared.queries.deliver_findings(round, findings),
+                Output::HandedOver => _ = shared.enter(Phase::HandedOver),
+                #[cfg(feature = "committee")]
+                Output::Committee(news) => shared.committee.deliver(news),
+                #[cfg(feature = "tasks")]
+                Output::Task(news) => lock(&shared.tasks).deliver(news),
+                #[cfg(feature = "tasks")]
+                Output::TaskNotSaved { id, reason } => lock(&shared.tasks).refuse(id, &reason),
+                #[cfg(feature = "tasks")]
+                Output::WorkStopped => lock(&shared.tasks).dismiss_workers(),
+                _ => {}
+            }
+        }
+    }
+
+    fn look_up(&self, name: String) {
+        let Some(found) = self.link.upgrade().map(|link| link.resolve(&name)) else { return };
+        let done = self.done.clone();
+        self.shared.runtime.spawn(Box::pin(async move { _ = done.send(Done::Resolved(name, found.await)) }));
+    }
+
+    fn write(&mut self, write: Write) {
+        let Some(files) = self.shared.disk.files() else { return };
+        let (node, done, file) = (self.shared.handle.clone(), self.done.clone(), write.file());
+        self.writing += 1;
+        self.shared.runtime.spawn_blocking(Box::new(move || {
+            // The member waits for an outcome, so a panic has to be one. The files must be free before the last outcome.
+            let written = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || files.write(write, &node)));
+            _ = done.send(Done::Written(file, written.unwrap_or_else(|_| Err("an internal check failed".into()))));
+        }));
+    }
+
+    fn finish(&mut self, done: Done<P>) {
+        match done {
+            Done::Written(file, result) => {
+                self.writing -= 1;
+                match &result {
+                    Err(reason) if self.refused.insert(file) => tracing::error!("{reason}; the member keeps trying"),
+                    Ok(_) if self.refused.remove(&file) && self.refused.is_empty() => {
+                        tracing::info!("the disk accepts writes again");
+                    }
+                    _ => {}
+                }
+                self.shared.services.with(|services, node, now| services.handle_written(node, now, file, result));
+            }
+            Done::Resolved(name, found) => {
+                let found = found.map_err(|error| error.message);
+                match &found {
+                    Err(reason) if self.unresolved.insert(name.clone()) => {
+                        tracing::warn!("{reason}; the member keeps trying");
+                    }
+                    Err(reason) => tracing::debug!("{reason}"),
+                    Ok(_) if self.unresolved.remove(&name) => tracing::info!("the contact {name} was found"),
+                    Ok(_) => {}
+                }
+                self.shared.services.with(|services, node, now| services.handle_resolved(node, now, &name, found));
+            }
+        }
+    }
+}
+
+impl<P: Address> Shared<P> {
+    /// A node that has ended runs no timers and reaches nobody, so no caller must wait for it.
+    fn close(&self) {
+        if *self.phase.borrow() == Phase::Running {
+            lock(&self.fault).get_or_insert_with(|| Error::new(ErrorKind::Stopped, "the node stopped unexpectedly"));
+        }
+        self.enter(Phase::Closed);
+        self.queries.close();
+        #[cfg(feature = "tasks")]
+        lock(&self.tasks).close();
+        #[cfg(feature = "tasks")]
+        lock(&self.tasks).dismiss_workers();
+        // Locks are not released, so that their holders get the time of the lease to stop.
+        #[cfg(feature = "committee")]
+        self.committee.close();
+    }
+}
+
+impl<P: Address> Drop for End<P> {
+    fn drop(&mut self) {
+        self.0.close();
+        self.0.disk.close();
+        self.0.enter(Phase::Ended);
+    }
+}

@@ -1,0 +1,195 @@
+//! Asks other members, and collects their replies.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_lite::{Stream, StreamExt};
+use gossip_core::broadcast::BroadcastError;
+use gossip_core::{CommandError, NodeId};
+use gossip_member::query::{self, AskError, News, Reply};
+use tokio::sync::mpsc;
+
+use super::check_name;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock;
+use crate::mesh::{Mesh, Shared};
+use crate::transport::Address;
+
+/// Default time for answers.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A question for the handlers of one name.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Query(query::Query);
+
+impl Query {
+    /// A question for all members, with five seconds for their answers.
+    pub fn new(name: &str, input: impl Into<Bytes>) -> Self {
+        Self(query::Query { name: name.into(), data: input.into().into(), tags: BTreeMap::new(), timeout: TIMEOUT })
+    }
+
+    /// Asks only members with this tag.
+    pub fn tag(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
+        self.0.tags.insert(key.into(), value.into());
+        self
+    }
+
+    /// Sets the time for answers: 1 ms to 1 h.
+    pub fn timeout(mut self, time: Duration) -> Self {
+        self.0.timeout = time;
+        self
+    }
+}
+
+/// The answer of one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Answer {
+    /// The name of the member.
+    pub from: String,
+    /// The output of its handler, or the reason why there is none.
+    pub output: Result<Bytes>,
+}
+
+/// The [`Stream`] of the answers to a query. It ends when all members have answered or the time is over. Members without
+/// a handler are left out. Dropping it cancels the query.
+#[must_use = "the query is cancelled when this is dropped"]
+pub struct Replies<P: Address = SocketAddr> {
+    shared: Arc<Shared<P>>,
+    id: u64,
+    asked: usize,
+    news: mpsc::UnboundedReceiver<News>,
+}
+
+impl<P: Address> Mesh<P> {
+    /// Asks one member by name, and waits five seconds for the output of its handler. It runs at most once. Input and
+    /// output may have about 64 kB, or one datagram without a stream lane.
+    ///
+    /// # Errors
+    /// [`ErrorKind::NotFound`] without such a member or handler, [`ErrorKind::Remote`] if the handler has failed or was
+    /// not reached, and [`ErrorKind::Timeout`].
+    pub async fn request(&self, member: &str, name: &str, input: impl Into<Bytes>) -> Result<Bytes> {
+        self.request_with(member, Query::new(name, input)).await
+    }
+
+    /// As [`Mesh::request`], with the time limit of a query. Its tags are ignored.
+    ///
+    /// # Errors
+    /// As [`Mesh::request`].
+    pub async fn request_with(&self, member: &str, Query(mut query): Query) -> Result<Bytes> {
+        let (name, time, began) = (query.name.clone(), query.timeout, self.shared.now());
+        check_name(&name)?;
+        // A member that has just started does not know the others yet.
+        let found = self.shared.runtime.timeout(time, self.members().wait_for(member)).await;
+        let unknown = || Error::new(ErrorKind::NotFound, format!("no live member has the name {member}"));
+        let to = found.ok_or_else(unknown)??.id;
+        query.timeout = time.saturating_sub(self.shared.now().since(began)).max(time.min(Duration::from_millis(1)));
+        match self.ask(Some(to), query)?.news().await.ok_or_else(Error::stopped)? {
+            News::Reply { reply: Reply::Answer(output), .. } => Ok(output.into()),
+            News::Reply { reply: Reply::Failed(why), .. } => Err(failed(member, &why)),
+            News::Reply { .. } => Err(Error::new(ErrorKind::NotFound, format!("{member} has no handler for {name}"))),
+            _ => Err(Error::new(ErrorKind::Timeout, format!("{member} has not answered {name} within {time:?}"))),
+        }
+    }
+
+    /// Asks all live members with the query's tags, this one included. Question and answers must each fit one datagram.
+    ///
+    /// # Errors
+    /// If the query is invalid or too long, or 64 others are under way.
+    pub fn query(&self, query: Query) -> Result<Replies<P>> {
+        check_name(&query.0.name)?;
+        self.ask(None, query.0)
+    }
+
+    fn ask(&self, to: Option<NodeId>, query: query::Query) -> Result<Replies<P>> {
+        // The replies must not come before the caller is in the list.
+        let mut callers = lock(&self.shared.queries.callers);
+        if self.handle().is_closed() {
+            return Err(Error::stopped());
+        }
+        let asked = self.with(|services, node, now| match to {
+            Some(to) => services.queries().request(node, now, to, query).map(|id| (id, 1)),
+            None => services.queries().ask(node, now, query),
+        });
+        let ((id, asked), (to, news)) = (asked.map_err(refused)?, mpsc::unbounded_channel());
+        callers.insert(id, to);
+        Ok(Replies { shared: Arc::clone(&self.shared), id, asked, news })
+    }
+}
+
+impl<P: Address> Replies<P> {
+    /// The id of the query.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// The number of members that were asked.
+    pub fn asked(&self) -> usize {
+        self.asked
+    }
+
+    /// Waits for the next answer. Cancel safe.
+    pub async fn next(&mut self) -> Option<Answer> {
+        StreamExt::next(self).await
+    }
+
+    /// Waits for the next reply of any kind, such as an acknowledgement. The last news has their numbers. Cancel safe.
+    pub async fn news(&mut self) -> Option<News> {
+        self.news.recv().await
+    }
+}
+
+impl<P: Address> Stream for Replies<P> {
+    type Item = Answer;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Answer>> {
+        while let Some(News::Reply { from, reply, .. }) = ready!(self.news.poll_recv(cx)) {
+            let from = self.shared.name_of(from);
+            match reply {
+                Reply::Answer(output) => return Poll::Ready(Some(Answer { from, output: Ok(output.into()) })),
+                Reply::Failed(why) => return Poll::Ready(Some(Answer { output: Err(failed(&from, &why)), from })),
+                Reply::Acknowledged | Reply::NoHandler => {}
+            }
+        }
+        Poll::Ready(None)
+    }
+}
+
+impl<P: Address> Drop for Replies<P> {
+    fn drop(&mut self) {
+        lock(&self.shared.queries.callers).remove(&self.id);
+        self.shared.services.with(|services, _, _| services.queries().cancel(self.id));
+    }
+}
+
+impl<P: Address> fmt::Debug for Replies<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Replies").field("id", &self.id).field("asked", &self.asked).finish_non_exhaustive()
+    }
+}
+
+fn failed(member: &str, why: &str) -> Error {
+    Error::new(ErrorKind::Remote, format!("{member}: {why}"))
+}
+
+fn refused(error: AskError) -> Error {
+    match error {
+        AskError::Timeout | AskError::Direct(CommandError::TooLarge { .. }) => Error::invalid(error),
+        AskError::TooMany | AskError::Direct(CommandError::TooManyPending { .. }) => {
+            Error::new(ErrorKind::Busy, error).hint("wait until some have ended")
+        }
+        AskError::Broadcast(BroadcastError::TooLarge { .. }) => {
+            Error::invalid(error).hint("the name, tags and data of a query must fit one datagram")
+        }
+        AskError::Broadcast(cause) => Error::of_broadcast(error, cause),
+        AskError::Direct(CommandError::Leaving) => Error::stopped(),
+        _ => Error::new(ErrorKind::Other, error),
+    }
+}

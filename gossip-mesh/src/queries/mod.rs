@@ -1,0 +1,66 @@
+//! Requests to one member, queries to many, and the handlers that answer both.
+
+mod ask;
+mod reach;
+mod serve;
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+pub use gossip_member::query::{Counts, News, Reply};
+pub use gossip_member::reach::Findings;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::error::{Error, Result};
+use crate::lock;
+pub use ask::{Answer, Query, Replies};
+pub use serve::Request;
+
+/// Maximum length of the name of a query, in bytes.
+const MAX_NAME: usize = 64;
+
+/// The callers that wait for replies, and the handlers that wait for questions. Each lock comes before the node's.
+#[derive(Default)]
+pub(crate) struct Waiting {
+    /// Each caller gets at most two replies from a member.
+    callers: Mutex<BTreeMap<u64, mpsc::UnboundedSender<News>>>,
+    /// The caller of a reachability test, and its round.
+    tester: Mutex<Option<(u64, oneshot::Sender<Findings>)>>,
+    handlers: Mutex<BTreeMap<String, serve::Handler>>,
+    refused: AtomicU64,
+}
+
+impl Waiting {
+    pub(crate) fn refused(&self) -> u64 {
+        self.refused.load(Relaxed)
+    }
+
+    pub(crate) fn deliver_findings(&self, round: u64, findings: Findings) {
+        // A caller that is gone needs no findings.
+        if let Some((_, to)) = lock(&self.tester).take_if(|(waits_for, _)| *waits_for == round) {
+            _ = to.send(findings);
+        }
+    }
+
+    pub(crate) fn close(&self) {
+        lock(&self.callers).clear();
+        lock(&self.tester).take();
+        // Handlers are dropped outside the lock, because they may own anything.
+        let handlers = std::mem::take(&mut *lock(&self.handlers));
+        drop(handlers);
+    }
+}
+
+/// Checks the name of a query or a handler: 1 to 64 bytes of letters, digits, `.`, `_` and `-`.
+///
+/// # Errors
+/// If it has another form.
+pub fn check_name(name: &str) -> Result<()> {
+    let allowed = |c: char| c.is_alphanumeric() || "._-".contains(c);
+    if (1..=MAX_NAME).contains(&name.len()) && name.chars().all(allowed) {
+        return Ok(());
+    }
+    Err(Error::invalid(format!("`{}` cannot be the name of a query", name.escape_debug()))
+        .hint(format!("a name has 1 to {MAX_NAME} bytes: letters, digits, `.`, `_` and `-`")))
+}

@@ -1,0 +1,52 @@
+//! Reachability tests. Every member takes part in those of others by itself.
+
+use std::time::Duration;
+
+use gossip_member::reach::{AskError, Findings};
+use tokio::sync::oneshot;
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock;
+use crate::mesh::Mesh;
+use crate::transport::Address;
+
+/// Cancels a round when its caller goes away.
+struct Round<'a, P: Address>(&'a Mesh<P>, u64);
+
+impl<P: Address> Drop for Round<'_, P> {
+    fn drop(&mut self) {
+        self.0.with(|services, _, _| services.reach().cancel(self.1));
+    }
+}
+
+impl<P: Address> Mesh<P> {
+    /// Finds out which members reach each other. It waits until all have reported or the time is over.
+    ///
+    /// # Errors
+    /// If the time is out of range, or another test of this member is under way.
+    pub async fn reachability(&self, time: Duration) -> Result<Findings> {
+        self.sleep(self.with(|services, _, now| services.reach().next_start().since(now))).await;
+        let (to, findings) = oneshot::channel();
+        let _round = {
+            // The findings must not come before the caller is known.
+            let mut tester = lock(&self.shared.queries.tester);
+            if self.handle().is_closed() {
+                return Err(Error::stopped());
+            }
+            let round = self.with(|services, node, now| services.reach().ask(node, now, time)).map_err(refused)?;
+            *tester = Some((round, to));
+            Round(self, round)
+        };
+        findings.await.map_err(|_| Error::stopped())
+    }
+}
+
+fn refused(error: AskError) -> Error {
+    match error {
+        AskError::Timeout => Error::invalid(error),
+        AskError::NoDirect => Error::new(ErrorKind::Other, error).hint("set direct.enabled in the configuration"),
+        AskError::Busy => Error::new(ErrorKind::Other, error).hint("try again in a few seconds"),
+        AskError::Broadcast(cause) => Error::of_broadcast(error, cause),
+        _ => Error::new(ErrorKind::Other, error),
+    }
+}

@@ -1,0 +1,117 @@
+//! Runs the handlers of questions.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_lite::FutureExt as _;
+use gossip_member::query::{self, Limits, News, Question};
+
+use super::check_name;
+use crate::error::{BoxError, Result};
+use crate::lock;
+use crate::mesh::{Mesh, Phase, Shared};
+use crate::transport::{Address, Work};
+
+/// Time after the deadline in which a handler may end by itself. Then its future is dropped.
+const GRACE: Duration = Duration::from_secs(5);
+
+pub(super) type Handler = Arc<dyn Fn(Request) -> Work<Result<Bytes, BoxError>> + Send + Sync>;
+
+/// A question for a handler, from [`Mesh::request`], [`Mesh::query`] or `gossip query`.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Request {
+    /// The name of the member that asks.
+    pub from: String,
+    /// The input.
+    pub input: Bytes,
+    /// The time for which the other member still waits.
+    pub time_left: Duration,
+    /// The length in bytes above which an answer is a failure.
+    pub max_output: usize,
+}
+
+impl<P: Address> Mesh<P> {
+    /// Answers the requests and queries of a name from now on, in place of an earlier handler. An error or a panic of the
+    /// handler goes to the member that asked.
+    ///
+    /// # Errors
+    /// If the name is invalid.
+    pub fn serve<F, T>(&self, name: &str, handler: impl Fn(Request) -> F + Send + Sync + 'static) -> Result<()>
+    where
+        F: Future<Output = Result<T, BoxError>> + Send + 'static,
+        T: Into<Bytes>,
+    {
+        check_name(name)?;
+        let handler: Handler = Arc::new(move |request| {
+            let output = handler(request);
+            Box::pin(async { output.await.map(Into::into) })
+        });
+        let former = lock(&self.shared.queries.handlers).insert(name.into(), handler);
+        drop(former);
+        Ok(())
+    }
+
+    /// Removes the handler of a name. Its running calls go on.
+    pub fn stop_serving(&self, name: &str) {
+        let former = lock(&self.shared.queries.handlers).remove(name);
+        drop(former);
+    }
+
+    /// Sets how many handlers run at once, and how many questions wait for them. Default 64 and 256.
+    pub fn set_handler_limits(&self, at_once: usize, waiting: usize) {
+        self.with(|services, _, _| services.queries().set_limits(Limits { at_once, waiting }));
+    }
+}
+
+impl<P: Address> Shared<P> {
+    pub(crate) fn deliver_query(self: &Arc<Self>, news: News) {
+        match news {
+            // The history that comes with a join has questions that an earlier generation has answered.
+            News::Question(question) if question.message.as_ref().is_none_or(|message| self.receive(message).1) => {
+                self.offer(question);
+            }
+            News::Run(question) => self.runtime.spawn(Box::pin(Arc::clone(self).answer(question))),
+            // A caller that is gone needs no replies.
+            News::Reply { query, .. } => _ = lock(&self.queries.callers).get(&query).map(|to| to.send(news).is_ok()),
+            News::Ended { query, .. } => _ = lock(&self.queries.callers).remove(&query).map(|to| to.send(news).is_ok()),
+            _ => {}
+        }
+    }
+
+    fn offer(&self, question: Question) {
+        let has_handler = lock(&self.queries.handlers).contains_key(&question.name);
+        self.services.with(|services, node, now| {
+            if !has_handler {
+                services.queries().decline(node, now, question);
+            } else if !services.queries().accept(node, now, question) {
+                self.queries.refused.fetch_add(1, Relaxed);
+            }
+        });
+    }
+
+    async fn answer(self: Arc<Self>, mut question: Question) {
+        let handler = lock(&self.queries.handlers).get(&question.name).cloned();
+        let (time_left, max_output) = self.handle.with(|node, now| {
+            let frame = node.config().transport.stream.filter(|_| question.is_request);
+            (question.deadline.since(now), frame.unwrap_or_else(|| query::max_answer(node)))
+        });
+        let input = std::mem::take(&mut question.data).into();
+        let request = Request { from: self.name_of(question.from), input, time_left, max_output };
+        let run = async {
+            let handler = handler.ok_or("the handler was removed")?;
+            let output = AssertUnwindSafe(async { handler(request).await }).catch_unwind().await;
+            output.map_err(|_| "the handler panicked")?.map(Vec::from).map_err(|error| error.to_string())
+        };
+        let closed = async {
+            self.reached(Phase::Closed).await;
+            Err("the member has stopped".to_string())
+        };
+        let output = self.runtime.timeout(time_left + GRACE, run.or(closed)).await;
+        let output = output.unwrap_or_else(|| Err("the handler took too long".into()));
+        self.services.with(|services, node, now| services.queries().answer(node, now, question, output));
+    }
+}

@@ -1,0 +1,134 @@
+//! Reads the files of `gossip keygen`: the keyring of a cluster, and the key pair of a member.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_core::KeyId;
+pub use gossip_core::{KeyPair, Keyring, Roster};
+use zeroize::Zeroizing;
+
+use crate::error::{Error, Result};
+use crate::mesh::{Mesh, Phase, Shared};
+use crate::transport::Address;
+
+/// Maximum length of a file with a secret, in bytes.
+const LONGEST: usize = 16 << 10;
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// The keys of a builder.
+#[derive(Debug, Default)]
+pub(crate) struct Secrets {
+    pub(crate) keyring: Option<Result<Keyring>>,
+    pub(crate) signing: Option<(KeyPair, Roster)>,
+}
+
+impl Secrets {
+    pub(crate) fn check(&self) -> Result<()> {
+        match (&self.keyring, &self.signing) {
+            (Some(Err(error)), _) => Err(error.clone()),
+            (None, Some(_)) => {
+                Err(Error::invalid("a key pair needs a keyring").hint("`gossip keygen FILE` creates one"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Reads a keyring. Its reader can see and change everything in the cluster.
+///
+/// # Errors
+/// If the file is missing or invalid, or every user of the machine may read it.
+pub fn read_keyring(path: &Path) -> Result<Keyring> {
+    let text = read_secret(path, "keyring", "`gossip keygen FILE` creates a keyring")?;
+    let keyring = Keyring::parse(&text).map_err(|error| invalid("keyring", path, error))?;
+    if keyring.takes_unsealed() {
+        tracing::warn!("the keyring has the line `unsealed`, so packets that are not sealed are accepted");
+    }
+    Ok(keyring)
+}
+
+/// Reads the key pair of a member.
+///
+/// # Errors
+/// As [`read_keyring`].
+pub fn read_key_pair(path: &Path) -> Result<KeyPair> {
+    let text = read_secret(path, "identity", "`gossip keygen --identity FILE` creates the key pair of a member")?;
+    KeyPair::parse(&text).map_err(|error| invalid("identity", path, error))
+}
+
+/// The ids of a keyring's keys, the preferred one first, and `unsealed` for that line. They are no secret.
+pub fn key_names(keyring: &Keyring) -> String {
+    let name = |id: Option<KeyId>| id.map_or_else(|| "unsealed".into(), |id| id.to_string());
+    keyring.ids().map(name).collect::<Vec<String>>().join(", ")
+}
+
+fn invalid(name: &str, path: &Path, error: impl std::fmt::Display) -> Error {
+    Error::invalid(format!("the {name} {} is invalid: {error}", path.display()))
+}
+
+/// Tells a file name from a secret that was given in its place, such as a password or a key in Base64.
+fn is_file_name(path: &Path) -> bool {
+    let has_extension = path.extension().is_some_and(|extension| (1..=8).contains(&extension.len()));
+    has_extension || path.ancestors().any(|place| place != Path::new("/") && place.exists())
+}
+
+/// Reads a secret of up to 16 KiB, which is wiped when it is dropped. Errors call it `name`, and `hint` says how to get one.
+///
+/// # Errors
+/// As [`read_keyring`].
+pub fn read_secret(path: &Path, name: &str, hint: &str) -> Result<Zeroizing<String>> {
+    let shown = path.display();
+    let unreadable = |error| {
+        let shown = if is_file_name(path) { &shown.to_string() } else { "(not shown: it may be the secret itself)" };
+        Error::invalid(format!("cannot read the {name} file {shown}: {error}"))
+    };
+    let file = File::open(path).map_err(|error| unreadable(error).hint(hint))?;
+    #[cfg(unix)]
+    if std::os::unix::fs::MetadataExt::mode(&file.metadata().map_err(unreadable)?) & 0o007 != 0 {
+        return Err(Error::invalid(format!("every user of this machine may read the {name} {shown}"))
+            .hint(format!("`chmod o= {shown}` prevents that; if somebody may have read it, make a new key")));
+    }
+    // One allocation: a shorter one would stay behind in memory.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(2 * LONGEST));
+    file.take(LONGEST as u64 + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() > LONGEST {
+        let message = format!("the {name} {shown} is too large: a key file cannot be longer than {LONGEST} bytes");
+        return Err(Error::invalid(message).hint(hint));
+    }
+    let text = str::from_utf8(&bytes).map_err(|_| Error::invalid(format!("the {name} {shown} is not UTF-8 text")))?;
+    Ok(Zeroizing::new(text.trim_start_matches('\u{feff}').to_owned()))
+}
+
+impl<P: Address> Mesh<P> {
+    /// Replaces the keyring while the member runs, for a change of keys. Returns the former one.
+    pub fn set_keyring(&self, keyring: Keyring) -> Option<Keyring> {
+        self.handle().with(|node, now| {
+            let former = node.keyring().cloned();
+            node.set_keyring(now, keyring);
+            former
+        })
+    }
+
+    /// Replaces the list of the members that are accepted.
+    pub fn set_roster(&self, roster: Roster) {
+        self.handle().with(|node, now| node.set_roster(now, roster));
+    }
+}
+
+/// Warns once an hour of a change-over that is not finished. Until then the cluster is as open as before.
+pub(crate) async fn remind<P: Address>(shared: Arc<Shared<P>>) {
+    while shared.runtime.timeout(HOUR, shared.reached(Phase::Closed)).await.is_none() {
+        let (unsealed, unsigned) = shared
+            .handle
+            .with(|node, _| (node.keyring().is_some_and(Keyring::takes_unsealed), node.takes_unsigned() == Some(true)));
+        if unsealed {
+            tracing::warn!("the keyring still has the line `unsealed`; `gossip keyring` says who needs it");
+        }
+        if unsigned {
+            tracing::warn!("the members file still has the line `unsigned`; `gossip members` shows who needs it");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! The one type of all streams.
+
+use std::fmt;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures_lite::{Stream, StreamExt as _, stream};
+
+/// A [`Stream`] of changes, messages or answers. It ends with its member at the latest. Dropping it unsubscribes.
+#[must_use = "a subscription ends when it is dropped"]
+pub struct Subscription<T>(Pin<Box<dyn Stream<Item = T> + Send>>);
+
+/// The state behind a [`Subscription`].
+pub(crate) trait Source: Send + 'static {
+    type Item;
+
+    fn next(&mut self) -> impl Future<Output = Option<Self::Item>> + Send;
+}
+
+impl<T: 'static> Subscription<T> {
+    pub(crate) fn new(source: impl Source<Item = T>) -> Self {
+        Self(Box::pin(stream::unfold(source, |mut source| async { Some((source.next().await?, source)) }).fuse()))
+    }
+
+    /// Waits for the next item, without a trait to import. Cancel safe.
+    pub async fn next(&mut self) -> Option<T> {
+        self.0.next().await
+    }
+}
+
+impl<T> Stream for Subscription<T> {
+    type Item = T;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        self.0.as_mut().poll_next(cx)
+    }
+}
+
+impl<T> fmt::Debug for Subscription<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subscription").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,184 @@
+//! The submitters, workers and watchers that wait for news of tasks.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_core::kv::KvError;
+use gossip_core::{Instant, Node};
+use gossip_tasks::{News, Skill, SubmitError, Task, TaskId, Tasks};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock;
+use crate::mesh::Shared;
+use crate::transport::{Address, Work};
+
+/// Maximum time for an answer of a task's owner.
+const FETCH: Duration = Duration::from_secs(6);
+
+/// An order for a worker of [`Queue::work`].
+#[derive(Debug)]
+pub enum Order {
+    /// Run this task, and then call [`Tasks::end`].
+    Run {
+        /// Id of the task.
+        id: TaskId,
+        /// Number of this start, from 1.
+        start: u32,
+        /// The task.
+        task: Task,
+    },
+    /// End a run: nobody needs its result any more.
+    Stop(TaskId),
+}
+
+/// Locked before the node, so that news find their client.
+#[derive(Debug, Default)]
+pub(crate) struct Clients {
+    /// Workers, by the number of their seat.
+    seats: BTreeMap<u64, mpsc::UnboundedSender<Order>>,
+    /// Submitters whose task is not safe yet.
+    submitters: BTreeMap<TaskId, oneshot::Sender<Result<()>>>,
+    /// Notified when the task has changed.
+    watched: BTreeMap<TaskId, watch::Sender<()>>,
+    is_closed: bool,
+}
+
+impl Clients {
+    /// Passes news to the client that waits for them. A client that is gone needs none.
+    pub(crate) fn deliver(&mut self, news: News) {
+        match news {
+            News::Run { seat, id, start, task } => {
+                _ = self.seats.get(&seat).map(|to| to.send(Order::Run { id, start, task }));
+            }
+            News::Stop { seat, id } => _ = self.seats.get(&seat).map(|to| to.send(Order::Stop(id))),
+            News::Kept(id) => _ = self.submitters.remove(&id).map(|to| to.send(Ok(()))),
+            News::Changed(id) | News::Progress(id) | News::Ended(id) | News::Fetched(id) => {
+                self.watched.get(&id).inspect(|to| to.send_replace(()));
+            }
+            // The member obtains permits by itself.
+            News::MayStart { .. } => (),
+        }
+    }
+
+    /// Tells a submitter that its task is not on this member's disk.
+    pub(crate) fn refuse(&mut self, id: TaskId, reason: &str) {
+        let error =
+            Error::new(ErrorKind::Disk, format!("the task {id} is in the cluster but not on this disk: {reason}"))
+                .hint("make room or repair the data directory: the member keeps trying to write it");
+        _ = self.submitters.remove(&id).map(|to| to.send(Err(error)));
+    }
+
+    pub(crate) fn dismiss_workers(&mut self) {
+        self.seats.clear();
+    }
+
+    /// Takes no more tasks and workers, and answers the submitters that still wait.
+    pub(crate) fn close(&mut self) {
+        self.is_closed = true;
+        self.submitters.clear();
+    }
+}
+
+/// The steps of tasks one by one, from [`Mesh::task_queue`](crate::Mesh::task_queue). It is for workers outside this
+/// process and for monitors. Cheap to clone.
+#[derive(Clone)]
+pub struct Queue<P: Address = SocketAddr>(pub(super) Arc<Shared<P>>);
+
+impl<P: Address> Queue<P> {
+    /// Locks the tasks and the node. `f` must not call this member.
+    pub fn with<R>(&self, f: impl FnOnce(&mut Tasks, &mut Node<P>, Instant) -> R) -> R {
+        self.0.services.with(|services, node, now| f(services.tasks(), node, now))
+    }
+
+    /// Submits a task. The future ends when the task is on disk and has its copies, or with the reason why not.
+    /// `None` means that the member is leaving.
+    ///
+    /// # Errors
+    /// See [`SubmitError`].
+    #[allow(clippy::type_complexity)]
+    pub fn submit(&self, task: Task) -> Result<Option<(TaskId, Work<Result<()>>)>, SubmitError> {
+        let mut clients = lock(&self.0.tasks);
+        if clients.is_closed {
+            return Ok(None);
+        }
+        let id = self.with(|tasks, node, now| tasks.submit(node, now, task))?;
+        let (to, safe) = oneshot::channel();
+        clients.submitters.insert(id, to);
+        let stopped =
+            move |_| Error::new(ErrorKind::Stopped, format!("the member stopped before the task {id} had all copies"));
+        Ok(Some((id, Box::pin(async move { safe.await.map_err(stopped)? }))))
+    }
+
+    /// Adds a worker that runs as many tasks at a time as it has slots. Returns the number of its seat, and its orders.
+    /// They end when the member leaves.
+    ///
+    /// # Errors
+    /// If the key with the member's skills cannot be written.
+    pub fn work(&self, skills: &[Skill], slots: u16) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
+        let mut clients = lock(&self.0.tasks);
+        if clients.is_closed {
+            return Err(KvError::Leaving);
+        }
+        let seat = self.with(|tasks, node, now| tasks.work(node, now, skills, slots))?;
+        let (to, orders) = mpsc::unbounded_channel();
+        clients.seats.insert(seat, to);
+        Ok((seat, orders))
+    }
+
+    /// Removes a worker. Its running tasks start elsewhere if they may.
+    pub fn stop_work(&self, seat: u64) {
+        lock(&self.0.tasks).seats.remove(&seat);
+        if let Err(error) = self.with(|tasks, node, now| tasks.stop_work(node, now, seat)) {
+            tracing::warn!("cannot withdraw the advert for tasks: {error}");
+        }
+    }
+
+    /// Reports each change of a task from now on. Only the member that has submitted a task hears of its changes.
+    pub fn watch(&self, id: TaskId) -> Watch<P> {
+        let changes = lock(&self.0.tasks).watched.entry(id).or_default().subscribe();
+        Watch { queue: self.clone(), id, changes }
+    }
+
+    /// Gets a task from its owner, unless that is this member. Returns whether it is another one. Without an answer in
+    /// six seconds, this member keeps what it knows itself.
+    pub async fn fetch(&self, id: TaskId) -> bool {
+        let mut changes = self.watch(id);
+        if !self.with(|tasks, node, now| tasks.fetch(node, now, id)) {
+            return false;
+        }
+        let answered = async {
+            while self.with(|tasks, _, _| tasks.is_fetching(id)) {
+                changes.changed().await;
+            }
+        };
+        self.0.runtime.timeout(FETCH, answered).await;
+        true
+    }
+}
+
+/// The changes of one task, from [`Queue::watch`].
+pub struct Watch<P: Address = SocketAddr> {
+    queue: Queue<P>,
+    id: TaskId,
+    changes: watch::Receiver<()>,
+}
+
+impl<P: Address> Watch<P> {
+    /// Waits for the next change. Cancel safe.
+    pub async fn changed(&mut self) {
+        // The sender stays in the list for as long as somebody watches.
+        _ = self.changes.changed().await;
+    }
+}
+
+impl<P: Address> Drop for Watch<P> {
+    fn drop(&mut self) {
+        let mut clients = lock(&self.queue.0.tasks);
+        if clients.watched.get(&self.id).is_some_and(|to| to.receiver_count() < 2) {
+            clients.watched.remove(&self.id);
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Tasks that find a worker. Three members keep each task, so it survives the failure of its submitter and of its worker.
+//! A task runs at least once.
+
+mod clients;
+mod worker;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+pub use gossip_tasks::{Outcome, Skill, Task, TaskId, TasksConfig};
+use gossip_tasks::{State, SubmitError};
+
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::Mesh;
+use crate::transport::Address;
+pub(crate) use clients::Clients;
+pub use clients::{Order, Queue, Watch};
+pub use worker::{Job, Worker};
+
+/// Interval at which the owner of a task is asked for its state, if that is another member.
+const REFRESH: Duration = Duration::from_secs(1);
+
+/// A task in the cluster. Dropping this does not cancel it.
+#[derive(Clone, Debug)]
+pub struct Submitted<P: Address = SocketAddr> {
+    mesh: Mesh<P>,
+    id: TaskId,
+}
+
+impl<P: Address> Mesh<P> {
+    /// Submits a task for a worker with the skill, and returns once it is on disk and has its copies. The task waits until
+    /// there is such a worker, and is tried three times.
+    ///
+    /// # Errors
+    /// If the skill is invalid, the input is too long, or too many tasks wait.
+    pub async fn submit(&self, skill: &str, input: impl Into<Bytes>) -> Result<Submitted<P>> {
+        self.submit_task(Task::new(parse_skill(skill)?, &input.into())).await
+    }
+
+    /// As [`Mesh::submit`], with a priority, time limits or another number of retries.
+    ///
+    /// # Errors
+    /// As [`Mesh::submit`]. A task that needs a permit also needs a committee.
+    pub async fn submit_task(&self, task: Task) -> Result<Submitted<P>> {
+        if task.needs_permit {
+            #[cfg(feature = "committee")]
+            self.committee().exists().await?;
+            #[cfg(not(feature = "committee"))]
+            return Err(Error::invalid("a task that needs a permit needs the feature `committee` of gossip-mesh"));
+        }
+        let submitted = self.task_queue().submit(task).map_err(|error| match error {
+            SubmitError::TooLarge { .. } => {
+                Error::invalid(error).hint("store the data elsewhere, and submit its location")
+            }
+            _ => Error::new(ErrorKind::Busy, error).hint("nothing was submitted: try again when some tasks have ended"),
+        })?;
+        let (id, safe) = submitted.ok_or_else(Error::stopped)?;
+        safe.await.map(|()| Submitted { mesh: self.clone(), id })
+    }
+
+    /// Finds a task by the text of its id, for example after a restart or on another member.
+    ///
+    /// # Errors
+    /// If the text is no id of a known member's task.
+    pub fn task(&self, id: &str) -> Result<Submitted<P>> {
+        let found = self.task_queue().with(|tasks, node, _| tasks.find(node, id));
+        Ok(Submitted { mesh: self.clone(), id: found.ok_or_else(|| unknown(id))? })
+    }
+
+    /// The steps of tasks one by one.
+    pub fn task_queue(&self) -> Queue<P> {
+        Queue(Arc::clone(&self.shared))
+    }
+}
+
+impl<P: Address> Submitted<P> {
+    /// The id. Its text works with [`Mesh::task`] and `gossip result`.
+    pub fn id(&self) -> TaskId {
+        self.id
+    }
+
+    /// Waits until the task has ended, and returns its worker's output. Cancel safe.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Remote`] if it has failed, expired, or was cancelled or lost. [`ErrorKind::NotFound`] if it is forgotten.
+    pub async fn result(&self) -> Result<Bytes> {
+        let (queue, id) = (self.mesh.task_queue(), self.id);
+        let state = || queue.with(|tasks, _, _| tasks.get(id).map(|record| record.state.clone()));
+        loop {
+            let is_elsewhere = !matches!(state(), Some(State::Ended { .. })) && queue.fetch(id).await;
+            let mut changes = queue.watch(id);
+            match state() {
+                Some(State::Ended { outcome: Outcome::Done, result, .. }) => return Ok(Bytes::from_owner(result)),
+                Some(State::Ended { outcome, result, .. }) => return Err(ended(id, outcome, &result)),
+                _ if self.mesh.handle().is_closed() => return Err(Error::stopped()),
+                None if !queue.with(|tasks, _, _| tasks.is_fetching(id)) => return Err(unknown(&id.to_string())),
+                // The answers to other callers' questions count as changes, and must not cause further questions.
+                _ if is_elsewhere => self.mesh.sleep(REFRESH).await,
+                _ => _ = self.mesh.shared.runtime.timeout(REFRESH, changes.changed()).await,
+            }
+        }
+    }
+
+    /// Cancels the task, and stops its worker. Nothing happens if it has ended.
+    pub fn cancel(&self) {
+        self.mesh.task_queue().with(|tasks, node, now| tasks.cancel(node, now, self.id));
+    }
+}
+
+fn parse_skill(text: &str) -> Result<Skill> {
+    text.parse().map_err(|error| Error::invalid(format!("{text:?}: {error}")))
+}
+
+fn unknown(id: &str) -> Error {
+    Error::new(ErrorKind::NotFound, format!("no task {id:?} is known"))
+        .hint("finished tasks are forgotten after an hour, failed ones after a day")
+}
+
+fn ended(id: TaskId, outcome: Outcome, reason: &[u8]) -> Error {
+    let how = match outcome {
+        Outcome::Lost => "was lost with its worker",
+        Outcome::Cancelled => "was cancelled",
+        Outcome::Expired => "has expired",
+        Outcome::Failed | Outcome::Done => "has failed",
+    };
+    let colon = if reason.is_empty() { "" } else { ": " };
+    Error::new(ErrorKind::Remote, format!("the task {id} {how}{colon}{}", String::from_utf8_lossy(reason)))
+}

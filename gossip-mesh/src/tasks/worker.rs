@@ -1,0 +1,130 @@
+//! Runs tasks as async functions.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_lite::FutureExt as _;
+use gossip_tasks::{Task, TaskId};
+use tokio::sync::{mpsc, oneshot};
+
+use super::{Order, Queue, parse_skill};
+use crate::error::{BoxError, Error, Result};
+use crate::mesh::Mesh;
+use crate::transport::{Address, Work};
+
+type Handler = Arc<dyn Fn(Job) -> Work<Result<Bytes, BoxError>> + Send + Sync>;
+
+/// One run of a task.
+#[derive(Clone)]
+pub struct Job {
+    /// The id of the task. It is the same in each attempt.
+    pub id: TaskId,
+    /// The number of this attempt, from 1.
+    pub attempt: u32,
+    /// The input.
+    pub input: Bytes,
+    progress: Arc<dyn Fn(&str) + Send + Sync>,
+}
+
+impl Job {
+    /// Reports the progress in up to 200 bytes, which `gossip tasks` shows.
+    pub fn progress(&self, text: &str) {
+        (self.progress)(text);
+    }
+}
+
+/// A worker of [`Mesh::work`]. It goes on working if this is dropped.
+pub struct Worker<P: Address = SocketAddr> {
+    queue: Queue<P>,
+    seat: u64,
+}
+
+impl<P: Address> Worker<P> {
+    /// Removes the worker, and drops the futures of its running tasks. Those start elsewhere if they may.
+    pub fn stop(self) {
+        self.queue.stop_work(self.seat);
+    }
+}
+
+impl<P: Address> Mesh<P> {
+    /// Runs the tasks of a skill from now on, up to `slots` at a time. An error or a panic of the handler fails the attempt.
+    /// Its future is dropped when the task is cancelled or out of time, and five seconds after [`Mesh::leave`].
+    ///
+    /// # Errors
+    /// If the skill is invalid, or there is no slot.
+    pub fn work<F, T>(
+        &self,
+        skill: &str,
+        slots: u16,
+        handler: impl Fn(Job) -> F + Send + Sync + 'static,
+    ) -> Result<Worker<P>>
+    where
+        F: Future<Output = Result<T, BoxError>> + Send + 'static,
+        T: Into<Bytes>,
+    {
+        if slots == 0 {
+            return Err(Error::invalid("a worker needs at least one slot"));
+        }
+        let handler: Handler = Arc::new(move |job| {
+            let output = handler(job);
+            Box::pin(async { output.await.map(Into::into) })
+        });
+        let queue = self.task_queue();
+        let (seat, orders) = queue.work(&[parse_skill(skill)?], slots).map_err(|error| Error::of_key("work", error))?;
+        self.shared.runtime.spawn(Box::pin(take_orders(queue.clone(), orders, handler)));
+        Ok(Worker { queue, seat })
+    }
+}
+
+async fn take_orders<P: Address>(queue: Queue<P>, mut orders: mpsc::UnboundedReceiver<Order>, handler: Handler) {
+    // A run ends when its sender is dropped.
+    let mut runs: BTreeMap<TaskId, oneshot::Sender<()>> = BTreeMap::new();
+    while let Some(order) = orders.recv().await {
+        match order {
+            Order::Run { id, start, task } => {
+                let (stop, stopped) = oneshot::channel();
+                runs.retain(|_, stop| !stop.is_closed());
+                runs.insert(id, stop);
+                let run = run(queue.clone(), Arc::clone(&handler), id, start, task);
+                queue.0.runtime.spawn(Box::pin(async { _ = stopped.await }.or(run)));
+            }
+            Order::Stop(id) => _ = runs.remove(&id),
+        }
+    }
+}
+
+async fn run<P: Address>(queue: Queue<P>, handler: Handler, id: TaskId, attempt: u32, task: Task) {
+    let reporter = queue.clone();
+    let progress = Arc::new(move |text: &str| reporter.with(|tasks, node, now| tasks.progress(node, now, id, text)));
+    let job = Job { id, attempt, input: Bytes::from_owner(task.payload), progress };
+    let output = async {
+        let output = AssertUnwindSafe(async { handler(job).await }).catch_unwind().await;
+        output.map_err(|_| "the worker panicked".to_string())?.map_err(|error| error.to_string())
+    };
+    let output = match task.timeout {
+        Some(limit) => queue
+            .0
+            .runtime
+            .timeout(limit, output)
+            .await
+            .unwrap_or_else(|| Err(format!("it took longer than {limit:?}"))),
+        None => output.await,
+    };
+    queue.with(|tasks, node, now| tasks.end(node, now, id, output.as_deref().map_err(String::as_bytes)));
+}
+
+impl fmt::Debug for Job {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Job").field("id", &self.id).field("attempt", &self.attempt).finish_non_exhaustive()
+    }
+}
+
+impl<P: Address> fmt::Debug for Worker<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Worker").field("seat", &self.seat).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,69 @@
+//! The ways in which members reach each other. Applications need this module only for a transport of their own.
+//!
+//! A [`Transport`] opens its sockets, gets the node from [`Start::open`], and runs it with a [`gossip_handle::Driver`].
+
+mod runtime;
+mod udp;
+
+use std::fmt::Display;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use gossip_core::{Config, Peer};
+
+pub use crate::builder::{Layers, Ready, Start};
+use crate::error::Result;
+use crate::mesh::Mesh;
+#[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
+pub use runtime::Tokio;
+pub use runtime::{Runtime, Work};
+pub use udp::{Contact, DEFAULT_PORT, Udp, parse_address};
+
+/// The address of a member in a transport.
+pub trait Address: Peer + Display + Sync {}
+
+impl<P: Peer + Display + Sync> Address for P {}
+
+/// Starts a member on a network.
+pub trait Transport: Send {
+    /// The address of a member.
+    type Address: Address;
+
+    /// The runtime of the member's tasks.
+    ///
+    /// # Errors
+    /// If there is none.
+    fn runtime(&self) -> Result<Arc<dyn Runtime>>;
+
+    /// Opens the sockets, and starts the member on them.
+    fn start(self, start: Start) -> impl Future<Output = Result<Mesh<Self::Address>>> + Send;
+}
+
+/// A running transport. Dropping it stops the node at once. It must drop the node's driver when the node has left.
+pub trait Link<P>: Send + Sync + 'static {
+    /// The address that it listens on.
+    fn local_addr(&self) -> SocketAddr;
+
+    /// Returns the addresses of a contact, without those of this member.
+    fn resolve(&self, contact: &str) -> Work<Result<Vec<P>>>;
+
+    /// Makes the node leave, and ends when the sockets are closed. It may be called several times.
+    fn leave(&self) -> Work;
+}
+
+/// The settings of a [`Builder`](crate::Builder) that concern the transport.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The address to listen on.
+    pub bind: String,
+    /// The address at which others reach the member, if it is another one.
+    pub advertise: Option<String>,
+    /// Members to join through.
+    pub contacts: Vec<String>,
+    /// The node's configuration, which is valid.
+    pub config: Config,
+    /// The data directory.
+    pub data_dir: Option<PathBuf>,
+}

@@ -1,0 +1,154 @@
+//! UDP, and TCP for the stream lane, on tokio or smol.
+
+mod address;
+mod advertise;
+mod contact;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use gossip_core::{Identity, NodeId};
+use gossip_udp::{BindError, Bound, Handle, Options, UdpNode};
+use tokio::sync::Mutex;
+
+use super::{Link, Runtime, Start, Transport, Work};
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::Mesh;
+pub use address::{DEFAULT_PORT, parse_address};
+pub use contact::Contact;
+
+/// UDP and TCP at one port, as agents use them. It runs on tokio if the member is started inside a tokio runtime, and
+/// otherwise on smol. Each needs its feature.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Udp;
+
+type Open = fn(SocketAddr, &Options) -> Result<Bound, BindError>;
+
+/// Chooses the runtime, and the adapter for it.
+fn adapter() -> Result<(Arc<dyn Runtime>, Open)> {
+    #[cfg(not(feature = "tokio"))]
+    let found = Err(Error::invalid("UDP needs a runtime").hint("turn the feature `tokio` or `smol` of gossip-mesh on"));
+    #[cfg(feature = "tokio")]
+    let found = super::Tokio::current()
+        .map(|tokio| (Arc::new(tokio) as Arc<dyn Runtime>, gossip_adapter_tokio_udp::open as Open));
+    #[cfg(feature = "smol")]
+    if found.is_err() {
+        use super::runtime::Smol;
+        let open: Open =
+            |addr, options| gossip_adapter_async_std::open(addr, options, Arc::new(|work| Smol.spawn(work)));
+        return Ok((Arc::new(Smol), open));
+    }
+    found
+}
+
+impl Transport for Udp {
+    type Address = SocketAddr;
+
+    fn runtime(&self) -> Result<Arc<dyn Runtime>> {
+        Ok(adapter()?.0)
+    }
+
+    fn start(self, start: Start) -> impl Future<Output = Result<Mesh>> + Send {
+        launch(start)
+    }
+}
+
+/// Boxed, so that this crate compiles the member, and not each application.
+#[inline(never)]
+fn launch(start: Start) -> Work<Result<Mesh>> {
+    Box::pin(async move {
+        let (plan, runtime) = (start.plan(), Arc::clone(start.runtime()));
+        let bind = parse_address(&plan.bind, DEFAULT_PORT).map_err(|error| error.prefixed("cannot bind "))?;
+        let contacts = plan.contacts.iter().map(|text| Contact::parse(text)).collect::<Result<Vec<_>>>();
+        let contacts = contacts.map_err(|error| error.prefixed("cannot join through "))?;
+        let advertised = advertise::choose(&*runtime, bind, plan.advertise.as_deref(), &contacts).await?;
+        if !start.is_encrypted() && !bind.ip().is_loopback() {
+            tracing::warn!(
+                "bound to {bind} without a keyring: packets are not encrypted, so everybody who can reach this port can \
+                 read and write everything in the cluster; keep it inside a trusted network"
+            );
+        }
+        // The sockets need no identity. `Options::new` turns the stream lane on.
+        let mut options = Options::new(Identity::new(NodeId::from_bytes([0; 16]), 1), plan.config.clone());
+        (options.config.transport, options.advertise) = (plan.config.transport.clone(), advertised.addr);
+        let bound = adapter()?.1(bind, &options).map_err(|error| unbound(&error))?;
+        let (node, layers) = start.open(bound.advertised(), None, options.seed, bound.now())?;
+        let (udp, ready) = bound.start(node, |handle| layers.attach(handle));
+        let (bound, is_guessed) = (udp.local_addr(), AtomicBool::new(advertised.is_guessed));
+        let sockets = Arc::new(Sockets { bound, is_guessed, handle: udp.handle().clone(), runtime });
+        Ok(ready.run(Running { sockets, node: Arc::new(Mutex::new(Some(udp))) }))
+    })
+}
+
+fn unbound(error: &BindError) -> Error {
+    match error {
+        BindError::Socket { source, .. } | BindError::Listener { source, .. }
+            if source.kind() == io::ErrorKind::AddrInUse =>
+        {
+            Error::new(ErrorKind::AddressInUse, error)
+        }
+        _ => Error::new(ErrorKind::Network, error),
+    }
+}
+
+/// The state of look-ups, which may outlive the node.
+struct Sockets {
+    bound: SocketAddr,
+    /// The advertised address is a guess. The route to the first contact that is found gives the right one.
+    is_guessed: AtomicBool,
+    handle: Handle<SocketAddr>,
+    runtime: Arc<dyn Runtime>,
+}
+
+struct Running {
+    sockets: Arc<Sockets>,
+    node: Arc<Mutex<Option<UdpNode>>>,
+}
+
+impl Sockets {
+    /// Returns the advertised address, after correcting a guess by the route to one of these contacts.
+    fn advertised(&self, contacts: &[SocketAddr]) -> SocketAddr {
+        let route = || contacts.iter().find_map(|contact| address::route_to(*contact).ok());
+        let route = self.is_guessed.load(Relaxed).then(route).flatten();
+        self.handle.with(|node, now| {
+            let guess = node.members().get(node.identity().id).map_or(self.bound, |me| *me.addr);
+            let me =
+                route.filter(|_| self.is_guessed.swap(false, Relaxed)).map_or(guess, |ip| (ip, guess.port()).into());
+            if me != guess {
+                tracing::info!("other members reach this one at {me}, not at {guess}");
+                node.set_address(now, me);
+            }
+            me
+        })
+    }
+}
+
+impl Link<SocketAddr> for Running {
+    fn local_addr(&self) -> SocketAddr {
+        self.sockets.bound
+    }
+
+    fn resolve(&self, contact: &str) -> Work<Result<Vec<SocketAddr>>> {
+        let (contact, sockets) = (Contact::parse(contact), Arc::clone(&self.sockets));
+        Box::pin(async move {
+            let contact = contact.map_err(|error| error.prefixed("cannot join through "))?;
+            let mut addresses = contact.resolve(&*sockets.runtime, sockets.bound).await?;
+            let me = sockets.advertised(&addresses);
+            addresses.retain(|address| !address::is_own(*address, sockets.bound, me));
+            Ok(addresses)
+        })
+    }
+
+    fn leave(&self) -> Work {
+        let node = Arc::clone(&self.node);
+        Box::pin(async move {
+            // A second caller waits for the lock.
+            let mut node = node.lock().await;
+            if let Some(node) = node.take() {
+                node.shutdown().await;
+            }
+        })
+    }
+}

@@ -1,0 +1,48 @@
+//! Locks, elections and agreed keys.
+
+use gossip_mesh::ErrorKind;
+use gossip_mesh::testing::Network;
+use tokio::time::timeout;
+
+use crate::S;
+
+#[test]
+fn a_lock_has_one_holder_and_passes_on_when_it_is_dropped_or_cut_off() {
+    Network::run(1, async |net| {
+        let [a, b, c, d] = net.start(["a", "b", "c", "d"]).await?;
+        assert_eq!(a.lock("x").await.unwrap_err().kind, ErrorKind::NotFound);
+        let names = ["a", "b", "c"];
+        // All may found it, and a member may ask for a lock before it has heard of the committee.
+        let (first, ..) = tokio::try_join!(d.lock("x"), a.found_committee(names), b.found_committee(names))?;
+        assert!(timeout(30 * S, b.lock("x")).await.is_err() && first.is_held());
+        let token = first.token();
+        drop(first);
+        let mut second = a.lock("x").await?;
+        assert!(second.token() > token);
+
+        net.partition(&["a"]);
+        let (third, lost) =
+            tokio::join!(async { (c.lock("x").await, net.elapsed()) }, async { (second.lost().await, net.elapsed()) });
+        assert!(lost.1 < third.1 && !second.is_held() && third.0?.token() > second.token());
+        c.found_committee(["c"]).await?;
+        assert_eq!(c.committee().with(|layer, _, _| layer.seats().len()), 3);
+        Ok(())
+    });
+}
+
+#[test]
+fn members_agree_on_a_leader_and_on_keys() {
+    Network::run(2, async |net| {
+        let [a, b, c] = net.start(["a", "b", "c"]).await?;
+        a.found_committee(["a", "b", "c"]).await?;
+        let _leading = b.elect("primary").await?;
+        let version = a.agreed().set_if("k", 0, "one").await?;
+        assert_eq!(c.agreed().set_if("k", 0, "two").await.unwrap_err().kind, ErrorKind::Conflict);
+        assert_eq!(c.agreed().get("k").await?.map(|it| (it.value, it.version)), Some(("one".into(), version)));
+        assert_eq!(c.leader("primary").await?.as_deref(), Some("b"));
+        assert_eq!((b.agreed().delete("k").await?, b.agreed().delete("k").await?), (true, false));
+        net.partition(&["c"]);
+        assert_eq!(c.agreed().set("k", "alone").await.unwrap_err().kind, ErrorKind::Timeout);
+        Ok(())
+    });
+}

@@ -1,0 +1,62 @@
+//! Typed keys and their watches.
+
+use std::collections::BTreeMap;
+
+use gossip_mesh::keys::Change::{Deleted, Set};
+use gossip_mesh::testing::Network;
+use gossip_mesh::{Bytes, ErrorKind};
+
+use crate::S;
+
+#[test]
+fn a_watch_lists_first_and_goes_on_after_a_value_of_another_type() {
+    Network::run(1, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        let (ours, theirs) = (a.map::<u16>("port/"), b.map::<u16>("port/"));
+        ours.set("web", 80).await?;
+        a.map::<u16>("other/").set("web", 1).await?;
+        net.until(|| theirs.get("web") == Ok(Some(80))).await;
+        let mut watch = theirs.watch();
+        assert_eq!(watch.next().await, Some(Ok(Set("web".into(), 80))));
+
+        a.keys("port/").set("bad", Bytes::from("eighty")).await?;
+        assert_eq!(watch.next().await.unwrap().unwrap_err().kind, ErrorKind::Decode);
+        ours.set_for("db", 5432, 10 * S).await?;
+        assert_eq!(watch.next().await, Some(Ok(Set("db".into(), 5432))));
+        assert_eq!(watch.next().await, Some(Ok(Deleted("db".into()))));
+        assert_eq!((ours.delete("bad").await?, ours.delete("bad").await?), (true, false));
+        assert_eq!(ours.list()?, [("web".into(), 80)].into());
+
+        ours.clone().owned_by(a.id()).set("web", 1).await?;
+        assert_eq!(theirs.clone().owned_by(a.id()).set("web", 2).await.unwrap_err().kind, ErrorKind::Invalid);
+        assert_eq!(watch.next().await, Some(Ok(Deleted("bad".into()))));
+        b.leave().await;
+        assert_eq!(watch.next().await, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_watch_that_lags_arrives_at_the_present_keys() {
+    Network::run(2, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let (map, mut seen) = (a.map::<usize>("n/"), BTreeMap::new());
+        a.change_log().set_max(4);
+        map.set("gone", 0).await?;
+        let mut watch = map.watch();
+        assert_eq!(watch.next().await, Some(Ok(Set("gone".into(), 0))));
+        seen.insert("gone".to_string(), 0);
+        map.delete("gone").await?;
+        for number in 0..100 {
+            map.set(&(number % 20).to_string(), number).await?;
+        }
+        while let Ok(change) = tokio::time::timeout(S, watch.next()).await {
+            match change.unwrap()? {
+                Set(key, value) => seen.insert(key, value),
+                Deleted(key) => seen.remove(&key),
+            };
+        }
+        assert_eq!((seen.len(), seen), (20, map.list()?));
+        Ok(())
+    });
+}

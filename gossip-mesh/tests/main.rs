@@ -1,0 +1,13 @@
+//! The integration tests of this crate. They share one program, which builds faster than one for each file.
+
+mod committee;
+mod keys;
+mod members;
+mod messages;
+mod requests;
+mod runtimes;
+mod tasks;
+
+use std::time::Duration;
+
+const S: Duration = Duration::from_secs(1);

@@ -1,0 +1,85 @@
+//! Topics, also across restarts.
+
+use gossip_mesh::messages::Message;
+use gossip_mesh::testing::Network;
+use gossip_mesh::{Bytes, Config, ErrorKind, Result, Subscription};
+
+use crate::S;
+
+/// The messages that come within five seconds of each other, as `sender:payload`.
+async fn drain(messages: &mut Subscription<Result<Message>>) -> Vec<String> {
+    let mut all = Vec::new();
+    while let Ok(Some(message)) = tokio::time::timeout(5 * S, messages.next()).await {
+        let message = message.unwrap();
+        all.push(format!("{}:{}", message.from, message.payload.escape_ascii()));
+    }
+    all
+}
+
+#[test]
+fn topics_do_not_disturb_each_other() {
+    Network::run(1, async |net| {
+        let mut config = Config::lan();
+        config.broadcast.topics = vec!["listed".into()];
+        let [a, b] = net.start(["a", "b"]).await?;
+        let c = net.member("c").config(config).start().await?;
+        let [mut x, mut y, mut own, mut added] =
+            [(&b, "x"), (&b, "y"), (&a, "x"), (&c, "y")].map(|(node, name)| node.topic(name).subscribe());
+        drop(b.topic("x").subscribe());
+        net.sleep(20 * S).await;
+        a.topic("x").publish("1").await?;
+        a.topic("y").publish("2").await?;
+        b.query(gossip_mesh::queries::Query::new("load", ""))?.next().await;
+        assert_eq!([drain(&mut x).await, drain(&mut y).await], [["a:1"], ["a:2"]]);
+        assert_eq!([drain(&mut own).await, drain(&mut added).await], [["a:1"], ["a:2"]]);
+
+        let reserved = a.topic("@gossip/query");
+        assert_eq!(reserved.publish("").await.unwrap_err().kind, ErrorKind::Invalid);
+        assert_eq!(reserved.subscribe().next().await.unwrap().unwrap_err().kind, ErrorKind::Invalid);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_slow_reader_is_told_of_its_gap_and_delays_no_other() {
+    Network::run(2, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let (mut slow, mut quick) = (a.topic("big").subscribe(), a.topic("big").subscribe());
+        let payload = Bytes::from(vec![7; 1 << 20]);
+        for _ in 0..66 {
+            a.topic("big").publish(payload.clone()).await?;
+            assert_eq!(quick.next().await.unwrap()?.payload.as_ptr(), payload.as_ptr());
+        }
+        for _ in 0..64 {
+            slow.next().await.unwrap()?;
+        }
+        assert_eq!(slow.next().await.unwrap().unwrap_err().kind, ErrorKind::Lagged);
+        a.topic("big").publish("next").await?;
+        assert_eq!(drain(&mut slow).await, ["a:next"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_restarted_member_is_heard_and_gets_each_message_once() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(3, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let mut heard = a.topic("up").subscribe();
+        a.topic("t").publish("before it joined").await?;
+        net.sleep(2 * S).await;
+        for (expected, later) in [(vec![], "while it was down"), (vec!["a:while it was down"], "unread")] {
+            let b = net.member("b").data_dir(folder.path()).start().await?;
+            b.topic("up").publish("hello").await?;
+            // The others' history is here before the subscription.
+            net.sleep(5 * S).await;
+            let mut messages = b.topic("t").subscribe();
+            assert_eq!(drain(&mut messages).await, expected);
+            a.topic("t").publish("live").await?;
+            assert_eq!([drain(&mut messages).await, drain(&mut heard).await], [["a:live"], ["b:hello"]]);
+            net.crash(&b).await;
+            a.topic("t").publish(later).await?;
+        }
+        Ok(())
+    });
+}

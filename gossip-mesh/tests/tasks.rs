@@ -1,0 +1,74 @@
+//! Tasks and their workers.
+
+use std::sync::Arc;
+
+use gossip_mesh::tasks::Task;
+use gossip_mesh::testing::Network;
+use gossip_mesh::{Bytes, ErrorKind};
+
+use crate::S;
+
+#[test]
+fn a_task_is_tried_again_after_an_error_a_panic_and_the_crash_of_its_worker() {
+    Network::run(1, async |net| {
+        let [a, b, c] = net.start(["a", "b", "c"]).await?;
+        b.work("flaky", 1, |job| async move {
+            assert_ne!(job.attempt, 1);
+            if job.attempt == 2 || job.input.is_empty() { Err("no luck".into()) } else { Ok(job.input) }
+        })?;
+        assert_eq!(a.submit("flaky", "x").await?.result().await?, "x");
+        let error = a.submit("flaky", "").await?.result().await.unwrap_err();
+        assert!(error.kind == ErrorKind::Remote && error.message.ends_with("has failed: no luck"), "{error}");
+
+        b.work("slow", 1, |_| std::future::pending::<Result<Bytes, _>>())?;
+        let task = a.submit("slow", "y").await?;
+        net.sleep(5 * S).await;
+        c.work("slow", 1, |job| async move { Ok(job.attempt.to_string()) })?;
+        net.crash(&b).await;
+        assert_eq!(c.task(&task.id().to_string())?.result().await?, "2");
+        assert_eq!(task.result().await?, "2");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_run_is_dropped_when_its_task_is_cancelled_or_out_of_time_or_its_worker_stops() {
+    Network::run(2, async |net| {
+        let ([a, b], marker) = (net.start(["a", "b"]).await?, Arc::new(()));
+        let (weak, is_running) = (Arc::downgrade(&marker), || Arc::strong_count(&marker) > 1);
+        let worker = b.work("hang", 2, move |_| {
+            let held = weak.upgrade();
+            async move { Ok(std::future::pending::<Option<Bytes>>().await.zip(held).unwrap().0) }
+        })?;
+        let task = a.submit("hang", "").await?;
+        net.until(is_running).await;
+        task.cancel();
+        assert!(task.result().await.unwrap_err().message.contains("cancelled"));
+        net.until(|| !is_running()).await;
+
+        let limited = Task { timeout: Some(3 * S), retries: 0, ..Task::new("hang".parse()?, b"") };
+        assert!(a.submit_task(limited).await?.result().await.unwrap_err().message.contains("longer than 3s"));
+        a.submit("hang", "").await?;
+        net.until(is_running).await;
+        worker.stop();
+        net.until(|| !is_running()).await;
+        assert_eq!(a.submit("a b", "").await.unwrap_err().kind, ErrorKind::Invalid);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_lone_member_has_its_keys_and_tasks_after_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(3, async |net| {
+        let a = net.member("a").data_dir(folder.path()).start().await?;
+        a.map::<u8>("").set("key", 7).await?;
+        let id = a.submit("upper", "x").await?.id().to_string();
+        net.crash(&a).await;
+        let a = net.member("a").data_dir(folder.path()).start().await?;
+        assert_eq!(a.map::<u8>("").get("key")?, Some(7));
+        a.work("upper", 1, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
+        assert_eq!(a.task(&id)?.result().await?, "X");
+        Ok(())
+    });
+}
