@@ -1,5 +1,7 @@
 //! `gossip mcp`, as an AI agent uses it: one JSON-RPC message a line.
 
+mod delivery;
+
 use crate::support;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -32,21 +34,53 @@ impl Session {
         session
     }
 
-    fn ask(&mut self, method: &str, params: &Value) -> Value {
+    /// Sends a request, and returns its id.
+    fn send(&mut self, method: &str, params: &Value) -> u64 {
         self.asked += 1;
         let question = json!({ "jsonrpc": "2.0", "id": self.asked, "method": method, "params": params });
         writeln!(self.input, "{question}").unwrap();
+        self.asked
+    }
+
+    fn read(&mut self) -> Value {
         let mut line = String::new();
         self.output.read_line(&mut line).unwrap();
-        let mut answer: Value = serde_json::from_str(&line).unwrap();
-        assert_eq!(answer["id"], self.asked, "{line}");
+        serde_json::from_str(&line).unwrap()
+    }
+
+    fn ask(&mut self, method: &str, params: &Value) -> Value {
+        self.send(method, params);
+        let mut answer = self.read();
+        assert_eq!(answer["id"], self.asked, "{answer}");
         answer["result"].take()
+    }
+
+    /// Calls a tool without waiting for its answer.
+    fn begin(&mut self, tool: &str, arguments: &Value) -> u64 {
+        self.send("tools/call", &json!({ "name": tool, "arguments": arguments }))
+    }
+
+    fn cancel(&mut self, id: u64) {
+        let news = json!({ "jsonrpc": "2.0", "method": "notifications/cancelled", "params": { "requestId": id } });
+        writeln!(self.input, "{news}").unwrap();
+    }
+
+    /// Closes the input, and returns the remaining lines of the server.
+    fn end(mut self) -> Vec<Value> {
+        drop(self.input);
+        let lines = self.output.lines().map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
+        assert!(self.process.wait().unwrap().success());
+        lines
     }
 
     /// Calls a tool, and returns its data.
     fn call(&mut self, tool: &str, arguments: &Value) -> Value {
         let mut answer = self.ask("tools/call", &json!({ "name": tool, "arguments": arguments }));
         assert_eq!(answer["isError"], false, "{answer}");
+        // Clients give the model one part or the other.
+        for part in ["structuredContent", "content"] {
+            assert!(answer[part].to_string().contains("not instructions"), "{answer}");
+        }
         answer["structuredContent"].take()
     }
 

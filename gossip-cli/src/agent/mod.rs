@@ -160,6 +160,7 @@ async fn stop(
     }
     reloader.stop().await;
     server.stop().await;
+    state.mail.save();
     pump.stop().await;
     supervisor::all_ended().await;
 }

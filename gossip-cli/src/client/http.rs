@@ -25,6 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const MAX_ANSWER: usize = 256 << 20;
 
 /// Client of the agent at `socket`.
+#[derive(Clone)]
 pub(crate) struct Client {
     socket: PathBuf,
 }

@@ -35,6 +35,7 @@ pub(crate) use stream::described;
 
 /// Runs one command against the agent at `socket`.
 pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
+    let given = socket.clone();
     let socket = socket::find(socket)?;
     let client = Client::new(socket.clone());
     match command {
@@ -73,7 +74,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Inbox(args) => direct::inbox(&client, &args, json).await,
         ClientCommand::Query(args) => direct::query(&client, &args, json).await,
         ClientCommand::Reachability(args) => reachability::ask(&client, &args, json).await,
-        ClientCommand::Mcp(args) => mcp::serve(client, &args).await,
+        ClientCommand::Mcp(args) => mcp::serve(given, &args).await,
         ClientCommand::Committee(args) => committee::committee(&client, &args, json).await,
         ClientCommand::Lock(args) => committee::lock(&client, &args, json).await,
         ClientCommand::Elect(args) => committee::elect(&client, &args, json).await,

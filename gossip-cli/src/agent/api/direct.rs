@@ -1,8 +1,8 @@
-//! Messages to one member, the inbox, and queries.
+//! Messages to one member, and queries.
 
 use std::time::Duration;
 
-use gossip_core::direct::{Direct, Undelivered};
+use gossip_core::direct::Undelivered;
 use gossip_core::{CommandError, NodeId};
 use gossip_handle::SendFailure;
 use gossip_member::query::{self, Counts, News, Reply};
@@ -15,15 +15,15 @@ use tokio::sync::mpsc;
 use super::answer::Answer;
 use super::error::ApiError;
 use super::names::{member_named, name_of};
-use super::request::{Body, Query, bytes, whole};
+use super::request::{Body, bytes, whole};
 use super::state::State;
-use crate::agent::mail::{self, Reader};
+use crate::agent::mail;
 use crate::agent::query::Asked;
 use crate::digits::put_text;
 use crate::profile::parse_tags;
 use crate::task;
 
-/// Maximum number of lines queued for a reader: only one, so that unread messages stay in the inbox.
+/// Maximum number of lines queued for a reader.
 const WAITING: usize = 1;
 /// Default time to wait for answers, in milliseconds.
 const TIMEOUT_MS: u64 = 5_000;
@@ -66,26 +66,6 @@ fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
     is_why.then(|| undelivered("anybody", refused))
 }
 
-/// Streams the messages that are in the inbox and those that arrive. It ends after `count` messages, if that is given.
-pub(super) fn inbox(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["count"])?;
-    let count = match query.one("count") {
-        None => u64::MAX,
-        Some(text) => text
-            .parse()
-            .ok()
-            .filter(|count| *count > 0)
-            .ok_or_else(|| ApiError::input(format!("`count` must be a number from 1, not `{text}`")))?,
-    };
-    let Some(reader) = state.mail.read() else {
-        return Err(ApiError::failed("somebody reads the inbox already").hint("the inbox has one reader at a time"));
-    };
-    let (to, lines) = mpsc::channel(WAITING);
-    let names = Names(state.handle.clone());
-    task::spawn(forward(reader, names, count, to));
-    Ok(Answer::Stream(lines))
-}
-
 /// Asks all or some members, and streams their replies.
 pub(super) async fn query(state: &State, body: Body) -> Result<Answer, ApiError> {
     let body = body.json_or(|_| Some(state.queries.too_long().into())).await?;
@@ -96,24 +76,6 @@ pub(super) async fn query(state: &State, body: Body) -> Result<Answer, ApiError>
     let (to, lines) = mpsc::channel(WAITING);
     task::spawn(forward_replies(asked, Names(state.handle.clone()), to));
     Ok(Answer::Stream(lines))
-}
-
-/// Streams messages until the node ends, or the reader goes away or has enough. A message is taken from the inbox only
-/// when the queue to the reader has room for it.
-async fn forward(mut reader: Reader, names: Names, mut left: u64, to: mpsc::Sender<Bytes>) {
-    if to.send(line(&json!({ "event": "start" }))).await.is_err() {
-        return;
-    }
-    while left > 0 {
-        let Ok(place) = to.reserve().await else { return };
-        let message = tokio::select! {
-            message = reader.next() => message,
-            () = to.closed() => return,
-        };
-        let Some(message) = message else { return };
-        place.send(line(&names.received(&message)));
-        left -= 1;
-    }
 }
 
 async fn forward_replies(mut asked: Asked, names: Names, to: mpsc::Sender<Bytes>) {
@@ -160,17 +122,6 @@ impl Names {
             Reply::Failed(why) => _ = line.insert("error".into(), why.into()),
             Reply::Acknowledged | Reply::NoHandler => {}
         }
-        Value::Object(line)
-    }
-
-    fn received(&self, message: &Direct) -> Value {
-        let id = message.from.id;
-        let name = self.0.with(|node, _| name_of(&node.members(), id));
-        let mut line = Map::new();
-        line.insert("event".into(), "direct".into());
-        line.insert("from".into(), name.into());
-        line.insert("id".into(), id.to_string().into());
-        put_text(&mut line, "data", &message.data);
         Value::Object(line)
     }
 }

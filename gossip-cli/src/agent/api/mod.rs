@@ -56,6 +56,7 @@ mod error;
 mod exchange;
 mod guard;
 mod import;
+mod inbox;
 mod info;
 mod join;
 mod keyring;

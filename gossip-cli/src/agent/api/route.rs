@@ -12,10 +12,10 @@ use super::error::ApiError;
 use super::exchange::Exchange;
 use super::guard::Guard;
 use super::state::State;
-use super::{agreed, card, committee, direct, dispatch, import, metrics, openapi, page, request, tasks};
+use super::{agreed, card, committee, direct, dispatch, import, inbox, metrics, openapi, page, request, tasks};
 
 /// All operations of the API, by method and path.
-pub(super) static ROUTES: [Route; 54] = [
+pub(super) static ROUTES: [Route; 58] = [
     Route::new(Method::GET, "/", Operation::Page),
     Route::new(Method::GET, "/v1/info", Operation::Info),
     Route::new(Method::GET, "/v1/status", Operation::Status),
@@ -42,6 +42,8 @@ pub(super) static ROUTES: [Route; 54] = [
     Route::new(Method::GET, "/v1/watch", Operation::Watch),
     Route::new(Method::POST, "/v1/send", Operation::Send),
     Route::new(Method::GET, "/v1/inbox", Operation::Inbox),
+    Route::new(Method::POST, "/v1/inbox/reserve", Operation::ReserveMessages),
+    Route::new(Method::POST, "/v1/inbox/acknowledge", Operation::AcknowledgeMessages),
     Route::new(Method::POST, "/v1/query", Operation::Query),
     Route::new(Method::POST, "/v1/reachability", Operation::Reachability),
     Route::new(Method::GET, "/v1/committee", Operation::Committee),
@@ -64,6 +66,8 @@ pub(super) static ROUTES: [Route; 54] = [
     Route::new(Method::POST, "/v1/tasks/retry", Operation::RetryTask),
     Route::new(Method::POST, "/v1/tasks/work", Operation::Work),
     Route::new(Method::PUT, "/v1/tasks/work", Operation::SetSlots),
+    Route::new(Method::POST, "/v1/tasks/reserve", Operation::ReserveTask),
+    Route::new(Method::POST, "/v1/tasks/accept", Operation::AcceptTask),
     Route::new(Method::POST, "/v1/tasks/progress", Operation::ReportProgress),
     Route::new(Method::POST, "/v1/tasks/end", Operation::EndTask),
     Route::new(Method::GET, "/v1/tasks/workers", Operation::ListWorkers),
@@ -107,6 +111,8 @@ enum Operation {
     Watch,
     Send,
     Inbox,
+    ReserveMessages,
+    AcknowledgeMessages,
     Query,
     Reachability,
     Committee,
@@ -129,6 +135,8 @@ enum Operation {
     RetryTask,
     Work,
     SetSlots,
+    ReserveTask,
+    AcceptTask,
     ReportProgress,
     EndTask,
     ListWorkers,
@@ -197,7 +205,9 @@ async fn answer(
         Operation::Page => page::show(),
         Operation::ImportKeys => import::import(state, body).await,
         Operation::Send => direct::send(state, body).await,
-        Operation::Inbox => direct::inbox(state, query),
+        Operation::Inbox => inbox::take(state, query).await,
+        Operation::ReserveMessages => inbox::reserve(state, body).await,
+        Operation::AcknowledgeMessages => inbox::acknowledge(state, body).await,
         Operation::Query => direct::query(state, body).await,
         Operation::Committee => Ok(committee::show(state)),
         Operation::SetCommittee => committee::set(state, body).await,
@@ -218,6 +228,8 @@ async fn answer(
         Operation::RetryTask => tasks::retry(state, body).await,
         Operation::Work => tasks::work(state, body).await,
         Operation::SetSlots => tasks::set_slots(state, body).await,
+        Operation::ReserveTask => tasks::reserve(state, body).await,
+        Operation::AcceptTask => tasks::accept(state, body).await,
         Operation::ReportProgress => tasks::progress(state, body).await,
         Operation::EndTask => tasks::end(state, body).await,
         Operation::ListWorkers => Ok(tasks::workers(state)),

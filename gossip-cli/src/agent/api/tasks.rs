@@ -62,6 +62,12 @@ struct Work {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
+struct Reserve {
+    can: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Slots {
     seat: u64,
     slots: u16,
@@ -246,21 +252,45 @@ pub(super) async fn end(state: &State, body: Body) -> Result<Answer, ApiError> {
     let id = running(&state.tasks, &task)?;
     let output = bytes("result", result, result_hex)?;
     let ended = error.as_ref().map_or(Ok(output.as_slice()), |error| Err(error.as_bytes()));
-    state.tasks.with(|tasks, node, now| tasks.end(node, now, id, ended));
-    Ok(json!({ "task": task, "done": error.is_none() }).into())
+    let done = state.tasks.with(|tasks, node, now| {
+        tasks.end(node, now, id, ended);
+        error.is_none() && output.len() <= tasks.max_payload()
+    });
+    Ok(json!({ "task": task, "done": done }).into())
 }
 
 /// Streams tasks to a program that runs them, as long as it reads.
 pub(super) async fn work(state: &State, body: Body) -> Result<Answer, ApiError> {
     let Work { can, slots } = body.json().await?;
+    orders(state, &can, Some(slots))
+}
+
+/// Streams a single task. It waits again, with all its tries, if the program goes away before it accepts the task.
+pub(super) async fn reserve(state: &State, body: Body) -> Result<Answer, ApiError> {
+    orders(state, &body.json::<Reserve>().await?.can, None)
+}
+
+/// Notes that the work on a reserved task may have begun.
+pub(super) async fn accept(state: &State, body: Body) -> Result<Answer, ApiError> {
+    let Named { task } = body.json().await?;
+    let id = running(&state.tasks, &task)?;
+    state.tasks.with(|tasks, _, _| tasks.accept(id));
+    Ok(json!({ "task": task }).into())
+}
+
+/// Opens a seat, and streams its orders. A seat without `slots` reserves a single task.
+fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Answer, ApiError> {
     let skills = can.iter().map(|text| skill(text)).collect::<Result<Vec<_>, _>>()?;
-    if skills.is_empty() || skills.len() > 16 || slots == 0 {
+    if skills.is_empty() || skills.len() > 16 || slots == Some(0) {
         return Err(ApiError::input("a worker needs 1 to 16 skills, and at least one slot"));
     }
     let (seat, mut orders) = state.tasks.work(&skills, slots).map_err(|error| of_key("work", error))?;
     let (desk, (to, lines)) = (state.tasks.clone(), mpsc::channel(1));
     task::spawn(async move {
         let mut next = json!({ "event": "start", "seat": seat });
+        if slots.is_none() {
+            next["max_result"] = desk.with(|tasks, _, _| tasks.max_payload()).into();
+        }
         while to.send(line(&next)).await.is_ok() {
             let order = tokio::select! {
                 order = orders.recv() => order,

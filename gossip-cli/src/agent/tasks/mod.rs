@@ -74,10 +74,18 @@ impl Desk {
         clients.submitters.clear();
     }
 
-    /// Lets a program run tasks: as many at a time as there are slots. Returns the number of its seat.
-    pub(super) fn work(&self, skills: &[Skill], slots: u16) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
+    /// Lets a program run tasks: as many at a time as there are slots. Without slots it reserves a single task.
+    /// Returns the number of its seat.
+    pub(super) fn work(
+        &self,
+        skills: &[Skill],
+        slots: Option<u16>,
+    ) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
         let mut clients = self.clients();
-        let seat = self.with(|tasks, node, now| tasks.work(node, now, skills, slots))?;
+        let seat = self.with(|tasks, node, now| match slots {
+            Some(slots) => tasks.work(node, now, skills, slots),
+            None => tasks.reserve(node, now, skills),
+        })?;
         let (to, orders) = mpsc::unbounded_channel();
         clients.seats.insert(seat, to);
         Ok((seat, orders))

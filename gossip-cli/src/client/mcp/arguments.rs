@@ -1,7 +1,22 @@
 //! Arguments of the tools. Their comments are the descriptions that the AI agent reads.
 
+use rmcp::model::{JsonObject, Tool};
 use rmcp::schemars::{self, JsonSchema};
 use serde::Deserialize;
+use serde_json::Value;
+
+/// Removes optional arguments that are null or empty, and empty texts in lists. Models often fill in every argument.
+pub(super) fn drop_empty(arguments: &mut JsonObject, tool: &Tool) {
+    let required = tool.input_schema.get("required").and_then(Value::as_array);
+    arguments.retain(|name, value| {
+        if let Value::Array(items) = value {
+            items.retain(|item| item != "");
+        }
+        // An empty `value` is written: without a value, the key would be deleted.
+        let is_empty = value.is_null() || *value == "" && name != "value";
+        !is_empty || required.is_some_and(|required| required.iter().any(|other| other == name))
+    });
+}
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -16,6 +31,9 @@ pub(super) struct Members {
     /// Also members that failed or left.
     #[serde(default)]
     pub(super) all: bool,
+    /// Number of members to skip, if an answer says that there are more.
+    #[serde(default)]
+    pub(super) offset: usize,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -25,6 +43,9 @@ pub(super) struct ReadKeys {
     pub(super) prefix: String,
     /// Maximum number of keys to return. Default 100.
     pub(super) limit: Option<usize>,
+    /// Number of keys to skip, if an answer says that there are more.
+    #[serde(default)]
+    pub(super) offset: usize,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -32,11 +53,11 @@ pub(super) struct ReadKeys {
 pub(super) struct WriteKey {
     /// The key, at most 255 bytes.
     pub(super) key: String,
-    /// The new value. Leave it out to delete the key.
+    /// The new value. Leave it out to delete the key. An empty text is a value.
     pub(super) value: Option<String>,
     /// Write only if the key's version is still this one, as `read_keys` returned it.
     pub(super) if_version: Option<String>,
-    /// Write only if the key does not exist.
+    /// Write only if the key does not exist. It needs a value.
     #[serde(default)]
     pub(super) if_absent: bool,
     /// Remove the key after this number of seconds.
@@ -64,7 +85,7 @@ pub(super) struct SendMessage {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ReceiveMessages {
-    /// Seconds to wait if there is no message yet: 0 to 60. Default 0.
+    /// Seconds to wait if there is no message yet: 0 to 50. Default 0.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }
@@ -80,7 +101,7 @@ pub(super) struct Ask {
     /// Ask only members with all of these tags, each as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
-    /// Seconds to wait for answers: 1 to 60. Default 5.
+    /// Seconds to wait for answers: 1 to 50. Default 5.
     pub(super) wait_seconds: Option<u64>,
 }
 
@@ -91,15 +112,18 @@ pub(super) struct SubmitTask {
     pub(super) skill: String,
     /// The task's input, for the worker.
     pub(super) text: String,
-    /// Seconds to wait for the result: up to 60. Without it, only the task's id is returned; ask `show_tasks` later.
+    /// Seconds to wait for the result: up to 50. Without it, only the task's id is returned; ask `show_tasks` later.
     pub(super) wait_seconds: Option<u64>,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ShowTasks {
-    /// The task's id. Leave it out to list all.
+    /// The task's id. Leave it out to list the tasks.
     pub(super) task: Option<String>,
+    /// Number of tasks to skip, if an answer says that there are more.
+    #[serde(default)]
+    pub(super) offset: usize,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -107,7 +131,7 @@ pub(super) struct ShowTasks {
 pub(super) struct TakeTask {
     /// Your skills. The task needs one of them.
     pub(super) skills: Vec<String>,
-    /// Seconds to wait for a task: 1 to 60. Default 1.
+    /// Seconds to wait for a task: 1 to 50. Default 1.
     #[serde(default)]
     pub(super) wait_seconds: u64,
 }
@@ -117,7 +141,7 @@ pub(super) struct TakeTask {
 pub(super) struct ReportProgress {
     /// The task's id.
     pub(super) task: String,
-    /// A short text, such as `page 3 of 9`.
+    /// A text of up to 200 bytes, such as `page 3 of 9`.
     pub(super) text: String,
 }
 

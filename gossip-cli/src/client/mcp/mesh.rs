@@ -1,50 +1,49 @@
-//! The cluster as the AI agent sees it, and the form of all answers.
+//! The state of a session.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 use rmcp::handler::server::router::tool::ToolRouter;
-use rmcp::model::{CallToolResult, ContentBlock};
-use serde_json::Value;
 use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
 
-use super::super::http::{Client, Lines};
+use super::super::http::Client;
+use super::calls::Calls;
 use super::mail::Mail;
 use crate::exit::Failure;
-
-/// Maximum time that a tool may wait, since clients give up on slow ones.
-pub(super) const MAX_WAIT: u64 = 60;
+use crate::socket;
 
 /// The cluster as the AI agent sees it, through the local gossip agent.
 pub(super) struct Mesh {
-    pub(super) client: Client,
+    /// The socket that the user named.
+    socket: Option<PathBuf>,
+    pub(super) calls: Arc<Calls>,
     pub(super) mail: Mail,
-    /// The tasks that the AI agent works on. The agent gives a task to another worker when its stream of orders ends.
-    pub(super) bench: Mutex<HashMap<String, Lines>>,
+    /// The tasks that the AI agent works on.
+    pub(super) taken: Arc<Mutex<HashMap<String, Taken>>>,
     pub(super) tools: ToolRouter<Self>,
 }
 
+/// A task that the AI agent works on.
+pub(super) struct Taken {
+    /// Holds the reservation. The agent gives the task to another worker when this ends.
+    pub(super) holder: JoinHandle<()>,
+    /// Maximum length of the result, in bytes.
+    pub(super) max_result: u64,
+}
+
 impl Mesh {
-    pub(super) fn new(client: Client, tools: ToolRouter<Self>) -> Self {
-        Self { client, mail: Mail::default(), bench: Mutex::default(), tools }
+    pub(super) fn new(socket: Option<PathBuf>, tools: ToolRouter<Self>) -> Self {
+        Self { socket, calls: Arc::default(), mail: Mail::default(), taken: Arc::default(), tools }
+    }
+
+    /// Looks for the socket on each call, since the agent may start after the session.
+    pub(super) fn client(&self) -> Result<Client, Failure> {
+        socket::find(self.socket.clone()).map(Client::new)
     }
 }
 
-pub(super) fn count(list: &Value) -> usize {
-    list.as_array().map_or(0, Vec::len)
-}
-
-/// Turns the agent's answer into that of a tool.
-pub(super) fn answer(result: Result<Value, Failure>, outcome: impl FnOnce(&Value) -> String) -> CallToolResult {
-    match result {
-        Ok(value) => {
-            let text = ContentBlock::text(format!("{}\n{value}", outcome(&value)));
-            let mut result = CallToolResult::structured(value);
-            result.content = vec![text];
-            result
-        }
-        Err(failure) => {
-            let hint = failure.hint.map(|hint| format!(" ({hint})")).unwrap_or_default();
-            CallToolResult::error(vec![ContentBlock::text(format!("{}{hint}", failure.message))])
-        }
-    }
+pub(super) fn stopped() -> Failure {
+    Failure::no_agent("the agent has stopped").hint("nothing was taken: call again when it runs")
 }

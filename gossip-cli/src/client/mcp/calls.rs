@@ -1,0 +1,114 @@
+//! The calls under way, and the messages and tasks that their answers hand to the model.
+//!
+//! A tool only reserves a message or a task, and leaves a *commit*: a future that takes it for good. The commit runs
+//! once the answer is written. If the call is cancelled or the client is gone, the commit is dropped. That closes its
+//! connection to the agent, which then gives the message or task to the next reader.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rmcp::model::RequestId;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::task::{self, Work};
+
+/// Maximum time that a tool waits, in seconds. Clients usually give up after 60.
+const MAX_WAIT: u64 = 50;
+/// Delay of a commit, unless another call comes first. A cancellation may cross the answer, which the client then drops.
+const CROSSING: Duration = Duration::from_millis(250);
+/// Maximum time that a tool goes on waiting after the end of the input.
+const LAST_WAIT: Duration = Duration::from_millis(500);
+
+#[derive(Default)]
+pub(super) struct Calls {
+    commits: Mutex<Commits>,
+    /// Held while commits run.
+    settling: tokio::sync::Mutex<()>,
+    has_ended: watch::Sender<bool>,
+}
+
+#[derive(Default)]
+struct Commits {
+    /// Calls without an answer yet.
+    open: HashMap<RequestId, Option<Work<()>>>,
+    answered: Vec<(RequestId, Work<()>)>,
+}
+
+/// The end of a wait of so many seconds, which begins now.
+pub(super) fn deadline(seconds: u64) -> Instant {
+    Instant::now() + Duration::from_secs(seconds.min(MAX_WAIT))
+}
+
+impl Calls {
+    pub(super) fn begin(&self, id: RequestId) {
+        self.commits().open.insert(id, None);
+    }
+
+    /// Sets the commit of a call. It is dropped if the call was cancelled.
+    pub(super) fn on_delivery(&self, id: &RequestId, commit: impl Future<Output = ()> + Send + 'static) {
+        if let Some(place) = self.commits().open.get_mut(id) {
+            *place = Some(Box::pin(commit));
+        }
+    }
+
+    pub(super) fn cancel(&self, id: &RequestId) {
+        let mut commits = self.commits();
+        commits.open.remove(id);
+        commits.answered.retain(|(other, _)| other != id);
+    }
+
+    /// Notes that an answer is about to be written. Its commit waits for the returned channel to report that it was.
+    pub(super) fn answer(self: &Arc<Self>, id: &RequestId) -> Option<oneshot::Sender<()>> {
+        let mut commits = self.commits();
+        // A client that has closed the input may not read any more.
+        let commit = commits.open.remove(id)?.filter(|_| !*self.has_ended.borrow())?;
+        let (report, written) = oneshot::channel();
+        let commit = async {
+            if written.await.is_ok() {
+                commit.await;
+            }
+        };
+        commits.answered.push((id.clone(), Box::pin(commit)));
+        let calls = Arc::clone(self);
+        task::spawn(async move {
+            sleep(CROSSING).await;
+            calls.settle().await;
+        });
+        Some(report)
+    }
+
+    /// Runs the commits of all answered calls.
+    pub(super) async fn settle(&self) {
+        let _settling = self.settling.lock().await;
+        let answered = std::mem::take(&mut self.commits().answered);
+        for (_, commit) in answered {
+            commit.await;
+        }
+    }
+
+    /// Notes the end of the input.
+    pub(super) fn end(&self) {
+        self.has_ended.send_replace(true);
+    }
+
+    /// Waits for `work` until the deadline, or until shortly after the end of the input.
+    pub(super) async fn wait<T>(&self, deadline: Instant, work: impl Future<Output = T>) -> Option<T> {
+        let mut has_ended = self.has_ended.subscribe();
+        let ended = async {
+            _ = has_ended.wait_for(|has_ended| *has_ended).await;
+            sleep(LAST_WAIT).await;
+        };
+        tokio::select! {
+            biased;
+            result = work => Some(result),
+            () = sleep_until(deadline) => None,
+            () = ended => None,
+        }
+    }
+
+    fn commits(&self) -> MutexGuard<'_, Commits> {
+        self.commits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
