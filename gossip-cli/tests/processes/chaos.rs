@@ -9,9 +9,11 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::trial::{GOSSIP, until, working_in};
 use crate::support::{Site, number};
 
-/// The command leaves a note if the same task still runs on its machine, and works in a child process.
+/// The command leaves a note if the same task still runs on its machine, and works in a child process. It stays
+/// for good if it has outlived its worker.
 const JOB: &str = "exec 9> \"$0.$GOSSIP_TASK\"; flock -n 9 || echo $GOSSIP_TASK >> twice
-    read n; sleep 0.$((n % 3 + 1)) & wait $!; echo $((n * n))";
+    read n; sleep 0.$((n % 3 + 1)) & wait $!
+    grep -qw \"^PPid:.$PPID\" /proc/$$/status || sleep 600; echo $((n * n))";
 
 struct Worker(Child);
 
