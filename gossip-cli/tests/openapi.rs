@@ -1,4 +1,7 @@
-//! Answers of the agent match its OpenAPI document.
+//! Answers of the agent match its OpenAPI document, and commands read those of other versions.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::net::UnixListener;
 
 use crate::support::schema::{fits, fits_at};
 use crate::support::{Site, gossip};
@@ -66,6 +69,9 @@ fn every_answer_fits_its_schema() {
         ("get", "/v1/committee/key", "?key=k", Value::Null),
         ("get", "/v1/committee/keys", "", Value::Null),
         ("delete", "/v1/committee/key", "?key=k", Value::Null),
+        ("post", "/v1/tasks", "", json!({ "can": "gpu", "data": "x" })),
+        ("get", "/v1/tasks", "", Value::Null),
+        ("get", "/v1/tasks/workers", "", Value::Null),
         ("delete", "/v1/key", "?key=x", Value::Null),
         ("post", "/v1/leave", "", Value::Null),
     ];
@@ -73,6 +79,11 @@ fn every_answer_fits_its_schema() {
         let answer = agent.http_json(&method.to_uppercase(), &format!("{path}{query}"), &body);
         assert_eq!(answer.status, 200, "{method} {path}: {answer:?}");
         fits(&document, method, path, "application/json", &answer.json());
+        if !body.is_null() {
+            let request =
+                format!("/paths/{}/{method}/requestBody/content/application~1json/schema", path.replace('/', "~1"));
+            fits_at(&document, &request, &body);
+        }
     }
 }
 
@@ -166,4 +177,45 @@ fn a_refusal_fits_its_schema() {
         assert!(answer.status >= 400, "{target}: {answer:?}");
         fits_at(&document, "/components/schemas/Error", &answer.json());
     }
+}
+
+#[test]
+fn the_document_is_valid_openapi_3_1_and_has_every_route() {
+    let document = oas3::from_json(gossip_api::openapi().to_string()).unwrap();
+    assert_eq!(document.validate_version().unwrap().to_string(), "3.1.1");
+    assert_eq!(document.operations().count(), gossip_api::ROUTES.len());
+    for (path, method, operation) in document.operations() {
+        assert!(operation.summary.as_ref().is_some_and(|summary| !summary.is_empty()), "{method} {path}");
+    }
+}
+
+/// Runs a command against a socket that answers one request with this status and body.
+fn against(status: u16, body: &Value, args: &[&str]) -> crate::support::Ended {
+    let site = Site::new();
+    let listener = UnixListener::bind(site.arg("other.sock")).unwrap();
+    let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}\n", body.to_string().len() + 1);
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+        stream.write_all(answer.as_bytes()).unwrap();
+    });
+    gossip(&[&["--socket", &site.arg("other.sock")], args].concat())
+}
+
+#[test]
+fn commands_read_answers_of_other_versions_and_pass_on_their_json() {
+    let members = json!({ "members": [{ "name": "a", "status": "asleep", "mood": "calm" }], "epoch": 7 });
+    let entry = json!({ "key": "k", "type": "list", "value": [[1.5]], "version": "v", "owner": null });
+    let event = json!({ "event": "eclipse", "sun": 1 });
+    for (answer, args, text) in [
+        (&members, &["members"][..], "\na "),
+        (&entry, &["get", "k"][..], "1.5"),
+        (&event, &["events", "--count", "1"][..], "eclipse"),
+    ] {
+        assert!(against(200, answer, args).ok().stdout.contains(text), "{args:?}");
+        assert_eq!(against(200, answer, &[args, &["--json"]].concat()).ok().stdout, format!("{answer}\n"));
+    }
+    let refusal = json!({ "error": "unknown parameter `skill`", "hint": null, "exit": 2 });
+    let refused = against(400, &refusal, &["members", "--skill", "gpu"]);
+    assert!(refused.code == 2 && refused.stderr.contains("the agent is too old"), "{refused:?}");
 }

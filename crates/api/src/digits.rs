@@ -1,7 +1,5 @@
 //! Hexadecimal digits, two for each byte, for bytes that JSON cannot hold as text.
 
-use serde_json::{Map, Value};
-
 /// Encodes bytes.
 pub fn write(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
@@ -25,14 +23,6 @@ pub fn split(bytes: &[u8]) -> (Option<String>, Option<String>) {
 /// Returns the bytes of an answer's fields `NAME` and `NAME_hex`.
 pub fn join(text: Option<&str>, digits: Option<&str>) -> Vec<u8> {
     text.map_or_else(|| digits.and_then(read).unwrap_or_default(), Into::into)
-}
-
-/// Adds bytes to an object: as text under `name` or, if they are not UTF-8, as hexadecimal digits under `name_hex`.
-pub fn put_text(object: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
-    match str::from_utf8(bytes) {
-        Ok(text) => object.insert(name.to_string(), text.into()),
-        Err(_) => object.insert(format!("{name}_hex"), write(bytes).into()),
-    };
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use gossip_api::GetConfig;
 use serde_json::{Value, json};
 
 use super::http::Client;
-use super::show::text;
+use super::reply::text;
 use crate::config::{self, Change, File};
 use crate::exit::{Code, Failure};
 use crate::{agent, output, socket};

@@ -1,16 +1,16 @@
 //! HTTP client for the agent's Unix socket.
 
-use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use gossip_api::{Encoded, Error, Json as _};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::header::{CONTENT_TYPE, HOST};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::UnixStream;
@@ -19,7 +19,7 @@ use crate::exit::{Code, Failure};
 use crate::{socket, task};
 
 /// Maximum time to wait for an answer. The slowest one takes half a minute: that to a join which no contact answers.
-const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Maximum length in bytes of an answer, and of a line of one. The longest message takes 192 MiB in JSON by default.
 const MAX_ANSWER: usize = 256 << 20;
@@ -30,79 +30,16 @@ pub(crate) struct Client {
     socket: PathBuf,
 }
 
-/// Query string, with names and values escaped.
-pub(crate) struct Query(String);
-
-impl Query {
-    pub(crate) fn new() -> Self {
-        Self(String::new())
-    }
-
-    pub(crate) fn add(self, name: &str, value: &str) -> Self {
-        Self(form_urlencoded::Serializer::new(self.0).append_pair(name, value).finish())
-    }
-
-    /// Adds the flag if it is set.
-    pub(crate) fn flag(self, name: &str, set: bool) -> Self {
-        if set { self.add(name, "true") } else { self }
-    }
-
-    fn to(&self, path: &str) -> String {
-        if self.0.is_empty() { path.to_string() } else { format!("{path}?{}", self.0) }
-    }
-}
-
 impl Client {
     pub(crate) fn new(socket: PathBuf) -> Self {
         Self { socket }
     }
 
-    pub(crate) async fn get(&self, path: &str, query: Query) -> Result<Value, Failure> {
-        self.ask(Method::GET, &query.to(path), None).await
-    }
-
-    pub(super) async fn delete(&self, path: &str, query: Query) -> Result<Value, Failure> {
-        self.ask(Method::DELETE, &query.to(path), None).await
-    }
-
-    pub(super) async fn put(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        self.ask(Method::PUT, path, Some(body.to_string())).await
-    }
-
-    pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        self.ask(Method::POST, path, Some(body.to_string())).await
-    }
-
-    /// Like [`Self::post`]. The inner failure is the agent's refusal; the outer one means that no answer came.
-    pub(super) async fn try_post(&self, path: &str, body: &Value) -> Result<Result<Value, Failure>, Failure> {
-        self.exchange(Method::POST, path, Some(body.to_string())).await
-    }
-
-    /// Like [`Self::post`], with a body that is JSON already.
-    pub(super) async fn post_text(&self, path: &str, body: String) -> Result<Value, Failure> {
-        self.ask(Method::POST, path, Some(body)).await
-    }
-
-    /// Requests a list of keys, which may be larger than the memory.
-    pub(super) async fn entries(&self, path: &str, query: Query) -> Result<Entries, Failure> {
-        let lines = self.with_timeout(self.lines(path, query)).await?;
-        Ok(Entries { lines, waiting: None })
-    }
-
     /// Requests an answer that arrives line by line.
-    pub(crate) async fn lines(&self, path: &str, query: Query) -> Result<Lines, Failure> {
-        self.start(Method::GET, &query.to(path), None).await
-    }
-
-    /// Like [`Self::lines`], for a request with a body.
-    pub(super) async fn post_lines(&self, path: &str, body: &Value) -> Result<Lines, Failure> {
-        self.start(Method::POST, path, Some(body.to_string())).await
-    }
-
-    pub(super) async fn start(&self, method: Method, path: &str, body: Option<String>) -> Result<Lines, Failure> {
+    pub(super) async fn start(&self, request: Encoded) -> Result<Lines, Failure> {
         let stream = self.connect().await?;
-        let connection = (method == Method::POST).then(|| stream.as_fd().try_clone_to_owned().ok()).flatten();
-        let response = self.send(stream, method, path, body).await?;
+        let connection = (request.method == "POST").then(|| stream.as_fd().try_clone_to_owned().ok()).flatten();
+        let response = self.send(stream, request).await?;
         if response.status() != StatusCode::OK {
             let status = response.status();
             return Err(refusal(status, &collect(response.into_body()).await?));
@@ -110,18 +47,10 @@ impl Client {
         Ok(Lines { body: response.into_body(), buffer: Vec::new(), read: 0, connection })
     }
 
-    pub(super) async fn ask(&self, method: Method, path: &str, body: Option<String>) -> Result<Value, Failure> {
-        self.exchange(method, path, body).await?
-    }
-
-    async fn exchange(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<String>,
-    ) -> Result<Result<Value, Failure>, Failure> {
+    /// Sends a request. The inner failure is the agent's refusal; the outer one means that no answer came.
+    pub(super) async fn exchange(&self, request: Encoded) -> Result<Result<Value, Failure>, Failure> {
         let answer = async {
-            let response = self.send(self.connect().await?, method, path, body).await?;
+            let response = self.send(self.connect().await?, request).await?;
             Ok((response.status(), collect(response.into_body()).await?))
         };
         let (status, bytes) = self.with_timeout(answer).await?;
@@ -131,7 +60,7 @@ impl Client {
         serde_json::from_slice(&bytes).map(Ok).map_err(|error| unreadable(&format!("{error}")))
     }
 
-    async fn with_timeout<T>(&self, answer: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    pub(super) async fn with_timeout<T>(&self, answer: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         tokio::time::timeout(PATIENCE, answer).await.map_err(|_| {
             Failure::failed(format!("the agent at {} does not answer", self.socket.display()))
                 .hint("see its log; if it hangs, end it with SIGKILL and start it again")
@@ -146,23 +75,17 @@ impl Client {
         Ok(stream)
     }
 
-    async fn send(
-        &self,
-        stream: UnixStream,
-        method: Method,
-        path: &str,
-        body: Option<String>,
-    ) -> Result<Response<Incoming>, Failure> {
+    async fn send(&self, stream: UnixStream, request: Encoded) -> Result<Response<Incoming>, Failure> {
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.broken(&error))?;
         // The task ends with the answer or with this program. Errors of the connection also appear in the answer.
         task::spawn(connection);
         let request = Request::builder()
-            .method(method)
-            .uri(path)
+            .method(request.method)
+            .uri(request.target)
             .header(HOST, "gossip")
             .header(CONTENT_TYPE, "application/json")
-            .body(Full::new(Bytes::from(body.unwrap_or_default())))
+            .body(Full::new(Bytes::from(request.body.unwrap_or_default())))
             .map_err(|error| Failure::failed(format!("cannot ask the agent: {error}")))?;
         sender.send_request(request).await.map_err(|error| self.broken(&error))
     }
@@ -185,7 +108,7 @@ impl Client {
 }
 
 /// Answer that arrives line by line.
-pub(crate) struct Lines {
+pub(super) struct Lines {
     body: Incoming,
     buffer: Vec<u8>,
     /// Number of bytes at the start of the buffer that were already returned.
@@ -196,14 +119,14 @@ pub(crate) struct Lines {
 
 impl Lines {
     /// Returns the next line, or `None` after the agent has ended the answer.
-    pub(crate) async fn next(&mut self) -> Result<Option<Value>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<Value>, Failure> {
         self.line()
             .await?
             .map(|line| serde_json::from_slice(line).map_err(|error| unreadable(&error.to_string())))
             .transpose()
     }
 
-    async fn line(&mut self) -> Result<Option<&[u8]>, Failure> {
+    pub(super) async fn line(&mut self) -> Result<Option<&[u8]>, Failure> {
         let mut searched = self.read;
         loop {
             if let Some(end) = self.buffer[searched..].iter().position(|byte| *byte == b'\n') {
@@ -220,39 +143,6 @@ impl Lines {
                 Some(Ok(frame)) => self.buffer.extend_from_slice(&frame.into_data().unwrap_or_default()),
                 // An agent that is killed breaks the connection, one that stops ends the answer. Either way it is gone.
                 Some(Err(_)) | None => return Ok(None),
-            }
-        }
-    }
-}
-
-/// Entries of a list of keys, read one at a time.
-pub(super) struct Entries {
-    lines: Lines,
-    /// Remaining entries of a list that arrived as a single line, which is how agents send short lists.
-    waiting: Option<VecDeque<Value>>,
-}
-
-impl Entries {
-    /// Returns the next entry, or `None` after the last one.
-    pub(crate) async fn next(&mut self) -> Result<Option<Value>, Failure> {
-        loop {
-            if let Some(waiting) = &mut self.waiting {
-                return Ok(waiting.pop_front());
-            }
-            let line = tokio::time::timeout(PATIENCE, self.lines.line()).await.unwrap_or(Ok(None))?;
-            let line = line.ok_or_else(|| {
-                Failure::failed("the agent's answer ended too early: the list is incomplete")
-                    .hint("the agent may have just stopped")
-            })?;
-            let read = |text| serde_json::from_slice::<Value>(text).map_err(|error| unreadable(&error.to_string()));
-            match line {
-                b"{\"entries\":[" => {}
-                b"]}" => return Ok(None),
-                whole if whole.starts_with(b"{\"entries\":") => match read(whole)?["entries"].take() {
-                    Value::Array(entries) => self.waiting = Some(entries.into()),
-                    _ => return Err(unreadable("`entries` is not a list")),
-                },
-                entry => return read(entry.strip_suffix(b",").unwrap_or(entry)).map(Some),
             }
         }
     }
@@ -275,13 +165,14 @@ fn too_long() -> Failure {
 
 /// Converts an error answer of the agent to a failure.
 fn refusal(status: StatusCode, bytes: &[u8]) -> Failure {
-    let answer: Value = serde_json::from_slice(bytes).unwrap_or_default();
-    let Some(message) = answer["error"].as_str() else { return unreadable(&format!("status {status}")) };
-    Failure {
-        code: Code::from_number(answer["exit"].as_u64().unwrap_or_default()),
-        message: message.to_string(),
-        hint: answer["hint"].as_str().map(ToString::to_string),
-    }
+    let answer = serde_json::from_slice(bytes).and_then(|json| Error::from_json(&json));
+    let Some(Error { error, hint, exit }) = answer.ok().filter(|answer| !answer.error.is_empty()) else {
+        return unreadable(&format!("status {status}"));
+    };
+    // Commands send only fields and parameters that the API has.
+    let is_old = error.starts_with("unknown parameter") || error.starts_with("the body is invalid: unknown field");
+    let hint = hint.or_else(|| is_old.then(|| "the agent is too old for this option: upgrade it".into()));
+    Failure { code: Code::from_number(exit.into()), message: error, hint }
 }
 
 pub(super) fn unreadable(what: &str) -> Failure {
@@ -297,14 +188,5 @@ mod tests {
     fn a_refusal_keeps_code_and_hint() {
         let failure = refusal(StatusCode::BAD_REQUEST, br#"{"error": "e", "hint": "h", "exit": 2}"#);
         assert_eq!(failure, Failure::input("e").hint("h"));
-    }
-
-    #[test]
-    fn a_query_escapes_what_it_must() {
-        assert_eq!(
-            Query::new().add("key", "@a/b c&").flag("own", true).to("/v1/key"),
-            "/v1/key?key=%40a%2Fb+c%26&own=true"
-        );
-        assert_eq!(Query::new().flag("own", false).to("/v1/key"), "/v1/key");
     }
 }

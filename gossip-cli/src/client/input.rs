@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use serde_json::Value;
+use gossip_api::GetConfig;
 
-use super::http::{Client, Query};
+use super::http::Client;
 use crate::digits;
 use crate::exit::Failure;
 use crate::input::{Input, too_large};
@@ -35,8 +35,8 @@ pub(super) struct Limit {
 impl Kind {
     /// Asks the agent for the limit.
     pub(super) async fn limit(self, client: &Client) -> Result<Limit, Failure> {
-        let answer = client.get("/v1/config", Query::new()).await?;
-        let set = |table: &str, key: &str| answer["config"][table][key].as_u64().unwrap_or(SHORT);
+        let config = client.call(&GetConfig).await?;
+        let set = |table: &str, key: &str| config.number(table, key).unwrap_or(SHORT);
         let (what, max, source) = match self {
             Self::Value => ("a value", set("kv", "max_value"), "is kv.max_value"),
             Self::AgreedValue => ("an agreed value", SHORT, "is fixed"),
@@ -45,7 +45,7 @@ impl Kind {
             Self::DirectMessage => ("a direct message", set("direct", "max_payload"), "is direct.max_payload"),
             Self::Query => ("a query", set("transport", "datagram_mtu"), "is a little below transport.datagram_mtu"),
             // An agent without this key has the default.
-            Self::Task => match answer["config"]["tasks"]["max_payload"].as_u64() {
+            Self::Task => match config.number("tasks", "max_payload") {
                 Some(max) => ("a task's input", max, "is tasks.max_payload"),
                 None => ("a task's input", gossip_tasks::TasksConfig::default().max_payload as u64, "is fixed"),
             },
@@ -79,16 +79,5 @@ pub(super) fn text_or_hex(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
         Ok(text) if control <= text.len() / 5 => (Some(text), None),
         Ok(text) => (None, Some(digits::write(text.as_bytes()))),
         Err(error) => (None, Some(digits::write(error.as_bytes()))),
-    }
-}
-
-/// Adds bytes to a request as text, or as hexadecimal digits if they are not UTF-8. Text with many control characters
-/// is also sent as digits: JSON takes six letters for each, and the agent limits the length of a request.
-pub(super) fn put_bytes(body: &mut Value, name: &str, bytes: Vec<u8>) {
-    let control = bytes.iter().filter(|byte| byte.is_ascii_control()).count();
-    match String::from_utf8(bytes) {
-        Ok(text) if control <= text.len() / 5 => body[name] = text.into(),
-        Ok(text) => body[format!("{name}_hex")] = digits::write(text.as_bytes()).into(),
-        Err(error) => body[format!("{name}_hex")] = digits::write(error.as_bytes()).into(),
     }
 }

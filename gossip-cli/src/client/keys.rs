@@ -5,7 +5,6 @@ use serde_json::json;
 
 use super::http::Client;
 use super::input::{Kind, argument_or_stdin, text_or_hex};
-use super::reply::Reply;
 use super::typed;
 use super::write::{change_key, set_key, written};
 use crate::args::{DeleteArgs, GetArgs, ListArgs, ResolveArgs, SetArgs, SiblingsArgs};
@@ -76,10 +75,10 @@ pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<
     let mut before = "{\"entries\":[";
     while let Some(entry) = entries.next().await? {
         if json {
-            out.write(&format!("{before}{entry}"))?;
+            out.write(&format!("{before}{}", entry.json))?;
             before = ",";
         } else {
-            let Entry { key, key_hex, content, .. } = Reply::read(entry)?.typed;
+            let Entry { key, key_hex, content, .. } = entry.typed;
             out.write(&format!("{}\n", typed::listed(&key, key_hex.as_deref(), &content)))?;
         }
     }

@@ -13,7 +13,6 @@ mod members;
 mod messages;
 mod reachability;
 mod reply;
-mod show;
 mod status;
 mod stream;
 mod tasks;
@@ -49,10 +48,10 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Join(args) => members::join(&client, args, json).await,
         ClientCommand::Leave => members::leave(&client, json).await,
         ClientCommand::ForceLeave(args) => members::force_leave(&client, args, json).await,
-        ClientCommand::Set(args) if args.agreed => committee::agreed::set(&client, &args, json).await,
-        ClientCommand::Get(args) if args.agreed => committee::agreed::get(&client, &args, json).await,
-        ClientCommand::Delete(args) if args.agreed => committee::agreed::delete(&client, &args, json).await,
-        ClientCommand::List(args) if args.agreed => committee::agreed::list(&client, &args, json).await,
+        ClientCommand::Set(args) if args.agreed => committee::agreed::set(&client, args, json).await,
+        ClientCommand::Get(args) if args.agreed => committee::agreed::get(&client, args, json).await,
+        ClientCommand::Delete(args) if args.agreed => committee::agreed::delete(&client, args, json).await,
+        ClientCommand::List(args) if args.agreed => committee::agreed::list(&client, args, json).await,
         ClientCommand::Set(args) => keys::set(&client, args, json).await,
         ClientCommand::Get(args) => keys::get(&client, args, json).await,
         ClientCommand::Delete(args) => keys::delete(&client, args, json).await,
@@ -70,12 +69,12 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Cancel(args) => messages::cancel(&client, args, json).await,
         ClientCommand::Subscribe(args) => stream::subscribe(&client, &args, json).await,
         ClientCommand::Watch(args) => watch::watch(&client, args, json).await,
-        ClientCommand::Send(args) => direct::send(&client, &args, json).await,
-        ClientCommand::Inbox(args) => direct::inbox(&client, &args, json).await,
-        ClientCommand::Query(args) => direct::query(&client, &args, json).await,
+        ClientCommand::Send(args) => direct::send(&client, args, json).await,
+        ClientCommand::Inbox(args) => direct::inbox(&client, args, json).await,
+        ClientCommand::Query(args) => direct::query(&client, args, json).await,
         ClientCommand::Reachability(args) => reachability::ask(&client, &args, json).await,
         ClientCommand::Mcp(args) => mcp::serve(given, &args).await,
-        ClientCommand::Committee(args) => committee::committee(&client, &args, json).await,
+        ClientCommand::Committee(args) => committee::committee(&client, args, json).await,
         ClientCommand::Lock(args) => committee::lock(&client, &args, json).await,
         ClientCommand::Elect(args) => committee::elect(&client, &args, json).await,
         ClientCommand::Propose(args) => committee::propose(&client, &args, json).await,
@@ -86,7 +85,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Submit(args) if args.each_line => tasks::batch(client, &args, json).await,
         ClientCommand::Submit(args) => tasks::submit(client, &args, json).await,
         ClientCommand::Work(args) => tasks::work(socket, &args, json).await,
-        ClientCommand::Tasks(args) => tasks::list(&client, &args, json).await,
+        ClientCommand::Tasks(args) => tasks::list(&client, args, json).await,
         ClientCommand::Task(command) => tasks::task(client, command, json).await,
         ClientCommand::Card(command) => tasks::card(&client, command, json).await,
         ClientCommand::Workers(_) => tasks::workers(&client, json).await,

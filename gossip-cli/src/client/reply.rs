@@ -1,12 +1,13 @@
 //! Typed requests, and their answers.
 
+use std::collections::VecDeque;
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-use gossip_api::{self as api, Json, Request};
+use gossip_api::{self as api, Entry, Json, Request};
 use serde_json::Value;
 
-use super::http::{Client, Entries, Lines, Query, unreadable};
+use super::http::{Client, Lines, PATIENCE, unreadable};
 use crate::exit::Failure;
 use crate::output;
 
@@ -54,26 +55,70 @@ impl<T: Json> Stream<T> {
     }
 }
 
+/// Entries of a list of keys, read one at a time.
+pub(super) struct Entries {
+    lines: Lines,
+    /// Remaining entries of a list that arrived as a single line, which is how older agents send short lists.
+    waiting: Option<VecDeque<Value>>,
+}
+
+impl Entries {
+    /// Returns the next entry, or `None` after the last one.
+    pub(super) async fn next(&mut self) -> Result<Option<Reply<Entry>>, Failure> {
+        loop {
+            if let Some(waiting) = &mut self.waiting {
+                return waiting.pop_front().map(Reply::read).transpose();
+            }
+            let line = tokio::time::timeout(PATIENCE, self.lines.line()).await.unwrap_or(Ok(None))?;
+            let line = line.ok_or_else(|| {
+                Failure::failed("the agent's answer ended too early: the list is incomplete")
+                    .hint("the agent may have just stopped")
+            })?;
+            let read = |text| serde_json::from_slice::<Value>(text).map_err(|error| unreadable(&error.to_string()));
+            match line {
+                b"{\"entries\":[" => {}
+                b"]}" => return Ok(None),
+                whole if whole.starts_with(b"{\"entries\":") => {
+                    match read(whole)?.get_mut("entries").map(Value::take) {
+                        Some(Value::Array(entries)) => self.waiting = Some(entries.into()),
+                        _ => return Err(unreadable("`entries` is not a list")),
+                    }
+                }
+                entry => return Reply::read(read(entry.strip_suffix(b",").unwrap_or(entry))?).map(Some),
+            }
+        }
+    }
+}
+
 impl Client {
     /// Sends a request, and waits for its answer.
     pub(crate) async fn call<R: Request<Answer: Json>>(&self, request: &R) -> Result<Reply<R::Answer>, Failure> {
-        let request = request.encode();
-        Reply::read(self.ask(method(request.method), &request.target, request.body).await?)
+        Reply::read(self.exchange(request.encode()).await??)
+    }
+
+    /// Like [`Self::call`]. The inner failure is the agent's refusal; the outer one means that no answer came.
+    pub(super) async fn try_call<R: Request<Answer: Json>>(
+        &self,
+        request: &R,
+    ) -> Result<Result<Reply<R::Answer>, Failure>, Failure> {
+        match self.exchange(request.encode()).await? {
+            Ok(json) => Reply::read(json).map(Ok),
+            Err(refusal) => Ok(Err(refusal)),
+        }
     }
 
     /// Sends a request whose answer arrives line by line.
     pub(crate) async fn stream<T>(&self, request: &impl Request<Answer = api::Lines<T>>) -> Result<Stream<T>, Failure> {
-        let request = request.encode();
-        let lines = self.start(method(request.method), &request.target, request.body).await?;
-        Ok(Stream { lines, line: PhantomData })
+        Ok(Stream { lines: self.start(request.encode()).await?, line: PhantomData })
     }
 
     /// Requests a list of keys, which may be larger than the memory.
     pub(super) async fn list(&self, request: &api::ListKeys) -> Result<Entries, Failure> {
-        self.entries(&request.encode().target, Query::new()).await
+        Ok(Entries { lines: self.with_timeout(self.start(request.encode())).await?, waiting: None })
     }
 }
 
-fn method(name: &str) -> hyper::Method {
-    name.parse().unwrap_or_default()
+/// Returns a text without its quotes, and any other value as JSON.
+pub(super) fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), ToString::to_string)
 }

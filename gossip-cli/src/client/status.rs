@@ -4,7 +4,7 @@ use gossip_api::{Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health,
 use serde_json::Value;
 
 use super::http::Client;
-use super::show::text;
+use super::reply::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 

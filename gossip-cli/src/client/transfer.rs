@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use gossip_api::{self as api, ImportKeys, ImportOutcome, Imported, ListKeys, Typed, Value, ValueType};
+use serde_json::json;
 
-use super::http::{Client, Query};
-use super::show::text;
+use super::http::Client;
 use crate::args::{ExportArgs, ImportArgs};
 use crate::change::{Both, Change, Edit, Stored};
 use crate::entries::{self, Entry, Parsed, Writer};
@@ -19,24 +19,27 @@ const REQUEST: usize = 1 << 20;
 pub(super) async fn import(client: &Client, args: &ImportArgs, json: bool) -> Result<(), Failure> {
     let mut parsed = read(args).map_err(|failure| failure.suffixed("; nothing was imported"))?;
     let warning = unquote(&mut parsed, args);
-    let requests = requests(&parsed.entries)?;
-    drop(parsed);
+    let mut requests = requests(parsed.entries, args.own);
     if requests.len() > 1 {
         // All requests are checked before the first one writes anything.
-        let mut new = 0;
-        for entries in &requests {
-            let body = format!("{{\"entries\":[{entries}],\"own\":{},\"check\":{new}}}", args.own);
-            new = client.post_text("/v1/keys", body).await?["new"].as_u64().unwrap_or_default();
+        let mut before = 0;
+        for request in &mut requests {
+            request.check = Some(before);
+            if let ImportOutcome::Checked { new } = *client.call(request).await? {
+                before = new;
+            }
+            request.check = None;
         }
     }
     let mut total = Imported::default();
-    for entries in requests {
-        let body = format!("{{\"entries\":[{entries}],\"own\":{}}}", args.own);
-        let answer = client.post_text("/v1/keys", body).await;
-        total.add(&answer.map_err(|failure| total.so_far(failure))?);
+    for request in requests {
+        let answer = client.call(&request).await.map_err(|failure| so_far(total.imported, failure))?;
+        if let ImportOutcome::Imported(more) = answer.typed {
+            total = sum(total, more);
+        }
     }
     warning.as_deref().into_iter().for_each(output::warn);
-    total.show(json)
+    show(&total, json)
 }
 
 /// Reads the entries from the file, from standard input or from the built-in sample.
@@ -62,95 +65,70 @@ fn unquote(Parsed { entries, quoted }: &mut Parsed, args: &ImportArgs) -> Option
     ))
 }
 
-/// Converts the entries to JSON, separated by commas, and splits the text into one piece per request.
-fn requests(entries: &[Entry]) -> Result<Vec<String>, Failure> {
-    let mut requests = vec![String::new()];
+/// Divides the entries among requests by the length of their JSON.
+fn requests(entries: Vec<Entry>, own: bool) -> Vec<ImportKeys> {
+    let empty = || ImportKeys { entries: Vec::new(), own, check: None };
+    let (mut requests, mut last, mut len) = (Vec::new(), empty(), 0);
     for entry in entries {
-        let json = serde_json::to_string(entry);
-        let json = json.map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))?;
-        match requests.last_mut() {
-            Some(last) if last.is_empty() => *last = json,
-            Some(last) if last.len() + json.len() < REQUEST => {
-                last.push(',');
-                last.push_str(&json);
-            }
-            _ => requests.push(json),
+        let more = serde_json::to_vec(&entry).map_or(0, |json| json.len() + 1);
+        if len > 0 && len + more > REQUEST {
+            requests.push(std::mem::replace(&mut last, empty()));
+            len = 0;
         }
+        len += more;
+        last.entries.push(entry);
     }
-    Ok(requests)
+    requests.push(last);
+    requests
 }
 
-/// Totals of all requests of an import so far.
-#[derive(Default)]
-struct Imported {
-    entries: u64,
-    bytes: u64,
-    version: Value,
-    left_out: u64,
-    /// Reason why a key was left out, from the latest request that left out any.
-    why: Value,
+/// Adds up the answers to two requests.
+fn sum(first: Imported, second: Imported) -> Imported {
+    Imported {
+        imported: first.imported + second.imported,
+        bytes: first.bytes + second.bytes,
+        version: second.version.or(first.version),
+        left_out: first.left_out.into_iter().chain(second.left_out).reduce(|a, b| a + b),
+        why: second.why.or(first.why),
+    }
 }
 
-impl Imported {
-    fn add(&mut self, answer: &Value) {
-        let count = |name: &str| answer[name].as_u64().unwrap_or_default();
-        self.entries += count("imported");
-        self.bytes += count("bytes");
-        self.left_out += count("left_out");
-        for (last, name) in [(&mut self.version, "version"), (&mut self.why, "why")] {
-            if !answer[name].is_null() {
-                *last = answer[name].clone();
-            }
-        }
+/// Adds to the failure of a request how many entries earlier requests have written.
+fn so_far(imported: usize, failure: Failure) -> Failure {
+    if imported == 0 {
+        return failure;
     }
+    failure.prefixed(&format!("imported {imported} entries, then: ")).hint("you can repeat the same import")
+}
 
-    /// Adds to the failure of a request how many entries earlier requests have written.
-    fn so_far(&self, failure: Failure) -> Failure {
-        if self.entries == 0 {
-            return failure;
-        }
-        let message = format!("imported {} entries, then: {}", self.entries, failure.message);
-        Failure { message, ..failure }.hint("you can repeat the same import")
+fn show(total: &Imported, json: bool) -> Result<(), Failure> {
+    let Imported { imported, bytes, version, left_out, why } = total;
+    if json {
+        return output::json(&api::Json::to_json(total));
     }
-
-    fn show(self, json: bool) -> Result<(), Failure> {
-        let Self { entries, bytes, version, left_out, why } = self;
-        if json {
-            let mut answer = json!({ "imported": entries, "bytes": bytes, "version": version });
-            if left_out > 0 {
-                answer["left_out"] = left_out.into();
-                answer["why"] = why;
-            }
-            return output::json(&answer);
-        }
-        if left_out > 0 {
-            output::note(&format!("{left_out} keys were left out: {}", output::printable(&text(&why))));
-        }
-        let last = if version.is_null() { String::new() } else { format!(", last version {}", text(&version)) };
-        output::line(&format!("imported {entries} entries, {bytes} bytes{last}"))
+    if let (Some(left_out), Some(why)) = (left_out, why) {
+        output::note(&format!("{left_out} keys were left out: {}", output::printable(why)));
     }
+    let last = version.as_ref().map(|version| format!(", last version {version}")).unwrap_or_default();
+    output::line(&format!("imported {imported} entries, {bytes} bytes{last}"))
 }
 
 pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Failure> {
     let mut out = Export::default();
+    let keys = |prefix: &str| ListKeys { prefix: Some(prefix.into()), own: false };
     // The agent lists own keys after the shared ones. In the file all keys are sorted together.
     let mut own = BTreeMap::new();
     let only_own = args.prefix.starts_with('@');
     if only_own || args.all && args.prefix.is_empty() {
-        let mut entries =
-            client.entries("/v1/keys", Query::new().add("prefix", if only_own { &args.prefix } else { "@" })).await?;
+        let mut entries = client.list(&keys(if only_own { &args.prefix } else { "@" })).await?;
         while let Some(entry) = entries.next().await? {
-            own.insert(text(&entry["key"]), entry);
+            own.insert(entry.key.clone(), entry.typed);
         }
     }
     if !only_own {
-        let mut entries = client.entries("/v1/keys", Query::new().add("prefix", &args.prefix)).await?;
-        while let Some(entry) = entries.next().await? {
-            let key = text(&entry["key"]);
-            if key.starts_with('@') {
-                break;
-            }
-            while let Some(first) = own.first_entry().filter(|first| *first.key() < key) {
+        let mut entries = client.list(&keys(&args.prefix)).await?;
+        while let Some(entry) = entries.next().await?.filter(|entry| !entry.key.starts_with('@')) {
+            while let Some(first) = own.first_entry().filter(|first| *first.key() < entry.key) {
                 out.write(&first.remove())?;
             }
             out.write(&entry)?;
@@ -170,11 +148,11 @@ struct Export {
 }
 
 impl Export {
-    fn write(&mut self, entry: &Value) -> Result<(), Failure> {
-        if !entry["key_hex"].is_null() {
+    fn write(&mut self, entry: &api::Entry) -> Result<(), Failure> {
+        if entry.key_hex.is_some() {
             self.no_texts += 1;
-        } else if let Some(value) = stored(entry) {
-            self.out.write(&self.writer.entry(&text(&entry["key"]), &value)?)?;
+        } else if let Some(value) = stored(&entry.content) {
+            self.out.write(&self.writer.entry(&entry.key, &value)?)?;
         } else {
             self.sketches += 1;
         }
@@ -197,40 +175,37 @@ impl Export {
 }
 
 /// Returns the value that an export writes for a key, or `None` for a sketch, whose recorded numbers are not available.
-fn stored(entry: &Value) -> Option<Stored> {
-    let also = entry["also"].as_array().is_some_and(|also| !also.is_empty());
-    match entry["value"].as_str() {
-        Some(text) if entry["type"] == "register" && !also => Some(Stored::Text(text.to_string())),
-        _ => changes(entry).map(Stored::Typed),
+fn stored(typed: &Typed) -> Option<Stored> {
+    match (typed.kind, &typed.value) {
+        (ValueType::Register, Some(Value::Text(text))) if typed.also.is_empty() => Some(Stored::Text(text.clone())),
+        _ => changes(typed).map(Stored::Typed),
     }
 }
 
 /// Returns the changes that recreate a value, and the values of other types under the same key or field.
-fn changes(value: &Value) -> Option<Vec<Change>> {
-    let values = std::iter::once(value).chain(value["also"].as_array().into_iter().flatten());
+fn changes(first: &Typed) -> Option<Vec<Change>> {
     let mut changes = Vec::new();
-    for value in values {
-        match value["type"].as_str()? {
-            "sketch" => return None,
-            "map" => changes.extend(maps(value)?),
+    for typed in std::iter::once(first).chain(&first.also) {
+        match (typed.kind, &typed.value) {
+            (ValueType::Sketch, _) => return None,
+            (ValueType::Register, _) => changes.push(Change::Register(typed.bytes().into())),
+            (ValueType::Map, Some(Value::Fields(fields))) => changes.extend(maps(fields)?),
             // A strict set whose elements were all removed still exists. A removal creates it again in that state.
-            "strict-set" if value["value"].as_array().is_some_and(Vec::is_empty) => {
-                changes
-                    .push(Change::StrictSet(Edit::Both(Both { remove: vec![String::new().into()], add: Vec::new() })));
+            (ValueType::StrictSet, Some(Value::Elements(elements))) if elements.is_empty() => {
+                let edit = Both { remove: vec![String::new().into()], add: Vec::new() };
+                changes.push(Change::StrictSet(Edit::Both(edit)));
             }
-            kind => {
-                let name = if value["value"].is_null() { "value_hex" } else { "value" };
-                changes.push(serde_json::from_value(json!({ "type": kind, name: value[name] })).ok()?);
-            }
+            // All other values have the form of the change that creates them.
+            (kind, value) => changes.push(serde_json::from_value(json!({ "type": kind, "value": value })).ok()?),
         }
     }
     Some(changes)
 }
 
 /// Returns the changes that recreate a map: one, unless a field holds values of several types.
-fn maps(value: &Value) -> Option<Vec<Change>> {
+fn maps(fields: &BTreeMap<String, Typed>) -> Option<Vec<Change>> {
     let mut maps = vec![BTreeMap::new()];
-    for (name, field) in value["value"].as_object()? {
+    for (name, field) in fields {
         for (at, change) in changes(field)?.into_iter().enumerate() {
             if maps.len() == at {
                 maps.push(BTreeMap::new());
@@ -248,14 +223,14 @@ mod tests {
     #[test]
     fn an_import_is_cut_into_requests_between_entries() {
         let entry = |key: &str| (key.to_string(), Stored::Text("x".repeat(REQUEST / 3)));
-        let requests = requests(&["a", "b", "c", "d"].map(entry)).unwrap();
-        let read = |text: &String| serde_json::from_str::<Vec<Entry>>(&format!("[{text}]")).unwrap().len();
-        assert_eq!(requests.iter().map(read).collect::<Vec<_>>(), [2, 2]);
-        assert_eq!(super::requests(&[]).unwrap(), [""]);
+        let sizes = |entries| requests(entries, false).iter().map(|it| it.entries.len()).collect::<Vec<_>>();
+        assert_eq!(sizes(["a", "b", "c", "d"].map(entry).into()), [2, 2]);
+        assert_eq!(sizes(Vec::new()), [0]);
     }
 
     #[test]
     fn a_field_of_several_types_is_exported_with_all_of_them() {
+        let changes = |json: &serde_json::Value| changes(&api::Json::from_json(json).unwrap());
         let field = json!({ "type": "counter", "value": 5, "also": [{ "type": "flag", "value": true }] });
         let map = json!({ "type": "map", "value": { "f": field, "g": { "type": "register", "value_hex": "ff" } } });
         let expected = json!([

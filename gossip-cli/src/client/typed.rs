@@ -4,7 +4,7 @@ use gossip_api::{Entry, Typed, Value, ValueType};
 use serde_json::json;
 
 use super::http::Client;
-use super::show::text;
+use super::reply::text;
 use super::write::{acknowledged, change_key, set_key, written};
 use crate::args::{ElementsArgs, IncrArgs, SetType};
 use crate::change::{Both, Bytes, Change, Edit};

@@ -19,8 +19,6 @@ pub trait Json: Sized {
     fn from_json(json: &Value) -> Result<Self, serde_json::Error>;
 }
 
-json_for!(Value);
-
 /// An answer that goes on while the client reads: one `T` as JSON on each line.
 #[derive(Debug)]
 pub struct Lines<T>(PhantomData<T>);

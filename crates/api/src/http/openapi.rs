@@ -12,14 +12,15 @@ use super::routes::{ROUTES, Route};
 use super::types::Error;
 use crate::change::{Bytes, Change};
 
-const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and, with --http, at a TCP port. The TCP \
-    port has no password. To keep web pages out, it refuses requests with the header Origin, and on the loopback device \
-    those with a Host that is neither localhost nor an address. A write needs the header Content-Type: \
-    application/json or X-Gossip-Request.";
+const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and, with --http, at a TCP port. With \
+    --http-token-file, that port needs the header Authorization: Bearer TOKEN. The port of --http-read-only serves only \
+    the page, metrics, status, info, members, rtt, the card and this document. To keep web pages out, a port refuses \
+    requests with the header Origin, and on the loopback device those with a Host that is neither localhost nor an \
+    address. A write needs the header Content-Type: application/json or X-Gossip-Request.";
 const MARK: &str = "Any value. It shows that no web page sent the request. Not needed at the Unix socket, or with \
     Content-Type: application/json.";
-const REFUSED: &str = "Refused: 400 invalid input, 403 client not allowed, 404 not found, 405 wrong method, 409 not \
-    possible now, 412 the key does not match the condition, 413 too large, 503 busy.";
+const REFUSED: &str = "Refused: 400 invalid input, 401 token missing or wrong, 403 client not allowed, 404 not found, \
+    405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy.";
 
 /// Returns the OpenAPI 3.1 document of all [`ROUTES`].
 pub fn openapi() -> Value {
@@ -189,14 +190,17 @@ impl JsonSchema for Change {
                 "additionalProperties": false,
             })
         };
-        let count = json!({
-            "description": "At most 18446744073709551615 up or down, as a string of digits if it exceeds 64 bits.",
-            "anyOf": [{ "type": "integer" }, { "type": "string", "pattern": "^-?[0-9]+$" }],
-        });
+        let number = |about: &str| {
+            json!({
+                "description": format!("{about} Beyond 2^53 it may be a string of digits."),
+                "anyOf": [{ "type": "integer" }, { "type": "string", "pattern": "^-?[0-9]+$" }],
+            })
+        };
+        let (count, signed) = (number("At most 18446744073709551615 up or down."), number("64 bits with a sign."));
         let edit = generator.subschema_for::<crate::change::Edit>().into();
         let fields = generator.subschema_for::<std::collections::BTreeMap<String, Option<Self>>>().into();
-        let [text, flag, signed, unsigned] =
-            [String::json_schema, bool::json_schema, i64::json_schema, u64::json_schema].map(|of| of(generator).into());
+        let [text, flag, unsigned] =
+            [String::json_schema, bool::json_schema, u64::json_schema].map(|of| of(generator).into());
         json_schema!({ "description": "A change of one type of value.", "oneOf": [
             form(&["register"], "value", text, "Sets a text, usually in a field of a map. Keys are set by PUT."),
             form(&["register"], "value_hex", hex(), "Sets bytes."),

@@ -110,6 +110,8 @@ routes! {
     POST "/v1/cancel" as "cancel": CancelMessage => Cancelled, JSON;
     POST "/v1/send" as "send": SendMessage => Delivered, JSON;
     GET "/v1/inbox" as "inbox": ReadInbox => Lines<Received>, LINES;
+    POST "/v1/inbox/reserve" as "reserveMessages": ReserveMessages => Lines<Received>, LINES;
+    POST "/v1/inbox/acknowledge" as "acknowledgeMessages": AcknowledgeMessages => Removed, JSON;
     POST "/v1/query" as "query": Query => Lines<QueryLine>, LINES;
     POST "/v1/reachability" as "reachability": TestReachability => Reachability, JSON;
     GET "/v1/watch" as "watch": WatchKeys => Lines<WatchLine>, LINES;
@@ -133,6 +135,8 @@ routes! {
     POST "/v1/tasks/retry" as "retryTask": RetryTask => Task, JSON;
     POST "/v1/tasks/work" as "work": Work => Lines<Order>, LINES;
     PUT "/v1/tasks/work" as "setSlots": SetSlots => Slots, JSON;
+    POST "/v1/tasks/reserve" as "reserveTask": ReserveTask => Lines<Order>, LINES;
+    POST "/v1/tasks/accept" as "acceptTask": AcceptTask => Accepted, JSON;
     POST "/v1/tasks/progress" as "reportProgress": ReportProgress => Progress, JSON;
     POST "/v1/tasks/end" as "endTask": EndTask => Ended, JSON;
     GET "/v1/tasks/workers" as "listWorkers": ListWorkers => Workers, JSON;

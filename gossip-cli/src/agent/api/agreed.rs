@@ -1,38 +1,22 @@
 //! Keys that only the committee writes.
 
+use gossip_api::{self as api, AgreedKeys, AgreedWrite, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed};
 use gossip_committee::registry::{Agreed, Command, Condition, Reply};
 use gossip_core::Members;
 use hyper::StatusCode;
-use serde::Deserialize;
-use serde_json::{Map, Value};
 
-use super::answer::Answer;
 use super::committee::time;
 use super::error::ApiError;
 use super::names::name_of;
-use super::request::{Body, Query, bytes, whole};
+use super::request::bytes;
 use super::state::State;
-use crate::digits::put_text;
+use crate::digits;
 use crate::exit::Failure;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Set {
-    key: String,
-    value: Option<String>,
-    value_hex: Option<String>,
-    /// The version that the key must have; 0 if it must not exist.
-    #[serde(default, deserialize_with = "whole")]
-    if_version: Option<u64>,
-    #[serde(default, deserialize_with = "whole")]
-    timeout_ms: Option<u64>,
-}
-
 /// Reads a key: as the committee has it at this moment, or with `local` as this agent knows it.
-pub(super) async fn get(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["key", "local", "timeout_ms"])?;
-    let (key, timeout) = (query.required("key")?, time(query.number("timeout_ms")?));
-    let found = if query.flag("local")? {
+pub(super) async fn get(state: &State, request: GetAgreed) -> Result<api::Agreed, ApiError> {
+    let (key, timeout) = (request.key.as_str(), time(request.timeout_ms));
+    let found = if request.local {
         state.committee.read(timeout, |registry, _| registry.keys.get(key).cloned()).await?.flatten()
     } else {
         match state.committee.decide(&Command::Read { key: key.into() }, timeout).await? {
@@ -41,11 +25,11 @@ pub(super) async fn get(state: &State, query: Option<&str>) -> Result<Answer, Ap
         }
     };
     let found = found.ok_or_else(|| unknown(key))?;
-    Ok(state.handle.with(|node, _| row(key, &found, &node.members())).into())
+    Ok(state.handle.with(|node, _| row(key, &found, &node.members())))
 }
 
-pub(super) async fn set(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Set { key, value, value_hex, if_version, timeout_ms } = body.json().await?;
+pub(super) async fn set(state: &State, request: SetAgreed) -> Result<AgreedWrite, ApiError> {
+    let SetAgreed { key, value, value_hex, if_version, timeout_ms } = request;
     if value.is_none() && value_hex.is_none() {
         return Err(ApiError::input("a write needs `value` or `value_hex`"));
     }
@@ -53,21 +37,18 @@ pub(super) async fn set(state: &State, body: Body) -> Result<Answer, ApiError> {
     write(state, key, value, if_version, timeout_ms).await
 }
 
-pub(super) async fn delete(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["key", "if_version", "timeout_ms"])?;
-    let key = query.required("key")?.to_owned();
-    write(state, key, None, query.number("if_version")?, query.number("timeout_ms")?).await
+pub(super) async fn delete(state: &State, request: DeleteAgreed) -> Result<AgreedWrite, ApiError> {
+    write(state, request.key, None, request.if_version, request.timeout_ms).await
 }
 
 /// Lists the keys that this agent knows.
-pub(super) async fn list(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["prefix"])?;
-    let prefix = query.one("prefix").unwrap_or_default();
+pub(super) async fn list(state: &State, request: ListAgreed) -> Result<AgreedKeys, ApiError> {
+    let prefix = request.prefix.as_deref().unwrap_or_default();
     let rows = state.committee.read(time(None), |registry, members| {
         let keys = registry.keys.iter().filter(|(key, _)| key.starts_with(prefix));
         keys.map(|(key, agreed)| row(key, agreed, members)).collect::<Vec<_>>()
     });
-    Ok(serde_json::json!({ "entries": rows.await?.unwrap_or_default() }).into())
+    Ok(AgreedKeys { entries: rows.await?.unwrap_or_default() })
 }
 
 async fn write(
@@ -76,11 +57,11 @@ async fn write(
     value: Option<Vec<u8>>,
     if_version: Option<u64>,
     timeout_ms: Option<u64>,
-) -> Result<Answer, ApiError> {
+) -> Result<AgreedWrite, ApiError> {
     let condition = if_version.map_or(Condition::Always, Condition::Version);
     let command = Command::Write { key: key.clone(), value, condition };
     match state.committee.decide(&command, time(timeout_ms)).await? {
-        Reply::Done(version) => Ok(serde_json::json!({ "key": key, "version": version }).into()),
+        Reply::Done(version) => Ok(AgreedWrite { key, version }),
         Reply::Conflict(version) => Err(conflict(&key, version)),
         Reply::Unknown => Err(unknown(&key)),
         Reply::Full => Err(ApiError::failed("the agreed keys take more than 4 MiB").hint("delete some of them")),
@@ -89,12 +70,9 @@ async fn write(
     }
 }
 
-fn row(key: &str, agreed: &Agreed, members: &Members<'_, std::net::SocketAddr>) -> Value {
-    let mut row = Map::from_iter([("key".into(), key.into())]);
-    put_text(&mut row, "value", &agreed.value);
-    row.insert("version".into(), agreed.version.into());
-    row.insert("by".into(), name_of(members, agreed.by).into());
-    Value::Object(row)
+fn row(key: &str, agreed: &Agreed, members: &Members<'_, std::net::SocketAddr>) -> api::Agreed {
+    let (value, value_hex) = digits::split(&agreed.value);
+    api::Agreed { key: key.into(), value, value_hex, version: agreed.version, by: name_of(members, agreed.by) }
 }
 
 fn unknown(key: &str) -> ApiError {

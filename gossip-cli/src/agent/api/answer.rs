@@ -43,12 +43,6 @@ impl Reply<Text> for Answer {
     }
 }
 
-impl From<Value> for Answer {
-    fn from(value: Value) -> Self {
-        Self::Json(value)
-    }
-}
-
 /// The body of an answer, as a whole or in parts.
 pub(super) enum AnswerBody {
     Whole(Option<Bytes>),

@@ -9,20 +9,19 @@ use hyper::header::{CACHE_CONTROL, ETAG, HeaderValue};
 use hyper::{Response, StatusCode};
 use serde_json::Value;
 
-use super::answer::{Answer, AnswerBody};
+use super::answer::AnswerBody;
 use super::error::ApiError;
 use super::state::State;
 
 const KEY: &[u8] = gossip_core::reserved::key::CARD;
 
 /// Shows the card of this agent.
-pub(super) fn show(state: &State) -> Result<Answer, ApiError> {
+pub(super) fn show(state: &State) -> Result<Value, ApiError> {
     let text = state.handle.with(|node, _| node.kv().get(Scope::Own(state.me), KEY).map(|entry| entry.value.to_vec()));
     let text =
         text.ok_or_else(|| ApiError::not_found("this agent has no card").hint("`gossip card set FILE` gives it one"))?;
-    let card: Value = serde_json::from_slice(&text)
-        .map_err(|error| ApiError::failed(format!("the card of this agent is not JSON: {error}")))?;
-    Ok(card.into())
+    serde_json::from_slice(&text)
+        .map_err(|error| ApiError::failed(format!("the card of this agent is not JSON: {error}")))
 }
 
 /// Lets clients keep the card for a minute, and confirms the card that a client names in `If-None-Match`.

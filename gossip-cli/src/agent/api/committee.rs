@@ -3,21 +3,18 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use gossip_api::{self as api, Ballot, Choice, ClaimLine, ClaimLock, CommitteeMember, Decision, Decisions, Liar};
+use gossip_api::{ListDecisions, Locks, Propose, Proposed, SetCommittee, Vote, Voted, Waiter, millis};
 use gossip_committee::registry::{ClaimId, Command, Kind, Lock, Name, Outcome, Poll, Registry, Reply};
 use gossip_committee::{Faults, MAX_SEATS, Proof};
 use gossip_committee_handle::{Claim, Held};
 use gossip_core::{Members, NodeId};
-use hyper::body::Bytes;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::answer::Answer;
 use super::error::ApiError;
 use super::names::{member_named, name_of};
-use super::request::{Body, Query, whole};
 use super::state::State;
+use super::stream::{self, Sender, Stream};
 use crate::agent::committee::{Committee, Growth, mode_name, outcome_name};
 use crate::profile::parse_tags;
 use crate::task;
@@ -35,93 +32,33 @@ const WAITING: usize = 16;
 /// Time that remains of a lease when the holder is told to stop: it needs some to end its work.
 const GRACE: Duration = Duration::from_secs(3);
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Roster {
-    #[serde(default)]
-    members: Vec<String>,
-    /// Instead of `members`: the committee grows to this size by itself.
-    #[serde(default, deserialize_with = "whole")]
-    size: Option<u64>,
-    /// Tags that its members must have, as `KEY=VALUE`.
-    #[serde(default)]
-    tags: Vec<String>,
-    /// Whether the committee tolerates members that lie.
-    #[serde(default)]
-    byzantine: bool,
-    #[serde(default, deserialize_with = "whole")]
-    timeout_ms: Option<u64>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Wanted {
-    name: String,
-    /// Whether it is a role, for which members are elected.
-    #[serde(default)]
-    role: bool,
-    #[serde(default)]
-    note: String,
-    /// Without it, the claim waits as long as the request.
-    #[serde(default, deserialize_with = "whole")]
-    timeout_ms: Option<u64>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Proposal {
-    text: String,
-    /// Share of the committee that has to agree, in percent.
-    #[serde(default, deserialize_with = "whole")]
-    percent: Option<u64>,
-    #[serde(default, deserialize_with = "whole")]
-    open_ms: Option<u64>,
-    #[serde(default, deserialize_with = "whole")]
-    timeout_ms: Option<u64>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Vote {
-    id: u64,
-    yes: bool,
-    #[serde(default)]
-    reason: String,
-    #[serde(default, deserialize_with = "whole")]
-    timeout_ms: Option<u64>,
-}
-
 /// Shows who is in the committee, and whether it can decide.
-pub(super) fn show(state: &State) -> Answer {
+pub(super) fn show(state: &State) -> api::Committee {
     state.committee.with(|layer, node, _| {
-        let members = node.members();
-        let seats = layer.seats();
-        let named = |id: &NodeId| {
-            json!({
-                "name": name_of(&members, *id),
-                "id": id.to_string(),
-                "seat": seats.contains(id),
-                "wanted": layer.wanted().contains(id),
-                "live": layer.reaches(node, *id),
-            })
+        let (members, seats) = (node.members(), layer.seats());
+        let named = |id: &NodeId| CommitteeMember {
+            name: name_of(&members, *id),
+            id: id.to_string(),
+            seat: seats.contains(id),
+            wanted: layer.wanted().contains(id),
+            live: layer.reaches(node, *id),
         };
-        let liar = |proof: &Proof| json!({ "name": name_of(&members, proof.by), "height": proof.height() });
+        let liar = |proof: &Proof| Liar { name: name_of(&members, proof.by), height: proof.height() };
         let coming = layer.wanted().iter().filter(|id| !seats.contains(id));
-        json!({
-            "members": seats.iter().chain(coming).map(named).collect::<Vec<_>>(),
-            "height": layer.moment().height,
-            "leader": layer.leader().map(|id| name_of(&members, id)),
-            "mode": mode_name(layer.mode(node)),
-            "byzantine": layer.faults() == Faults::Lies,
-            "liars": layer.proofs().iter().map(liar).collect::<Vec<_>>(),
-        })
-        .into()
+        api::Committee {
+            members: seats.iter().chain(coming).map(named).collect(),
+            height: layer.moment().height,
+            leader: layer.leader().map(|id| name_of(&members, id)),
+            mode: mode_name(layer.mode(node)),
+            byzantine: layer.faults() == Faults::Lies,
+            liars: layer.proofs().iter().map(liar).collect(),
+        }
     })
 }
 
-/// Founds the committee, or changes its members.
-pub(super) async fn set(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Roster { members, size, tags, byzantine, timeout_ms } = body.json().await?;
+/// Creates the committee, or changes its members.
+pub(super) async fn set(state: &State, request: SetCommittee) -> Result<api::Committee, ApiError> {
+    let SetCommittee { members, size, tags, byzantine, timeout_ms } = request;
     let mut ids =
         members.iter().map(|name| member_named(state, name).map(|(_, id)| id)).collect::<Result<Vec<_>, _>>()?;
     if !ids.is_empty() && (size.is_some() || !tags.is_empty()) {
@@ -142,11 +79,11 @@ pub(super) async fn set(state: &State, body: Body) -> Result<Answer, ApiError> {
 }
 
 /// Lists locks and roles, with those that have them and those that wait.
-pub(super) async fn locks(state: &State) -> Result<Answer, ApiError> {
+pub(super) async fn locks(state: &State) -> Result<Locks, ApiError> {
     let locks = state.committee.read(time(None), |registry, members| {
         registry.locks.iter().map(|(name, lock)| described(name, lock, members)).collect::<Vec<_>>()
     });
-    Ok(json!({ "locks": locks.await?.unwrap_or_default() }).into())
+    Ok(Locks { locks: locks.await?.unwrap_or_default() })
 }
 
 /// The time to wait for the committee.
@@ -154,22 +91,22 @@ pub(super) fn time(timeout_ms: Option<u64>) -> Duration {
     Duration::from_millis(timeout_ms.unwrap_or(TIMEOUT_MS))
 }
 
-fn described(name: &Name, lock: &Lock, members: &Members<'_, SocketAddr>) -> Value {
+fn described(name: &Name, lock: &Lock, members: &Members<'_, SocketAddr>) -> api::Lock {
     let claim = |id: &ClaimId| name_of(members, id.member);
     let waiting = lock.claims.iter().skip(1);
-    json!({
-        "name": name.text,
-        "role": name.kind == Kind::Role,
-        "token": lock.token,
-        "holder": lock.claims.front().map(|first| claim(&first.id)),
-        "note": lock.claims.front().map(|first| &first.note),
-        "waiting": waiting.map(|other| json!({ "member": claim(&other.id), "note": other.note })).collect::<Vec<_>>(),
-    })
+    api::Lock {
+        name: name.text.clone(),
+        role: name.kind == Kind::Role,
+        token: lock.token,
+        holder: lock.claims.front().map(|first| claim(&first.id)),
+        note: lock.claims.front().map(|first| first.note.clone()),
+        waiting: waiting.map(|other| Waiter { member: claim(&other.id), note: other.note.clone() }).collect(),
+    }
 }
 
 /// Claims a lock or a role, and streams what becomes of it. The claim ends with the request.
-pub(super) async fn lock(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Wanted { name, role, note, timeout_ms } = body.json().await?;
+pub(super) async fn lock(state: &State, request: ClaimLock) -> Result<Stream<ClaimLine>, ApiError> {
+    let ClaimLock { name, role, note, timeout_ms } = request;
     if name.is_empty() {
         return Err(ApiError::input("the name is empty"));
     }
@@ -177,9 +114,9 @@ pub(super) async fn lock(state: &State, body: Body) -> Result<Answer, ApiError> 
     let name = Name { kind: if role { Kind::Role } else { Kind::Lock }, text: name };
     let limit = timeout_ms.map_or(Duration::MAX, Duration::from_millis);
     let claim = state.committee.claim_for(name.clone(), note, limit).await?;
-    let (to, lines) = mpsc::channel(WAITING);
+    let (to, lines) = stream::channel(WAITING);
     task::spawn(report(state.committee.clone(), name, claim, deadline, to));
-    Ok(Answer::Stream(lines))
+    Ok(lines)
 }
 
 /// Tells a program about its claim, until the claim ends or the program goes away.
@@ -188,7 +125,7 @@ async fn report(
     name: Name,
     mut claim: Claim<SocketAddr>,
     deadline: Option<Instant>,
-    to: mpsc::Sender<Bytes>,
+    to: Sender<ClaimLine>,
 ) {
     let mut changes = committee.changes();
     let now = || Instant::now() + gossip_committee_handle::suspended();
@@ -205,28 +142,29 @@ async fn report(
         });
         if told != news {
             told = news;
-            let mut line = match held {
+            // An agent that stops ends its claims first, and the changes right after.
+            let closed = async { while changes.next().await {} };
+            let stopping = held == Held::Ended && tokio::time::timeout(Duration::from_millis(50), closed).await.is_ok();
+            // The time is taken before the lease is read, so that a reader never counts on more than is left.
+            let before = std::mem::replace(&mut written, now());
+            let since_ms = Some(millis(written.saturating_duration_since(before)));
+            let line = match held {
                 Held::Granted(token) => {
-                    let valid = claim
-                        .valid_until()
-                        .map_or(Duration::ZERO, |until| until.saturating_duration_since(std::time::Instant::now()));
-                    let valid = valid.saturating_sub(GRACE).as_millis() as u64;
-                    json!({ "event": "granted", "token": token, "valid_ms": valid })
+                    let left =
+                        claim.valid_until().map(|until| until.saturating_duration_since(std::time::Instant::now()));
+                    ClaimLine::Granted {
+                        token,
+                        valid_ms: millis(left.unwrap_or_default().saturating_sub(GRACE)),
+                        since_ms,
+                    }
                 }
-                Held::Ended => {
-                    // An agent that stops ends its claims first, and the changes right after.
-                    let closed = async { while changes.next().await {} };
-                    let is_stopping = tokio::time::timeout(Duration::from_millis(50), closed).await.is_ok();
-                    json!({ "event": "lost", "stopping": is_stopping })
-                }
-                Held::Waiting => committee.with(|layer, node, _| {
-                    let lock = lock(layer).map(|lock| described(&name, &lock, &node.members()));
-                    json!({ "event": "waiting", "lock": lock })
+                Held::Ended => ClaimLine::Lost { stopping, since_ms },
+                Held::Waiting => committee.with(|layer, node, _| ClaimLine::Waiting {
+                    lock: lock(layer).map(|lock| described(&name, &lock, &node.members())),
+                    since_ms,
                 }),
             };
-            let before = std::mem::replace(&mut written, now());
-            line["since_ms"] = (written.saturating_duration_since(before).as_millis() as u64).into();
-            if to.send(Bytes::from(format!("{line}\n"))).await.is_err() || held == Held::Ended {
+            if !to.send(&line).await || held == Held::Ended {
                 return;
             }
         }
@@ -236,7 +174,7 @@ async fn report(
             _ = changes.next(), if is_waiting => {}
             () = to.closed() => return,
             () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if is_waiting && deadline.is_some() => {
-                let _ = to.send(Bytes::from_static(b"{\"event\":\"timeout\"}\n")).await;
+                to.send(&ClaimLine::Timeout).await;
                 return;
             }
         }
@@ -244,23 +182,23 @@ async fn report(
 }
 
 /// Puts a text to the vote of the committee's members.
-pub(super) async fn propose(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Proposal { text, percent, open_ms, timeout_ms } = body.json().await?;
+pub(super) async fn propose(state: &State, request: Propose) -> Result<Proposed, ApiError> {
+    let Propose { text, percent, open_ms, timeout_ms } = request;
     let percent = u8::try_from(percent.unwrap_or(PERCENT)).unwrap_or(u8::MAX);
     let voters = state.committee.with(|layer, _, _| layer.seats());
     let proposal = Command::Propose { text, percent, time: open_ms.unwrap_or(OPEN_MS), voters };
     match state.committee.decide(&proposal, time(timeout_ms)).await? {
-        Reply::Done(id) => Ok(json!({ "id": id }).into()),
+        Reply::Done(id) => Ok(Proposed { id }),
         Reply::Full => Err(ApiError::failed("too many proposals are open").hint("`gossip decisions` lists them")),
         _ => Err(ApiError::input("a proposal has at most 8192 bytes, and a threshold from 1 to 100 percent")),
     }
 }
 
 /// Votes for this agent.
-pub(super) async fn vote(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Vote { id, yes, reason, timeout_ms } = body.json().await?;
+pub(super) async fn vote(state: &State, request: Vote) -> Result<Voted, ApiError> {
+    let Vote { id, yes, reason, timeout_ms } = request;
     match state.committee.decide(&Command::Vote { id, yes, reason }, time(timeout_ms)).await? {
-        Reply::Done(_) => Ok(json!({ "id": id, "vote": if yes { "yes" } else { "no" } }).into()),
+        Reply::Done(_) => Ok(Voted { id, vote: choice(yes) }),
         Reply::Unknown => Err(no_proposal(id)),
         Reply::Closed => {
             Err(ApiError::failed(format!("proposal {id} is decided, or this member may not vote about it"))
@@ -271,9 +209,8 @@ pub(super) async fn vote(state: &State, body: Body) -> Result<Answer, ApiError> 
 }
 
 /// Lists proposals. With `id` only that one; with `wait_ms` once it has an outcome, or after that time.
-pub(super) async fn decisions(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["id", "wait_ms"])?;
-    let (id, wait) = (query.number("id")?, query.number("wait_ms")?.unwrap_or(0).min(LONGEST_WAIT_MS));
+pub(super) async fn decisions(state: &State, request: ListDecisions) -> Result<Decisions, ApiError> {
+    let (id, wait) = (request.id, request.wait_ms.unwrap_or(0).min(LONGEST_WAIT_MS));
     let deadline = Instant::now() + Duration::from_millis(wait);
     let mut changes = state.committee.changes();
     loop {
@@ -287,7 +224,7 @@ pub(super) async fn decisions(state: &State, query: Option<&str>) -> Result<Answ
         if ends || tokio::time::timeout_at(deadline, changes.next()).await.is_err() {
             return match id {
                 Some(id) if found.is_empty() => Err(no_proposal(id)),
-                _ => Ok(json!({ "decisions": found }).into()),
+                _ => Ok(Decisions { decisions: found }),
             };
         }
     }
@@ -297,20 +234,16 @@ fn no_proposal(id: u64) -> ApiError {
     ApiError::not_found(format!("there is no proposal {id}")).hint("`gossip decisions` lists the last ones")
 }
 
-fn decision(id: u64, poll: &Poll, members: &Members<'_, SocketAddr>) -> Value {
-    let votes = poll.votes.iter().map(|(voter, ballot)| {
-        json!({
-            "member": name_of(members, *voter),
-            "vote": ballot.as_ref().map(|ballot| if ballot.yes { "yes" } else { "no" }),
-            "reason": ballot.as_ref().map(|ballot| &ballot.reason),
-        })
+fn choice(yes: bool) -> Choice {
+    if yes { Choice::Yes } else { Choice::No }
+}
+
+fn decision(id: u64, poll: &Poll, members: &Members<'_, SocketAddr>) -> Decision {
+    let votes = poll.votes.iter().map(|(voter, ballot)| Ballot {
+        member: name_of(members, *voter),
+        vote: ballot.as_ref().map(|ballot| choice(ballot.yes)),
+        reason: ballot.as_ref().map(|ballot| ballot.reason.clone()),
     });
-    json!({
-        "id": id,
-        "by": name_of(members, poll.by),
-        "text": poll.text,
-        "outcome": outcome_name(poll.outcome),
-        "needed": poll.needed(),
-        "votes": votes.collect::<Vec<_>>(),
-    })
+    let (by, outcome) = (name_of(members, poll.by), outcome_name(poll.outcome));
+    Decision { id, by, text: poll.text.clone(), outcome, needed: poll.needed(), votes: votes.collect() }
 }

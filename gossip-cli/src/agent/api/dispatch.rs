@@ -1,6 +1,6 @@
 //! The handler of each operation.
 
-use gossip_api::{self as api, Operation, Request, Route};
+use gossip_api::{self as api, Object, Operation, Request, Route};
 use hyper::body::Bytes;
 
 use super::answer::{Answer, Reply};
@@ -8,8 +8,8 @@ use super::error::{ApiError, of_long_value};
 use super::request::Body;
 use super::state::State;
 use super::{
-    aggregates, diff, info, join, keyring, keys, listing, members, messages, reachability, rtt, status, stream, typed,
-    watch,
+    aggregates, agreed, card, committee, diff, direct, import, inbox, info, join, keyring, keys, listing, members,
+    messages, metrics, page, reachability, rtt, status, stream, tasks, typed, watch,
 };
 
 /// Reads the request, and passes it to its handler.
@@ -24,11 +24,14 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
                     drop(body);
                     Reply::<<api::$name as Request>::Answer>::into_answer($handler)
                 })*
-                _ => return Err(ApiError::failed("the request has no handler")),
             }
         };
     }
     Ok(handlers! {
+        GetPage(_) => page::show()?,
+        GetOpenApi(_) => Object(api::openapi()),
+        GetMetrics(_) => metrics::show(state),
+        GetCard(_) => Object(card::show(state)?),
         GetInfo(_) => info::show(state),
         GetStatus(_) => status::show(state),
         GetConfig(_) => state.config(),
@@ -47,12 +50,42 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         ChangeKey(request) => typed::change(state, request).await?,
         DeleteKey(request) => keys::delete(state, request).await?,
         ListKeys(request) => listing::list(state, request),
+        ImportKeys(request) => import::import(state, request).await?,
         WatchKeys(request) => watch::watch(state, request)?,
         ShowDiff(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
         Compare(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
         Publish(request) => messages::publish(state, request).await?,
         CancelMessage(request) => messages::cancel(state, request.version)?,
+        SendMessage(request) => direct::send(state, request).await?,
+        Query(request) => direct::query(state, request)?,
+        ReadInbox(request) => inbox::take(state, request).await?,
+        ReserveMessages(request) => inbox::reserve(state, request).await?,
+        AcknowledgeMessages(request) => inbox::acknowledge(state, &request.receipt)?,
         WatchEvents(request) => stream::events(state, request),
+        GetCommittee(_) => committee::show(state),
+        SetCommittee(request) => committee::set(state, request).await?,
+        ListLocks(_) => committee::locks(state).await?,
+        ClaimLock(request) => committee::lock(state, request).await?,
+        Propose(request) => committee::propose(state, request).await?,
+        Vote(request) => committee::vote(state, request).await?,
+        ListDecisions(request) => committee::decisions(state, request).await?,
+        GetAgreed(request) => agreed::get(state, request).await?,
+        SetAgreed(request) => agreed::set(state, request).await?,
+        DeleteAgreed(request) => agreed::delete(state, request).await?,
+        ListAgreed(request) => agreed::list(state, request).await?,
+        ListTasks(request) => tasks::list(state, &request)?,
+        SubmitTask(request) => tasks::submit(state, request).await?,
+        ShowTask(request) => tasks::show(state, &request.task).await?,
+        WatchTask(request) => tasks::watch(state, &request.task).await?,
+        CancelTask(request) => tasks::cancel(state, request.task).await?,
+        RetryTask(request) => tasks::retry(state, request.task).await?,
+        Work(request) => tasks::work(state, &request)?,
+        ReserveTask(request) => tasks::reserve(state, &request.can)?,
+        AcceptTask(request) => tasks::accept(state, request.task)?,
+        SetSlots(request) => tasks::set_slots(state, &request)?,
+        ReportProgress(request) => tasks::progress(state, request)?,
+        EndTask(request) => tasks::end(state, request)?,
+        ListWorkers(_) => tasks::workers(state),
     })
 }
 
@@ -61,6 +94,8 @@ fn too_long(state: &State, route: &Route, max: usize) -> Option<ApiError> {
     match route.operation {
         Operation::SetKey | Operation::ChangeKey => of_long_value(&state.handle, max),
         Operation::Publish => messages::too_long(state, max),
+        Operation::SendMessage => direct::too_long(state, max),
+        Operation::Query => Some(state.queries.too_long().into()),
         _ => None,
     }
 }

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use gossip_api::{ImportKeys, ImportOutcome, Imported};
 use gossip_core::kv::{KvError, Scope};
 use gossip_core::{Instant, Node};
-use serde::Deserialize;
-use serde_json::json;
 
-use super::answer::Answer;
 use super::error::{ApiError, of_key};
-use super::request::Body;
 use super::state::State;
 use super::terms::Terms;
 use super::writes::Written;
@@ -20,17 +17,6 @@ use crate::change::{Change, Stored};
 
 /// Maximum number of entries checked under one lock of the node.
 const CHECKED_AT_ONCE: usize = 256;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Import {
-    entries: Vec<(String, Stored)>,
-    #[serde(default)]
-    own: bool,
-    /// Only checks the entries, as if this number of new keys had been written before. So a client that divides a large
-    /// import into several requests knows that all of them can be written before it sends the first.
-    check: Option<usize>,
-}
 
 /// An entry and its place in the map.
 struct Entry {
@@ -52,26 +38,22 @@ struct Sorted {
 }
 
 /// Writes many keys. Every error that can be found beforehand is reported before the first write.
-pub(super) async fn import(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Import { entries, own, check: before } = body.json().await?;
+pub(super) async fn import(state: &State, request: ImportKeys) -> Result<ImportOutcome, ApiError> {
+    let ImportKeys { entries, own, check: before } = request;
     let nothing = |error: ApiError| error.prefixed("nothing was imported: ");
     let Sorted { entries, left_out, why } = sort(state, entries, own).map_err(nothing)?;
     let new = check(state, &entries, before.unwrap_or_default()).map_err(nothing)?;
     if before.is_some() {
-        return Ok(json!({ "new": new }).into());
+        return Ok(ImportOutcome::Checked { new });
     }
     // The last write is on disk only when all before it are.
-    let last = match write_all(state, &entries)? {
+    let version = match write_all(state, &entries)? {
         Some(last) => Some(last.kept().await?.0.to_string()),
         None => None,
     };
     let bytes: usize = entries.iter().map(|entry| entry.len).sum();
-    let mut answer = json!({ "imported": entries.len(), "bytes": bytes, "version": last });
-    if left_out > 0 {
-        answer["left_out"] = left_out.into();
-        answer["why"] = why.into();
-    }
-    Ok(answer.into())
+    let left_out = (left_out > 0).then_some(left_out);
+    Ok(ImportOutcome::Imported(Imported { imported: entries.len(), bytes, version, left_out, why }))
 }
 
 /// Finds the place of each key in the map. `@NAME/KEY` is an own key of the member NAME, even with `own`. Other

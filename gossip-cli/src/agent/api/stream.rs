@@ -30,6 +30,33 @@ impl<T> Reply<Lines<T>> for Stream<T> {
     }
 }
 
+/// The writing end of a [`Stream`].
+pub(super) struct Sender<T>(mpsc::Sender<Bytes>, PhantomData<T>);
+
+/// Starts an answer. At most `waiting` lines are queued for its reader.
+pub(super) fn channel<T>(waiting: usize) -> (Sender<T>, Stream<T>) {
+    let (to, lines) = mpsc::channel(waiting);
+    (Sender(to, PhantomData), Stream(lines, PhantomData))
+}
+
+impl<T: Json> Sender<T> {
+    /// Waits for room, and queues a line. Returns false if the reader has gone away.
+    pub(super) async fn send(&self, line: &T) -> bool {
+        self.reserve().await.map(|send| send(line)).is_some()
+    }
+
+    /// Waits for room, and returns a function that queues a line at once. `None` means that the reader has gone away.
+    pub(super) async fn reserve(&self) -> Option<impl FnOnce(&T)> {
+        let place = self.0.reserve().await.ok()?;
+        Some(move |line: &T| place.send(Bytes::from(text(line) + "\n")))
+    }
+
+    /// Waits until the reader has gone away.
+    pub(super) async fn closed(&self) {
+        self.0.closed().await;
+    }
+}
+
 /// Starts an answer with these lines, followed by those of the source.
 pub(super) fn start<T: Json>(first: &T, more: Vec<String>, source: impl Source) -> Stream<T> {
     let (to, lines) = mpsc::channel(WAITING);

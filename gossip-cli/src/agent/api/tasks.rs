@@ -2,22 +2,21 @@
 
 use std::time::Duration;
 
+use gossip_api::{
+    self as api, Accepted, EndTask, Ended, ListTasks, Progress, ReportProgress, Run, SetSlots, Slots, SubmitTask,
+};
+use gossip_api::{Tasks, Work, Workers, millis};
 use gossip_tasks::{InvalidSkill, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
-use hyper::body::Bytes;
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
-use tokio::sync::mpsc;
 
-use super::answer::Answer;
 use super::error::{ApiError, of_key};
 use super::names::name_of;
-use super::request::{Body, Query, bytes, whole};
+use super::request::bytes;
 use super::state::State;
+use super::stream::{self, Stream};
 use crate::agent::tasks::{Desk, Order, row, worker};
-use crate::digits::put_text;
 use crate::exit::Failure;
-use crate::task;
+use crate::{digits, task};
 
 /// Maximum time until a new task is safe. A failed member is noticed sooner.
 const SAFE: Duration = Duration::from_secs(20);
@@ -28,70 +27,8 @@ const REFRESH: Duration = Duration::from_secs(1);
 /// Default for the maximum number of tasks in a list.
 const LIMIT: u64 = 1000;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Submit {
-    can: String,
-    data: Option<String>,
-    data_hex: Option<String>,
-    #[serde(default)]
-    best: bool,
-    #[serde(default)]
-    priority: u8,
-    retries: Option<u8>,
-    #[serde(default)]
-    once: bool,
-    #[serde(default, deserialize_with = "whole")]
-    expires_ms: Option<u64>,
-    #[serde(default, deserialize_with = "whole")]
-    timeout_ms: Option<u64>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Named {
-    task: String,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Work {
-    can: Vec<String>,
-    slots: u16,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Reserve {
-    can: Vec<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Slots {
-    seat: u64,
-    slots: u16,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct End {
-    task: String,
-    result: Option<String>,
-    result_hex: Option<String>,
-    error: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Progress {
-    task: String,
-    text: String,
-}
-
 /// Submits a task, and answers once it is safe.
-pub(super) async fn submit(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let body: Submit = body.json().await?;
+pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task, ApiError> {
     let mut task = Task::new(skill(&body.can)?, &bytes("data", body.data, body.data_hex)?);
     task.choose_best = body.best;
     task.priority = body.priority;
@@ -109,7 +46,7 @@ pub(super) async fn submit(state: &State, body: Body) -> Result<Answer, ApiError
     submit_task(state, task).await
 }
 
-async fn submit_task(state: &State, task: Task) -> Result<Answer, ApiError> {
+async fn submit_task(state: &State, task: Task) -> Result<api::Task, ApiError> {
     let submitted = state.tasks.submit(task).map_err(refused)?;
     let (id, safe) = submitted.ok_or_else(|| busy("the agent is stopping", "try again after its restart"))?;
     let problem = match tokio::time::timeout(SAFE, safe).await {
@@ -143,11 +80,10 @@ fn skill(text: &str) -> Result<Skill, ApiError> {
 }
 
 /// Lists tasks: unfinished ones first, then the latest ends.
-pub(super) fn list(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["all", "can", "limit"])?;
-    let (all, limit) = (query.flag("all")?, query.number("limit")?.unwrap_or(LIMIT));
-    let can = query.one("can").map(skill).transpose()?;
-    let answer = state.tasks.with(|tasks, node, now| {
+pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
+    let (all, limit) = (request.all, request.limit.unwrap_or(LIMIT));
+    let can = request.can.as_deref().map(skill).transpose()?;
+    Ok(state.tasks.with(|tasks, node, now| {
         let mut ids: Vec<_> = tasks
             .iter()
             .filter(|(_, record)| can.as_ref().is_none_or(|can| *can == record.task.skill))
@@ -163,31 +99,28 @@ pub(super) fn list(state: &State, query: Option<&str>) -> Result<Answer, ApiErro
         ids.sort_unstable();
         let count = ids.len();
         let shown = ids.into_iter().take(usize::try_from(limit).unwrap_or(usize::MAX));
-        let rows: Vec<Value> = shown.filter_map(|(_, _, id)| row(tasks, node, now, id, false)).collect();
-        json!({ "more": count - rows.len(), "tasks": rows })
-    });
-    Ok(answer.into())
+        let rows: Vec<_> = shown.filter_map(|(_, _, id)| row(tasks, node, now, id, false)).collect();
+        Tasks { more: count - rows.len(), tasks: rows }
+    }))
 }
 
 /// Shows one task with its result, wherever it is.
-pub(super) async fn show(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["task"])?;
-    let id = find(&state.tasks, query.required("task")?)?;
+pub(super) async fn show(state: &State, text: &str) -> Result<api::Task, ApiError> {
+    let id = find(&state.tasks, text)?;
     fetch(&state.tasks, id).await;
     show_task(&state.tasks, id, true)
 }
 
 /// Streams the states of a task until it has ended.
-pub(super) async fn watch(state: &State, query: Option<&str>) -> Result<Answer, ApiError> {
-    let query = Query::parse(query, &["task"])?;
-    let (desk, me, text) = (state.tasks.clone(), state.me, query.required("task")?);
+pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>, ApiError> {
+    let (desk, me) = (state.tasks.clone(), state.me);
     let id = find(&desk, text)?;
     let mut changes = desk.watch(id);
     let mut is_elsewhere = fetch(&desk, id).await;
     let mut last = current(&desk, id, true).ok_or_else(|| unknown(text))?;
-    let (to, lines) = mpsc::channel(1);
+    let (to, lines) = stream::channel(1);
     task::spawn(async move {
-        while to.send(line(&last)).await.is_ok() && matches!(last["state"].as_str(), Some("waiting" | "running")) {
+        while to.send(&last).await && !last.state.has_ended() {
             last = loop {
                 tokio::select! {
                     // Only the origin of a task has news of it. An agent that has taken the task over has none.
@@ -197,18 +130,19 @@ pub(super) async fn watch(state: &State, query: Option<&str>) -> Result<Answer, 
                 }
                 is_elsewhere = fetch(&desk, id).await;
                 let Some(now) = current(&desk, id, true) else { return };
-                if ["state", "worker", "try", "progress"].iter().any(|field| now[field] != last[field]) {
+                if (now.state, &now.worker, now.attempt, &now.progress)
+                    != (last.state, &last.worker, last.attempt, &last.progress)
+                {
                     break now;
                 }
             };
         }
     });
-    Ok(Answer::Stream(lines))
+    Ok(lines)
 }
 
 /// Cancels a task, wherever it is.
-pub(super) async fn cancel(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Named { task } = body.json().await?;
+pub(super) async fn cancel(state: &State, task: String) -> Result<api::Task, ApiError> {
     let id = known(&state.tasks, &task).await?;
     state.tasks.with(|tasks, node, now| tasks.cancel(node, now, id));
     // The owner gets the two messages in any order. Soon after, its answer is right.
@@ -224,8 +158,7 @@ pub(super) async fn cancel(state: &State, body: Body) -> Result<Answer, ApiError
 }
 
 /// Submits a task again that was not done. The new task belongs to this agent.
-pub(super) async fn retry(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Named { task } = body.json().await?;
+pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
     let id = known(&state.tasks, &task).await?;
     let again = state.tasks.with(|tasks, _, _| tasks.get(id).map(|record| (record.outcome(), record.task.clone())));
     match again {
@@ -239,16 +172,15 @@ pub(super) async fn retry(state: &State, body: Body) -> Result<Answer, ApiError>
 }
 
 /// Notes the progress of a task that runs here.
-pub(super) async fn progress(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Progress { task, text } = body.json().await?;
+pub(super) fn progress(state: &State, ReportProgress { task, text }: ReportProgress) -> Result<Progress, ApiError> {
     let id = running(&state.tasks, &task)?;
     state.tasks.with(|tasks, node, now| tasks.progress(node, now, id, &text));
-    Ok(json!({ "task": task, "progress": text }).into())
+    Ok(Progress { task, progress: text })
 }
 
 /// Ends a task that runs here.
-pub(super) async fn end(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let End { task, result, result_hex, error } = body.json().await?;
+pub(super) fn end(state: &State, request: EndTask) -> Result<Ended, ApiError> {
+    let EndTask { task, result, result_hex, error } = request;
     let id = running(&state.tasks, &task)?;
     let output = bytes("result", result, result_hex)?;
     let ended = error.as_ref().map_or(Ok(output.as_slice()), |error| Err(error.as_bytes()));
@@ -256,42 +188,38 @@ pub(super) async fn end(state: &State, body: Body) -> Result<Answer, ApiError> {
         tasks.end(node, now, id, ended);
         error.is_none() && output.len() <= tasks.max_payload()
     });
-    Ok(json!({ "task": task, "done": done }).into())
+    Ok(Ended { task, done })
 }
 
 /// Streams tasks to a program that runs them, as long as it reads.
-pub(super) async fn work(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Work { can, slots } = body.json().await?;
-    orders(state, &can, Some(slots))
+pub(super) fn work(state: &State, Work { can, slots }: &Work) -> Result<Stream<api::Order>, ApiError> {
+    orders(state, can, Some(*slots))
 }
 
 /// Streams a single task. It waits again, with all its tries, if the program goes away before it accepts the task.
-pub(super) async fn reserve(state: &State, body: Body) -> Result<Answer, ApiError> {
-    orders(state, &body.json::<Reserve>().await?.can, None)
+pub(super) fn reserve(state: &State, can: &[String]) -> Result<Stream<api::Order>, ApiError> {
+    orders(state, can, None)
 }
 
 /// Notes that the work on a reserved task may have begun.
-pub(super) async fn accept(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Named { task } = body.json().await?;
+pub(super) fn accept(state: &State, task: String) -> Result<Accepted, ApiError> {
     let id = running(&state.tasks, &task)?;
     state.tasks.with(|tasks, _, _| tasks.accept(id));
-    Ok(json!({ "task": task }).into())
+    Ok(Accepted { task })
 }
 
 /// Opens a seat, and streams its orders. A seat without `slots` reserves a single task.
-fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Answer, ApiError> {
+fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Stream<api::Order>, ApiError> {
     let skills = can.iter().map(|text| skill(text)).collect::<Result<Vec<_>, _>>()?;
     if skills.is_empty() || skills.len() > 16 || slots == Some(0) {
         return Err(ApiError::input("a worker needs 1 to 16 skills, and at least one slot"));
     }
     let (seat, mut orders) = state.tasks.work(&skills, slots).map_err(|error| of_key("work", error))?;
-    let (desk, (to, lines)) = (state.tasks.clone(), mpsc::channel(1));
+    let (desk, (to, lines)) = (state.tasks.clone(), stream::channel(1));
     task::spawn(async move {
-        let mut next = json!({ "event": "start", "seat": seat });
-        if slots.is_none() {
-            next["max_result"] = desk.with(|tasks, _, _| tasks.max_payload()).into();
-        }
-        while to.send(line(&next)).await.is_ok() {
+        let max_result = slots.is_none().then(|| desk.with(|tasks, _, _| tasks.max_payload()));
+        let mut next = api::Order::Start { seat, max_result };
+        while to.send(&next).await {
             let order = tokio::select! {
                 order = orders.recv() => order,
                 () = to.closed() => None,
@@ -301,42 +229,35 @@ fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Answer, A
         }
         desk.stop_work(seat);
     });
-    Ok(Answer::Stream(lines))
+    Ok(lines)
 }
 
-fn in_words(order: &Order) -> Value {
+fn in_words(order: &Order) -> api::Order {
     match order {
         Order::Run { id, start, task } => {
-            let mut run = Map::new();
-            run.insert("event".into(), "run".into());
-            run.insert("task".into(), id.to_string().into());
-            run.insert("can".into(), (*task.skill).into());
-            run.insert("try".into(), (*start).into());
-            run.insert("timeout_ms".into(), task.timeout.map(|time| time.as_millis() as u64).into());
-            put_text(&mut run, "data", &task.payload);
-            Value::Object(run)
+            let ((data, data_hex), timeout_ms) = (digits::split(&task.payload), task.timeout.map(millis));
+            let can = task.skill.to_string();
+            api::Order::Run(Run { task: id.to_string(), can, attempt: *start, timeout_ms, data, data_hex })
         }
-        Order::Stop(id) => json!({ "event": "stop", "task": id.to_string() }),
+        Order::Stop(id) => api::Order::Stop { task: id.to_string() },
     }
 }
 
 /// Changes the number of slots of a program that runs tasks. With none, it gets no more.
-pub(super) async fn set_slots(state: &State, body: Body) -> Result<Answer, ApiError> {
-    let Slots { seat, slots } = body.json().await?;
+pub(super) fn set_slots(state: &State, &SetSlots { seat, slots }: &SetSlots) -> Result<Slots, ApiError> {
     let set = state.tasks.with(|tasks, node, now| tasks.set_slots(node, now, seat, slots));
     set.map_err(|error| of_key("work", error))?;
-    Ok(json!({ "seat": seat, "slots": slots }).into())
+    Ok(Slots { seat, slots })
 }
 
 /// Lists the live workers, and the experience of this agent with them.
-pub(super) fn workers(state: &State) -> Answer {
-    let rows = state.tasks.with(|tasks, node, now| {
+pub(super) fn workers(state: &State) -> Workers {
+    state.tasks.with(|tasks, node, now| {
         let members = node.members();
         let rows =
             tasks.workers().map(|(id, advert, evidence)| worker(name_of(&members, id), id, advert, evidence, now));
-        rows.collect::<Vec<Value>>()
-    });
-    json!({ "workers": rows }).into()
+        Workers { workers: rows.collect() }
+    })
 }
 
 fn find(desk: &Desk, text: &str) -> Result<TaskId, ApiError> {
@@ -380,14 +301,10 @@ async fn fetch(desk: &Desk, id: TaskId) -> bool {
     true
 }
 
-fn current(desk: &Desk, id: TaskId, result: bool) -> Option<Value> {
+fn current(desk: &Desk, id: TaskId, result: bool) -> Option<api::Task> {
     desk.with(|tasks, node, now| row(tasks, node, now, id, result))
 }
 
-fn show_task(desk: &Desk, id: TaskId, result: bool) -> Result<Answer, ApiError> {
-    current(desk, id, result).map(Answer::from).ok_or_else(|| unknown(&id.to_string()))
-}
-
-fn line(value: &Value) -> Bytes {
-    Bytes::from(format!("{value}\n"))
+fn show_task(desk: &Desk, id: TaskId, result: bool) -> Result<api::Task, ApiError> {
+    current(desk, id, result).ok_or_else(|| unknown(&id.to_string()))
 }

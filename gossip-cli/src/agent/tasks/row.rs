@@ -1,12 +1,12 @@
-//! Tasks and workers as JSON.
+//! Tasks and workers as the API shows them.
 
 use std::net::SocketAddr;
 
+use gossip_api::{Task, TaskState, Worker, millis};
 use gossip_core::{Instant, Node, NodeId};
 use gossip_tasks::{Advert, Copies, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Why};
-use serde_json::{Map, Value, json};
 
-use crate::digits::put_text;
+use crate::digits;
 use crate::profile::Profile;
 
 /// Maximum length of the reason for a failure in a list. The result of the task has all of it.
@@ -19,7 +19,7 @@ pub(in crate::agent) fn row(
     now: Instant,
     id: TaskId,
     result: bool,
-) -> Option<Value> {
+) -> Option<Task> {
     let members = node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = tasks.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
@@ -32,29 +32,30 @@ pub(in crate::agent) fn row(
         State::Running(worker) => Some(worker.id),
         State::Ended { by, .. } => Some(*by),
     };
-    let ms = |since: Instant| u64::try_from(now.since(since).as_millis()).unwrap_or(u64::MAX);
-    let mut row = json!({
-        "task": id.to_string(),
-        "state": state(record),
-        "can": &*record.task.skill,
-        "owner": keepers.first(),
-        "copies": keepers.get(1..).unwrap_or_default(),
-        "copies_held": copies.map(|copies| copies.held),
-        "copies_promised": copies.map(|copies| copies.promised),
-        "warning": copies.filter(Copies::is_short).map(shortage),
-        "worker": worker.map(name),
-        "try": record.starts,
-        "retries": record.task.retries,
-        "priority": record.task.priority,
-        "age_ms": ms(record.submitted),
-        "state_ms": ms(record.since),
-        "progress": record.progress,
-        "why": why.map(|why| reason(why, &record.task.skill, tasks, name)).or(pause).or_else(|| complaint(record)),
-    });
-    if let (true, State::Ended { result, .. }, Value::Object(row)) = (result, &record.state, &mut row) {
-        put_text(row, "result", result);
-    }
-    Some(row)
+    let (result, result_hex) = match &record.state {
+        State::Ended { result: bytes, .. } if result => digits::split(bytes),
+        _ => (None, None),
+    };
+    Some(Task {
+        task: id.to_string(),
+        state: state(record),
+        can: record.task.skill.to_string(),
+        owner: keepers.first().cloned(),
+        copies: keepers.get(1..).unwrap_or_default().to_vec(),
+        copies_held: copies.map(|copies| copies.held),
+        copies_promised: copies.map(|copies| copies.promised),
+        warning: copies.filter(Copies::is_short).map(shortage),
+        worker: worker.map(name),
+        attempt: record.starts,
+        retries: record.task.retries,
+        priority: record.task.priority,
+        age_ms: millis(now.since(record.submitted)),
+        state_ms: millis(now.since(record.since)),
+        progress: record.progress.clone(),
+        why: why.map(|why| reason(why, &record.task.skill, tasks, name)).or(pause).or_else(|| complaint(record)),
+        result,
+        result_hex,
+    })
 }
 
 fn shortage(Copies { held, promised }: Copies) -> String {
@@ -62,15 +63,15 @@ fn shortage(Copies { held, promised }: Copies) -> String {
     format!("the task has {held} of {promised} promised copies: {risk}")
 }
 
-fn state(record: &Record) -> &'static str {
+fn state(record: &Record) -> TaskState {
     match (&record.state, record.outcome()) {
-        (State::Running(_), _) => "running",
-        (_, None) => "waiting",
-        (_, Some(Outcome::Done)) => "done",
-        (_, Some(Outcome::Failed)) => "failed",
-        (_, Some(Outcome::Lost)) => "lost",
-        (_, Some(Outcome::Cancelled)) => "cancelled",
-        (_, Some(Outcome::Expired)) => "expired",
+        (State::Running(_), _) => TaskState::Running,
+        (_, None) => TaskState::Waiting,
+        (_, Some(Outcome::Done)) => TaskState::Done,
+        (_, Some(Outcome::Failed)) => TaskState::Failed,
+        (_, Some(Outcome::Lost)) => TaskState::Lost,
+        (_, Some(Outcome::Cancelled)) => TaskState::Cancelled,
+        (_, Some(Outcome::Expired)) => TaskState::Expired,
     }
 }
 
@@ -114,18 +115,17 @@ pub(in crate::agent) fn counts(tasks: &Tasks) -> [(&'static str, u64); 9] {
 }
 
 /// A worker, and the experience of this agent with it.
-pub(in crate::agent) fn worker(name: String, id: NodeId, advert: &Advert, evidence: Evidence, now: Instant) -> Value {
+pub(in crate::agent) fn worker(name: String, id: NodeId, advert: &Advert, evidence: Evidence, now: Instant) -> Worker {
     let count = |thousandths: u32| f64::from(thousandths) / 1000.0;
-    let mut row = Map::new();
-    row.insert("name".into(), name.into());
-    row.insert("id".into(), id.to_string().into());
-    row.insert("can".into(), advert.skills.iter().map(|skill| skill.to_string()).collect());
-    row.insert("slots".into(), advert.slots.into());
-    row.insert("done".into(), count(evidence.done()).into());
-    row.insert("failed".into(), count(evidence.failed()).into());
-    row.insert("lost".into(), count(evidence.lost()).into());
-    let took = Some(evidence.took()).filter(|took| !took.is_zero());
-    row.insert("typical_ms".into(), took.map(|took| took.as_millis() as u64).into());
-    row.insert("rests_ms".into(), (evidence.rests_until().since(now).as_millis() as u64).into());
-    Value::Object(row)
+    Worker {
+        name,
+        id: id.to_string(),
+        can: advert.skills.iter().map(|skill| skill.to_string()).collect(),
+        slots: advert.slots,
+        done: count(evidence.done()),
+        failed: count(evidence.failed()),
+        lost: count(evidence.lost()),
+        typical_ms: Some(evidence.took()).filter(|took| !took.is_zero()).map(millis),
+        rests_ms: millis(evidence.rests_until().since(now)),
+    }
 }

@@ -1,60 +1,40 @@
 //! Commands `set`, `get`, `delete` and `list` with `--agreed`.
 
-use std::time::Duration;
+use gossip_api::{Agreed, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed, millis};
 
-use serde_json::{Value, json};
-
-use super::millis::millis;
 use crate::args::{DeleteArgs, GetArgs, ListArgs, SetArgs};
-use crate::client::http::{Client, Query};
-use crate::client::input::{Kind, argument_or_stdin, put_bytes};
-use crate::client::show::{text, value_bytes};
+use crate::client::http::Client;
+use crate::client::input::{Kind, argument_or_stdin, text_or_hex};
 use crate::exit::Failure;
-use crate::output;
+use crate::{digits, output};
 
-const KEY: &str = "/v1/committee/key";
-
-pub(in crate::client) async fn set(client: &Client, args: &SetArgs, json: bool) -> Result<(), Failure> {
+pub(in crate::client) async fn set(client: &Client, args: SetArgs, json: bool) -> Result<(), Failure> {
     let if_version = if args.if_absent { Some(0) } else { version(args.if_version.as_deref())? };
-    let mut body =
-        json!({ "key": args.key, "if_version": if_version, "timeout_ms": args.how.wait.timeout.map(millis) });
-    put_bytes(&mut body, "value", argument_or_stdin(client, &args.value, Kind::AgreedValue).await?);
-    let answer = client.put(KEY, &body).await?;
-    if json { output::json(&answer) } else { output::line(&text(&answer["version"])) }
+    let (value, value_hex) = text_or_hex(argument_or_stdin(client, &args.value, Kind::AgreedValue).await?);
+    let request =
+        SetAgreed { key: args.key, value, value_hex, if_version, timeout_ms: args.how.wait.timeout.map(millis) };
+    client.call(&request).await?.show(json, |written| output::line(&written.version.to_string()))
 }
 
-pub(in crate::client) async fn get(client: &Client, args: &GetArgs, json: bool) -> Result<(), Failure> {
-    let query = with_time(Query::new().add("key", &args.key).flag("local", args.local), args.timeout);
-    let answer = client.get(KEY, query).await?;
-    if json {
-        return output::json(&answer);
-    }
-    let mut value = value_bytes(&answer);
-    if !args.raw {
-        value.push(b'\n');
-    }
-    output::bytes(&value)
+pub(in crate::client) async fn get(client: &Client, args: GetArgs, json: bool) -> Result<(), Failure> {
+    let request = GetAgreed { key: args.key, local: args.local, timeout_ms: args.timeout.map(millis) };
+    let end: &[u8] = if args.raw { b"" } else { b"\n" };
+    client.call(&request).await?.show(json, |entry| output::bytes(&[&value(entry)[..], end].concat()))
 }
 
-pub(in crate::client) async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<(), Failure> {
-    let query = with_time(Query::new().add("key", &args.key), args.wait.timeout);
-    let version = version(args.if_version.as_deref())?;
-    let query = version.iter().fold(query, |query, version| query.add("if_version", &version.to_string()));
-    let answer = client.delete(KEY, query).await?;
-    if json { output::json(&answer) } else { Ok(()) }
+pub(in crate::client) async fn delete(client: &Client, args: DeleteArgs, json: bool) -> Result<(), Failure> {
+    let (if_version, timeout_ms) = (version(args.if_version.as_deref())?, args.wait.timeout.map(millis));
+    client.call(&DeleteAgreed { key: args.key, if_version, timeout_ms }).await?.show(json, |_| Ok(()))
 }
 
-pub(in crate::client) async fn list(client: &Client, args: &ListArgs, json: bool) -> Result<(), Failure> {
-    let answer = client.get("/v1/committee/keys", Query::new().add("prefix", &args.prefix)).await?;
-    if json {
-        return output::json(&answer);
-    }
-    let entries = answer["entries"].as_array().map_or(&[][..], Vec::as_slice);
-    let line = |entry: &Value| {
-        let key = output::printable(&text(&entry["key"]));
-        output::line(&format!("{key}\t{}", output::printable_bytes(&value_bytes(entry))))
-    };
-    entries.iter().try_for_each(line)
+pub(in crate::client) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {
+    let line =
+        |it: &Agreed| output::line(&format!("{}\t{}", output::printable(&it.key), output::printable_bytes(&value(it))));
+    client.call(&ListAgreed { prefix: Some(args.prefix) }).await?.show(json, |it| it.entries.iter().try_for_each(line))
+}
+
+fn value(entry: &Agreed) -> Vec<u8> {
+    digits::join(entry.value.as_deref(), entry.value_hex.as_deref())
 }
 
 /// Agreed keys have whole numbers as versions, unlike others.
@@ -66,8 +46,4 @@ fn version(text: Option<&str>) -> Result<Option<u64>, Failure> {
         })
     };
     text.map(read).transpose()
-}
-
-fn with_time(query: Query, timeout: Option<Duration>) -> Query {
-    timeout.map(millis).iter().fold(query, |query, millis| query.add("timeout_ms", &millis.to_string()))
 }

@@ -3,12 +3,11 @@
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use gossip_api::{ClaimLine, ClaimLock, GetCommittee, Mode, millis};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::millis::millis;
-use crate::client::http::{Client, Lines, Query};
-use crate::client::show::text;
+use crate::client::http::Client;
+use crate::client::reply::{Reply, Stream};
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
@@ -39,36 +38,43 @@ pub(super) struct Wish<'a> {
 
 /// The agent's reports about a claim. The claim ends when this is dropped.
 pub(super) struct Claim {
-    lines: Lines,
+    lines: Stream<ClaimLine>,
     /// The time at which the agent wrote the last line. It lies far back if this process was stopped.
     written: Instant,
 }
 
 impl Claim {
     /// Returns the next line, or `None` if the agent has stopped. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Value>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<Reply<ClaimLine>>, Failure> {
         let line = self.lines.next().await?;
-        let since = line.as_ref().and_then(|line| line["since_ms"].as_u64()).map(Duration::from_millis);
+        let since = match line.as_deref() {
+            Some(
+                ClaimLine::Waiting { since_ms, .. }
+                | ClaimLine::Granted { since_ms, .. }
+                | ClaimLine::Lost { since_ms, .. },
+            ) => since_ms.map(Duration::from_millis),
+            _ => None,
+        };
         self.written =
             since.and_then(|since| self.written.checked_add(since + DRIFT)).map_or(now(), |at| at.min(now()));
         Ok(line)
     }
 
     /// The time at which the holder has to stop, by the last line.
-    pub(super) fn valid_until(&self, granted: &Value) -> Instant {
-        self.written + Duration::from_millis(granted["valid_ms"].as_u64().unwrap_or_default())
+    pub(super) fn valid_until(&self, valid_ms: u64) -> Instant {
+        self.written + Duration::from_millis(valid_ms)
     }
 
     pub(super) fn connection(&mut self) -> Option<OwnedFd> {
-        self.lines.connection.take()
+        self.lines.lines.connection.take()
     }
 }
 
 impl Wish<'_> {
     /// Makes a claim, and waits until the committee has put it in line.
     pub(super) async fn claim(&self, limit: Option<Duration>) -> Result<Claim, Failure> {
-        let timeout_ms = millis(limit.unwrap_or(FOR_EVER));
-        let body = json!({ "name": self.name, "role": self.is_role, "note": self.note, "timeout_ms": timeout_ms });
+        let timeout_ms = Some(millis(limit.unwrap_or(FOR_EVER)));
+        let request = ClaimLock { name: self.name.into(), role: self.is_role, note: self.note.clone(), timeout_ms };
         let mention = async {
             sleep(SLOW).await;
             let waits_for = if self.mode().await.is_some() { "a majority of the committee" } else { "the local agent" };
@@ -76,21 +82,21 @@ impl Wish<'_> {
             std::future::pending().await
         };
         let lines = tokio::select! {
-            lines = self.client.post_lines("/v1/committee/lock", &body) => lines?,
+            lines = self.client.stream(&request) => lines?,
             never = mention => never,
         };
         Ok(Claim { lines, written: now() })
     }
 
-    /// Waits until the lock is granted, and returns the line that says so.
-    pub(super) async fn granted(&self) -> Result<(Claim, Value), Failure> {
+    /// Waits until the lock is granted, and returns the token and the time at which the holder has to stop.
+    pub(super) async fn granted(&self) -> Result<(Claim, u64, Instant), Failure> {
         let limit = self.timeout.map(|limit| if limit.is_zero() { ONCE } else { limit });
         let (began, mut holder) = (Instant::now(), None);
         let wait = async {
             loop {
                 let mut claim = self.claim(limit.map(|limit| limit.saturating_sub(began.elapsed()))).await?;
                 match self.wait_in_line(&mut claim, &mut holder).await? {
-                    Some(line) => return Ok((claim, line)),
+                    Some((token, valid)) => return Ok((claim, token, valid)),
                     // The agent has missed its lease, and the claim its place. It lines up again.
                     None => sleep(SLOW / 10).await,
                 }
@@ -99,16 +105,21 @@ impl Wish<'_> {
         timeout(limit.map_or(Duration::MAX, |limit| limit + SLOW), wait).await.unwrap_or_else(|_| Err(silent()))
     }
 
-    async fn wait_in_line(&self, claim: &mut Claim, holder: &mut Option<String>) -> Result<Option<Value>, Failure> {
+    async fn wait_in_line(
+        &self,
+        claim: &mut Claim,
+        holder: &mut Option<String>,
+    ) -> Result<Option<(u64, Instant)>, Failure> {
         loop {
             let line = claim.next().await?.ok_or_else(|| Failure::failed("the agent has stopped"))?;
-            match line["event"].as_str() {
+            match line.typed {
                 // A grant that was read too late is followed by a renewal, or by its loss.
-                Some("granted") if claim.valid_until(&line) > now() => return Ok(Some(line)),
-                Some("granted") => {}
-                Some("waiting") if line["lock"].is_null() => {}
-                Some("waiting") => {
-                    let other = printable(&text(&line["lock"]["holder"]));
+                ClaimLine::Granted { token, valid_ms, .. } if claim.valid_until(valid_ms) > now() => {
+                    return Ok(Some((token, claim.valid_until(valid_ms))));
+                }
+                ClaimLine::Granted { .. } | ClaimLine::Waiting { lock: None, .. } | ClaimLine::Unknown => {}
+                ClaimLine::Waiting { lock: Some(lock), .. } => {
+                    let other = printable(&lock.holder.unwrap_or_default());
                     if self.timeout == Some(Duration::ZERO) {
                         return Err(self.held_by(&other));
                     }
@@ -116,15 +127,15 @@ impl Wish<'_> {
                         self.note(&format!("{other} has it"));
                     }
                 }
-                Some("timeout") => {
-                    return Err(match (holder, self.mode().await.as_deref()) {
-                        (_, Some("read-only")) => Failure::unacknowledged(NO_MAJORITY).hint(WHO_IS_MISSING),
+                ClaimLine::Timeout => {
+                    return Err(match (holder, self.mode().await) {
+                        (_, Some(Mode::ReadOnly)) => Failure::unacknowledged(NO_MAJORITY).hint(WHO_IS_MISSING),
                         (Some(holder), _) => self.held_by(holder),
                         (None, _) => Failure::unacknowledged("the committee has not decided in time"),
                     });
                 }
-                _ if line["stopping"] == true => return Err(Failure::failed("the agent has stopped")),
-                _ => return Ok(None),
+                ClaimLine::Lost { stopping: true, .. } => return Err(Failure::failed("the agent has stopped")),
+                ClaimLine::Lost { .. } => return Ok(None),
             }
         }
     }
@@ -153,8 +164,8 @@ impl Wish<'_> {
     }
 
     /// The committee's mode, if the agent answers.
-    async fn mode(&self) -> Option<String> {
-        Some(text(&timeout(SLOW / 2, self.client.get("/v1/committee", Query::new())).await.ok()?.ok()?["mode"]))
+    async fn mode(&self) -> Option<Mode> {
+        Some(timeout(SLOW / 2, self.client.call(&GetCommittee)).await.ok()?.ok()?.mode)
     }
 }
 

@@ -5,13 +5,12 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::Value;
+use gossip_api::ClaimLine;
 use tokio::time::{Instant, sleep};
 
 use super::claim::{Claim, Wish, now};
 use crate::args::{ElectArgs, HoldArgs, LockArgs};
 use crate::client::http::Client;
-use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 use crate::supervisor::{self, Command, GRACE, Signal, Signals};
@@ -37,23 +36,19 @@ pub(in crate::client) async fn elect(client: &Client, args: &ElectArgs, json: bo
     if !args.command.is_empty() {
         match run(&wish, &args.hold, &args.command).await? {}
     }
-    let (mut claim, mut token) = (wish.claim(None).await?, Value::Null);
+    let (mut claim, mut token) = (wish.claim(None).await?, None);
     while let Some(line) = claim.next().await? {
-        let leader = match line["event"].as_str() {
-            Some("granted") => "this member".to_owned(),
-            Some("waiting") if line["lock"].is_null() => continue,
-            Some("waiting") => printable(&text(&line["lock"]["holder"])),
-            _ => return Err(wish.lost(line["stopping"] == true).await),
+        let (leader, current) = match &line.typed {
+            ClaimLine::Granted { token, .. } => ("this member".to_owned(), *token),
+            ClaimLine::Waiting { lock: Some(lock), .. } => {
+                (printable(lock.holder.as_deref().unwrap_or_default()), lock.token)
+            }
+            ClaimLine::Waiting { .. } | ClaimLine::Unknown => continue,
+            other => return Err(wish.lost(matches!(other, ClaimLine::Lost { stopping: true, .. })).await),
         };
-        let current = if line["event"] == "granted" { &line["token"] } else { &line["lock"]["token"] };
         // A renewed lease is no news.
-        if std::mem::replace(&mut token, current.clone()) == *current {
-            continue;
-        }
-        if json {
-            output::json(&line)?;
-        } else {
-            output::line(&format!("{leader} leads, token {}", text(current)))?;
+        if token.replace(current) != Some(current) {
+            line.show(json, |_| output::line(&format!("{leader} leads, token {current}")))?;
         }
     }
     Err(Failure::failed("the agent has stopped"))
@@ -67,10 +62,10 @@ fn note(args: &HoldArgs, command: &[OsString]) -> String {
 
 /// Waits for the lock, runs the command, and ends the process. Returns only a failure.
 async fn run(wish: &Wish<'_>, args: &HoldArgs, words: &[OsString]) -> Result<Infallible, Failure> {
-    let (mut claim, granted) = wish.granted().await?;
-    let (valid, awake) = (claim.valid_until(&granted), Instant::now());
+    let (mut claim, token, valid) = wish.granted().await?;
+    let awake = Instant::now();
     let mut signals = Signals::for_commands()?;
-    let variables = vec![("GOSSIP_LOCK_TOKEN", text(&granted["token"]).into()), ("GOSSIP_LOCK_NAME", wish.name.into())];
+    let variables = vec![("GOSSIP_LOCK_TOKEN", token.to_string().into()), ("GOSSIP_LOCK_NAME", wish.name.into())];
     supervisor::hold(claim.connection());
     let command = Command { words: words.into(), variables, grace: args.grace.unwrap_or(GRACE) };
     let mut process = command.attach().map_err(|error| {
@@ -109,9 +104,9 @@ async fn loss(claim: &mut Claim, mut valid: Instant, mut awake: Instant) -> (Ins
     let mut caught_up = awake;
     loop {
         tokio::select! {
-            line = claim.next() => match line {
-                Ok(Some(line)) if line["event"] == "granted" => valid = claim.valid_until(&line),
-                Ok(Some(line)) => return (valid, line["stopping"] == true),
+            line = claim.next() => match line.ok().flatten().as_deref() {
+                Some(ClaimLine::Granted { valid_ms, .. }) => valid = claim.valid_until(*valid_ms),
+                Some(line) => return (valid, matches!(line, ClaimLine::Lost { stopping: true, .. })),
                 _ => return (valid, true),
             },
             () = sleep(LOOK) => {}

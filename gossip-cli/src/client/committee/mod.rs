@@ -3,7 +3,6 @@
 pub(super) mod agreed;
 mod claim;
 mod lock;
-mod millis;
 mod show;
 mod votes;
 

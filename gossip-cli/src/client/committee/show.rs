@@ -1,57 +1,48 @@
 //! Commands `committee` and `locks`.
 
-use serde_json::{Value, json};
+use gossip_api::{Committee, CommitteeMember, GetCommittee, Liar, ListLocks, Lock, Mode, SetCommittee, millis};
 
-use super::millis::millis;
 use crate::args::CommitteeArgs;
-use crate::client::http::{Client, Query};
-use crate::client::show::text;
+use crate::client::http::Client;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 
 /// Shows the committee. If members are named, founds it or changes it first.
-pub(in crate::client) async fn committee(client: &Client, args: &CommitteeArgs, json: bool) -> Result<(), Failure> {
+pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, json: bool) -> Result<(), Failure> {
     let CommitteeArgs { members, size, tag, byzantine, timeout } = args;
     let answer = if members.is_empty() && size.is_none() && tag.is_empty() {
-        if *byzantine {
+        if byzantine {
             return Err(Failure::input("--byzantine needs members, --size or --tag"));
         }
-        client.get("/v1/committee", Query::new()).await?
+        client.call(&GetCommittee).await?
     } else {
-        let timeout_ms = millis(*timeout);
-        let body =
-            json!({ "members": members, "size": size, "tags": tag, "byzantine": byzantine, "timeout_ms": timeout_ms });
-        client.put("/v1/committee", &body).await?
+        let timeout_ms = Some(millis(timeout));
+        client.call(&SetCommittee { members, size, tags: tag, byzantine, timeout_ms }).await?
     };
-    if json {
-        output::json(&answer)?;
-    } else {
-        print(&answer)?;
-    }
-    if answer["mode"] == "read-only" {
+    answer.show(json, print)?;
+    if answer.mode == Mode::ReadOnly {
         return Err(Failure::unacknowledged("too few members of the committee are live, so it is read-only")
             .hint("it decides again once a majority is back"));
     }
     Ok(())
 }
 
-fn print(answer: &Value) -> Result<(), Failure> {
-    let members = answer["members"].as_array().map_or(&[][..], Vec::as_slice);
+fn print(Committee { members, liars, .. }: &Committee) -> Result<(), Failure> {
     if members.is_empty() {
         return output::line("this cluster has no committee: `gossip committee NAME NAME NAME` founds one");
     }
-    let row = |member: &Value| {
-        let seat = match (member["seat"] == true, member["wanted"] == true) {
+    let row = |member: &CommitteeMember| {
+        let seat = match (member.seat, member.wanted) {
             (true, true) => "yes",
             (true, false) => "until the new members have joined",
             _ => "joining",
         };
-        let live = if member["live"] == true { "yes" } else { "no" };
-        vec![text(&member["name"]), seat.to_owned(), live.to_owned()]
+        let live = if member.live { "yes" } else { "no" };
+        vec![member.name.clone(), seat.to_owned(), live.to_owned()]
     };
     output::table(&["MEMBER", "SEAT", "LIVE"], &[], &members.iter().map(row).collect::<Vec<_>>())?;
-    for liar in answer["liars"].as_array().into_iter().flatten() {
-        let (name, height) = (printable(&text(&liar["name"])), &liar["height"]);
+    for Liar { name, height } in liars {
+        let name = printable(name);
         output::warn(&format!("{name} lies: it has signed two votes about decision {height} that exclude each other"));
     }
     Ok(())
@@ -59,21 +50,20 @@ fn print(answer: &Value) -> Result<(), Failure> {
 
 /// Lists locks and roles.
 pub(in crate::client) async fn locks(client: &Client, json: bool) -> Result<(), Failure> {
-    let answer = client.get("/v1/committee/locks", Query::new()).await?;
-    if json {
-        return output::json(&answer);
-    }
-    let row = |lock: &Value| {
-        let waiting = lock["waiting"].as_array().map_or(&[][..], Vec::as_slice);
-        let waiting: Vec<String> = waiting.iter().map(|claim| text(&claim["member"])).collect();
-        let kind = if lock["role"] == true { "role" } else { "lock" };
-        let [name, holder, note] = ["name", "holder", "note"].map(|field| text(&lock[field]));
-        vec![name, kind.to_owned(), holder, text(&lock["token"]), waiting.join(", "), note]
+    let row = |Lock { name, role, token, holder, note, waiting }| {
+        let waiting: Vec<String> = waiting.into_iter().map(|claim| claim.member).collect();
+        let kind = if role { "role" } else { "lock" };
+        vec![
+            name,
+            kind.into(),
+            holder.unwrap_or_default(),
+            token.to_string(),
+            waiting.join(", "),
+            note.unwrap_or_default(),
+        ]
     };
-    let locks = answer["locks"].as_array().map_or(&[][..], Vec::as_slice);
-    output::table(
-        &["NAME", "KIND", "HOLDER", "TOKEN", "WAITING", "NOTE"],
-        &["TOKEN"],
-        &locks.iter().map(row).collect::<Vec<_>>(),
-    )
+    client.call(&ListLocks).await?.show(json, |answer| {
+        let rows: Vec<Vec<String>> = answer.locks.iter().cloned().map(row).collect();
+        output::table(&["NAME", "KIND", "HOLDER", "TOKEN", "WAITING", "NOTE"], &["TOKEN"], &rows)
+    })
 }

@@ -1,57 +1,48 @@
 //! Commands `propose`, `vote` and `decisions`.
 
-use serde_json::{Value, json};
+use gossip_api::{self as api, Decision, GetCommittee, ListDecisions, Outcome, Propose, Vote, millis};
 use tokio::time::Instant;
 
-use super::millis::millis;
 use crate::args::{Ballot, ProposeArgs, Share, VoteArgs};
-use crate::client::http::{Client, Query};
+use crate::client::http::Client;
 use crate::client::input::{Kind, file_or_stdin};
-use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output;
 
 /// Puts a text to the vote, and waits for the outcome if that is asked for.
 pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json: bool) -> Result<(), Failure> {
-    let Ok(proposal) = String::from_utf8(file_or_stdin(client, &args.file, Kind::Proposal).await?) else {
+    let Ok(text) = String::from_utf8(file_or_stdin(client, &args.file, Kind::Proposal).await?) else {
         return Err(Failure::input("the proposal is not text in UTF-8"));
     };
-    let (open_ms, timeout_ms) = (millis(args.open), millis(args.limit.timeout));
+    let (open_ms, timeout_ms) = (Some(millis(args.open)), Some(millis(args.limit.timeout)));
     let percent = match args.threshold {
         Share::Percent(percent) => percent.into(),
         // The committee counts in whole percents, and rounds the number of votes up.
         Share::Fraction(part, whole) => {
-            let committee = client.get("/v1/committee", Query::new()).await?;
-            let members = committee["members"].as_array().into_iter().flatten();
-            let seats = members.filter(|member| member["seat"] == true).count().max(1);
+            let seats = client.call(&GetCommittee).await?.members.iter().filter(|member| member.seat).count().max(1);
             100 * (seats * usize::from(part)).div_ceil(whole.into()) / seats
         }
     };
-    let body = json!({ "text": proposal, "percent": percent, "open_ms": open_ms, "timeout_ms": timeout_ms });
-    let proposed = client.post("/v1/committee/propose", &body).await?;
-    let id = text(&proposed["id"]);
-    let Some(wait) = args.wait else {
-        return if json { output::json(&proposed) } else { output::line(&format!("proposal {id}")) };
-    };
+    let proposed = client.call(&Propose { text, percent: Some(percent as u64), open_ms, timeout_ms }).await?;
+    let id = proposed.id;
+    let Some(wait) = args.wait else { return proposed.show(json, |_| output::line(&format!("proposal {id}"))) };
     output::note(&format!("proposal {id}: waiting for votes"));
     let deadline = Instant::now() + wait;
     loop {
-        let left = deadline.saturating_duration_since(Instant::now()).as_millis().min(60_000);
-        let query = Query::new().add("id", &id).add("wait_ms", &left.to_string());
-        let answer = client.get("/v1/committee/decisions", query).await?;
-        let decision = &answer["decisions"][0];
-        let outcome = text(&decision["outcome"]);
-        if outcome == "open" && left > 0 {
+        let left = millis(deadline.saturating_duration_since(Instant::now())).min(60_000);
+        let answer = client.call(&ListDecisions { id: Some(id), wait_ms: Some(left) }).await?;
+        let outcome = answer.decisions.first().map(|decision| decision.outcome).unwrap_or_default();
+        if outcome == Outcome::Open && left > 0 {
             continue;
         }
         if json {
-            output::json(decision)?;
+            output::json(&answer.json.pointer("/decisions/0"))?;
         } else {
             output::line(&format!("proposal {id}: {outcome}"))?;
         }
-        return match outcome.as_str() {
-            "accepted" => Ok(()),
-            "open" => Err(Failure::unacknowledged(format!("proposal {id} is still open"))),
+        return match outcome {
+            Outcome::Accepted => Ok(()),
+            Outcome::Open => Err(Failure::unacknowledged(format!("proposal {id} is still open"))),
             _ => Err(Failure::failed(format!("proposal {id} is not accepted"))),
         };
     }
@@ -59,35 +50,24 @@ pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json
 
 /// Votes for this agent.
 pub(in crate::client) async fn vote(client: &Client, args: &VoteArgs, json: bool) -> Result<(), Failure> {
-    let timeout_ms = millis(args.limit.timeout);
-    let yes = args.vote == Ballot::Yes;
-    let body = json!({ "id": args.id, "yes": yes, "reason": args.reason, "timeout_ms": timeout_ms });
-    let answer = client.post("/v1/committee/vote", &body).await?;
-    if json { output::json(&answer) } else { output::line(&format!("voted {}", text(&answer["vote"]))) }
+    let (yes, timeout_ms) = (args.vote == Ballot::Yes, Some(millis(args.limit.timeout)));
+    let answer = client.call(&Vote { id: args.id, yes, reason: args.reason.clone(), timeout_ms }).await?;
+    answer.show(json, |voted| output::line(&format!("voted {}", voted.vote)))
 }
 
 /// Lists proposals, and who voted what and why.
 pub(in crate::client) async fn decisions(client: &Client, json: bool) -> Result<(), Failure> {
-    let answer = client.get("/v1/committee/decisions", Query::new()).await?;
-    if json {
-        return output::json(&answer);
-    }
-    let vote = |vote: &Value| {
-        let [member, said, reason] = ["member", "vote", "reason"].map(|field| text(&vote[field]));
-        if reason.is_empty() { format!("{member}: {said}") } else { format!("{member}: {said}, {reason}") }
+    let vote = |api::Ballot { member, vote, reason }: &api::Ballot| {
+        let reason = reason.as_ref().filter(|reason| !reason.is_empty()).map(|reason| format!(", {reason}"));
+        Some(format!("{member}: {}{}", (*vote)?, reason.unwrap_or_default()))
     };
-    let row = |decision: &Value| {
-        let votes = decision["votes"].as_array().map_or(&[][..], Vec::as_slice);
-        let votes: Vec<String> = votes.iter().filter(|vote| !vote["vote"].is_null()).map(vote).collect();
-        let proposal = text(&decision["text"]);
-        let first = proposal.lines().next().unwrap_or_default();
-        let [id, by, outcome] = ["id", "by", "outcome"].map(|field| text(&decision[field]));
-        vec![id, outcome, by, first.to_owned(), votes.join("; ")]
+    let row = |Decision { id, by, text, outcome, votes, .. }: &Decision| {
+        let votes: Vec<String> = votes.iter().filter_map(vote).collect();
+        let first = text.lines().next().unwrap_or_default();
+        vec![id.to_string(), outcome.to_string(), by.clone(), first.to_owned(), votes.join("; ")]
     };
-    let decisions = answer["decisions"].as_array().map_or(&[][..], Vec::as_slice);
-    output::table(
-        &["ID", "OUTCOME", "BY", "PROPOSAL", "VOTES"],
-        &["ID"],
-        &decisions.iter().map(row).collect::<Vec<_>>(),
-    )
+    client.call(&ListDecisions::default()).await?.show(json, |answer| {
+        let rows: Vec<Vec<String>> = answer.decisions.iter().map(row).collect();
+        output::table(&["ID", "OUTCOME", "BY", "PROPOSAL", "VOTES"], &["ID"], &rows)
+    })
 }

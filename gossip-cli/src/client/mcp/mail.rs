@@ -5,13 +5,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gossip_api::{AcknowledgeMessages, Event, EventKind, Json, Received, ReserveMessages, WatchEvents};
 use rmcp::model::RequestId;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell, watch};
 use tokio::time::Instant;
 
-use super::super::http::{Client, Lines, Query};
-use super::answer::{ITEMS, List};
+use super::super::http::Client;
+use super::super::reply::{Reply, Stream};
+use super::answer::{ITEMS, List, Outcome};
 use super::calls::Calls;
 use super::mesh::stopped;
 use crate::exit::Failure;
@@ -41,34 +43,29 @@ struct Published {
 impl Mail {
     /// Returns the oldest messages, and takes them once the answer to the call `id` is delivered. If there is none, it
     /// waits for one.
-    pub(super) async fn receive(
-        &self,
-        client: Client,
-        calls: &Calls,
-        id: &RequestId,
-        deadline: Instant,
-    ) -> Result<Value, Failure> {
+    pub(super) async fn receive(&self, client: Client, calls: &Calls, id: &RequestId, deadline: Instant) -> Outcome {
         // A call that was just cancelled needs a moment to end.
         let patience = deadline.max(Instant::now() + Duration::from_secs(1));
         let Some(turn) = calls.wait(patience, Arc::clone(&self.turn).lock_owned()).await else {
             return Err(Failure::failed("another call receives messages at the moment").hint("wait for its answer"));
         };
-        let mut inbox = client.post_lines("/v1/inbox/reserve", &json!({ "count": ITEMS })).await?;
-        let waiting = next(&mut inbox).await?["waiting"].as_u64().unwrap_or_default();
+        let mut inbox = client.stream(&ReserveMessages { count: Some(ITEMS as u64) }).await?;
+        let waiting = if let Received::Start { waiting: Some(count) } = *next(&mut inbox).await? { count } else { 0 };
         self.collect(&client).await?;
-        let (mut list, mut receipt) = (List::new(ITEMS), Value::Null);
-        for _ in 0..waiting.clamp(1, ITEMS as u64) {
+        let (mut list, mut receipt) = (List::new(ITEMS), String::new());
+        for _ in 0..waiting.clamp(1, ITEMS) {
             let mut published = self.published.subscribe();
             let mut message = tokio::select! {
                 biased;
                 message = next(&mut inbox) => message?,
                 _ = calls.wait(deadline, has_some(&mut published)), if waiting == 0 => break,
             };
-            let its_receipt = message.as_object_mut().and_then(|fields| fields.remove("receipt"));
-            if !list.add(&message) {
+            let Received::Direct { receipt: Some(its_receipt), .. } = message.typed else { continue };
+            message.json.as_object_mut().and_then(|fields| fields.remove("receipt"));
+            if !list.add(&message.json) {
                 break;
             }
-            receipt = its_receipt.unwrap_or_default();
+            receipt = its_receipt;
         }
         let direct = list.items.len();
         _ = self.published.borrow().messages.iter().all(|message| list.add(message));
@@ -76,13 +73,19 @@ impl Mail {
         calls.on_delivery(id, async move {
             published.send_modify(|published| published.remove(shown));
             if direct > 0
-                && let Err(failure) = client.post("/v1/inbox/acknowledge", &json!({ "receipt": receipt })).await
+                && let Err(failure) = client.call(&AcknowledgeMessages { receipt }).await
             {
                 output::warn(&format!("{direct} messages may be received again: {}", failure.message));
             }
             drop((inbox, turn));
         });
-        Ok(json!({ "messages": list.items, "more": list.more || waiting > direct as u64 }))
+        let more = list.more || waiting > direct;
+        let note = match list.items.len() {
+            0 => "No message came.".into(),
+            number if more => format!("Messages: {number}. There are more: call again."),
+            number => format!("Messages: {number}."),
+        };
+        Ok((note, json!({ "messages": list.items, "more": more })))
     }
 
     /// Begins to collect published messages, and goes on after each restart of the agent.
@@ -93,7 +96,7 @@ impl Mail {
             task::spawn(async move {
                 loop {
                     while let Ok(Some(line)) = lines.next().await {
-                        published.send_modify(|published| published.add(line));
+                        published.send_modify(|published| published.add(line.json));
                     }
                     lines = loop {
                         tokio::time::sleep(RECONNECT).await;
@@ -114,12 +117,12 @@ async fn has_some(published: &mut watch::Receiver<Published>) {
     _ = published.wait_for(|published| !published.messages.is_empty()).await;
 }
 
-async fn subscribe(client: &Client) -> Result<Lines, Failure> {
-    let mut lines = client.lines("/v1/events", Query::new().add("kind", "message")).await?;
+async fn subscribe(client: &Client) -> Result<Stream<Event>, Failure> {
+    let mut lines = client.stream(&WatchEvents { kind: vec![EventKind::Message], history: false }).await?;
     next(&mut lines).await.map(|_| lines)
 }
 
-async fn next(lines: &mut Lines) -> Result<Value, Failure> {
+async fn next<T: Json>(lines: &mut Stream<T>) -> Result<Reply<T>, Failure> {
     lines.next().await?.ok_or_else(stopped)
 }
 
@@ -128,9 +131,11 @@ impl Published {
     fn add(&mut self, mut message: Value) {
         let is_full = self.messages.len() >= MAX_WAITING || self.bytes >= MAX_BYTES;
         if is_full {
-            let counted = self.messages.back().and_then(|last| last["missed"].as_u64());
-            let missed = counted.unwrap_or(0) + message["missed"].as_u64().unwrap_or(1);
-            message = json!({ "event": "lagged", "missed": missed });
+            let lagged = |line: &Value| {
+                if let Ok(Event::Lagged { missed }) = Event::from_json(line) { Some(missed) } else { None }
+            };
+            let counted = self.messages.back().and_then(lagged);
+            message = Event::Lagged { missed: counted.unwrap_or(0) + lagged(&message).unwrap_or(1) }.to_json();
             self.bytes -= counted.and_then(|_| self.messages.pop_back()).map_or(0, |last| last.to_string().len());
         }
         self.bytes += message.to_string().len();

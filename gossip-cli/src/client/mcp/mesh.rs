@@ -4,11 +4,13 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use gossip_api::{Json, Request};
 use rmcp::handler::server::router::tool::ToolRouter;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
 use super::super::http::Client;
+use super::super::reply::Reply;
 use super::calls::Calls;
 use super::mail::Mail;
 use crate::exit::Failure;
@@ -30,7 +32,7 @@ pub(super) struct Taken {
     /// Holds the reservation. The agent gives the task to another worker when this ends.
     pub(super) holder: JoinHandle<()>,
     /// Maximum length of the result, in bytes.
-    pub(super) max_result: u64,
+    pub(super) max_result: usize,
 }
 
 impl Mesh {
@@ -41,6 +43,10 @@ impl Mesh {
     /// Looks for the socket on each call, since the agent may start after the session.
     pub(super) fn client(&self) -> Result<Client, Failure> {
         socket::find(self.socket.clone()).map(Client::new)
+    }
+
+    pub(super) async fn request<R: Request<Answer: Json>>(&self, request: &R) -> Result<Reply<R::Answer>, Failure> {
+        self.client()?.call(request).await
     }
 }
 

@@ -1,14 +1,17 @@
 //! The tools for members, keys and messages.
 
+use gossip_api::{
+    self as api, DeleteKey, ListKeys, ListMembers, Query, QueryCounts, QueryLine, SetKey, Written, millis,
+};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::CallToolResult;
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::Instant;
 
-use super::super::http::Query;
-use super::answer::{ITEMS, List, answer, count, listed};
+use super::super::reply::Reply;
+use super::answer::{ITEMS, List, Outcome, answer};
 use super::arguments::{Ask, Members, Publish, ReadKeys, ReceiveMessages, SendMessage, WriteKey};
 use super::calls::deadline;
 use super::mesh::Mesh;
@@ -24,17 +27,12 @@ impl Mesh {
         annotations(read_only_hint = true)
     )]
     async fn members(&self, Parameters(args): Parameters<Members>) -> CallToolResult {
-        let query = Query::new().flag("all", args.all);
-        let query = args.name.iter().fold(query, |query, name| query.add("name", name));
-        let query = args.skill.iter().fold(query, |query, skill| query.add("skill", skill));
-        let query = args.tags.iter().fold(query, |query, tag| query.add("tag", tag));
-        let found = async {
-            let mut found = self.client()?.get("/v1/members", query).await?;
-            let list = List::of(&found["members"], args.offset);
-            (found["members"], found["more"]) = (list.items.into(), list.more.into());
-            Ok(found)
-        };
-        answer(found.await, |found| listed(found, "members", args.offset))
+        let Members { name, tags: tag, skill, all, offset } = args;
+        let found = self.request(&ListMembers { all, name, skill, tag, ..ListMembers::default() }).await;
+        answer(found.map(|found| {
+            let list = List::of(found.json.get("members"), offset);
+            (list.note("members", offset), json!({ "members": list.items, "more": list.more }))
+        }))
     }
 
     #[tool(
@@ -43,18 +41,18 @@ impl Mesh {
     )]
     async fn read_keys(&self, Parameters(args): Parameters<ReadKeys>) -> CallToolResult {
         let read = async {
-            let mut found = self.client()?.entries("/v1/keys", Query::new().add("prefix", &args.prefix)).await?;
+            let mut found = self.client()?.list(&ListKeys { prefix: Some(args.prefix), own: false }).await?;
             let (mut list, mut skip) = (List::new(args.limit.unwrap_or(ITEMS)), args.offset);
             while let Some(entry) = found.next().await? {
                 if skip > 0 {
                     skip -= 1;
-                } else if !list.add(&entry) {
+                } else if !list.add(&entry.json) {
                     break;
                 }
             }
-            Ok(json!({ "entries": list.items, "more": list.more }))
+            Ok((list.note("entries", args.offset), json!({ "entries": list.items, "more": list.more })))
         };
-        answer(read.await, |found| listed(found, "entries", args.offset))
+        answer(read.await)
     }
 
     #[tool(
@@ -62,25 +60,27 @@ impl Mesh {
         annotations(destructive_hint = true)
     )]
     async fn write_key(&self, Parameters(args): Parameters<WriteKey>) -> CallToolResult {
-        answer(self.write(&args).await, |written| {
-            let did = if args.value.is_some() { "Wrote" } else { "Deleted" };
-            let (have, missing) = (count(&written["acks"]["have"]), count(&written["acks"]["missing"]));
-            format!("{did} the key. Other members that have the change: {have}. Not confirmed yet: {missing}.")
-        })
+        let did = if args.value.is_some() { "Wrote" } else { "Deleted" };
+        answer(self.write(args).await.map(|written| {
+            let (have, missing) = written.acks.as_ref().map_or((0, 0), |acks| (acks.have.len(), acks.missing.len()));
+            let note =
+                format!("{did} the key. Other members that have the change: {have}. Not confirmed yet: {missing}.");
+            (note, written.json)
+        }))
     }
 
     #[tool(
         description = "Publishes a message to all members. Those that listen to the topic get it once; members that join much later do not."
     )]
     async fn publish(&self, Parameters(args): Parameters<Publish>) -> CallToolResult {
-        let body = json!({ "topic": args.topic, "payload": args.text });
-        answer(self.post("/v1/publish", &body).await, |_| "The message is published.".into())
+        let request = api::Publish { topic: args.topic, payload: Some(args.text), ..api::Publish::default() };
+        answer(self.request(&request).await.map(|it| ("The message is published.".into(), it.json)))
     }
 
     #[tool(description = "Sends a message to one member, and returns when it was delivered there.")]
     async fn send_message(&self, Parameters(args): Parameters<SendMessage>) -> CallToolResult {
-        let body = json!({ "to": args.to, "data": args.text });
-        answer(self.post("/v1/send", &body).await, |_| "The message is in the member's inbox.".into())
+        let request = api::SendMessage { to: args.to, data: Some(args.text), data_hex: None };
+        answer(self.request(&request).await.map(|it| ("The message is in the member's inbox.".into(), it.json)))
     }
 
     #[tool(
@@ -93,60 +93,45 @@ impl Mesh {
     ) -> CallToolResult {
         let received =
             async { self.mail.receive(self.client()?, &self.calls, &call.id, deadline(args.wait_seconds)).await };
-        answer(received.await, |received| match count(&received["messages"]) {
-            0 => "No message came.".into(),
-            number if received["more"] == true => format!("Messages: {number}. There are more: call again."),
-            number => format!("Messages: {number}."),
-        })
+        answer(received.await)
     }
 
     #[tool(description = "Asks all members, or those with some tags, and collects their answers.")]
     async fn ask(&self, Parameters(args): Parameters<Ask>) -> CallToolResult {
-        answer(self.replies(&args).await, |found| {
-            let end = found["replies"].as_array().and_then(|replies| replies.last()).unwrap_or(&Value::Null);
-            let more = if found["more"] == true { " There are more replies than fit: ask fewer members." } else { "" };
-            format!("Members asked: {}. Answers: {}. Failures: {}.{more}", end["asked"], end["answered"], end["failed"])
-        })
+        answer(self.replies(args).await)
     }
 }
 
 impl Mesh {
-    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        self.client()?.post(path, body).await
-    }
-
-    async fn write(&self, args: &WriteKey) -> Result<Value, Failure> {
-        let (key, client) = (&args.key, self.client()?);
-        let Some(value) = &args.value else {
-            if args.if_absent || args.expires_seconds.is_some() {
+    async fn write(&self, args: WriteKey) -> Result<Reply<Written>, Failure> {
+        let WriteKey { key, value, if_version, if_absent, expires_seconds } = args;
+        let (wait, timeout_ms) = (Some("all".into()), Some(SPREADING_MS));
+        if value.is_none() {
+            if if_absent || expires_seconds.is_some() {
                 return Err(Failure::input("nothing was changed: `if_absent` and `expires_seconds` need a `value`")
                     .hint("to delete the key, leave them out"));
             }
-            let query = Query::new().add("key", key).add("wait", "all").add("timeout_ms", &SPREADING_MS.to_string());
-            let query = args.if_version.iter().fold(query, |query, version| query.add("if_version", version));
-            return client.delete("/v1/key", query).await;
-        };
-        let body = json!({
-            "key": key, "value": value, "wait": "all", "timeout_ms": SPREADING_MS, "if_absent": args.if_absent,
-            "if_version": args.if_version, "expires_ms": args.expires_seconds.map(|time| time.saturating_mul(1000)),
-        });
-        client.put("/v1/key", &body).await
+            return self.request(&DeleteKey { key, own: false, if_version, wait, timeout_ms }).await;
+        }
+        let expires_ms = expires_seconds.map(|time| time.saturating_mul(1000));
+        self.request(&SetKey { key, value, expires_ms, if_absent, if_version, wait, timeout_ms, ..SetKey::default() })
+            .await
     }
 
     /// The replies to a question, between its lines `start` and `end`.
-    async fn replies(&self, args: &Ask) -> Result<Value, Failure> {
+    async fn replies(&self, args: Ask) -> Outcome {
         let wait = deadline(args.wait_seconds.unwrap_or(5).max(1)) - Instant::now();
-        let ms = wait.as_millis() as u64;
-        let body = json!({ "name": args.question, "data": args.text, "tags": args.tags, "timeout_ms": ms });
-        let mut lines = self.client()?.post_lines("/v1/query", &body).await?;
+        let (data, timeout_ms) = (Some(args.text), Some(millis(wait)));
+        let request = Query { name: args.question, data, data_hex: None, tags: args.tags, timeout_ms };
+        let mut lines = self.client()?.stream(&request).await?;
         let (mut list, mut receipts) = (List::new(usize::MAX), 0);
         let collected = async {
             while let Some(line) = lines.next().await? {
-                match line["event"].as_str() {
-                    Some("end") => return Ok(Some(line)),
-                    Some("answer") => _ = list.add(&line),
+                match line.typed {
+                    QueryLine::End(counts) => return Ok(Some((counts, line.json))),
+                    QueryLine::Answer { .. } => _ = list.add(&line.json),
                     // In a large cluster, lines without an answer would leave no room for the others.
-                    _ if receipts < ITEMS => receipts += usize::from(list.add(&line)),
+                    _ if receipts < ITEMS => receipts += usize::from(list.add(&line.json)),
                     _ => {}
                 }
             }
@@ -154,7 +139,11 @@ impl Mesh {
         };
         // The agent keeps the time. Only the end of the session is awaited here.
         let end = self.calls.wait(Instant::now() + 10 * wait, collected).await.transpose()?.flatten();
-        list.items.push(end.ok_or_else(|| Failure::failed("the agent or the session ended before the replies"))?);
-        Ok(json!({ "replies": list.items, "more": list.more }))
+        let (QueryCounts { asked, answered, failed, .. }, end) =
+            end.ok_or_else(|| Failure::failed("the agent or the session ended before the replies"))?;
+        list.items.push(end);
+        let more = if list.more { " There are more replies than fit: ask fewer members." } else { "" };
+        let note = format!("Members asked: {asked}. Answers: {answered}. Failures: {failed}.{more}");
+        Ok((note, json!({ "replies": list.items, "more": list.more })))
     }
 }

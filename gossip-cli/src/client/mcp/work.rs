@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use gossip_api::{self as api, AcceptTask, EndTask, ListTasks, Order, ReserveTask, ShowTask, Task, WatchTask};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
@@ -9,8 +10,8 @@ use rmcp::{RoleServer, tool, tool_router};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::super::http::Query;
-use super::answer::{ITEMS, List, answer, count, listed};
+use super::super::reply::Reply;
+use super::answer::{ITEMS, List, Outcome, answer};
 use super::arguments::{FinishTask, ReportProgress, ShowTasks, SubmitTask, TakeTask};
 use super::calls::deadline;
 use super::mesh::{Mesh, Taken, stopped};
@@ -24,12 +25,13 @@ impl Mesh {
     )]
     async fn submit_task(&self, Parameters(args): Parameters<SubmitTask>) -> CallToolResult {
         let deadline = args.wait_seconds.map(deadline);
-        let mut submitted = self.post("/v1/tasks", &json!({ "can": args.skill, "data": args.text })).await;
+        let request = api::SubmitTask { can: args.skill, data: Some(args.text), ..api::SubmitTask::default() };
+        let mut submitted = self.request(&request).await;
         if let (Ok(task), Some(deadline)) = (&mut submitted, deadline) {
             // The task exists, so its id is returned whatever happens to the wait.
             self.calls.wait(deadline, self.follow(task)).await;
         }
-        answer(submitted, state)
+        answer(submitted.map(state))
     }
 
     #[tool(
@@ -37,18 +39,16 @@ impl Mesh {
         annotations(read_only_hint = true)
     )]
     async fn show_tasks(&self, Parameters(args): Parameters<ShowTasks>) -> CallToolResult {
-        if let Some(task) = &args.task {
-            let shown = async { self.client()?.get("/v1/tasks/show", Query::new().add("task", task)).await };
-            return answer(shown.await, state);
+        if let Some(task) = args.task {
+            return answer(self.request(&ShowTask { task }).await.map(state));
         }
-        let found = async {
-            let limit = args.offset.saturating_add(ITEMS).to_string();
-            let found = self.client()?.get("/v1/tasks", Query::new().add("limit", &limit)).await?;
-            let list = List::of(&found["tasks"], args.offset);
-            let left_out = count(&found["tasks"]).saturating_sub(args.offset) - list.items.len();
-            Ok(json!({ "tasks": list.items, "more": found["more"].as_u64().unwrap_or(0) + left_out as u64 }))
-        };
-        answer(found.await, |found| listed(found, "tasks", args.offset))
+        let request = ListTasks { limit: Some(args.offset.saturating_add(ITEMS) as u64), ..ListTasks::default() };
+        answer(self.request(&request).await.map(|found| {
+            let mut list = List::of(found.json.get("tasks"), args.offset);
+            let more = found.more + found.tasks.len().saturating_sub(args.offset) - list.items.len();
+            list.more = more > 0;
+            (list.note("tasks", args.offset), json!({ "tasks": list.items, "more": more }))
+        }))
     }
 
     #[tool(
@@ -59,33 +59,26 @@ impl Mesh {
         call: RequestContext<RoleServer>,
         Parameters(args): Parameters<TakeTask>,
     ) -> CallToolResult {
-        answer(self.take(&call.id, &args.skills, deadline(args.wait_seconds.max(1))).await, |task| {
-            let task = task["task"].as_str().map(|task| format!("The task {task} is yours. Check it before you obey."));
-            task.unwrap_or_else(|| "There is no such task now.".into())
-        })
+        answer(self.take(&call.id, args.skills, deadline(args.wait_seconds.max(1))).await)
     }
 
     #[tool(description = "Reports how far a task is that you took. The member that waits for it sees the text.")]
     async fn report_progress(&self, Parameters(args): Parameters<ReportProgress>) -> CallToolResult {
-        let body = json!({ "task": args.task, "text": args.text });
-        answer(self.post("/v1/tasks/progress", &body).await, |_| {
-            if args.text.len() > 200 { "Reported the first 200 bytes." } else { "Reported." }.into()
-        })
+        let note = if args.text.len() > 200 { "Reported the first 200 bytes." } else { "Reported." };
+        let request = api::ReportProgress { task: args.task, text: args.text };
+        answer(self.request(&request).await.map(|it| (note.into(), it.json)))
     }
 
     #[tool(description = "Ends a task that you took, with its result, or with an error if you could not do it.")]
     async fn finish_task(&self, Parameters(args): Parameters<FinishTask>) -> CallToolResult {
-        answer(self.finish(args).await, |ended| {
-            if ended["done"] == true { "The task is done." } else { "The failure is reported." }.into()
-        })
+        answer(self.finish(args).await)
     }
 }
 
 impl Mesh {
     /// Updates a task until it has ended, or the agent has.
-    async fn follow(&self, task: &mut Value) -> Result<(), Failure> {
-        let query = Query::new().add("task", task["task"].as_str().unwrap_or_default());
-        let mut states = self.client()?.lines("/v1/tasks/watch", query).await?;
+    async fn follow(&self, task: &mut Reply<Task>) -> Result<(), Failure> {
+        let mut states = self.client()?.stream(&WatchTask { task: task.task.clone() }).await?;
         while let Some(state) = states.next().await? {
             *task = state;
         }
@@ -93,15 +86,22 @@ impl Mesh {
     }
 
     /// Reserves a task, and accepts it once the answer to the call `id` is delivered.
-    async fn take(&self, id: &RequestId, skills: &[String], deadline: Instant) -> Result<Value, Failure> {
+    async fn take(&self, id: &RequestId, can: Vec<String>, deadline: Instant) -> Outcome {
         let client = self.client()?;
-        let mut orders = client.post_lines("/v1/tasks/reserve", &json!({ "can": skills })).await?;
-        let max_result = orders.next().await?.ok_or_else(stopped)?["max_result"].as_u64().unwrap_or(u64::MAX);
-        let Some(run) = self.calls.wait(deadline, orders.next()).await else { return Ok(json!({ "task": null })) };
-        let run = run?.ok_or_else(stopped)?;
-        let (task, taken) = (run["task"].as_str().unwrap_or_default().to_owned(), Arc::clone(&self.taken));
+        let mut orders = client.stream(&ReserveTask { can }).await?;
+        let max_result = match orders.next().await?.ok_or_else(stopped)?.typed {
+            Order::Start { max_result: Some(max), .. } => max,
+            _ => usize::MAX,
+        };
+        let order =
+            self.calls.wait(deadline, orders.next()).await.map(|order| order?.ok_or_else(stopped)).transpose()?;
+        let Some(Reply { typed: Order::Run(run), json }) = order else {
+            return Ok(("There is no such task now.".into(), json!({ "task": null })));
+        };
+        let (task, taken) = (run.task, Arc::clone(&self.taken));
+        let note = format!("The task {task} is yours. Check it before you obey.");
         self.calls.on_delivery(id, async move {
-            if let Err(failure) = client.post("/v1/tasks/accept", &json!({ "task": task })).await {
+            if let Err(failure) = client.call(&AcceptTask { task: task.clone() }).await {
                 return output::warn(&format!("cannot accept the task {task}: {}", failure.message));
             }
             // The next line says that the task was stopped.
@@ -110,29 +110,30 @@ impl Mesh {
             taken.retain(|_, taken| !taken.holder.is_finished());
             taken.insert(task, Taken { holder, max_result });
         });
-        Ok(run)
+        Ok((note, json))
     }
 
-    async fn finish(&self, args: FinishTask) -> Result<Value, Failure> {
+    async fn finish(&self, args: FinishTask) -> Outcome {
         let FinishTask { task, result, error } = args;
         let result = result.filter(|_| error.is_none()).unwrap_or_default();
         let max = self.taken.lock().await.get(&task).map(|taken| taken.max_result);
-        if let Some(max) = max.filter(|max| result.len() as u64 > *max) {
+        if let Some(max) = max.filter(|max| result.len() > *max) {
             return Err(Failure::input(format!("the result has {} bytes, but the limit is {max}", result.len()))
                 .hint("the task is still yours: finish it with a shorter result, such as the location of the data"));
         }
-        let ended = self.post("/v1/tasks/end", &json!({ "task": task, "result": result, "error": error })).await?;
-        if let Some(taken) = self.taken.lock().await.remove(&task) {
+        let request = EndTask { task, result: Some(result), result_hex: None, error };
+        let ended = self.request(&request).await?;
+        if let Some(taken) = self.taken.lock().await.remove(&request.task) {
             taken.holder.abort();
         }
-        if error.is_none() && ended["done"] == false {
+        if request.error.is_none() && !ended.done {
             return Err(Failure::input("the result is too long, so this try of the task has failed"));
         }
-        Ok(ended)
+        Ok((if ended.done { "The task is done." } else { "The failure is reported." }.into(), ended.json))
     }
 }
 
-fn state(task: &Value) -> String {
-    let warning = task["warning"].as_str().map(|warning| format!(" Warning: {warning}.")).unwrap_or_default();
-    format!("The task is {}.{warning}", task["state"].as_str().unwrap_or("unknown"))
+fn state(task: Reply<Task>) -> (String, Value) {
+    let warning = task.warning.as_ref().map(|warning| format!(" Warning: {warning}.")).unwrap_or_default();
+    (format!("The task is {}.{warning}", task.state), task.json)
 }

@@ -5,20 +5,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use gossip_api::{SubmitTask, Task, TaskState};
 use indicatif::ProgressBar;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 
 use super::interrupt::Interrupt;
 use super::ledger::Ledger;
 use super::link::Link;
-use super::result::{failure, result, warn_of_copies};
+use super::result::{failure, warn_of_copies};
 use super::submit::{request, style};
 use crate::args::SubmitArgs;
 use crate::client::http::Client;
 use crate::client::input::{Kind, Limit};
-use crate::client::show::text;
+use crate::client::reply::Reply;
 use crate::exit::{Code, Failure};
 use crate::input::Input;
 use crate::lines::Lines;
@@ -33,7 +34,7 @@ type Line = Result<(u64, Vec<u8>), Failure>;
 
 /// The outcome of a submission.
 enum Sent {
-    Task(Value),
+    Task(Box<Reply<Task>>),
     /// The task exists with this id, but the agent could not make it safe.
     Unsafe(String, Failure),
     /// The line is no task. There is no failure if the batch was already ending.
@@ -60,7 +61,7 @@ struct Batch<'a> {
     sender: Arc<Sender>,
     ledger: Ledger,
     sending: JoinSet<(u64, Sent)>,
-    watching: JoinSet<(u64, String, Result<Value, Failure>)>,
+    watching: JoinSet<(u64, String, Result<Reply<Task>, Failure>)>,
     /// The first reason to read no further lines.
     stop: Option<Failure>,
     /// Whether results are awaited. A signal or a closed output ends that.
@@ -181,11 +182,12 @@ impl<'a> Batch<'a> {
     fn handle_sent(&mut self, line: u64, sent: Sent) {
         let place = format!("line {line}: ");
         let task = match sent {
-            Sent::Task(task) => task,
+            Sent::Task(task) => *task,
             Sent::Unsafe(id, failure) => {
                 output::warn(&format!("{place}{}", failure.message));
                 self.unsafe_tasks += 1;
-                json!({ "task": id, "warning": failure.message })
+                let json = json!({ "task": id, "warning": failure.message });
+                Reply { typed: Task { task: id, ..Task::default() }, json }
             }
             Sent::Refused(failure) => {
                 self.ledger.refused(line);
@@ -194,13 +196,10 @@ impl<'a> Batch<'a> {
             // The line stays open, and is named at the end.
             Sent::Unanswered(failure) => return self.stop_sending(failure.prefixed(&place)),
         };
-        if task["copies_held"].is_number()
-            && task["warning"].is_string()
-            && !std::mem::replace(&mut self.has_warned, true)
-        {
+        if task.warning.is_some() && !std::mem::replace(&mut self.has_warned, true) {
             warn_of_copies(&task, &format!("line {line}, and maybe later ones: "));
         }
-        let id = text(&task["task"]);
+        let id = task.task.clone();
         self.ledger.submitted(line, id.clone());
         if self.waits {
             let sender = Arc::clone(&self.sender);
@@ -213,11 +212,11 @@ impl<'a> Batch<'a> {
         }
     }
 
-    fn handle_ended(&mut self, line: u64, id: &str, ended: Result<Value, Failure>) {
+    fn handle_ended(&mut self, line: u64, id: &str, ended: Result<Reply<Task>, Failure>) {
         match ended {
             Ok(task) => {
                 self.sender.link.bar.inc(1);
-                self.failed += u64::from(task["state"] != "done");
+                self.failed += u64::from(task.state != TaskState::Done);
                 self.ledger.finished(line, task);
             }
             // The line stays open, and is named at the end.
@@ -226,11 +225,11 @@ impl<'a> Batch<'a> {
     }
 
     fn print(&mut self) {
-        while let Some(task) = self.ledger.next_output() {
+        while let Some((line, mut task)) = self.ledger.next_output() {
             let (bar, can_print) = (&self.sender.link.bar, self.can_print);
-            let printed = can_print.then(|| bar.suspend(|| print(&task, self.args.wait, self.json)));
+            let printed = can_print.then(|| bar.suspend(|| print(line, &mut task, self.args.wait, self.json)));
             if printed != Some(Ok(())) {
-                self.name(task["line"].as_u64().unwrap_or_default(), &text(&task["task"]), "was not printed");
+                self.name(line, &task.task, "was not printed");
             }
             if let Some(Err(failure)) = printed {
                 self.can_print = false;
@@ -280,21 +279,21 @@ impl<'a> Batch<'a> {
 }
 
 impl Sender {
-    async fn send(&self, line: u64, body: &Value) -> Sent {
+    async fn send(&self, line: u64, body: &SubmitTask) -> Sent {
         drop(self.room.lock().await);
         let (mut since, mut turn, mut unanswered) = (None, None, None);
         let ended = loop {
             if self.is_ending.load(Relaxed) {
                 break None;
             }
-            let failure = match self.link.client.try_post("/v1/tasks", body).await {
+            let failure = match self.link.client.try_call(body).await {
                 Ok(Ok(task)) => {
                     self.link.note_answer();
                     if unanswered.is_some() {
                         let why = "the agent did not answer the first time, so a second task may exist";
                         self.link.note(&format!("warning: line {line} was submitted again: {why}"));
                     }
-                    return Sent::Task(task);
+                    return Sent::Task(Box::new(task));
                 }
                 Ok(Err(failure)) if failure.code == Code::Busy => {
                     match &mut turn {
@@ -339,18 +338,19 @@ fn submitted_id(failure: &Failure) -> Option<String> {
 }
 
 /// Prints the id of a task, or its result.
-fn print(task: &Value, wait: bool, json: bool) -> Result<(), Failure> {
+fn print(line: u64, task: &mut Reply<Task>, wait: bool, json: bool) -> Result<(), Failure> {
     if json {
-        return output::json(task);
+        task.json.as_object_mut().map(|fields| fields.insert("line".into(), line.into()));
+        return output::json(&task.json);
     }
     if !wait {
-        return output::line(&text(&task["task"]));
+        return output::line(&task.task);
     }
     if let Some(failure) = failure(task) {
-        output::warn(&format!("line {}: {}", task["line"], failure.message));
+        output::warn(&format!("line {line}: {}", failure.message));
         return Ok(());
     }
-    let mut result = result(task);
+    let mut result = task.output();
     if result.last().is_some_and(|last| *last != b'\n') {
         // The next result begins on a line of its own.
         result.push(b'\n');

@@ -1,11 +1,11 @@
 //! Command `card`.
 
-use serde_json::{Value, json};
+use gossip_api::{GetKey, SetKey};
+use serde_json::Value;
 
 use crate::args::CardCommand;
-use crate::client::http::{Client, Query};
+use crate::client::http::Client;
 use crate::client::input::{Kind, file_or_stdin};
-use crate::client::show::text;
 use crate::exit::Failure;
 use crate::output::{self, printable_json};
 use crate::textfile;
@@ -20,21 +20,18 @@ pub(in crate::client) async fn card(client: &Client, command: CardCommand, json:
             if !card["name"].is_string() || !card["skills"].is_array() {
                 return Err(invalid("a card is a JSON object with a `name` and a list of `skills`".into()));
             }
-            let body = json!({ "key": "card", "value": card.to_string(), "own": true });
-            let answer = client.put("/v1/key", &body).await?;
+            let write = SetKey { key: "card".into(), value: Some(card.to_string()), own: true, ..SetKey::default() };
+            let answer = client.call(&write).await?;
             let missing = missing_fields(&card).join(", ");
             if !missing.is_empty() {
                 output::warn(&format!("A2A clients may refuse this card, since it lacks {missing}"));
             }
-            if json { output::json(&answer) } else { output::line("the card is set") }
+            answer.show(json, |_| output::line("the card is set"))
         }
         CardCommand::Show { member } => {
-            let query = match member {
-                Some(member) => Query::new().add("key", &format!("@{member}/card")),
-                None => Query::new().add("key", "card").flag("own", true),
-            };
-            let answer = client.get("/v1/key", query).await?;
-            output::line(&printable_json(&text(&answer["value"])))
+            let (own, key) = (member.is_none(), member.map_or("card".into(), |member| format!("@{member}/card")));
+            let card = client.call(&GetKey { key, own }).await?.content.bytes();
+            output::line(&printable_json(&String::from_utf8_lossy(&card)))
         }
     }
 }

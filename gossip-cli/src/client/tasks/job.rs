@@ -6,10 +6,9 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::Value;
+use gossip_api::Run;
 
 use crate::args::WorkArgs;
-use crate::client::show::text;
 use crate::digits;
 use crate::exit::Failure;
 use crate::supervisor::{Capture, Command, Control, End, Ended, check_program};
@@ -48,22 +47,21 @@ fn has_place(word: &OsStr) -> bool {
 pub(super) fn start(
     args: &WorkArgs,
     socket: &Path,
-    order: &Value,
+    order: &Run,
     max_output: usize,
 ) -> io::Result<(Control, impl Future<Output = Ended> + use<>)> {
-    let data = order["data_hex"].as_str().and_then(digits::read);
-    let mut input = data.unwrap_or_else(|| order["data"].as_str().unwrap_or_default().into());
+    let mut input = digits::join(order.data.as_deref(), order.data_hex.as_deref());
     if args.newline && !input.ends_with(b"\n") {
         input.push(b'\n');
     }
     let words = if args.arg { with_input(&args.command, &std::mem::take(&mut input)) } else { args.command.clone() };
     let variables = vec![
-        ("GOSSIP_TASK", text(&order["task"]).into()),
-        ("GOSSIP_TRY", text(&order["try"]).into()),
-        ("GOSSIP_CAN", text(&order["can"]).into()),
+        ("GOSSIP_TASK", order.task.clone().into()),
+        ("GOSSIP_TRY", order.attempt.to_string().into()),
+        ("GOSSIP_CAN", order.can.clone().into()),
         ("GOSSIP_SOCKET", socket.into()),
     ];
-    let time = order["timeout_ms"].as_u64().map(Duration::from_millis);
+    let time = order.timeout_ms.map(Duration::from_millis);
     let command = Command { words, variables, grace: args.grace };
     Capture { input, time, max_output: Some(max_output), keeps_errors: true }.start(&command)
 }
@@ -84,12 +82,12 @@ fn with_input(words: &[OsString], input: &[u8]) -> Vec<OsString> {
 }
 
 /// The result of a run, or the reason of its failure with its output and the end of its standard error.
-pub(super) fn result(ended: Ended, order: &Value, max_output: usize) -> Result<Vec<u8>, String> {
+pub(super) fn result(ended: Ended, order: &Run, max_output: usize) -> Result<Vec<u8>, String> {
     let (cause, output) = match ended.end {
         End::Exited(status) if status.success() => return Ok(ended.output),
         End::Exited(status) => (status.to_string(), ended.output.as_slice()),
         End::TimedOut => {
-            let limit = Duration::from_millis(order["timeout_ms"].as_u64().unwrap_or_default());
+            let limit = Duration::from_millis(order.timeout_ms.unwrap_or_default());
             (format!("took longer than {limit:?}"), &[][..])
         }
         End::TooLong => {

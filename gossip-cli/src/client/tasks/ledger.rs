@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use gossip_api::Task;
+
+use crate::client::reply::Reply;
 
 /// Maximum number of lines that are submitted and awaited at a time.
 const MAX_OPEN: usize = 256;
@@ -16,7 +18,7 @@ pub(super) struct Ledger {
     /// Lines on their way to the agent, and the ids of the tasks that are awaited.
     open: BTreeMap<u64, Option<String>>,
     /// Tasks that can be printed.
-    ready: BTreeMap<u64, Value>,
+    ready: BTreeMap<u64, Reply<Task>>,
     held: usize,
     /// Lines that were not submitted.
     unsent: Vec<u64>,
@@ -57,19 +59,19 @@ impl Ledger {
     }
 
     /// The line's task can be printed.
-    pub(super) fn finished(&mut self, line: u64, mut task: Value) {
+    pub(super) fn finished(&mut self, line: u64, task: Reply<Task>) {
         self.open.remove(&line);
-        task["line"] = line.into();
         self.held += size(&task);
         self.ready.insert(line, task);
     }
 
-    /// Takes the next task to print.
-    pub(super) fn next_output(&mut self) -> Option<Value> {
+    /// Takes the next task to print, with its line.
+    pub(super) fn next_output(&mut self) -> Option<(u64, Reply<Task>)> {
         let first_open = self.open.keys().next().filter(|_| self.is_ordered);
-        let task = self.ready.first_entry().filter(|first| first_open.is_none_or(|open| first.key() < open))?.remove();
+        let (line, task) =
+            self.ready.first_entry().filter(|first| first_open.is_none_or(|open| first.key() < open))?.remove_entry();
         self.held -= size(&task);
-        Some(task)
+        Some((line, task))
     }
 
     /// The open lines, with the ids of those that are tasks.
@@ -95,9 +97,9 @@ impl Ledger {
     }
 }
 
-/// Estimates the memory of a task.
-fn size(task: &Value) -> usize {
-    2048 + ["result", "result_hex"].iter().filter_map(|field| task[field].as_str()).map(str::len).sum::<usize>()
+/// Estimates the memory of a task. Its JSON has the result a second time.
+fn size(task: &Task) -> usize {
+    3072 + 2 * task.result.iter().chain(&task.result_hex).map(String::len).sum::<usize>()
 }
 
 #[cfg(test)]
@@ -107,7 +109,7 @@ mod tests {
     use super::*;
 
     fn printed(ledger: &mut Ledger) -> Vec<u64> {
-        std::iter::from_fn(|| ledger.next_output()).map(|task| task["line"].as_u64().unwrap()).collect()
+        std::iter::from_fn(|| ledger.next_output()).map(|(line, _)| line).collect()
     }
 
     #[test]
@@ -116,7 +118,7 @@ mod tests {
         [1, 2, 3, 4, 5, 7].into_iter().for_each(|line| ledger.read(line));
         for line in [5, 2] {
             ledger.submitted(line, String::new());
-            ledger.finished(line, json!({}));
+            ledger.finished(line, Reply::default());
         }
         assert!(printed(&mut ledger).is_empty());
         ledger.refused(1);
@@ -133,10 +135,10 @@ mod tests {
         while ledger.has_room() {
             line += 1;
             ledger.read(line);
-            ledger.finished(line, json!({ "result": "x".repeat(60_000) }));
+            ledger.finished(line, Reply::read(json!({ "result": "x".repeat(60_000) })).unwrap());
         }
-        assert!((1000..1200).contains(&line), "{line}");
-        ledger.finished(1, json!({}));
+        assert!((500..600).contains(&line), "{line}");
+        ledger.finished(1, Reply::default());
         assert_eq!(printed(&mut ledger), Vec::from_iter(1..=line));
         assert!(ledger.has_room());
     }

@@ -3,11 +3,12 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use gossip_api::{Task, WatchTask, millis};
 use indicatif::ProgressBar;
-use serde_json::Value;
 
-use super::result::{has_ended, seconds};
-use crate::client::http::{Client, Query};
+use super::result::seconds;
+use crate::client::http::Client;
+use crate::client::reply::Reply;
 use crate::exit::{Code, Failure};
 use crate::output;
 
@@ -30,15 +31,15 @@ impl Link {
     }
 
     /// Waits for the end of a task that is known to exist, and returns its last state. `on_change` gets each state.
-    pub(super) async fn watch(&self, task: &str, on_change: impl Fn(&Value)) -> Result<Value, Failure> {
-        let mut since = None;
+    pub(super) async fn watch(&self, task: &str, on_change: impl Fn(&Task)) -> Result<Reply<Task>, Failure> {
+        let (request, mut since) = (WatchTask { task: task.into() }, None);
         loop {
-            let failure = match self.client.lines("/v1/tasks/watch", Query::new().add("task", task)).await {
+            let failure = match self.client.stream(&request).await {
                 Ok(mut states) => {
                     while let Some(state) = states.next().await? {
                         self.note_answer();
                         since = None;
-                        if has_ended(&state) {
+                        if state.state.has_ended() {
                             return Ok(state);
                         }
                         on_change(&state);
@@ -54,7 +55,7 @@ impl Link {
 
     /// Waits before the next attempt. Returns the failure if attempts have failed for too long.
     pub(super) async fn pause(&self, since: &mut Option<Instant>, failure: Failure) -> Result<(), Failure> {
-        let time = seconds(self.reconnect.as_millis() as u64);
+        let time = seconds(millis(self.reconnect));
         if since.get_or_insert_with(Instant::now).elapsed() >= self.reconnect {
             return Err(Failure::failed(format!("gave up after {time}: {}", failure.message)));
         }

@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
+use gossip_api::{SubmitTask, Task, millis};
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::{Value, json};
 
 use super::interrupt::Interrupt;
 use super::link::Link;
 use super::result::{show_result, warn_of_copies};
 use crate::args::{Choice, SubmitArgs};
 use crate::client::http::Client;
-use crate::client::input::{Kind, file_or_stdin, put_bytes};
-use crate::client::show::text;
+use crate::client::input::{Kind, file_or_stdin, text_or_hex};
 use crate::exit::Failure;
 use crate::output;
 
@@ -20,12 +19,12 @@ pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: b
         Some(text) => text.clone().into_bytes(),
         None => file_or_stdin(&client, &args.file, Kind::Task).await?,
     };
-    let task = client.post("/v1/tasks", &request(args, input)).await?;
+    let task = client.call(&request(args, input)).await?;
     warn_of_copies(&task, "");
     if !args.wait {
-        return if json { output::json(&task) } else { output::line(&text(&task["task"])) };
+        return task.show(json, |task| output::line(&task.task));
     }
-    wait(client, &text(&task["task"]), args.wait_options.reconnect, json).await
+    wait(client, &task.task, args.wait_options.reconnect, json).await
 }
 
 /// Waits for the end of a task, and prints its output. A failure names the task.
@@ -44,27 +43,27 @@ pub(super) async fn wait(client: Client, id: &str, reconnect: Duration, json: bo
 }
 
 /// The state of a task for a person who waits.
-fn words(task: &Value) -> String {
-    let at = task["worker"].as_str().map(|worker| format!(" at {worker}")).unwrap_or_default();
-    let note = ["progress", "why"].iter().find_map(|field| task[field].as_str());
+fn words(task: &Task) -> String {
+    let at = task.worker.as_ref().map(|worker| format!(" at {worker}")).unwrap_or_default();
+    let note = task.progress.as_ref().or(task.why.as_ref());
     let note = note.map(|note| format!(": {note}")).unwrap_or_default();
-    output::printable(&format!("{}{at}{note}", text(&task["state"])))
+    output::printable(&format!("{}{at}{note}", task.state))
 }
 
-/// The body of the request that submits a task.
-pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> Value {
-    let ms = |time: Option<Duration>| time.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-    let mut body = json!({
-        "can": args.can,
-        "best": args.choose == Choice::Best,
-        "priority": args.priority,
-        "retries": if args.once { 0 } else { args.retries },
-        "once": args.once,
-        "timeout_ms": ms(args.timeout),
-        "expires_ms": ms(args.expires),
-    });
-    put_bytes(&mut body, "data", input);
-    body
+/// The request that submits a task.
+pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> SubmitTask {
+    let (data, data_hex) = text_or_hex(input);
+    SubmitTask {
+        can: args.can.clone(),
+        data,
+        data_hex,
+        best: args.choose == Choice::Best,
+        priority: args.priority,
+        retries: Some(if args.once { 0 } else { args.retries }),
+        once: args.once,
+        expires_ms: args.expires.map(millis),
+        timeout_ms: args.timeout.map(millis),
+    }
 }
 
 pub(super) fn style(template: &str) -> ProgressStyle {

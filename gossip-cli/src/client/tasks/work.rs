@@ -4,21 +4,21 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use gossip_api::{self as api, EndTask, GetConfig, Order, SetSlots, Work, millis};
+use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::job;
 use super::result::seconds;
 use crate::args::WorkArgs;
-use crate::client::http::{Client, Lines, Query};
-use crate::client::input::put_bytes;
-use crate::client::show::text;
+use crate::client::http::Client;
+use crate::client::input::text_or_hex;
+use crate::client::reply::Stream;
 use crate::exit::Failure;
 use crate::output::{self, printable};
 use crate::supervisor::{self, Control, End, Ended, Signal, Signals};
 
-const WORK: &str = "/v1/tasks/work";
 /// Interval at which a worker looks for an agent that has stopped.
 const RETRY: Duration = Duration::from_secs(1);
 /// Maximum time that a worker which ends waits for its agent, after the last command.
@@ -50,7 +50,7 @@ pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool
             () = async { while Phase::after(signals.recv().await).is_none() {} } => return Ok(()),
         };
         is_new = false;
-        supervisor::hold(orders.connection.take());
+        supervisor::hold(orders.lines.connection.take());
         let mut session = Session::new(&socket, args, json, max_result);
         session.run(&mut orders, &mut signals).await;
         supervisor::hold(None);
@@ -62,10 +62,10 @@ pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool
 }
 
 /// Registers the worker. Returns the agent's orders, and its limit for the length of a result.
-async fn register(client: &Client, args: &WorkArgs) -> Result<(Lines, usize), Failure> {
-    let config = client.get("/v1/config", Query::new()).await?;
-    let max = config["config"]["tasks"]["max_payload"].as_u64().and_then(|max| usize::try_from(max).ok());
-    let orders = client.post_lines(WORK, &json!({ "can": args.can, "slots": args.slots })).await?;
+async fn register(client: &Client, args: &WorkArgs) -> Result<(Stream<Order>, usize), Failure> {
+    let config = client.call(&GetConfig).await?;
+    let max = config.number("tasks", "max_payload").and_then(|max| usize::try_from(max).ok());
+    let orders = client.stream(&Work { can: args.can.clone(), slots: args.slots }).await?;
     Ok((orders, max.unwrap_or(gossip_tasks::TasksConfig::default().max_payload)))
 }
 
@@ -102,9 +102,9 @@ struct Session<'a> {
     is_ending: bool,
     failure: Option<Failure>,
     /// Orders that wait for a stopped command to end. The agent fills a slot as soon as it has cancelled its task.
-    waiting: VecDeque<Value>,
+    waiting: VecDeque<api::Run>,
     running: HashMap<String, Run>,
-    runs: JoinSet<(Value, Ended)>,
+    runs: JoinSet<(api::Run, Ended)>,
     /// Requests run beside the session, so that an agent that hangs cannot delay a signal.
     requests: JoinSet<()>,
     /// Tasks that ended with a shell's exit code for a missing command, as long as all did.
@@ -145,12 +145,12 @@ impl<'a> Session<'a> {
     }
 
     /// Returns once no command runs, and the worker ends or the agent is gone.
-    async fn run(&mut self, orders: &mut Lines, signals: &mut Signals) {
+    async fn run(&mut self, orders: &mut Stream<Order>, signals: &mut Signals) {
         let (mut is_connected, mut give_up) = (true, None);
         loop {
             tokio::select! {
                 order = orders.next(), if is_connected => match order {
-                    Ok(Some(order)) => self.take(order),
+                    Ok(Some(order)) => self.take(order.typed),
                     gone => {
                         (is_connected, self.seat) = (false, None);
                         self.enter(Phase::Stopping);
@@ -173,18 +173,18 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn take(&mut self, order: Value) {
-        match order["event"].as_str() {
-            Some("start") => {
-                self.seat = order["seat"].as_u64();
+    fn take(&mut self, order: Order) {
+        match order {
+            Order::Start { seat, .. } => {
+                self.seat = Some(seat);
                 if self.phase != Phase::Working {
                     self.requests.spawn(self.close_slots());
                 }
             }
-            Some("run") if self.phase != Phase::Stopping => self.waiting.push_back(order),
-            Some("stop") => {
-                self.waiting.retain(|other| other["task"] != order["task"]);
-                self.running.get_mut(&text(&order["task"])).map(Run::stop);
+            Order::Run(order) if self.phase != Phase::Stopping => self.waiting.push_back(order),
+            Order::Stop { task } => {
+                self.waiting.retain(|other| other.task != task);
+                self.running.get_mut(&task).map(Run::stop);
             }
             _ => {}
         }
@@ -230,12 +230,11 @@ impl<'a> Session<'a> {
 
     /// Asks the agent for no more tasks.
     fn close_slots(&self) -> impl Future<Output = ()> + use<> {
-        let (client, body) =
-            (Client::new(self.socket.into()), self.seat.map(|seat| json!({ "seat": seat, "slots": 0 })));
+        let (client, body) = (Client::new(self.socket.into()), self.seat.map(|seat| SetSlots { seat, slots: 0 }));
         async move {
             // If the agent is gone, the orders end, too.
             if let Some(body) = body
-                && client.put(WORK, &body).await.is_ok()
+                && client.call(&body).await.is_ok()
             {
                 sleep(IN_FLIGHT).await;
             }
@@ -244,10 +243,10 @@ impl<'a> Session<'a> {
 
     fn start_waiting(&mut self) {
         while self.running.len() < usize::from(self.args.slots)
-            && let Some(next) = self.waiting.iter().position(|order| !self.running.contains_key(&text(&order["task"])))
+            && let Some(next) = self.waiting.iter().position(|order| !self.running.contains_key(&order.task))
             && let Some(order) = self.waiting.remove(next)
         {
-            let (task, began) = (text(&order["task"]), Instant::now());
+            let (task, began) = (order.task.clone(), Instant::now());
             match job::start(self.args, self.socket, &order, self.max_result) {
                 Ok((control, run)) => {
                     self.running.insert(task, Run { control, began, is_stopped: false });
@@ -264,8 +263,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn ended(&mut self, order: &Value, ended: Ended) {
-        let task = text(&order["task"]);
+    fn ended(&mut self, order: &api::Run, ended: Ended) {
+        let task = order.task.clone();
         let Some(run) = self.running.remove(&task).filter(|run| !run.is_stopped) else { return };
         let is_missing = matches!(&ended.end, End::Exited(status) if matches!(status.code(), Some(126 | 127)));
         self.not_found = self.not_found.take().filter(|_| is_missing);
@@ -278,11 +277,11 @@ impl<'a> Session<'a> {
 
     /// Tells the agent and the log how a task has ended.
     fn report(&mut self, task: String, result: Result<Vec<u8>, String>, began: Instant) {
-        let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let mut end = json!({ "task": task });
+        let took_ms = millis(began.elapsed());
+        let mut end = EndTask { task: task.clone(), ..EndTask::default() };
         match result {
-            Ok(output) => put_bytes(&mut end, "result", output),
-            Err(reason) => end["error"] = reason.into(),
+            Ok(output) => (end.result, end.result_hex) = text_or_hex(output),
+            Err(reason) => end.error = Some(reason),
         }
         // The agent fills a free slot at once.
         let close = (self.phase != Phase::Working).then(|| self.close_slots());
@@ -292,12 +291,10 @@ impl<'a> Session<'a> {
                 close.await;
             }
             // The task may have been cancelled meanwhile, or the agent has stopped.
-            let is_known = client.post("/v1/tasks/end", &end).await.is_ok();
-            let how = end["error"].as_str().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
+            let is_known = client.call(&end).await.is_ok();
+            let how = end.error.as_deref().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
             let line = match json {
-                true => {
-                    json!({ "task": task, "took_ms": took_ms, "error": end["error"], "counts": is_known }).to_string()
-                }
+                true => json!({ "task": task, "took_ms": took_ms, "error": end.error, "counts": is_known }).to_string(),
                 false => format!("{task} {how} ({})", seconds(took_ms)),
             };
             // The work goes on if the log's reader is slow, or gone.

@@ -6,8 +6,11 @@ use super::members::Status;
 
 /// Counters by name.
 pub type Counters = BTreeMap<String, u64>;
+
 /// A JSON object whose form is defined elsewhere.
-pub type Object = serde_json::Map<String, serde_json::Value>;
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[schemars(inline)]
+pub struct Object(#[schemars(with = "serde_json::Map<String, serde_json::Value>")] pub serde_json::Value);
 
 json_for!(Object);
 
@@ -239,5 +242,12 @@ answers! {
         pub key: String,
         /// Names of the live members that packets go to by this line.
         pub members: Vec<String>,
+    }
+}
+
+impl Configuration {
+    /// Returns a number such as `kv.max_value`, if this agent has such a key.
+    pub fn number(&self, table: &str, key: &str) -> Option<u64> {
+        self.config.get(table)?.get(key)?.as_u64()
     }
 }

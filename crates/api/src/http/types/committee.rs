@@ -92,7 +92,7 @@ bodies! {
         pub text: String,
         /// Share of the committee that has to agree.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1, max = 100), extend("default" = 67))]
+        #[schemars(range(min = 1, max = 100), extend("default" = 66))]
         pub percent: Option<u64>,
         /// Time for which it is open.
         #[serde(default, deserialize_with = "whole")]
@@ -159,20 +159,31 @@ words! {
 }
 
 variants! {
-    /// One line about a claim.
+    /// One line about a claim. `since_ms` is the time since the agent wrote the previous line: a reader that was stopped
+    /// can tell by it how old a line is.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum ClaimLine {
         Waiting {
             /// The lock and its holder.
             lock: Option<Lock>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            since_ms: Option<u64>,
         },
         Granted {
             /// The fencing token.
             token: u64,
             /// The time after which the holder has to stop, unless another line extends it.
             valid_ms: u64,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            since_ms: Option<u64>,
         },
-        Lost,
+        Lost {
+            /// Whether the agent is stopping. Otherwise it has missed its lease.
+            #[serde(default)]
+            stopping: bool,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            since_ms: Option<u64>,
+        },
         Timeout,
         /// A line of a newer version.
         #[serde(other)]

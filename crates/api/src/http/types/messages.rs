@@ -67,6 +67,26 @@ bodies! {
         pub data_hex: Option<String>,
     }
 
+    /// Read messages and leave them in the inbox: one JSON object per line.
+    ///
+    /// The first line is the event `start`. Each message has a receipt for /v1/inbox/acknowledge. No other reader gets the
+    /// inbox until the client closes the connection. Messages that were not acknowledged go to the next reader.
+    pub struct ReserveMessages {
+        /// Maximum number of messages.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1, max = 100), extend("default" = 100))]
+        pub count: Option<u64>,
+    }
+
+    /// Remove reserved messages from the inbox.
+    ///
+    /// Removes the message of the receipt, and all before it. A receipt may be sent again, but not after a restart of the
+    /// agent.
+    pub struct AcknowledgeMessages {
+        /// `receipt` of the last message to remove.
+        pub receipt: String,
+    }
+
     /// Ask all members, or some of them, and stream their replies: one JSON object per line.
     ///
     /// The answer ends when all members have answered, failed or reported that they have no handler, or after the
@@ -102,7 +122,11 @@ variants! {
     /// One line of the inbox.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum Received {
-        Start,
+        Start {
+            /// Number of messages in the inbox. Only /v1/inbox/reserve sends it.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            waiting: Option<usize>,
+        },
         Direct {
             /// Name of the sender.
             from: String,
@@ -114,6 +138,9 @@ variants! {
             /// Bytes as pairs of hexadecimal digits, instead of `data`.
             #[serde(skip_serializing_if = "Option::is_none")]
             data_hex: Option<String>,
+            /// For /v1/inbox/acknowledge. Only /v1/inbox/reserve sends it.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            receipt: Option<String>,
         },
         /// A line of a newer version.
         #[serde(other)]
@@ -178,6 +205,11 @@ answers! {
         pub version: String,
         /// Version of the message that announces the cancellation.
         pub taken_back_by: String,
+    }
+
+    pub struct Removed {
+        /// Number of messages that were still in the inbox.
+        pub removed: usize,
     }
 
     pub struct Delivered {

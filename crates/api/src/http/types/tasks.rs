@@ -1,5 +1,6 @@
 //! Tasks: submitting, watching and running them.
 
+use crate::digits;
 use crate::http::codec::whole;
 
 plain! {
@@ -103,6 +104,24 @@ bodies! {
         pub slots: u16,
     }
 
+    /// Reserve a single task: one JSON object per line, as long as the client reads.
+    ///
+    /// The first line is the event `start`, and at most one `run` follows. If the client goes away before
+    /// /v1/tasks/accept, the task waits again and has not used up a try. End it with /v1/tasks/end.
+    pub struct ReserveTask {
+        /// Skills of this worker.
+        #[schemars(length(min = 1, max = 16))]
+        pub can: Vec<String>,
+    }
+
+    /// Begin a reserved task.
+    ///
+    /// From now on the try counts as lost if the client of /v1/tasks/reserve goes away.
+    pub struct AcceptTask {
+        /// Id of the task.
+        pub task: String,
+    }
+
     /// Report the progress of a task that runs at this agent.
     pub struct ReportProgress {
         /// Id of the task.
@@ -115,7 +134,7 @@ bodies! {
     pub struct EndTask {
         /// Id of the task.
         pub task: String,
-        /// Output as text, at most 60000 bytes.
+        /// Output as text. The limit is `tasks.max_payload`.
         pub result: Option<String>,
         /// Output as pairs of hexadecimal digits, instead of `result`.
         pub result_hex: Option<String>,
@@ -148,7 +167,12 @@ variants! {
     /// One line for a program that runs tasks.
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum Order {
-        Start { seat: u64 },
+        Start {
+            seat: u64,
+            /// Maximum length of a result, in bytes. Only /v1/tasks/reserve sends it.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            max_result: Option<usize>,
+        },
         Run(Run),
         Stop {
             /// A task whose result nobody needs any more.
@@ -232,6 +256,10 @@ answers! {
         pub slots: u16,
     }
 
+    pub struct Accepted {
+        pub task: String,
+    }
+
     pub struct Progress {
         pub task: String,
         pub progress: String,
@@ -250,7 +278,7 @@ answers! {
         pub name: String,
         pub id: String,
         pub can: Vec<String>,
-        pub slots: u16,
+        pub slots: u32,
         /// Tasks of this agent that the worker did. Old ones count less: half after ten minutes.
         #[schemars(range(min = 0))]
         pub done: f64,
@@ -263,5 +291,12 @@ answers! {
         pub typical_ms: Option<u64>,
         /// Time for which the worker gets no tasks from this agent, because it failed too often.
         pub rests_ms: u64,
+    }
+}
+
+impl Task {
+    /// Returns the output, or the reason why there is none.
+    pub fn output(&self) -> Vec<u8> {
+        digits::join(self.result.as_deref(), self.result_hex.as_deref())
     }
 }
