@@ -1,12 +1,13 @@
 //! No message and no task is taken before the model has it, and answers are true, bounded and marked.
 
 use std::io::Write as _;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{Session, two};
-use crate::support::{Agent, Site, gossip_with_input};
+use crate::support::{Agent, PATIENCE, Site, gossip_with_input};
 
 fn one(site: &Site, more: &[&str]) -> (Agent, Session) {
     (site.start("a", more), Session::new(&site.arg("a.sock")))
@@ -78,14 +79,23 @@ fn an_answer_that_nobody_reads_takes_nothing() {
 #[test]
 fn a_cancellation_that_crosses_the_answer_gives_the_message_back() {
     let site = Site::new();
-    let (agent, mut session) = one(&site, &[]);
-    // The cancellation has a quarter of a second. A busy machine may miss that, but not each time.
-    agent.poll("a message that comes again", |agent| {
-        send(agent, "text");
+    let (_agent, mut session) = one(&site, &[]);
+    let (begin, mut in_time) = (Instant::now(), 0);
+    // The rounds outlast the delay of the first commit, which must not take a later message with it.
+    while in_time == 0 || begin.elapsed() < Duration::from_secs(1) {
+        assert!(begin.elapsed() < PATIENCE, "no round was fast enough");
+        session.call("send_message", &json!({ "to": "a", "text": "text" }));
+        let start = Instant::now();
         assert_eq!(receive(&mut session, 30), ["text"]);
+        std::thread::sleep(Duration::from_millis(50));
         session.cancel(session.asked);
-        (receive(&mut session, 0) == ["text"]).then_some(())
-    });
+        let again = receive(&mut session, 0);
+        // A busy machine may miss the quarter of a second that the cancellation has.
+        if start.elapsed() < Duration::from_millis(250) {
+            assert_eq!(again, ["text"]);
+            in_time += 1;
+        }
+    }
 }
 
 #[test]

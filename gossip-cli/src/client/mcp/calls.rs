@@ -71,18 +71,24 @@ impl Calls {
             }
         };
         commits.answered.push((id.clone(), Box::pin(commit)));
-        let calls = Arc::clone(self);
+        let (calls, id) = (Arc::clone(self), id.clone());
         task::spawn(async move {
             sleep(CROSSING).await;
-            calls.settle().await;
+            calls.commit(Some(&id)).await;
         });
         Some(report)
     }
 
     /// Runs the commits of all answered calls.
     pub(super) async fn settle(&self) {
+        self.commit(None).await;
+    }
+
+    /// Runs the commit of one answered call, or those of all.
+    async fn commit(&self, only: Option<&RequestId>) {
         let _settling = self.settling.lock().await;
-        let answered = std::mem::take(&mut self.commits().answered);
+        let answered: Vec<(RequestId, Work<()>)> =
+            self.commits().answered.extract_if(.., |(id, _)| only.is_none_or(|only| *only == *id)).collect();
         for (_, commit) in answered {
             commit.await;
         }
