@@ -2,6 +2,7 @@
 
 use crate::support::relay::Relay;
 use crate::support::{Agent, Site};
+use gossip_adapter_tokio_udp::{Config, Options, bind};
 use serde_json::{Value, json};
 
 /// Runs `gossip reachability`, and returns its answer and its exit code.
@@ -22,6 +23,20 @@ fn members_that_all_hear_each_other_are_said_to() {
     assert_eq!((&answer["asked"], &answer["answered"], &answer["sampled"]), (&4.into(), &4.into(), &false.into()));
     let text = first.run(&["reachability"]).ok().stdout;
     assert_eq!(text, "everybody is reachable: asked 4, answered 4, working links 12\n");
+}
+
+#[test]
+fn a_named_node_of_an_adapter_is_shown_by_its_name_and_is_reachable() {
+    let site = Site::new();
+    let cluster = site.folder.path().file_name().unwrap().display().to_string();
+    let agent = site.start("a", &["--cluster", &cluster]);
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let options = Options::named("web-1", Config { cluster, ..Config::local() });
+    let node = runtime.block_on(bind("127.0.0.1:0".parse().unwrap(), options)).unwrap();
+    runtime.block_on(node.handle().join(agent.addr().parse().unwrap())).unwrap();
+    agent.wait_for_alive(&["a", "web-1"]);
+    let (answer, code) = found(&agent, "2s");
+    assert_eq!((code, &answer["unheard"], &answer["silent"]), (0, &json!([]), &json!(["web-1"])), "{answer}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of whole clusters.
 
-use gossip_core::kv::Scope;
+use gossip_adapter_libp2p::{Behaviour, Error};
+use gossip_core::kv::{Scope, Writes};
 use gossip_core::{Event, Status};
 
 use super::support::{Cluster, Running, cluster, config, live, until, within};
@@ -118,4 +119,19 @@ async fn two_clusters_under_two_names_do_not_meet() {
     };
     assert_eq!(a.event("that the contact does not speak the protocol", unsupported).await, b.peer);
     assert_eq!((live(&a.handle), live(&b.handle)), (1, 1));
+}
+
+#[tokio::test]
+async fn a_node_starts_with_its_journal_and_its_cluster() {
+    let (writer, mut next) = (Running::start().await, config());
+    next.cluster_id = Some(7);
+    next.journal.push(writer.handle.with(|node, now| {
+        let (version, mut writes) = (node.kv_mut(now).set(Scope::Shared, b"k", b"v").unwrap(), Writes::default());
+        writes.push(node.kv(), version);
+        writes.take()
+    }));
+    let node = Running::with(next.clone()).await;
+    assert_eq!((keys(&node.handle), node.handle.with(|node, _| node.cluster_id())), (1, Some(7)));
+    next.journal.push(b"damaged".to_vec());
+    assert!(matches!(Behaviour::new(node.peer, next), Err(Error::Journal { batch: 1, .. })));
 }
