@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use gossip_core::{KeyPair, NodeId, Roster};
+use gossip_mesh::secrets::read_key_pair;
 use serde_json::json;
 
 use crate::args::AgentArgs;
 use crate::exit::Failure;
+use crate::mesh_error::failure;
 use crate::secret::{self, Kind};
 use crate::{output, textfile};
 
@@ -25,7 +27,7 @@ pub(crate) fn read(args: &AgentArgs) -> Result<Option<(KeyPair, Roster)>, Failur
     if args.keyring.is_none() {
         return Err(Failure::input("--identity needs --keyring FILE").hint("`gossip keygen FILE` creates a keyring"));
     }
-    let key = read_key_pair(path)?;
+    let key = read_key_pair(path).map_err(failure)?;
     let roster = args.members.as_deref().map(read_roster).transpose()?.unwrap_or_default();
     if roster.takes_unsigned() {
         tracing::warn!("the members file has the line `unsigned`, so members without a key pair are believed");
@@ -33,15 +35,9 @@ pub(crate) fn read(args: &AgentArgs) -> Result<Option<(KeyPair, Roster)>, Failur
     Ok(Some((key, roster)))
 }
 
-fn read_key_pair(path: &Path) -> Result<KeyPair, Failure> {
-    let text = secret::read(path, Kind::Identity)?;
-    let invalid = |error| Failure::input(format!("the identity {} is invalid: {error}", path.display()));
-    KeyPair::parse(&text).map_err(invalid)
-}
-
 /// Prints the pass of a new member, signed by the key pair in a file.
 pub(crate) fn admit(path: &Path, cluster: &str, id: NodeId, json: bool) -> Result<(), Failure> {
-    let pass = read_key_pair(path)?.admit(cluster, id);
+    let pass = read_key_pair(path).map_err(failure)?.admit(cluster, id);
     if json { output::json(&json!({ "id": id.to_string(), "line": pass })) } else { output::line(&pass) }
 }
 

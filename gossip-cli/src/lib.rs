@@ -10,6 +10,7 @@ mod config;
 mod identity;
 mod keyring;
 mod maelstrom;
+mod mesh_error;
 mod profile;
 mod reference;
 mod secret;

@@ -25,6 +25,7 @@ mod http;
 mod identities;
 mod interface;
 mod keys_and_messages;
+mod library;
 mod limits;
 mod load;
 mod maelstrom;

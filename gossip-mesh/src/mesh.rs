@@ -180,6 +180,12 @@ impl<P: Address> Mesh<P> {
         lock(&self.shared.fault).clone().map_or(Ok(()), Err)
     }
 
+    /// Keeps other members out of the data directory until the result is dropped, also after this one has ended. It is
+    /// for an application that has files of its own there.
+    pub fn hold_data_dir(&self) -> impl Send + Sync + use<P> {
+        self.shared.disk.files()
+    }
+
     /// The node below the member, for direct messages, acknowledged writes and its other functions. Its writes of keys
     /// reach the disk only with the next snapshot: [`Mesh::write`] waits for the disk.
     pub fn handle(&self) -> &Handle<P> {

@@ -2,13 +2,17 @@
 
 use std::fmt;
 use std::pin::Pin;
+use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use futures_lite::{Stream, StreamExt as _, stream};
 
 /// A [`Stream`] of changes, messages or answers. It ends with its member at the latest. Dropping it unsubscribes.
 #[must_use = "a subscription ends when it is dropped"]
-pub struct Subscription<T>(Pin<Box<dyn Stream<Item = T> + Send>>);
+pub struct Subscription<T> {
+    /// The mutex is never locked. It makes the subscription `Sync`.
+    stream: Mutex<Pin<Box<dyn Stream<Item = T> + Send>>>,
+}
 
 /// The state behind a [`Subscription`].
 pub(crate) trait Source: Send + 'static {
@@ -19,12 +23,13 @@ pub(crate) trait Source: Send + 'static {
 
 impl<T: 'static> Subscription<T> {
     pub(crate) fn new(source: impl Source<Item = T>) -> Self {
-        Self(Box::pin(stream::unfold(source, |mut source| async { Some((source.next().await?, source)) }).fuse()))
+        let stream = stream::unfold(source, |mut source| async { Some((source.next().await?, source)) });
+        Self { stream: Mutex::new(Box::pin(stream.fuse())) }
     }
 
     /// Waits for the next item, without a trait to import. Cancel safe.
     pub async fn next(&mut self) -> Option<T> {
-        self.0.next().await
+        futures_lite::StreamExt::next(self).await
     }
 }
 
@@ -32,7 +37,7 @@ impl<T> Stream for Subscription<T> {
     type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
-        self.0.as_mut().poll_next(cx)
+        self.stream.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll_next(cx)
     }
 }
 

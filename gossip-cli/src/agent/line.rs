@@ -27,10 +27,10 @@ pub(super) fn key_change(key: String, version: Version, held: Option<Holding<'_>
 }
 
 /// The line of a message, received or sent here.
-pub(super) fn message_line(id: MessageId, origin: &str, topic: &[u8], payload: &[u8]) -> Line {
-    let ((topic, topic_hex), (payload, payload_hex)) = (digits::split(topic), digits::split(payload));
-    Event::Message(Message { from: origin.into(), version: message_id(id), topic, topic_hex, payload, payload_hex })
-        .into()
+pub(super) fn message_line(message: &gossip_mesh::messages::Message) -> Line {
+    let ((topic, topic_hex), (payload, payload_hex)) = (digits::split(&message.topic), digits::split(&message.payload));
+    let (from, version) = (message.from.clone(), message_id(message.id));
+    Event::Message(Message { from, version, topic, topic_hex, payload, payload_hex }).into()
 }
 
 /// A message's id as text, in the form of a write's version.

@@ -5,17 +5,19 @@
 use std::sync::Arc;
 
 use gossip_api::Event;
+use gossip_mesh::secrets::key_names;
 use tokio::sync::watch;
 
 use super::api::{HttpListeners, HttpServers, State};
-use super::hooks::Hooks;
-use super::logs;
+use super::hooks::{Context, Hooks};
 use super::settings::Settings;
 use super::setup::read_keyring;
+use super::{logs, query};
 use crate::args::AgentArgs;
 use crate::config::{self, Change};
 use crate::exit::Failure;
-use crate::{identity, keyring};
+use crate::identity;
+use crate::mesh_error::failure;
 
 /// The settings in effect, and the parts of the agent that they change.
 pub(super) struct Reloader {
@@ -39,7 +41,7 @@ impl Reloader {
         let hooks = watch::Sender::new(settings.hooks.clone());
         state.set_config(settings.in_effect());
         let mut reloader = Self { args, state, current: settings, log, hooks, http: HttpServers::default() };
-        reloader.follow();
+        reloader.follow(&Hooks::default());
         reloader.http.apply(http, &reloader.state);
         reloader
     }
@@ -79,34 +81,37 @@ impl Reloader {
         // The node and the tasks keep the configuration that they were started with.
         new.file.node = self.current.file.node.clone();
         new.file.tasks = self.current.file.tasks.clone();
-        let metadata = new.metadata(&self.state.name)?;
+        new.check_profile(&self.state.name)?;
         let http = new.http.bind(&self.current.http).await?;
-        self.state.set_metadata(&metadata)?;
+        self.state.mesh.set_tags(new.file.agent.tags.clone()).map_err(failure)?;
         if let Some(keyring) = keyring {
-            let new = keyring::names(&keyring);
-            let former = self.state.set_keyring(keyring).as_ref().map(keyring::names).unwrap_or_default();
+            let new = key_names(&keyring);
+            let former = self.state.mesh.set_keyring(keyring).as_ref().map(key_names).unwrap_or_default();
             if new != former {
                 changed.push(Change { key: "keyring".into(), from: former.into(), to: new.into() });
             }
         }
         if let Some((_, roster)) = signing {
-            self.state.set_roster(roster);
+            self.state.mesh.set_roster(roster);
         }
         self.http.apply(http, &self.state);
         self.log.set(new.file.agent.log);
         self.state.changes.set_max(new.file.agent.watch_history);
         self.state.tasks.with(|tasks, _, _| tasks.set_weights(new.file.agent.task_weights));
         self.hooks.send_replace(new.hooks.clone());
-        self.state.member.with(|services, _, now| services.set_contacts(now, new.contact_names()));
+        self.state.mesh.set_contacts(&new.file.agent.join);
         self.state.set_config(new.in_effect());
-        self.current = new;
-        self.follow();
+        let former = std::mem::replace(&mut self.current, new);
+        self.follow(&former.hooks);
         report(&changed, &left);
         Ok((changed, left))
     }
 
-    /// Follows the committee if handlers wait for its events.
-    fn follow(&self) {
+    /// Serves the queries of the present handlers, and follows the committee if handlers wait for its events.
+    fn follow(&self, former: &Hooks) {
+        let State { mesh, name, socket, queries, .. } = &*self.state;
+        let context = Arc::new(Context { name: name.clone(), socket: socket.clone() });
+        query::serve(mesh, former, &self.current.hooks, &context, queries);
         if self.current.hooks.need_committee() {
             self.state.committee.follow();
         }

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use gossip_api::Configuration;
 
+use gossip_mesh::transport::Contact;
+
 use super::api::{HttpSettings, Port, Token};
-use super::contact::Contact;
 use super::hooks::{Hooks, Limits, QueryRule, Rule};
 use crate::args::AgentArgs;
 use crate::config::{self, File};
 use crate::exit::Failure;
+use crate::mesh_error::failure;
 use crate::profile::{self, Profile, parse_tags};
 
 /// All settings of an agent, checked.
@@ -23,8 +25,6 @@ pub(super) struct Settings {
     pub(super) hooks: Hooks,
     /// Addresses of the HTTP ports, and the token.
     pub(super) http: HttpSettings,
-    /// Members to join through.
-    pub(super) contacts: Vec<Contact>,
 }
 
 impl Settings {
@@ -39,7 +39,7 @@ impl Settings {
         let token = &settings.file.agent.http_token_file;
         settings.http.token = (!token.is_empty()).then(|| Token::read(token.as_ref())).transpose()?;
         // The name may still come from the data folder. The tags, and a name given here, must be valid in any case.
-        settings.metadata(args.name.as_deref().unwrap_or("unnamed"))?;
+        settings.check_profile(args.name.as_deref().unwrap_or("unnamed"))?;
         Ok(settings)
     }
 
@@ -54,19 +54,16 @@ impl Settings {
             token: None,
         };
         let flag = source("agent.join", "--join");
-        let contacts = file.agent.join.iter().map(|text| Contact::parse(text, flag)).collect::<Result<_, _>>()?;
-        Ok(Self { file, command_line, hooks, http, contacts })
+        for text in &file.agent.join {
+            Contact::parse(text).map_err(|error| failure(error).prefixed(&format!("{flag} ")))?;
+        }
+        Ok(Self { file, command_line, hooks, http })
     }
 
-    /// Encodes the member's metadata: `name` and the tags.
-    pub(super) fn metadata(&self, name: &str) -> Result<Vec<u8>, Failure> {
+    /// Checks that `name` and the tags fit the member's metadata.
+    pub(super) fn check_profile(&self, name: &str) -> Result<(), Failure> {
         let profile = Profile::new(name, self.file.agent.tags.clone()).map_err(profile::refused)?;
-        profile.encode(self.file.node.membership.max_metadata).map_err(profile::refused)
-    }
-
-    /// The contacts as the member names them.
-    pub(super) fn contact_names(&self) -> Vec<String> {
-        self.contacts.iter().map(Contact::to_string).collect()
+        profile.encode(self.file.node.membership.max_metadata).map(drop).map_err(profile::refused)
     }
 
     /// The answer of `/v1/config`.
@@ -78,7 +75,7 @@ impl Settings {
 
 /// Checks a file that was read as an agent does at its start: handlers, HTTP address, contacts and tags.
 pub(crate) fn check(file: &File) -> Result<(), Failure> {
-    Settings::checked(file.clone(), Vec::new())?.metadata("unnamed").map(|_| ())
+    Settings::checked(file.clone(), Vec::new())?.check_profile("unnamed")
 }
 
 /// Returns the configuration that results from a file with this text, as TOML. Checks the text as an agent does.

@@ -113,16 +113,19 @@ impl<P: Address> Queue<P> {
     }
 
     /// Adds a worker that runs as many tasks at a time as it has slots. Returns the number of its seat, and its orders.
-    /// They end when the member leaves.
+    /// They end when the member leaves. Without `slots` it is a seat of [`Tasks::reserve`].
     ///
     /// # Errors
     /// If the key with the member's skills cannot be written.
-    pub fn work(&self, skills: &[Skill], slots: u16) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
+    pub fn work(&self, skills: &[Skill], slots: Option<u16>) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
         let mut clients = lock(&self.0.tasks);
         if clients.is_closed {
             return Err(KvError::Leaving);
         }
-        let seat = self.with(|tasks, node, now| tasks.work(node, now, skills, slots))?;
+        let seat = self.with(|tasks, node, now| match slots {
+            Some(slots) => tasks.work(node, now, skills, slots),
+            None => tasks.reserve(node, now, skills),
+        })?;
         let (to, orders) = mpsc::unbounded_channel();
         clients.seats.insert(seat, to);
         Ok((seat, orders))

@@ -76,7 +76,7 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<P: Address> Submitted<P> {
-    /// The id. Its text works with [`Mesh::task`] and `gossip result`.
+    /// The id. Its text works with [`Mesh::task`] and `gossip task result`.
     pub fn id(&self) -> TaskId {
         self.id
     }

@@ -74,7 +74,8 @@ impl<P: Address> Mesh<P> {
             Box::pin(async { output.await.map(Into::into) })
         });
         let queue = self.task_queue();
-        let (seat, orders) = queue.work(&[parse_skill(skill)?], slots).map_err(|error| Error::of_key("work", error))?;
+        let (seat, orders) =
+            queue.work(&[parse_skill(skill)?], Some(slots)).map_err(|error| Error::of_key("work", error))?;
         self.shared.runtime.spawn(Box::pin(take_orders(queue.clone(), orders, handler)));
         Ok(Worker { queue, seat })
     }

@@ -9,6 +9,7 @@ use super::{Kind, Problem, count};
 /// Time for which a loss of messages is reported.
 const LOSS_SHOWN: Duration = Duration::from_secs(300);
 /// Time for which another keyring is reported. The node repeats its event each minute.
+#[cfg(feature = "identities")]
 const FOREIGN_KEY_SHOWN: Duration = Duration::from_secs(90);
 
 /// Events of one kind: the first one's time, the end of their report, and a fact about them.

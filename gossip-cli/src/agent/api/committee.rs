@@ -9,13 +9,14 @@ use gossip_committee::registry::{ClaimId, Command, Kind, Lock, Name, Outcome, Po
 use gossip_committee::{Faults, MAX_SEATS, Proof};
 use gossip_committee_handle::{Claim, Held};
 use gossip_core::{Members, NodeId};
+use gossip_mesh::committee::{Committee, Growth};
 use tokio::time::Instant;
 
 use super::error::ApiError;
 use super::names::{member_named, name_of};
 use super::state::State;
 use super::stream::{self, Sender, Stream};
-use crate::agent::committee::{Committee, Growth, mode_name, outcome_name};
+use crate::agent::committee::{mode_name, outcome_name};
 use crate::profile::parse_tags;
 use crate::task;
 

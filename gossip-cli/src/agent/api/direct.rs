@@ -7,7 +7,7 @@ use gossip_api::{Delivered, Query, QueryCounts, QueryLine, SendMessage};
 use gossip_core::direct::Undelivered;
 use gossip_core::{CommandError, NodeId};
 use gossip_handle::{Handle, SendFailure};
-use gossip_member::query::{self, Counts, News, Reply};
+use gossip_mesh::queries::{self, Counts, News, Replies, Reply};
 use hyper::StatusCode;
 
 use super::error::ApiError;
@@ -16,7 +16,6 @@ use super::request::bytes;
 use super::state::State;
 use super::stream::{self, Sender, Stream};
 use crate::agent::mail;
-use crate::agent::query::Asked;
 use crate::profile::parse_tags;
 use crate::{digits, task};
 
@@ -49,18 +48,26 @@ pub(super) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
 pub(super) fn query(state: &State, request: Query) -> Result<Stream<QueryLine>, ApiError> {
     let Query { name, data, data_hex, tags, timeout_ms } = request;
     let timeout = Duration::from_millis(timeout_ms.unwrap_or(TIMEOUT_MS));
-    let query = query::Query { name, data: bytes("data", data, data_hex)?, tags: parse_tags(&tags)?, timeout };
-    let asked = state.queries.ask(query)?;
+    let query = queries::Query::new(&name, bytes("data", data, data_hex)?).timeout(timeout);
+    let asked =
+        state.mesh.query(parse_tags(&tags)?.into_iter().fold(query, |query, (key, value)| query.tag(key, value)))?;
     let (to, lines) = stream::channel(WAITING);
     task::spawn(forward_replies(asked, state.handle.clone(), to));
     Ok(lines)
 }
 
-async fn forward_replies(mut asked: Asked, handle: Handle<SocketAddr>, to: Sender<QueryLine>) {
-    let mut next = QueryLine::Start { query: format!("{:016x}", asked.id), asked: asked.members };
+/// The error for a question that is too long.
+pub(super) fn too_long_query(state: &State) -> ApiError {
+    let max = state.handle.with(|node, _| gossip_member::query::max_question(node));
+    ApiError::input(format!("cannot send the query: {}", gossip_core::broadcast::BroadcastError::TooLarge { max }))
+        .hint("the name, tags and data of a query must fit one datagram")
+}
+
+async fn forward_replies(mut asked: Replies, handle: Handle<SocketAddr>, to: Sender<QueryLine>) {
+    let mut next = QueryLine::Start { query: format!("{:016x}", asked.id()), asked: asked.asked() };
     while to.send(&next).await && !matches!(next, QueryLine::End(_)) {
         let news = tokio::select! {
-            news = asked.news.recv() => news,
+            news = asked.news() => news,
             () = to.closed() => None,
         };
         next = match news {

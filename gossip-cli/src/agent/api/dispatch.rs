@@ -95,7 +95,7 @@ fn too_long(state: &State, route: &Route, max: usize) -> Option<ApiError> {
         Operation::SetKey | Operation::ChangeKey => of_long_value(&state.handle, max),
         Operation::Publish => messages::too_long(state, max),
         Operation::SendMessage => direct::too_long(state, max),
-        Operation::Query => Some(state.queries.too_long().into()),
+        Operation::Query => Some(direct::too_long_query(state)),
         _ => None,
     }
 }

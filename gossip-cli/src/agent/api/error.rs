@@ -58,6 +58,12 @@ impl From<Failure> for ApiError {
     }
 }
 
+impl From<gossip_mesh::Error> for ApiError {
+    fn from(error: gossip_mesh::Error) -> Self {
+        crate::mesh_error::failure(error).into()
+    }
+}
+
 impl From<Invalid> for ApiError {
     fn from(Invalid { message, hint }: Invalid) -> Self {
         Failure { code: Code::Input, message, hint }.into()

@@ -100,7 +100,7 @@ fn knows(node: &Node<SocketAddr>, scope: Scope) -> bool {
 
 /// Checks that all entries can be written after `new` new keys. Returns the number of new keys, theirs included.
 fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiError> {
-    state.member.write(|_, _, _| Ok::<_, ApiError>(()))?;
+    state.mesh.check_writable()?;
     let mut ahead = new as u64;
     for entries in entries.chunks(CHECKED_AT_ONCE) {
         state.handle.with(|node, now| {

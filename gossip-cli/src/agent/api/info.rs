@@ -5,22 +5,23 @@ use std::sync::atomic::Ordering::Relaxed;
 use gossip_api::{BroadcastInfo, Counters, DirectInfo, DiskInfo, Info, KvInfo};
 use gossip_core::{CounterInfo, Stats};
 use gossip_handle::TransportStats;
+use gossip_mesh::health::DiskState;
 
 use super::guard::{Port, Refusal};
 use super::members::count_members;
 use super::state::State;
 use crate::agent::hooks::{Counts, Outcome};
-use crate::agent::member::DiskState;
 use crate::agent::tasks::counts;
 use crate::profile::Profile;
 
 pub(super) fn show(state: &State) -> Info {
     // This comes before the lock, since it asks the file system.
-    let disk = state.member.disk().map(disk);
+    let disk = state.mesh.disk().map(disk);
     let transport = state.handle.transport();
-    let seen_at = state.past.seen_at();
+    let seen_at = state.mesh.seen_at();
     let tasks = named(state.tasks.with(|tasks, _, _| counts(tasks)));
-    let (on_query, query_dropped) = (handlers(state.queries.handlers()), named(state.queries.dropped()));
+    let queries = state.mesh.query_stats();
+    let on_query = handlers(&state.queries, queries.running, queries.waiting, queries.refused);
     let refusals = Refusal::ALL.iter().filter(|refusal| !refusal.needs_option() || state.http.count(**refusal) > 0);
     let reloads = &state.reloads;
     state.handle.with(|node, _| {
@@ -58,9 +59,9 @@ pub(super) fn show(state: &State) -> Info {
             tasks,
             connections: transport.connections,
             transport: counters(TransportStats::COUNTERS, &transport),
-            on_event: handlers(&state.hooks),
+            on_event: handlers(&state.hooks, state.hooks.running(), state.hooks.waiting(), state.hooks.dropped()),
             on_query,
-            query_dropped,
+            query_dropped: named(queries.dropped),
             reloads: named([("succeeded", reloads.succeeded.load(Relaxed)), ("failed", reloads.failed.load(Relaxed))]),
             http_refused: named(refusals.map(|refusal| (refusal.name(), state.http.count(*refusal)))),
         }
@@ -78,9 +79,8 @@ fn disk(disk: DiskState) -> DiskInfo {
     }
 }
 
-fn handlers(counts: &Counts) -> Counters {
-    let load =
-        [("running", counts.running() as u64), ("waiting", counts.waiting() as u64), ("dropped", counts.dropped())];
+fn handlers(counts: &Counts, running: usize, waiting: usize, dropped: u64) -> Counters {
+    let load = [("running", running as u64), ("waiting", waiting as u64), ("dropped", dropped)];
     named(Outcome::ALL.map(|outcome| (outcome.name(), counts.ended(outcome))).into_iter().chain(load))
 }
 

@@ -4,14 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gossip_api::{Join, JoinOutcome, Joined};
-use gossip_handle::{Handle, JoinFailure};
 use tokio::task::JoinSet;
 
 use super::error::ApiError;
 use super::state::State;
-use crate::agent::address::is_own;
-use crate::agent::contact::Contact;
 use crate::exit::{Code, Failure};
+use crate::mesh_error::failure;
 
 /// Maximum wait for each further outcome once one contact has answered.
 const GRACE: Duration = Duration::from_secs(1);
@@ -26,8 +24,8 @@ pub(super) async fn join(state: &State, Join { contacts }: Join) -> Result<Joine
     }
     let mut joins = JoinSet::new();
     for (index, text) in contacts.iter().cloned().enumerate() {
-        let (handle, bound, advertised) = (state.handle.clone(), state.bound, state.advertised());
-        joins.spawn(async move { (index, through(&handle, bound, advertised, &text).await) });
+        let mesh = state.mesh.clone();
+        joins.spawn(async move { (index, mesh.join(&text).await.map_err(of_contact)) });
     }
     let mut outcomes: Vec<Option<Outcome>> = contacts.iter().map(|_| None).collect();
     let mut first = None;
@@ -47,34 +45,9 @@ pub(super) async fn join(state: &State, Join { contacts }: Join) -> Result<Joine
     Ok(Joined { joined: true, contact: contact.to_string(), members: live, contacts })
 }
 
-/// Joins through all addresses of a contact, except this member's own, until one answers.
-async fn through(handle: &Handle<SocketAddr>, bound: SocketAddr, advertised: SocketAddr, text: &str) -> Outcome {
-    let contact = Contact::parse(text, "join")?;
-    let mut addresses = contact.resolve(bound).await?;
-    addresses.retain(|address| !is_own(*address, bound, advertised));
-    if addresses.is_empty() {
-        return Err(Failure::input(format!("{text} is this agent itself")).hint("name another member"));
-    }
-    let mut joins = JoinSet::new();
-    for address in addresses {
-        let handle = handle.clone();
-        joins.spawn(async move { (address, handle.join(address).await) });
-    }
-    let mut refusal = JoinFailure::Closed;
-    while let Some(ended) = joins.join_next().await {
-        match ended {
-            Ok((address, Ok(live))) => return Ok((address, live)),
-            Ok((_, Err(failure))) => refusal = failure,
-            Err(error) => return Err(Failure::failed(format!("joining through {text} failed: {error}"))),
-        }
-    }
-    Err(match refusal {
-        JoinFailure::NoAnswer => Failure::failed(format!("no answer from {text}")).hint(
-            "check that an agent with the same --cluster label and --keyring runs there, and that no firewall blocks UDP; this \
-             agent keeps trying in the background",
-        ),
-        other => Failure::failed(format!("cannot join through {text}: {other}")),
-    })
+fn of_contact(mut error: gossip_mesh::Error) -> Failure {
+    error.message = error.message.replace("this member itself", "this agent itself");
+    failure(error)
 }
 
 fn reported(contact: String, outcome: Option<Outcome>) -> JoinOutcome {

@@ -73,7 +73,7 @@ fn why(members: &Members<'_, SocketAddr>, id: NodeId, now: Instant) -> Why {
 /// Asks the agent to leave and stop, and answers when it has left.
 pub(super) async fn leave(state: &State) -> Left {
     state.leave.notify_one();
-    state.handle.leave().await;
+    state.mesh.leave().await;
     Left { left: true }
 }
 

@@ -61,15 +61,13 @@ pub(super) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
 
 pub(super) async fn publish(state: &State, mut publish: Publish) -> Result<Published, ApiError> {
     let payload = bytes("payload", publish.payload.take(), publish.payload_hex.take())?;
-    let (topic, payload) = (publish.topic.as_bytes(), payload.as_slice());
+    let topic = gossip_mesh::Bytes::from(publish.topic.clone());
     if topic.starts_with(reserved::topic::PREFIX) {
         return Err(ApiError::input(format!("the topic {:?} is reserved for agents", publish.topic))
             .hint("choose a topic that does not begin with @gossip/; to ask members, use `gossip query`"));
     }
     let (options, wait) = (options(&publish)?, wait(&publish)?);
-    let id = state.handle.publish_with(options, topic, payload).map_err(of_message)?;
-    // The node does not deliver its own messages to itself, but another program on this machine may want them.
-    state.feed.emit_own(id, &state.name, topic, payload);
+    let id = state.mesh.try_publish(options, topic, payload.into()).map_err(of_message)?;
     let mut answer = Published { topic: publish.topic, version: message_id(id), coverage: None };
     if let Some((share, within)) = wait {
         let coverage = state.handle.wait_coverage(id, share, within).await;

@@ -48,6 +48,6 @@ mod writes;
 pub(super) use guard::Port;
 pub(super) use listener::Listener;
 pub(super) use server::Server;
-pub(super) use state::{Paths, State};
+pub(super) use state::State;
 pub(super) use tcp::{HttpListeners, HttpServers, HttpSettings};
 pub(super) use token::Token;

@@ -15,7 +15,7 @@ use super::state::State;
 const MAX_NAMED: usize = 20;
 
 pub(super) fn show(state: &State) -> Health {
-    let problems = state.member.problems();
+    let problems = state.mesh.problems();
     let healthy = !problems.iter().any(|problem| problem.is_failure);
     let status = match (healthy, problems.is_empty()) {
         (false, _) => Condition::Failing,

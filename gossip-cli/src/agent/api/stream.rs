@@ -57,10 +57,10 @@ impl<T: Json> Sender<T> {
     }
 }
 
-/// Starts an answer with these lines, followed by those of the source.
-pub(super) fn start<T: Json>(first: &T, more: Vec<String>, source: impl Source) -> Stream<T> {
+/// Starts an answer with a line, followed by those of the source.
+pub(super) fn start<T: Json>(first: &T, source: impl Source) -> Stream<T> {
     let (to, lines) = mpsc::channel(WAITING);
-    task::spawn(forward([text(first)].into_iter().chain(more).collect(), source, to));
+    task::spawn(forward(vec![text(first)], source, to));
     Stream(lines, PhantomData)
 }
 
@@ -73,11 +73,8 @@ pub(super) fn events(state: &State, WatchEvents { kind: kinds, history }: WatchE
     if kinds.is_empty() || kinds.iter().any(|kind| kind.is_of_committee()) {
         state.committee.follow();
     }
-    let mut source = state.feed.subscribe(history);
-    let has_history = history && (kinds.is_empty() || kinds.contains(&EventKind::Message));
-    let past =
-        if has_history { source.history().iter().map(|line| line.body.to_string()).collect() } else { Vec::new() };
-    start(&Event::Start { name: state.name.clone() }, past, Events { source, kinds })
+    let source = state.feed.subscribe(history);
+    start(&Event::Start { name: state.name.clone() }, Events { source, kinds })
 }
 
 /// Events of these kinds, or of all kinds if none is given. `lagged` is always sent: wanted events may be missing.
@@ -90,8 +87,7 @@ impl Source for Events {
     async fn next(&mut self) -> Option<Vec<String>> {
         let kinds = &self.kinds;
         let wanted = |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
-        let lines = self.source.next(wanted).await?;
-        Some(lines.iter().map(|line| line.body.to_string()).collect())
+        Some(vec![self.source.next(wanted).await?.body.to_string()])
     }
 }
 

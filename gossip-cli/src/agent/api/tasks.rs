@@ -6,6 +6,7 @@ use gossip_api::{
     self as api, Accepted, EndTask, Ended, ListTasks, Progress, ReportProgress, Run, SetSlots, Slots, SubmitTask,
 };
 use gossip_api::{Tasks, Work, Workers, millis};
+use gossip_mesh::tasks::{Order, Queue};
 use gossip_tasks::{InvalidSkill, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
 
@@ -14,14 +15,12 @@ use super::names::name_of;
 use super::request::bytes;
 use super::state::State;
 use super::stream::{self, Stream};
-use crate::agent::tasks::{Desk, Order, row, worker};
+use crate::agent::tasks::{row, worker};
 use crate::exit::Failure;
 use crate::{digits, task};
 
 /// Maximum time until a new task is safe. A failed member is noticed sooner.
 const SAFE: Duration = Duration::from_secs(20);
-/// Maximum time for an answer of a task's owner.
-const FETCH: Duration = Duration::from_secs(6);
 /// Interval at which a client that watches a task of another member gets its state.
 const REFRESH: Duration = Duration::from_secs(1);
 /// Default for the maximum number of tasks in a list.
@@ -50,8 +49,8 @@ async fn submit_task(state: &State, task: Task) -> Result<api::Task, ApiError> {
     let submitted = state.tasks.submit(task).map_err(refused)?;
     let (id, safe) = submitted.ok_or_else(|| busy("the agent is stopping", "try again after its restart"))?;
     let problem = match tokio::time::timeout(SAFE, safe).await {
-        Ok(Ok(Ok(()))) => return show_task(&state.tasks, id, false),
-        Ok(Ok(Err(failure))) => format!("not saved here: {}", failure.message),
+        Ok(Ok(())) => return show_task(&state.tasks, id, false),
+        Ok(Err(error)) if error.kind == gossip_mesh::ErrorKind::Disk => format!("not saved here: {}", error.message),
         Ok(Err(_)) => "the agent stopped before all copies were made".into(),
         Err(_) => "not all copies were made in time".into(),
     };
@@ -107,17 +106,17 @@ pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError
 /// Shows one task with its result, wherever it is.
 pub(super) async fn show(state: &State, text: &str) -> Result<api::Task, ApiError> {
     let id = find(&state.tasks, text)?;
-    fetch(&state.tasks, id).await;
+    state.tasks.fetch(id).await;
     show_task(&state.tasks, id, true)
 }
 
 /// Streams the states of a task until it has ended.
 pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>, ApiError> {
-    let (desk, me) = (state.tasks.clone(), state.me);
-    let id = find(&desk, text)?;
-    let mut changes = desk.watch(id);
-    let mut is_elsewhere = fetch(&desk, id).await;
-    let mut last = current(&desk, id, true).ok_or_else(|| unknown(text))?;
+    let (queue, me) = (state.tasks.clone(), state.me);
+    let id = find(&queue, text)?;
+    let mut changes = queue.watch(id);
+    let mut is_elsewhere = queue.fetch(id).await;
+    let mut last = current(&queue, id, true).ok_or_else(|| unknown(text))?;
     let (to, lines) = stream::channel(1);
     task::spawn(async move {
         while to.send(&last).await && !last.state.has_ended() {
@@ -128,8 +127,8 @@ pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>
                     () = changes.changed(), if !is_elsewhere => (),
                     () = to.closed() => return,
                 }
-                is_elsewhere = fetch(&desk, id).await;
-                let Some(now) = current(&desk, id, true) else { return };
+                is_elsewhere = queue.fetch(id).await;
+                let Some(now) = current(&queue, id, true) else { return };
                 if (now.state, &now.worker, now.attempt, &now.progress)
                     != (last.state, &last.worker, last.attempt, &last.progress)
                 {
@@ -147,7 +146,7 @@ pub(super) async fn cancel(state: &State, task: String) -> Result<api::Task, Api
     state.tasks.with(|tasks, node, now| tasks.cancel(node, now, id));
     // The owner gets the two messages in any order. Soon after, its answer is right.
     for _ in 0..10 {
-        fetch(&state.tasks, id).await;
+        state.tasks.fetch(id).await;
         let has_ended = state.tasks.with(|tasks, _, _| tasks.get(id).is_none_or(|record| record.has_ended()));
         if has_ended {
             break;
@@ -215,9 +214,9 @@ fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Stream<ap
         return Err(ApiError::input("a worker needs 1 to 16 skills, and at least one slot"));
     }
     let (seat, mut orders) = state.tasks.work(&skills, slots).map_err(|error| of_key("work", error))?;
-    let (desk, (to, lines)) = (state.tasks.clone(), stream::channel(1));
+    let (queue, (to, lines)) = (state.tasks.clone(), stream::channel(1));
     task::spawn(async move {
-        let max_result = slots.is_none().then(|| desk.with(|tasks, _, _| tasks.max_payload()));
+        let max_result = slots.is_none().then(|| queue.with(|tasks, _, _| tasks.max_payload()));
         let mut next = api::Order::Start { seat, max_result };
         while to.send(&next).await {
             let order = tokio::select! {
@@ -227,7 +226,7 @@ fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Stream<ap
             let Some(order) = order else { break };
             next = in_words(&order);
         }
-        desk.stop_work(seat);
+        queue.stop_work(seat);
     });
     Ok(lines)
 }
@@ -260,21 +259,21 @@ pub(super) fn workers(state: &State) -> Workers {
     })
 }
 
-fn find(desk: &Desk, text: &str) -> Result<TaskId, ApiError> {
-    desk.with(|tasks, node, _| tasks.find(node, text)).ok_or_else(|| unknown(text))
+fn find(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+    queue.with(|tasks, node, _| tasks.find(node, text)).ok_or_else(|| unknown(text))
 }
 
 /// Finds a task, and gets its state from its owner.
-async fn known(desk: &Desk, text: &str) -> Result<TaskId, ApiError> {
-    let id = find(desk, text)?;
-    fetch(desk, id).await;
-    let is_known = desk.with(|tasks, _, _| tasks.get(id).is_some());
+async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+    let id = find(queue, text)?;
+    queue.fetch(id).await;
+    let is_known = queue.with(|tasks, _, _| tasks.get(id).is_some());
     if is_known { Ok(id) } else { Err(unknown(text)) }
 }
 
-fn running(desk: &Desk, text: &str) -> Result<TaskId, ApiError> {
-    let id = find(desk, text)?;
-    let is_running = desk.with(|tasks, _, _| tasks.is_running(id));
+fn running(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+    let id = find(queue, text)?;
+    let is_running = queue.with(|tasks, _, _| tasks.is_running(id));
     let error = || ApiError::not_found(format!("the task {text} does not run here")).hint("perhaps it was stopped");
     if is_running { Ok(id) } else { Err(error()) }
 }
@@ -285,26 +284,10 @@ fn unknown(text: &str) -> ApiError {
     )
 }
 
-/// Gets a task from its owner, unless that is this agent. Returns whether it is another one.
-async fn fetch(desk: &Desk, id: TaskId) -> bool {
-    let mut changes = desk.watch(id);
-    if !desk.with(|tasks, node, now| tasks.fetch(node, now, id)) {
-        return false;
-    }
-    let answered = async {
-        while desk.with(|tasks, _, _| tasks.is_fetching(id)) {
-            changes.changed().await;
-        }
-    };
-    // Without an answer, this agent shows what it knows itself.
-    _ = tokio::time::timeout(FETCH, answered).await;
-    true
+fn current(queue: &Queue, id: TaskId, result: bool) -> Option<api::Task> {
+    queue.with(|tasks, node, now| row(tasks, node, now, id, result))
 }
 
-fn current(desk: &Desk, id: TaskId, result: bool) -> Option<api::Task> {
-    desk.with(|tasks, node, now| row(tasks, node, now, id, result))
-}
-
-fn show_task(desk: &Desk, id: TaskId, result: bool) -> Result<api::Task, ApiError> {
-    current(desk, id, result).ok_or_else(|| unknown(&id.to_string()))
+fn show_task(queue: &Queue, id: TaskId, result: bool) -> Result<api::Task, ApiError> {
+    current(queue, id, result).ok_or_else(|| unknown(&id.to_string()))
 }

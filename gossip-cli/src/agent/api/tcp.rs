@@ -12,7 +12,6 @@ use super::guard::{Guard, Port};
 use super::server::{Accept, Server};
 use super::state::State;
 use super::token::Token;
-use crate::agent::address;
 use crate::exit::Failure;
 use crate::task;
 
@@ -30,7 +29,7 @@ impl Port {
         if text.is_empty() {
             return Ok(None);
         }
-        let addr = address::parse(text, flag, if self == Self::Full { 7980 } else { 7981 })?;
+        let addr = crate::mesh_error::parse_address(text, flag, if self == Self::Full { 7980 } else { 7981 })?;
         if !addr.ip().is_loopback() && !allow_remote {
             return Err(Failure::input(format!("{flag} {text}: not a loopback address")).hint(
                 "clients of this port can read and write everything, run tasks and stop the agent. For metrics, the \

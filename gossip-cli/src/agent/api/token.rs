@@ -9,7 +9,9 @@ use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 use crate::exit::Failure;
-use crate::secret::{self, Kind};
+use crate::mesh_error::failure;
+
+const CREATE: &str = "`(umask 077; head -c 24 /dev/urandom | base64 > FILE)` creates a token";
 
 /// The ways to send the token. `Basic` makes a browser ask for it.
 pub(super) const CHALLENGES: [&str; 2] = ["Bearer realm=\"gossip\"", "Basic realm=\"gossip\""];
@@ -28,13 +30,13 @@ impl Token {
             return Err(Failure::input(
                 "--http-token-file or agent.http_token_file names no file that the agent can see",
             )
-            .hint(format!("give the name of a file, not the token; {}", Kind::Token.command())));
+            .hint(format!("give the name of a file, not the token; {CREATE}")));
         }
-        let text = secret::read(path, Kind::Token)?;
+        let text = gossip_mesh::secrets::read_secret(path, "token", CREATE).map_err(failure)?;
         let token = text.trim();
         if token.len() < SHORTEST || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             let must = format!("must be one word of at least {SHORTEST} ASCII characters");
-            return Err(Failure::input(format!("the token in {} {must}", path.display())).hint(Kind::Token.command()));
+            return Err(Failure::input(format!("the token in {} {must}", path.display())).hint(CREATE));
         }
         Ok(Self(Arc::new(Zeroizing::new(token.to_owned()))))
     }

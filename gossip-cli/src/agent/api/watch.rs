@@ -6,13 +6,13 @@ use std::sync::Arc;
 use gossip_api::{KeyChange, WatchKeys, WatchLine};
 use gossip_core::kv::Scope;
 use gossip_handle::Handle;
+use gossip_mesh::keys::{ChangeLog, Tip};
 use tokio::sync::watch::Receiver;
 
 use super::error::ApiError;
 use super::selection::{Pages, Selection};
 use super::state::State;
 use super::stream::{self, Source, Stream, text};
-use crate::agent::changes::{Changes, Tip};
 use crate::agent::content::last_version;
 use crate::agent::line::key_change;
 
@@ -38,7 +38,7 @@ pub(super) fn watch(
     let first = WatchLine::Start { name: state.name.clone(), revision: format!("{run}-{after}") };
     let (handle, pages) = (state.handle.clone(), Pages::new(selection));
     let list = list.then(List::default);
-    Ok(stream::start(&first, Vec::new(), Watcher { handle, changes, tip, pages, run, after, list }))
+    Ok(stream::start(&first, Watcher { handle, changes, tip, pages, run, after, list }))
 }
 
 /// Parses a revision of this run, and returns its number.
@@ -55,7 +55,7 @@ fn number_of(run: &str, text: &str) -> Result<u64, ApiError> {
     }
 }
 
-fn check_kept(after: u64, now: u64, changes: &Changes) -> Result<(), ApiError> {
+fn check_kept(after: u64, now: u64, changes: &ChangeLog<SocketAddr>) -> Result<(), ApiError> {
     if after > now {
         return Err(ApiError::input(format!("the revision {after} is still to come: the last one is {now}")));
     }
@@ -91,7 +91,7 @@ impl List {
 /// One reader's place among the changes.
 struct Watcher {
     handle: Handle<SocketAddr>,
-    changes: Arc<Changes>,
+    changes: Arc<ChangeLog<SocketAddr>>,
     tip: Receiver<Tip>,
     pages: Pages,
     run: String,

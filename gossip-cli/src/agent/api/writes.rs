@@ -9,23 +9,20 @@ use gossip_handle::Awaited;
 use super::error::{ApiError, of_key};
 use super::state::State;
 use super::terms::Terms;
-use crate::agent::member::Ticket;
 
 /// A write that is in the map, and on its way to the disk if there is a data folder.
 #[derive(Debug)]
 #[must_use]
 pub(super) struct Written {
     pub(super) version: Version,
-    ticket: Option<Ticket>,
+    written: gossip_mesh::keys::Written,
     awaited: Option<Awaited<SocketAddr>>,
 }
 
 impl Written {
     /// Waits until this write, and every one before it, is on disk. Returns the acknowledgements still to be awaited.
     pub(super) async fn kept(self) -> Result<(Version, Option<Awaited<SocketAddr>>), ApiError> {
-        if let Some(ticket) = self.ticket {
-            ticket.on_disk().await?;
-        }
+        self.written.saved().await?;
         Ok((self.version, self.awaited))
     }
 }
@@ -64,16 +61,15 @@ impl State {
         if self.handle.is_closed() {
             return Err(of_key(shown, KvError::Leaving));
         }
-        // Use one lock, so that the journal gets the writes in the order of their versions.
-        let (version, ticket) = self.member.write(|services, node, now| {
+        let written = self.mesh.write(|node, now| {
             let refused = |error| of_key(shown, error);
             // Check this before the write: one that cannot be awaited must not be made.
             quorum.map_or(Ok(0), |quorum| node.kv_mut(now).check_await(quorum)).map_err(refused)?;
             let version = change(node, now)?;
-            let ticket = self.member.save(services, node, version);
             quorum.map_or(Ok(()), |quorum| node.kv_mut(now).await_acks(version, quorum)).map_err(refused)?;
-            Ok::<_, ApiError>((version, ticket))
+            Ok::<_, ApiError>(version)
         })?;
-        Ok(Written { version, ticket, awaited: quorum.map(|_| self.handle.awaited(version)) })
+        let version = written.version;
+        Ok(Written { version, written, awaited: quorum.map(|_| self.handle.awaited(version)) })
     }
 }

@@ -20,7 +20,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 pub(super) use counts::{Counts, Outcome};
 pub(super) use job::{Context, Job};
-pub(super) use question::{QueryRule, check_name};
+pub(super) use question::QueryRule;
 pub(super) use rule::Rule;
 
 use super::feed::Subscription;
@@ -94,8 +94,8 @@ impl Task {
             let hooks = self.hooks.borrow_and_update().clone();
             let wanted = |kind| hooks.rules.iter().any(|rule| rule.wants(kind));
             tokio::select! {
-                lines = self.source.next(wanted) => match lines {
-                    Some(lines) => lines.iter().for_each(|line| self.take(line, &hooks)),
+                line = self.source.next(wanted) => match line {
+                    Some(line) => self.take(&line, &hooks),
                     None => break,
                 },
                 Some(ended) = self.running.join_next() => self.ended(ended),

@@ -1,10 +1,8 @@
 //! Parses one `--on-query`: `NAME=CMD`.
 
 use crate::exit::Failure;
+use crate::mesh_error::failure;
 use crate::profile::split_assignment;
-
-/// Maximum length of a query's name, in bytes.
-const MAX_NAME: usize = 64;
 
 /// The command that answers queries of one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,19 +36,9 @@ impl QueryRule {
             return Err(Failure::input(format!("{flag} {text:?}: the name or the command is missing"))
                 .hint("write NAME=CMD, such as uptime=uptime"));
         }
-        check_name(name).map_err(|failure| failure.prefixed(&format!("{flag}: ")))?;
+        gossip_mesh::queries::check_name(name).map_err(|error| failure(error).prefixed(&format!("{flag}: ")))?;
         Ok(Self { name: name.to_string(), command: command.to_string() })
     }
-}
-
-/// Refuses names that cannot be used in `NAME=CMD`.
-pub(in crate::agent) fn check_name(name: &str) -> Result<(), Failure> {
-    let allowed = |c: char| c.is_alphanumeric() || "._-".contains(c);
-    if (1..=MAX_NAME).contains(&name.len()) && name.chars().all(allowed) {
-        return Ok(());
-    }
-    Err(Failure::input(format!("`{}` cannot be the name of a query", name.escape_debug()))
-        .hint(format!("a name has 1 to {MAX_NAME} bytes: letters, digits, `.`, `_` and `-`")))
 }
 
 #[cfg(test)]

@@ -66,8 +66,8 @@ fn launch(start: Start) -> Work<Result<Mesh>> {
         let advertised = advertise::choose(&*runtime, bind, plan.advertise.as_deref(), &contacts).await?;
         if !start.is_encrypted() && !bind.ip().is_loopback() {
             tracing::warn!(
-                "bound to {bind} without a keyring: packets are not encrypted, so everybody who can reach this port can \
-                 read and write everything in the cluster; keep it inside a trusted network"
+                "bound to {bind} without a keyring: packets are not sealed (encrypted), so everybody who can reach this \
+                 port can read and write everything in the cluster; keep it inside a trusted network"
             );
         }
         // The sockets need no identity. `Options::new` turns the stream lane on.

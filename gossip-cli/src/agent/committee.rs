@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use gossip_api::{self as api, Event};
 use gossip_committee::registry::{Kind, Outcome, Poll, Registry};
 use gossip_committee::{Mode, Trouble};
-use gossip_committee_handle::CommitteeHandle;
 use gossip_core::{Members, NodeId};
+use gossip_mesh::committee::Committee;
 
 use crate::agent::feed::Feed;
 use crate::profile::Profile;
 
 /// Reports changes for as long as the node runs.
-pub(super) async fn run(committee: CommitteeHandle<SocketAddr>, feed: Feed) {
+pub(super) async fn report(committee: Committee, feed: Feed) {
     let mut changes = committee.changes();
     let mut reporter = Reporter { feed, leaders: BTreeMap::new(), open: None, mode: Mode::None };
     let mut logged = log_grave(committee.troubles(), &[]);
@@ -91,7 +91,7 @@ impl Reporter {
     }
 }
 
-pub(in crate::agent) fn mode_name(mode: Mode) -> api::Mode {
+pub(super) fn mode_name(mode: Mode) -> api::Mode {
     match mode {
         Mode::None => api::Mode::None,
         Mode::Normal => api::Mode::Normal,
@@ -99,7 +99,7 @@ pub(in crate::agent) fn mode_name(mode: Mode) -> api::Mode {
     }
 }
 
-pub(in crate::agent) fn outcome_name(outcome: Outcome) -> api::Outcome {
+pub(super) fn outcome_name(outcome: Outcome) -> api::Outcome {
     match outcome {
         Outcome::Open => api::Outcome::Open,
         Outcome::Accepted => api::Outcome::Accepted,

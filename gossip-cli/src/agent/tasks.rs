@@ -13,13 +13,7 @@ use crate::profile::Profile;
 const MAX_COMPLAINT: usize = 200;
 
 /// One task, as far as this agent knows it. `result` adds the output of the task, or the reason why it failed.
-pub(in crate::agent) fn row(
-    tasks: &mut Tasks,
-    node: &Node<SocketAddr>,
-    now: Instant,
-    id: TaskId,
-    result: bool,
-) -> Option<Task> {
+pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: TaskId, result: bool) -> Option<Task> {
     let members = node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = tasks.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
@@ -99,7 +93,7 @@ fn reason(why: Why, skill: &Skill, tasks: &Tasks, name: impl Fn(NodeId) -> Strin
 }
 
 /// Numbers of tasks: those that wait or run here, and how those that were submitted here have ended.
-pub(in crate::agent) fn counts(tasks: &Tasks) -> [(&'static str, u64); 9] {
+pub(super) fn counts(tasks: &Tasks) -> [(&'static str, u64); 9] {
     let counters = tasks.counters();
     [
         ("waiting", tasks.waiting() as u64),
@@ -115,7 +109,7 @@ pub(in crate::agent) fn counts(tasks: &Tasks) -> [(&'static str, u64); 9] {
 }
 
 /// A worker, and the experience of this agent with it.
-pub(in crate::agent) fn worker(name: String, id: NodeId, advert: &Advert, evidence: Evidence, now: Instant) -> Worker {
+pub(super) fn worker(name: String, id: NodeId, advert: &Advert, evidence: Evidence, now: Instant) -> Worker {
     let count = |thousandths: u32| f64::from(thousandths) / 1000.0;
     Worker {
         name,

@@ -1,0 +1,22 @@
+//! Errors of the library, as failures of a command.
+
+use gossip_mesh::{Error, ErrorKind};
+
+use crate::exit::Failure;
+
+pub(crate) fn failure(error: Error) -> Failure {
+    let failure = match error.kind {
+        ErrorKind::Invalid => Failure::input(error.message),
+        ErrorKind::Busy => Failure::busy(error.message),
+        ErrorKind::Timeout => Failure::unacknowledged(error.message),
+        ErrorKind::Namesake => Failure::namesake(error.message),
+        _ => Failure::failed(error.message),
+    };
+    Failure { hint: error.hint, ..failure }
+}
+
+/// Parses `IP` or `IP:PORT`. `flag` is the name of the option in errors.
+pub(crate) fn parse_address(text: &str, flag: &str, default_port: u16) -> Result<std::net::SocketAddr, Failure> {
+    gossip_mesh::transport::parse_address(text, default_port)
+        .map_err(|error| failure(error).prefixed(&format!("{flag} ")))
+}
