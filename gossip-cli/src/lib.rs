@@ -1,7 +1,7 @@
 //! Implementation of the `gossip` binary: an agent, commands that talk to it, the simulator and a demonstration.
 //!
 //! This is a library only so that the fuzz targets can reach the parser of configuration files. It is not a public
-//! interface: use the binary, or `gossip-core` and its adapters.
+//! interface: use the binary, or `gossip-mesh`.
 
 mod agent;
 mod args;
@@ -9,22 +9,20 @@ mod client;
 mod config;
 mod identity;
 mod keyring;
-mod maelstrom;
 mod mesh_error;
 mod profile;
 mod reference;
 mod secret;
-mod sim;
 mod socket;
 mod supervisor;
 mod top;
-mod tune;
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
 use gossip_api::{change, digits};
 use gossip_cli_common::{catalogue, entries, exit, input, lines, output, redact, task, textfile};
+use gossip_cli_sim::{maelstrom, sim, tune};
 
 use args::{Cli, Command, ConfigCommand};
 use exit::{Code, Failure};

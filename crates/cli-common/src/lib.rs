@@ -5,6 +5,8 @@
 #[doc(hidden)]
 pub mod catalogue;
 #[doc(hidden)]
+pub mod duration;
+#[doc(hidden)]
 pub mod entries;
 #[doc(hidden)]
 pub mod exit;

@@ -149,3 +149,13 @@ fn hooks(file: &File, flag: &str) -> Result<Hooks, Failure> {
     };
     Ok(Hooks { rules, limits, ..Hooks::default() })
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_proposal_of_tune_is_a_valid_configuration() {
+        for text in gossip_cli_sim::tune::candidates() {
+            super::in_effect(&text).unwrap_or_else(|error| panic!("{error:?} in {text}"));
+        }
+    }
+}

@@ -4,21 +4,19 @@ mod agent;
 mod client;
 mod committee;
 mod direct;
-mod duration;
 pub(crate) mod help;
 mod keys;
-mod maelstrom;
 mod reference;
-mod sim;
 mod status;
 mod tasks;
 mod top;
-mod tune;
 
 use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::{Parser, Subcommand};
+use gossip_cli_common::duration;
+use gossip_cli_sim::args::{MaelstromArgs, SimCommand, TuneArgs};
 use gossip_core::NodeId;
 use gossip_demo::DemoArgs;
 
@@ -33,13 +31,10 @@ pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,
     SetArgs, SetType, SiblingsArgs, WatchArgs,
 };
-pub(crate) use maelstrom::{MaelstromArgs, Workload};
 pub(crate) use reference::{CompletionsArgs, ManArgs};
-pub(crate) use sim::{Seeds, Setting, SimCommand, SimFloorsArgs, SimRunArgs, SimWeatherArgs};
 pub(crate) use status::{AggregateArgs, ContributeArgs};
 pub(crate) use tasks::{CardCommand, Choice, SubmitArgs, TaskCommand, TasksArgs, WorkArgs};
 pub(crate) use top::TopArgs;
-pub(crate) use tune::TuneArgs;
 
 const EXAMPLES: &str = "\
 Examples:

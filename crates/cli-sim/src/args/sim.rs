@@ -23,7 +23,7 @@ Examples:
 const LIST_EXAMPLES: &str = "Examples:\n  gossip sim list\n  gossip sim list --json";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SimCommand {
+pub enum SimCommand {
     /// Run a scenario, once for each seed
     Run(SimRunArgs),
     /// List the built-in scenarios
@@ -42,7 +42,7 @@ pub(crate) enum SimCommand {
 
 #[derive(Args, Debug)]
 #[command(after_help = WEATHER_EXAMPLES)]
-pub(crate) struct SimWeatherArgs {
+pub struct SimWeatherArgs {
     /// Check this scenario against the same bounds, instead of randomly drawn networks
     #[arg(value_name = "FILE|NAME")]
     pub(crate) scenario: Option<String>,
@@ -59,7 +59,7 @@ pub(crate) struct SimWeatherArgs {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct SimFloorsArgs {
+pub struct SimFloorsArgs {
     /// Seeds to run: N, or A..B with B included. Default: as set for each scenario
     #[arg(long, value_name = "A..B")]
     pub(crate) seeds: Option<Seeds>,
@@ -73,7 +73,7 @@ pub(crate) struct SimFloorsArgs {
 
 #[derive(Args, Debug)]
 #[command(after_help = RUN_EXAMPLES)]
-pub(crate) struct SimRunArgs {
+pub struct SimRunArgs {
     /// Scenario file, or the name of a built-in scenario
     #[arg(value_name = "FILE|NAME")]
     pub(crate) scenario: String,

@@ -18,7 +18,7 @@ If there is none, the exit code is 1.";
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct TuneArgs {
+pub struct TuneArgs {
     /// Number of members, 8 to 5000
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(8..=5000))]
     pub(crate) nodes: u32,

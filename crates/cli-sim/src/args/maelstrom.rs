@@ -15,7 +15,7 @@ The process is one node. It reads messages from standard input and writes messag
 
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct MaelstromArgs {
+pub struct MaelstromArgs {
     /// Workload that Maelstrom runs
     #[arg(value_name = "WORKLOAD")]
     pub(crate) workload: Workload,

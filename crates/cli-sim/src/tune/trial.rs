@@ -117,16 +117,3 @@ impl Outcome {
         })
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_proposal_is_a_valid_configuration() {
-        for trial in Trial::all() {
-            let text = trial.config();
-            crate::config_in_effect(&text).unwrap_or_else(|error| panic!("{error:?} in {text}"));
-        }
-    }
-}

@@ -5,7 +5,7 @@ use std::time::Duration;
 const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
 
 /// Parses a whole number above 0 followed by its unit.
-pub(super) fn parse(text: &str) -> Result<Duration, String> {
+pub fn parse(text: &str) -> Result<Duration, String> {
     let parsed = || {
         let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
         let (_, millis) = UNITS.iter().find(|(name, _)| *name == unit)?;
@@ -18,7 +18,7 @@ pub(super) fn parse(text: &str) -> Result<Duration, String> {
 }
 
 /// As [`parse`], but also accepts zero, with or without a unit.
-pub(super) fn parse_or_zero(text: &str) -> Result<Duration, String> {
+pub fn parse_or_zero(text: &str) -> Result<Duration, String> {
     match text.strip_prefix('0') {
         Some(unit) if unit.is_empty() || UNITS.iter().any(|(name, _)| *name == unit) => Ok(Duration::ZERO),
         _ => parse(text).map_err(|_| "write 0, or a whole number and ms, s, m or h, such as 500ms or 5s".into()),

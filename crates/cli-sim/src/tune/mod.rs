@@ -16,7 +16,7 @@ use crate::{output, sim};
 use trial::{Outcome, Trial};
 
 /// Runs all trials, and proposes the best one.
-pub(crate) fn run(args: &TuneArgs, json: bool) -> Result<(), Failure> {
+pub fn run(args: &TuneArgs, json: bool) -> Result<(), Failure> {
     // The runs take minutes, so a wrong path shows before them.
     let mut plot = match &args.plot {
         Some(path) => Some((path, File::create(path).map_err(|error| unwritable(path, &error))?)),
@@ -96,19 +96,26 @@ fn unreachable(outcomes: &[Outcome], args: &TuneArgs) -> Failure {
     Failure::failed(format!("no configuration reaches {target:?} with {budget} bytes/s")).hint(hint)
 }
 
+/// The configuration files among which the command chooses.
+pub fn candidates() -> Vec<String> {
+    Trial::all().into_iter().map(|trial| trial.config()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::args::{Cli, Command};
+
+    #[derive(clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: TuneArgs,
+    }
 
     fn args(budget: &str, target: &str) -> TuneArgs {
-        let line = ["gossip", "tune", "--nodes", "9", "--loss", "0", "--budget", budget, "--target", target];
-        match Cli::parse_from(line).command {
-            Command::Tune(args) => args,
-            other => panic!("{other:?}"),
-        }
+        let line = ["tune", "--nodes", "9", "--loss", "0", "--budget", budget, "--target", target];
+        Line::parse_from(line).args
     }
 
     fn outcome(probe_s: u64, bytes: f64, t99: f64) -> Outcome {
