@@ -107,8 +107,12 @@ impl Store {
     pub(crate) fn insert(&mut self, id: TaskId, record: Record) -> bool {
         let size = record.size();
         while self.bytes + size > self.max_bytes {
-            let Some((_, oldest)) = self.endings.first().copied() else { return false };
-            self.remove(oldest);
+            match self.endings.first().copied() {
+                Some((_, oldest)) => _ = self.remove(oldest),
+                // A limit that was lowered must not cost a task that was acknowledged.
+                None if record.is_from_disk && !record.has_ended() => break,
+                None => return false,
+            }
         }
         let Some(log) = self.logs.get_mut(&id.origin) else { return false };
         log.records.insert(id.number, record);

@@ -1,7 +1,7 @@
 //! Members that restart, with or without their disk.
 
 use crate::world::{S, World, skill};
-use gossip_tasks::{Outcome, State, Task, TaskId};
+use gossip_tasks::{Outcome, State, Task, TaskId, Tasks, TasksConfig};
 
 fn state(world: &mut World, member: usize, id: TaskId) -> Option<State> {
     world.with(member, |tasks, _, _| tasks.get(id).map(|record| record.state.clone()))
@@ -166,4 +166,18 @@ fn a_worker_that_restarts_with_a_lower_generation_reports_its_failures() {
     world.submit(0, S);
     assert!(world.finish(10 * S), "{}", world.explain(0));
     assert!(matches!(world.jobs[0].ended, Some((_, Outcome::Failed))));
+}
+
+#[test]
+fn a_lower_limit_of_memory_refuses_new_tasks_and_keeps_the_saved_ones() {
+    let mut world = World::new(1, 1, 0);
+    let jobs: Vec<usize> = (0..20).map(|_| world.submit(0, S)).collect();
+    let ids: Vec<TaskId> = jobs.iter().map(|job| world.id(*job)).collect();
+    world.with(0, |tasks, node, now| {
+        let disk = tasks.save(now);
+        *tasks = Tasks::new(node, TasksConfig { max_bytes: 2000, ..TasksConfig::default() });
+        tasks.restore(node, now, S, &disk).expect("the disk is well");
+        assert!(ids.iter().all(|id| tasks.get(*id).is_some()));
+        assert!(tasks.submit(node, now, Task::new(skill(), b"")).is_err());
+    });
 }

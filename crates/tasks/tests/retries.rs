@@ -30,7 +30,7 @@ fn a_pause_holds_up_no_other_task_and_ends_with_a_cancellation() {
     let other = world.submit(0, S / 100);
     world.run(S / 10);
     assert!(matches!(world.jobs[other].ended, Some((_, Outcome::Done))));
-    _ = world.with(0, |tasks, node, now| tasks.cancel(node, now, id));
+    world.with(0, |tasks, node, now| tasks.cancel(node, now, id));
     assert_eq!(world.with(0, |tasks, _, _| tasks.retry_at(id)), None);
     world.run(5 * S);
     assert_eq!(world.jobs[paused].starts.len(), 1);
