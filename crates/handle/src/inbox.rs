@@ -24,12 +24,22 @@ impl Inbox {
     ///
     /// Cancel safe: dropping an unfinished call loses no message.
     pub async fn recv(&mut self) -> Option<Direct> {
-        poll_fn(|cx| self.queue.poll_next(cx)).await
+        poll_fn(|cx| self.queue.poll_next(cx, false)).await
     }
 
     /// Returns the next message if one is waiting.
     pub fn try_recv(&mut self) -> Option<Direct> {
         self.queue.lock().waiting.pop_front()
+    }
+
+    /// Polls for the next message, which goes on taking room in the inbox until [`Self::set_held`] frees it.
+    pub fn poll_hold(&mut self, cx: &Context<'_>) -> Poll<Option<Direct>> {
+        self.queue.poll_next(cx, true)
+    }
+
+    /// Sets the number of messages that the reader holds. They count against the capacity.
+    pub fn set_held(&mut self, count: usize) {
+        self.queue.lock().held = count;
     }
 
     /// Returns the number of unread messages.
@@ -42,7 +52,7 @@ impl Stream for Inbox {
     type Item = Direct;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Direct>> {
-        self.queue.poll_next(cx)
+        self.queue.poll_next(cx, false)
     }
 }
 
@@ -58,7 +68,7 @@ pub(crate) struct Inboxes {
 impl Inboxes {
     /// Opens the inbox of a port that exists and that nobody reads.
     pub(crate) fn open(&mut self, port: u8, capacity: usize) -> Inbox {
-        let inner = Inner { waiting: VecDeque::new(), closed: self.closed, reader: None };
+        let inner = Inner { waiting: VecDeque::new(), held: 0, closed: self.closed, reader: None };
         let queue = Arc::new(Queue { capacity, inner: Mutex::new(inner) });
         self.ports[usize::from(port)] = Some(Arc::clone(&queue));
         Inbox { queue }
@@ -109,14 +119,16 @@ struct Queue {
 struct Inner {
     /// At most `capacity` messages.
     waiting: VecDeque<Direct>,
+    held: usize,
     closed: bool,
     reader: Option<Waker>,
 }
 
 impl Queue {
-    fn poll_next(&self, cx: &Context<'_>) -> Poll<Option<Direct>> {
+    fn poll_next(&self, cx: &Context<'_>, holds: bool) -> Poll<Option<Direct>> {
         let mut inner = self.lock();
         if let Some(message) = inner.waiting.pop_front() {
+            inner.held = inner.held.saturating_add(usize::from(holds));
             return Poll::Ready(Some(message));
         }
         if inner.closed {
@@ -130,7 +142,8 @@ impl Queue {
     }
 
     fn room(&self) -> usize {
-        self.capacity.saturating_sub(self.lock().waiting.len())
+        let inner = self.lock();
+        self.capacity.saturating_sub(inner.waiting.len()).saturating_sub(inner.held)
     }
 
     /// Whether the [`Inbox`] still exists.

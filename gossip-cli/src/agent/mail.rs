@@ -1,22 +1,22 @@
 //! The agent's own inbox: messages of `gossip send`, kept until somebody has read them.
 //!
-//! An agent that stops writes its unread messages to the data directory, and reads them at its next start.
+//! The data directory has a copy of the unread messages, which follows each change after a moment.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use gossip_core::NodeId;
+use gossip_core::direct::Direct;
 use gossip_handle::{Handle, Inbox};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{OwnedMutexGuard, watch};
 
-use crate::digits;
+use crate::{digits, task};
 
 /// Port of the direct messages that `gossip send` sends.
 pub(super) const PORT: u8 = gossip_core::reserved::port::MESSAGES;
@@ -24,6 +24,9 @@ pub(super) const PORT: u8 = gossip_core::reserved::port::MESSAGES;
 const CAPACITY: usize = 1024;
 /// Maximum time to wait for the former reader, which may be about to end.
 const HANDOVER: Duration = Duration::from_secs(1);
+/// Minimum pause between two writes of the file, and the pause after one that failed.
+const PAUSE: Duration = Duration::from_millis(20);
+const RETRY: Duration = Duration::from_secs(5);
 /// The file with unread messages. Each line has the sender's id and the data, in hexadecimal digits.
 const FILE: &str = "inbox";
 
@@ -37,20 +40,24 @@ pub(super) struct Message {
 #[derive(Clone)]
 pub(super) struct Mail {
     queue: Arc<Mutex<Queue>>,
+    /// Signals each change of the queue.
+    changes: watch::Sender<()>,
     reader: Arc<tokio::sync::Mutex<()>>,
+    file: Option<Arc<Mutex<File>>>,
 }
 
 struct Queue {
-    handle: Handle<SocketAddr>,
-    /// New messages. It stays closed while the messages of earlier runs fill the inbox.
+    /// The node's inbox, until the node has ended. The unread messages count against its capacity.
     inbox: Option<Inbox>,
-    /// Older messages: those of earlier runs, and those that a reader has seen but not removed.
-    kept: VecDeque<Message>,
+    unread: VecDeque<Message>,
     /// Number of messages removed in this run. Messages are numbered from 1.
     removed: u64,
-    /// Number of the last message in the file, until that is removed.
-    saved: Option<u64>,
-    folder: Option<PathBuf>,
+}
+
+struct File {
+    folder: PathBuf,
+    /// The numbers of the messages in it, less one.
+    holds: std::ops::Range<u64>,
 }
 
 /// Exclusive access to the inbox, until this is dropped.
@@ -63,11 +70,20 @@ pub(super) struct Reader {
 
 impl Mail {
     pub(super) fn new(handle: &Handle<SocketAddr>, folder: Option<&Path>) -> Self {
-        let kept = folder.map(|folder| load(&folder.join(FILE))).unwrap_or_default();
-        let (saved, folder) = ((!kept.is_empty()).then_some(kept.len() as u64), folder.map(Path::to_path_buf));
-        let queue = Queue { handle: handle.clone(), inbox: None, kept, removed: 0, saved, folder };
-        let mail = Self { queue: Arc::new(Mutex::new(queue)), reader: Arc::default() };
-        mail.queue().open();
+        let unread = folder.map(|folder| load(&folder.join(FILE))).unwrap_or_default();
+        let mut inbox = handle.inbox(PORT, CAPACITY);
+        inbox.iter_mut().for_each(|inbox| inbox.set_held(unread.len()));
+        let file = folder.map(|folder| File { folder: folder.into(), holds: 0..unread.len() as u64 });
+        let mail = Self {
+            queue: Arc::new(Mutex::new(Queue { inbox, unread, removed: 0 })),
+            changes: watch::Sender::new(()),
+            reader: Arc::default(),
+            file: file.map(|file| Arc::new(Mutex::new(file))),
+        };
+        task::spawn(mail.clone().collect());
+        if mail.file.is_some() {
+            task::spawn(mail.clone().keep_saved(mail.changes.subscribe()));
+        }
         mail
     }
 
@@ -78,70 +94,87 @@ impl Mail {
     }
 
     pub(super) fn waiting(&self) -> usize {
-        let queue = self.queue();
-        queue.kept.len() + queue.inbox.as_ref().map_or(0, Inbox::waiting)
+        let queue = lock(&self.queue);
+        queue.unread.len() + queue.inbox.as_ref().map_or(0, Inbox::waiting)
     }
 
     /// Removes the messages up to this number. Returns how many were still there.
     pub(super) fn remove(&self, through: u64) -> usize {
-        let mut queue = self.queue();
-        let count = through.saturating_sub(queue.removed).min(queue.kept.len() as u64);
-        queue.kept.drain(..count as usize);
-        queue.removed += count;
-        queue.open();
-        if queue.saved.is_some_and(|last| last <= queue.removed) {
-            queue.saved = None;
-            let file = queue.folder.as_ref().map(|folder| folder.join(FILE));
-            if let Some(Err(error)) = file.map(std::fs::remove_file) {
-                tracing::warn!(
-                    "cannot remove `{FILE}` in the data directory, so its messages will come again: {error}"
-                );
-            }
-        }
+        let Queue { inbox, unread, removed } = &mut *lock(&self.queue);
+        let count = through.saturating_sub(*removed).min(unread.len() as u64);
+        unread.drain(..count as usize);
+        *removed += count;
+        inbox.iter_mut().for_each(|inbox| inbox.set_held(unread.len()));
+        self.changes.send_replace(());
         count as usize
     }
 
     /// Writes the unread messages to the data directory, after the node has ended.
     pub(super) fn save(&self) {
-        let queue = &mut *self.queue();
-        let new = std::iter::from_fn(|| queue.inbox.as_mut()?.try_recv());
-        queue.kept.extend(new.map(|message| Message { from: message.from.id, data: message.data }));
-        let count = queue.kept.len();
-        let line = |message: &Message| format!("{} {}\n", message.from, digits::write(&message.data));
-        match &queue.folder {
-            _ if count == 0 => {}
-            None => tracing::warn!("{count} unread messages are lost: only an agent with --data-dir keeps them"),
-            Some(folder) => {
-                let text: String = queue.kept.iter().map(line).collect();
-                if let Err(error) = gossip_store::atomic::write(folder, FILE, text.as_bytes()) {
-                    tracing::error!("cannot write {count} unread messages to {}: {error}", folder.join(FILE).display());
-                }
+        let count = {
+            let Queue { inbox, unread, .. } = &mut *lock(&self.queue);
+            unread.extend(std::iter::from_fn(|| inbox.as_mut()?.try_recv()).map(Message::from));
+            unread.len()
+        };
+        if self.file.is_none() && count > 0 {
+            tracing::warn!("{count} unread messages are lost: only an agent with --data-dir keeps them");
+        }
+        self.write();
+    }
+
+    /// Moves messages from the node to the queue, until the node ends.
+    async fn collect(self) {
+        let take = |cx: &mut Context<'_>| {
+            let queue = &mut *lock(&self.queue);
+            let Some(inbox) = &mut queue.inbox else { return Poll::Ready(false) };
+            match ready!(inbox.poll_hold(cx)) {
+                Some(message) => queue.unread.push_back(message.into()),
+                None => queue.inbox = None,
+            }
+            self.changes.send_replace(());
+            Poll::Ready(true)
+        };
+        while poll_fn(take).await {}
+    }
+
+    async fn keep_saved(self, mut changes: watch::Receiver<()>) {
+        while changes.changed().await.is_ok() {
+            let (mail, began) = (self.clone(), Instant::now());
+            if tokio::task::spawn_blocking(move || mail.write()).await.unwrap_or(false) {
+                // A long inbox takes at most a fifth of the time.
+                tokio::time::sleep(PAUSE.max(began.elapsed() * 4)).await;
+            } else {
+                changes.mark_changed();
+                tokio::time::sleep(RETRY).await;
             }
         }
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Brings the file up to date. Returns false if that has failed.
+    fn write(&self) -> bool {
+        let Some(mut file) = self.file.as_deref().map(lock) else { return true };
+        let (first, messages) = {
+            let queue = lock(&self.queue);
+            (queue.removed, queue.unread.clone())
+        };
+        let written = file.replace(first, &messages);
+        if let Err(error) = &written {
+            tracing::error!("cannot write the unread messages to {}: {error}", file.folder.join(FILE).display());
+        }
+        written.is_ok()
     }
 }
 
-impl Queue {
-    fn open(&mut self) {
-        if self.inbox.is_none() && self.kept.len() < CAPACITY {
-            self.inbox = self.handle.inbox(PORT, CAPACITY);
+impl File {
+    fn replace(&mut self, first: u64, messages: &VecDeque<Message>) -> io::Result<()> {
+        let numbers = first..first + messages.len() as u64;
+        if numbers == self.holds || numbers.is_empty() && self.holds.is_empty() {
+            return Ok(());
         }
-    }
-
-    fn poll_after(&mut self, seen: u64, cx: &mut Context<'_>) -> Poll<Option<(u64, Message)>> {
-        let seen = seen.max(self.removed);
-        let at = (seen - self.removed) as usize;
-        if at == self.kept.len()
-            && let Some(inbox) = &mut self.inbox
-        {
-            let new = ready!(pin!(inbox.recv()).poll(cx));
-            self.kept.extend(new.map(|message| Message { from: message.from.id, data: message.data }));
-        }
-        Poll::Ready(self.kept.get(at).map(|message| (seen + 1, message.clone())))
+        let line = |message: &Message| format!("{} {}\n", message.from, digits::write(&message.data));
+        gossip_store::atomic::write(&self.folder, FILE, messages.iter().map(line).collect::<String>().as_bytes())?;
+        self.holds = numbers;
+        Ok(())
     }
 }
 
@@ -149,10 +182,30 @@ impl Reader {
     /// Waits for the next message, which stays in the inbox, and returns it with its number. `None` means that the node
     /// has ended. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<(u64, Message)> {
-        let next = poll_fn(|cx| self.mail.queue().poll_after(self.seen, cx)).await?;
-        self.seen = next.0;
-        Some(next)
+        let mut changes = self.mail.changes.subscribe();
+        loop {
+            {
+                let queue = lock(&self.mail.queue);
+                self.seen = self.seen.max(queue.removed);
+                if let Some(message) = queue.unread.get((self.seen - queue.removed) as usize) {
+                    self.seen += 1;
+                    return Some((self.seen, message.clone()));
+                }
+                queue.inbox.as_ref()?;
+            }
+            changes.changed().await.ok()?;
+        }
     }
+}
+
+impl From<Direct> for Message {
+    fn from(direct: Direct) -> Self {
+        Self { from: direct.from.id, data: direct.data }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn load(file: &Path) -> VecDeque<Message> {

@@ -124,6 +124,22 @@ fn a_restart_of_the_agent_loses_no_message_and_the_session_goes_on() {
 }
 
 #[test]
+fn unread_messages_outlast_a_kill_of_the_agent() {
+    let site = Site::new();
+    let data = ["--data-dir", &site.arg("data")];
+    let (mut agent, mut session) = one(&site, &data);
+    send(&agent, "read");
+    assert_eq!(receive(&mut session, 30), ["read"]);
+    send(&agent, "unread");
+    let is_saved = |text: String| text.lines().count() == 1 && text.ends_with(" 756e72656164\n");
+    agent.poll("the file", |_| std::fs::read_to_string(site.arg("data/inbox")).is_ok_and(is_saved).then_some(()));
+    agent.signal(Signal::KILL);
+    agent.ended();
+    let _agent = site.start("a", &data);
+    assert_eq!(receive(&mut session, 30), ["unread"]);
+}
+
+#[test]
 fn only_the_task_that_the_model_sees_is_started() {
     let site = Site::new();
     let [(owner, _), (worker, mut session)] = two(&site);
