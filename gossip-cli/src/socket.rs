@@ -9,13 +9,13 @@ use crate::exit::Failure;
 const NAME: &str = "gossip.sock";
 
 /// Returns the path that an agent listens at: `given` (from `--socket` or `GOSSIP_SOCKET`) if there is one. The default
-/// is in the user's runtime folder, or without one in a private folder below the temporary folder.
+/// is in the user's runtime directory, or without one in a private one below the temporary directory.
 pub(crate) fn path(given: Option<PathBuf>) -> PathBuf {
     given.unwrap_or_else(|| default_path(runtime_folder()))
 }
 
 /// Returns the path that a client connects to. MCP clients and cron start programs without `XDG_RUNTIME_DIR`. So without
-/// it, the usual runtime folder is used if it has a socket, and no agent listens at the default path.
+/// it, the usual runtime directory is used if it has a socket, and no agent listens at the default path.
 pub(crate) fn find(given: Option<PathBuf>) -> Result<PathBuf, Failure> {
     if let Some(given) = given {
         return Ok(given);

@@ -131,6 +131,12 @@ fn the_commands_of_the_start_page_work() {
 }
 
 #[test]
+fn the_program_of_the_readme_is_the_example_of_gossip_mesh() {
+    let example = fs::read_to_string(root().join("gossip-mesh/examples/service.rs")).unwrap();
+    assert_eq!(blocks("README.md", "rust"), [example]);
+}
+
+#[test]
 fn the_readme_lists_every_page() {
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     for entry in fs::read_dir(root().join("docs")).unwrap() {

@@ -67,7 +67,7 @@ impl DataDir {
         otherwise: impl FnOnce() -> String,
         now_ms: u64,
     ) -> Result<(Self, Start), Error> {
-        atomic::create_folder(folder).map_err(|error| Error::cannot("create the data folder", folder, &error))?;
+        atomic::create_folder(folder).map_err(|error| Error::cannot("create the data directory", folder, &error))?;
         close_to_others(folder)?;
         let dir = Self {
             _lock: lock(folder)?,
@@ -169,7 +169,7 @@ impl DataDir {
         })?;
         if let Some(name) = name.filter(|name| *name != last.name) {
             let folder = self.folder.display();
-            let message = format!("the data folder {folder} belongs to `{}`, not to `{name}`", last.name);
+            let message = format!("the data directory {folder} belongs to `{}`, not to `{name}`", last.name);
             return Err(Error::new(ErrorKind::WrongName, &self.folder, message)
                 .hint("leave --name out, or give each member its own folder"));
         }
@@ -261,7 +261,7 @@ fn lock(folder: &Path) -> Result<File, Error> {
         let _ = file.read_to_string(&mut holder);
         let holder = holder.trim();
         let process = if holder.is_empty() { String::new() } else { format!(" (process {holder})") };
-        let message = format!("another agent{process} uses the data folder {}", folder.display());
+        let message = format!("another agent{process} uses the data directory {}", folder.display());
         return Err(Error::new(ErrorKind::InUse, folder, message)
             .hint("stop it, or give each agent its own folder with --data-dir"));
     }
@@ -408,6 +408,6 @@ mod tests {
     #[test]
     fn a_folder_that_is_a_file_is_refused() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        assert!(open(file.path(), None).unwrap_err().message.contains("cannot create the data folder"));
+        assert!(open(file.path(), None).unwrap_err().message.contains("cannot create the data directory"));
     }
 }

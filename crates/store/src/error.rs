@@ -51,10 +51,10 @@ impl Error {
         let message = format!("cannot {what} {}: {error}", path.display());
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge => {
-                Self::new(ErrorKind::Full, path, message).hint("make room on the disk of the data folder")
+                Self::new(ErrorKind::Full, path, message).hint("make room on the disk of the data directory")
             }
             _ => Self::new(ErrorKind::Io, path, message)
-                .hint("the data folder must be a folder that the agent may write to"),
+                .hint("the data directory must be one that the agent may write to"),
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The long form also checks the limits below. Nothing else may run in the process then:
 //! `GOSSIP_IDLE_AGENTS=64 GOSSIP_IDLE_SECONDS=60 cargo test --release -p gossip-cli --lib idle -- --nocapture`.
-//! With `GOSSIP_IDLE_DATA=1` each agent has a data folder.
+//! With `GOSSIP_IDLE_DATA=1` each agent has a data directory.
 
 use std::future::pending;
 use std::path::{Path, PathBuf};

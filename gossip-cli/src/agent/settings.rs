@@ -38,7 +38,7 @@ impl Settings {
         let mut settings = Self::checked(file, command_line)?;
         let token = &settings.file.agent.http_token_file;
         settings.http.token = (!token.is_empty()).then(|| Token::read(token.as_ref())).transpose()?;
-        // The name may still come from the data folder. The tags, and a name given here, must be valid in any case.
+        // The name may still come from the data directory. The tags, and a name given here, must be valid in any case.
         settings.check_profile(args.name.as_deref().unwrap_or("unnamed"))?;
         Ok(settings)
     }

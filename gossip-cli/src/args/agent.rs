@@ -39,21 +39,23 @@ pub(crate) struct AgentArgs {
     /// Label of the cluster; packets of clusters with another label are refused and counted
     #[arg(long, value_name = "LABEL")]
     pub(crate) cluster: Option<String>,
-    /// File with the keys that seal all packets; `gossip keygen FILE` creates one. SIGHUP reads it again
+    /// File with the keys that encrypt and authenticate all packets; `gossip keygen FILE` creates one. SIGHUP reads
+    /// it again
     #[arg(long, value_name = "FILE", env = "GOSSIP_KEYRING", hide_env_values = true)]
     pub(crate) keyring: Option<PathBuf>,
     /// File with this member's key pair; `gossip keygen --identity FILE` creates one. The member then has the id of that
     /// key, nobody else can speak for it, and it believes only members that have a key pair, too
     #[arg(long, value_name = "FILE")]
     pub(crate) identity: Option<PathBuf>,
-    /// File with the members that may take part: lines `allow ID`, `deny ID` and `unsigned`. Default: all that have the
-    /// keyring and a key pair. SIGHUP reads it again
+    /// File with the members that may take part: lines `allow ID`, `admit ID`, `deny ID` and `unsigned`. Default: all
+    /// that have the keyring and a key pair. SIGHUP reads it again
     #[arg(long, value_name = "FILE")]
     pub(crate) members: Option<PathBuf>,
-    /// Run only with a keyring that refuses packets that are not sealed
+    /// Run only with a keyring that refuses packets that are not encrypted
     #[arg(long)]
     pub(crate) sealed_only: bool,
-    /// Name of this member, unique in the cluster. Default: the one in the data folder, else the host name and a suffix
+    /// Name of this member, unique in the cluster. Default: the one in the data directory, else the host name and a
+    /// suffix
     #[arg(long)]
     pub(crate) name: Option<String>,
     /// Tag that all members see. Repeatable
@@ -65,7 +67,7 @@ pub(crate) struct AgentArgs {
     /// TOML configuration file; `gossip config default` prints a template
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Folder that keeps identity, keys and member list across restarts; one agent per folder. Key writes are on disk
+    /// Directory that keeps identity, keys, tasks and votes across restarts; one for each agent. Key writes are on disk
     /// before they are answered, everything else within about a second
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,

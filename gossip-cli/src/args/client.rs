@@ -128,7 +128,7 @@ pub(crate) enum ClientCommand {
     Aggregate(AggregateArgs),
     /// Contribute this agent's value to an aggregate
     Contribute(ContributeArgs),
-    /// Show which members use which key, and the next step of a key change
+    /// Show which members use which encryption key, and the next step of a key change
     #[command(after_help = KEYRING_EXAMPLES)]
     Keyring,
     /// Show the local agent's identity, address and counters
@@ -195,13 +195,13 @@ pub(crate) enum ClientCommand {
     Vote(VoteArgs),
     /// List proposals, their votes and their outcomes
     Decisions(DecisionsArgs),
-    /// Show, found or change the committee: the members that decide about locks by majority
+    /// Show, create or change the committee: the members that decide about locks by majority
     Committee(CommitteeArgs),
     /// Print cluster events as they happen
     Events(EventsArgs),
     /// Submit a task, which some worker in the cluster runs
     Submit(SubmitArgs),
-    /// Run tasks by a command of this machine
+    /// Be a worker: run a local command for each task
     Work(WorkArgs),
     /// List tasks, and why they wait
     Tasks(TasksArgs),
@@ -211,7 +211,7 @@ pub(crate) enum ClientCommand {
     /// Describe this member to others by an agent card, or print one
     #[command(subcommand)]
     Card(CardCommand),
-    /// List the workers of the cluster, and how they do
+    /// List the workers, with their load and success
     Workers(WorkersArgs),
 }
 

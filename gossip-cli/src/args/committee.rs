@@ -10,13 +10,13 @@ use super::duration;
 const COMMITTEE_EXAMPLES: &str = "\
 Examples:
   gossip committee                    who is in it, and whether it can decide
-  gossip committee a b c              found it, or change its members
+  gossip committee a b c              create it, or change its members
   gossip committee --tag role=db      the same, with all members that have this tag
   gossip committee --size 5           let it grow to five members, and replace those that leave
   gossip committee --byzantine a b c d
 
 Three members can decide while one is down, five while two are. Those that are no longer named leave
-once all new ones have joined. Give the agents data folders (--data-dir), so that they keep their
+once all new ones have joined. Give the agents data directories (--data-dir), so that they keep their
 seats over restarts.
 
 The committee decides about locks, leaders, proposals, and the keys of `gossip set --agreed`.

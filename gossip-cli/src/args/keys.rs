@@ -101,7 +101,8 @@ Examples:
   gossip import zips.json --plain-strings     \"10115\" becomes 10115
   gossip import --sample                      the built-in catalogue
 
-In the file, 8080 means the text 8080, \"hello\" means hello, and \"8080\" means the text with its quotes, unless --plain-strings is given.
+In the file, 8080 means the text 8080, \"hello\" means hello, and \"8080\" means the text with its quotes,
+unless --plain-strings is given.
 Bytes, counters, sets and other types are written as by `gossip export`, such as
 {\"$gossip\": {\"type\": \"counter\", \"value\": 5}}. They replace everything in the key.
 
@@ -114,7 +115,8 @@ Examples:
   gossip export --all                 own keys, too, as @NAME/KEY
 
 Text that is valid JSON is written as that JSON, other text as a string. Values that an import would not
-restore byte for byte, also after `jq .`, and counters, sets and other types, are written as {\"$gossip\": {\"type\", \"value\"}}.
+restore byte for byte, also after `jq .`, and counters, sets and other types, are written as
+{\"$gossip\": {\"type\", \"value\"}}.
 Sketches are left out, and their number is printed on standard error. If a key has several values, only
 the one that `gossip get` shows is exported. Times of expiry are not exported.";
 const DIFF_EXAMPLES: &str = "\

@@ -60,7 +60,7 @@ Exit codes:
 #[derive(Debug, Parser)]
 #[command(name = "gossip", version, after_help = EXAMPLES)]
 pub(crate) struct Cli {
-    /// Unix socket of the local agent. Default: gossip.sock in the runtime folder
+    /// Unix socket of the local agent. Default: gossip.sock in the runtime directory
     #[arg(long, global = true, value_name = "PATH", env = "GOSSIP_SOCKET", hide_env_values = true)]
     pub(crate) socket: Option<PathBuf>,
     /// Print JSON, including errors on standard error
@@ -77,7 +77,7 @@ pub(crate) enum Command {
     /// Show or check the configuration
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Create a keyring: the file with the key that seals the packets of a cluster
+    /// Create a keyring: the file with the key that encrypts a cluster's packets
     #[command(after_help = KEYGEN_EXAMPLES)]
     Keygen {
         /// Create the key pair of one member instead, for which nobody else can speak
@@ -87,7 +87,7 @@ pub(crate) enum Command {
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Admit a member by a pass, so that no members file has to name it
+    /// Sign a certificate that lets a member join
     #[command(after_help = ADMIT_EXAMPLES)]
     Admit {
         /// Label of the cluster
@@ -126,7 +126,7 @@ Examples:
   umask 077; gossip keygen new && cat new keyring > both     the new key first, to begin a key change
   gossip keygen --identity /etc/gossip/identity              for one member; never copy this file
 
-Copy the keyring to all members. Only its owner may read it. docs/security.md explains how to seal a running
+Copy the keyring to all members. Only its owner may read it. docs/security.md explains how to encrypt a running
 cluster and how to change keys.";
 
 const ADMIT_EXAMPLES: &str = "\
@@ -134,7 +134,7 @@ Examples:
   gossip keygen --identity admission                  once; keep this file away from the members
   gossip admit admission 5f0c8a9b… >> identity        for each new member, whose file `identity` has this id
 
-Members with a line `admit ID` in their members file accept members with a pass by the key pair of that id.";
+Members with a line `admit ID` in their members file accept members with a certificate by the key pair of that id.";
 
 const CHECK_EXAMPLES: &str = "\
 Examples:

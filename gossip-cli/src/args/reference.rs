@@ -26,7 +26,7 @@ pub(crate) struct CompletionsArgs {
 pub(crate) struct ManArgs {
     /// Command to describe, such as `agent` or `config check`. Default: `gossip` itself
     pub(crate) command: Vec<String>,
-    /// Write the manual pages of all commands into this folder
+    /// Write the manual pages of all commands into this directory
     #[arg(long, value_name = "DIR", conflicts_with = "command")]
     pub(crate) dir: Option<PathBuf>,
 }

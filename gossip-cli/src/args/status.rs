@@ -8,7 +8,7 @@ Examples:
   gossip status --json | jq -r .convergence.holding
   gossip status > /dev/null || systemctl restart gossip       as a health check
 
-It shows the members by status, who lacks writes of the map, the traffic, and each problem with the next
+It shows the members by status, who lacks writes, the traffic, and each problem with the next
 step. The exit code is 1 if this agent cannot do its work: it hears no other member, or cannot store writes.
 Other problems are warnings, which do not change the exit code.";
 const AGGREGATE_EXAMPLES: &str = "\

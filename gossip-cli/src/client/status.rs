@@ -29,7 +29,7 @@ fn lines(health: &Health) -> Vec<String> {
     let mut lines = vec![
         format!("{name}: {verdict}"),
         format!("  members      {}", members.collect::<Vec<_>>().join(", ")),
-        format!("  convergence  {holding} of {known} members have all writes of the map{oldest}"),
+        format!("  convergence  {holding} of {known} members have all writes{oldest}"),
     ];
     for Lag { name, status, writes: count, bytes, lag_ms } in &convergence.lagging {
         let (writes, time) = (if *count == 1 { "write" } else { "writes" }, seconds(*lag_ms));
@@ -45,7 +45,8 @@ fn lines(health: &Health) -> Vec<String> {
     let total = traffic.sent_by_protocol.values().sum::<u64>().max(1);
     let shares = traffic.sent_by_protocol.iter().map(|(name, bytes)| (name, bytes * 100 / total));
     let shares = shares.filter(|(_, percent)| *percent > 0).map(|(name, percent)| format!("{name} {percent} %"));
-    lines.push(format!("               {}", shares.collect::<Vec<_>>().join(", ")));
+    let shares = shares.collect::<Vec<_>>().join(", ");
+    lines.extend((!shares.is_empty()).then(|| format!("               {shares}")));
     for problem in &health.problems {
         lines.push(format!("{}: {}", if problem.failure { "failure" } else { "warning" }, problem.problem));
         lines.extend(problem.age_ms.map(|ms| format!("  began: {} ago", seconds(ms))));

@@ -90,7 +90,7 @@ impl<P: Address> Committee<P> {
         };
         self.0.runtime.timeout(PATIENCE, search).await.ok_or_else(|| {
             Error::new(ErrorKind::NotFound, Refused::NoCommittee)
-                .hint("found one with `Mesh::found_committee` or `gossip committee`, best with three or five members")
+                .hint("create one with `Mesh::found_committee` or `gossip committee`, best with three or five members")
         })
     }
 
@@ -116,7 +116,7 @@ fn failure(error: Refusal) -> Error {
     let of = |kind| Error::new(kind, &error);
     match error {
         Refusal::Refused(Refused::NoCommittee) => of(ErrorKind::NotFound)
-            .hint("found one with `gossip committee NAME NAME NAME`, best with three or five members"),
+            .hint("create one with `gossip committee NAME NAME NAME`, best with three or five members"),
         Refusal::Refused(Refused::Exists) => {
             Error::new(ErrorKind::Conflict, "a committee of other members was founded meanwhile")
                 .hint("`gossip committee` shows it; run this command again to change its members")

@@ -36,7 +36,7 @@ impl Files {
         let wanted = is_binding.then(|| name.clone());
         let (dir, start) = DataDir::open(folder, wanted.as_deref(), || name, unix_ms).map_err(failure)?;
         if start.state_missing {
-            tracing::warn!("the data folder has no snapshot of the last run: starting without its older keys");
+            tracing::warn!("the data directory has no snapshot of the last run: starting without its older keys");
         }
         let (tasks, saved) = Part::open(folder, "tasks").map_err(failure)?;
         let (committee, logged) = Log::open(folder).map_err(failure)?;

@@ -78,7 +78,7 @@ impl<P: Address> Mesh<P> {
 }
 
 impl<P: Address> Topic<P> {
-    /// Sends a message to the subscribers on all members, this one included. It waits while too much is under way.
+    /// Sends a message to the subscribers on all members, this one included. It waits while too much is in flight.
     ///
     /// # Errors
     /// If the topic is invalid, the payload is too long, or the member has stopped.

@@ -102,7 +102,7 @@ impl<P: Address> Mesh<P> {
     /// Asks all live members with the query's tags, this one included. Question and answers must each fit one datagram.
     ///
     /// # Errors
-    /// If the query is invalid or too long, or 64 others are under way.
+    /// If the query is invalid or too long, or 64 others are in flight.
     pub fn query(&self, query: Query) -> Result<Replies<P>> {
         check_name(&query.0.name)?;
         self.ask(None, query.0)

@@ -23,7 +23,7 @@ impl<P: Address> Mesh<P> {
     /// Finds out which members reach each other. It waits until all have reported or the time is over.
     ///
     /// # Errors
-    /// If the time is out of range, or another test of this member is under way.
+    /// If the time is out of range, or another test of this member is in flight.
     pub async fn reachability(&self, time: Duration) -> Result<Findings> {
         self.sleep(self.with(|services, _, now| services.reach().next_start().since(now))).await;
         let (to, findings) = oneshot::channel();

@@ -53,7 +53,7 @@ pub struct SimWeatherArgs {
     /// Seeds to draw networks from: N, or A..B with B included
     #[arg(long, value_name = "A..B", default_value = "1..20")]
     pub(crate) seeds: Seeds,
-    /// Folder to write a scenario file to for each run that misses a bound
+    /// Directory to write a scenario file to for each run that misses a bound
     #[arg(long, value_name = "FOLDER")]
     pub(crate) save: Option<PathBuf>,
 }

@@ -40,7 +40,7 @@ impl Member {
         let me = names.iter().position(|other| Some(other.as_str()) == name).ok_or_else(invalid)?;
         let transport = TransportConfig { datagram_mtu: PACKET, stream: None };
         // Many neighbours make short ways, and the links of the tests are slow. Random ones stay, while near ones are
-        // exchanged as measurements vary, which delays the messages under way.
+        // exchanged as measurements vary, which delays the messages in flight.
         let broadcast = BroadcastConfig {
             near_neighbours: 1,
             random_neighbours: 4,

@@ -1,4 +1,4 @@
-//! `gossip sim floors`: checks the results of built-in scenarios against their floors.
+//! `gossip sim floors`: checks the results of built-in scenarios against their thresholds.
 
 use std::time::Instant;
 

@@ -79,7 +79,7 @@ pub(super) struct Outcome {
     pub(super) bytes: f64,
     /// Time until 99 % of the members have a message. `None`: some message never got there.
     pub(super) t99_ms: Option<f64>,
-    /// Time until all members hold a crashed one down. `None`: it took longer than the run.
+    /// Time until all members consider a crashed one down. `None`: it took longer than the run.
     pub(super) detection_s: Option<f64>,
 }
 

@@ -51,7 +51,7 @@ fn own_lag<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
         Kind::Lagging,
         Some(ago(now, lag.time)),
         format!("this agent lacks {} for {} s", count(lag.writes as usize, "write", "writes"), lag.time.as_secs()),
-        "`gossip diff NAME` shows what another member has; a new agent may still be copying the map",
+        "`gossip diff NAME` shows what another member has; a new agent may still be copying the keys",
     ))
 }
 
@@ -90,7 +90,7 @@ fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
         Problem::failure(
             Kind::KeysFull,
             None,
-            format!("the map is full: it has {max} keys, deleted ones included"),
+            format!("the key-value store is full: it has {max} keys, deleted ones included"),
             "delete keys, or raise kv.max_entries in the configuration of every member",
         )
     })

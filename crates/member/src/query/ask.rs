@@ -63,7 +63,7 @@ impl fmt::Display for AskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Timeout => f.write_str("the time for answers must be between 1 ms and 1 h"),
-            Self::TooMany => f.write_str("too many queries are under way"),
+            Self::TooMany => f.write_str("too many queries are in flight"),
             Self::Broadcast(error) => write!(f, "cannot send the query: {error}"),
             Self::Direct(error) => write!(f, "cannot send the request: {error}"),
         }

@@ -84,7 +84,7 @@ fn too_large(message: String) -> ApiError {
         .hint("split it, store its location instead, or raise kv.max_value in the configuration of every member")
 }
 
-/// The error for a key that the map refuses. `key` is the key as the user wrote it.
+/// The error for a key that the store refuses. `key` is the key as the user wrote it.
 pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
     let message = format!("the key {key:?}: {error}");
     match error {

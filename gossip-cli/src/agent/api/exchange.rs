@@ -1,7 +1,7 @@
 //! Half-closed connections (RFC 9112, section 9.6): a client that has sent its request may close its side, and still
 //! gets its answer. hyper either ignores that end, and then never notices that the reader of a stream has gone, or
-//! takes it for a broken connection. So the end is hidden from hyper while an answer other than a stream is under way. The
-//! reader of the request's body learns of it here, because hyper would let it wait for the rest.
+//! takes it for a broken connection. So the end is hidden from hyper while an answer other than a stream is in flight.
+//! The reader of the request's body learns of it here, because hyper would let it wait for the rest.
 
 use std::convert::Infallible;
 use std::pin::Pin;

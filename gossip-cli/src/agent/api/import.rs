@@ -18,7 +18,7 @@ use crate::change::{Change, Stored};
 /// Maximum number of entries checked under one lock of the node.
 const CHECKED_AT_ONCE: usize = 256;
 
-/// An entry and its place in the map.
+/// An entry and its place in the store.
 struct Entry {
     /// The key as the user wrote it.
     shown: String,
@@ -56,7 +56,7 @@ pub(super) async fn import(state: &State, request: ImportKeys) -> Result<ImportO
     Ok(ImportOutcome::Imported(Imported { imported: entries.len(), bytes, version, left_out, why }))
 }
 
-/// Finds the place of each key in the map. `@NAME/KEY` is an own key of the member NAME, even with `own`. Other
+/// Finds the place of each key in the store. `@NAME/KEY` is an own key of the member NAME, even with `own`. Other
 /// members' own keys are left out, since only they can import them.
 fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sorted, ApiError> {
     let mut sorted = Sorted::default();
@@ -113,7 +113,7 @@ fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiE
     }
     let (least, max) = state.handle.with(|node, _| {
         let kv = node.kv();
-        // Deleted keys already have a place in the map. Up to that many of the new keys may be among them.
+        // Deleted keys already have a place in the store. Up to that many of the new keys may be among them.
         (kv.len() + kv.tombstones() + new.saturating_sub(kv.tombstones()), node.config().kv.max_entries)
     });
     match entries.first() {

@@ -1,4 +1,4 @@
-//! Reads, sets and deletes one key of the map.
+//! Reads, sets and deletes one key of the store.
 
 use gossip_api::{DeleteKey, Entry, GetKey, SetKey, Written};
 use gossip_core::kv::{Holding, KvError};

@@ -26,7 +26,7 @@ impl Selection {
         Self { prefix: prefix.unwrap_or_default(), own: own.then_some(state.me) }
     }
 
-    /// The keys after `last` that may be selected, in the order of the map. [`Self::holds`] has to check each.
+    /// The keys after `last` that may be selected, in the order of the store. [`Self::holds`] has to check each.
     fn keys<'a>(&self, kv: Kv<'a>, last: Option<&(Scope, Vec<u8>)>) -> impl Iterator<Item = Holding<'a>> + use<'a> {
         let scope = self.scope();
         let prefix = if scope.is_some() { self.prefix.as_bytes() } else { b"" };

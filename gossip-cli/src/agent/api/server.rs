@@ -25,7 +25,7 @@ use super::state::State;
 use super::token::CHALLENGES;
 use crate::task::{self, Work};
 
-/// Maximum time for answers under way once the agent stops.
+/// Maximum time for answers in flight once the agent stops.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Maximum time for a client to send the head of a request, and for a connection to wait for its next request.
 const HEADER_PATIENCE: Duration = Duration::from_secs(30);
@@ -50,7 +50,7 @@ impl Server {
         Self { stop, task: task::spawn(accept(listener, leftover, guard, state, stopped)) }
     }
 
-    /// Accepts no more connections, and lets answers under way finish for a moment.
+    /// Accepts no more connections, and lets answers in flight finish for a moment.
     pub(in crate::agent) async fn stop(self) {
         self.stop.send_replace(true);
         if let Err(error) = self.task.await {

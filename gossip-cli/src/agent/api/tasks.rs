@@ -38,7 +38,7 @@ pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task,
     }
     if body.once && state.committee.with(|layer, _, _| layer.seats().is_empty()) {
         return Err(ApiError::failed("there is no committee, which has to permit the start")
-            .hint("found one with `gossip committee NAME NAME NAME`, best with three or five members"));
+            .hint("create one with `gossip committee NAME NAME NAME`, best with three or five members"));
     }
     task.expires = body.expires_ms.map(Duration::from_millis);
     task.timeout = body.timeout_ms.map(Duration::from_millis);

@@ -157,7 +157,7 @@ impl Watcher {
                 if is_listed || !selection.holds(change.scope, &change.key, &members, shown) {
                     continue;
                 }
-                // The node is locked, and this is the key's last change, so the map holds its result.
+                // The node is locked, and this is the key's last change, so the store holds its result.
                 let held = node.kv().key(change.scope, &change.key);
                 let line = key_change(shown.key(change.scope, &change.key, &members), change.version, held);
                 lines.push(text(&WatchLine::Key(KeyChange { revision: Some(format!("{run}-{number}")), ..line })));

@@ -10,7 +10,7 @@ use super::error::{ApiError, of_key};
 use super::state::State;
 use super::terms::Terms;
 
-/// A write that is in the map, and on its way to the disk if there is a data folder.
+/// A write that is in the store, and on its way to the disk if there is a data directory.
 #[derive(Debug)]
 #[must_use]
 pub(super) struct Written {

@@ -1,4 +1,4 @@
-//! The calls under way, and the messages and tasks that their answers hand to the model.
+//! The calls in flight, and the messages and tasks that their answers hand to the model.
 //!
 //! A tool only reserves a message or a task, and leaves a *commit*: a future that takes it for good. The commit runs
 //! once the answer is written. If the call is cancelled or the client is gone, the commit is dropped. That closes its

@@ -36,7 +36,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Reads keys and values of the map that all members share. The answer has the version of each key, for a conditional write.",
+        description = "Reads keys and values of the key-value store that all members share. The answer has the version of each key, for a conditional write.",
         annotations(read_only_hint = true)
     )]
     async fn read_keys(&self, Parameters(args): Parameters<ReadKeys>) -> CallToolResult {
@@ -56,7 +56,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Writes or deletes a key of the map that all members share. Everybody sees the change within a second. Two writes at the same time are both kept until one is chosen, so use if_version or if_absent to notice others, and do not build locks on it.",
+        description = "Writes or deletes a key of the key-value store that all members share. Everybody sees the change within a second. Two writes at the same time are both kept until one is chosen, so use if_version or if_absent to notice others, and do not build locks on it.",
         annotations(destructive_hint = true)
     )]
     async fn write_key(&self, Parameters(args): Parameters<WriteKey>) -> CallToolResult {
