@@ -17,6 +17,10 @@ fn every_answer_fits_its_schema() {
     let other = site.start("b", &["--tag", "role=web", "--keyring", &ring]);
     let document = agent.http_get("/openapi.json").json();
     assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(
+        document["components"]["schemas"]["Config"]["properties"]["kv"]["properties"]["max_value"]["type"],
+        "integer"
+    );
     let entries = json!({ "entries": [["x", "1"], ["y", "2"]] });
     let calls = [
         ("post", "/v1/join", "", json!({ "contacts": [other.addr()] })),
@@ -181,7 +185,7 @@ fn a_refusal_fits_its_schema() {
 
 #[test]
 fn the_document_is_valid_openapi_3_1_and_has_every_route() {
-    let document = oas3::from_json(gossip_api::openapi().to_string()).unwrap();
+    let document = oas3::from_json(gossip_api::openapi(&json!({ "cluster": "" })).to_string()).unwrap();
     assert_eq!(document.validate_version().unwrap().to_string(), "3.1.1");
     assert_eq!(document.operations().count(), gossip_api::ROUTES.len());
     for (path, method, operation) in document.operations() {

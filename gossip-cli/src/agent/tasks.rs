@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use gossip_api::{Task, TaskState, Worker, millis};
+use gossip_api::{Task, TaskCounts, TaskState, Worker, millis};
 use gossip_core::{Instant, Node, NodeId};
-use gossip_tasks::{Advert, Copies, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Why};
+use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Why};
 
 use crate::digits;
 use crate::profile::Profile;
@@ -93,19 +93,10 @@ fn reason(why: Why, skill: &Skill, tasks: &Tasks, name: impl Fn(NodeId) -> Strin
 }
 
 /// Numbers of tasks: those that wait or run here, and how those that were submitted here have ended.
-pub(super) fn counts(tasks: &Tasks) -> [(&'static str, u64); 9] {
-    let counters = tasks.counters();
-    [
-        ("waiting", tasks.waiting() as u64),
-        ("running", tasks.running() as u64),
-        ("started", counters.started),
-        ("submitted", counters.submitted),
-        ("done", counters.done),
-        ("failed", counters.failed),
-        ("lost", counters.lost),
-        ("cancelled", counters.cancelled),
-        ("expired", counters.expired),
-    ]
+pub(super) fn counts(tasks: &Tasks) -> TaskCounts {
+    let Counters { started, submitted, done, failed, lost, cancelled, expired, .. } = *tasks.counters();
+    let (waiting, running) = (tasks.waiting(), tasks.running());
+    TaskCounts { waiting, running, started, submitted, done, failed, lost, cancelled, expired }
 }
 
 /// A worker, and the experience of this agent with it.

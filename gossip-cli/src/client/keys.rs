@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::http::Client;
 use super::input::{Kind, argument_or_stdin, text_or_hex};
+use super::reply::Reply;
 use super::typed;
 use super::write::{change_key, set_key, written};
 use crate::args::{DeleteArgs, GetArgs, ListArgs, ResolveArgs, SetArgs, SiblingsArgs};
@@ -73,12 +74,12 @@ pub(super) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<
     let mut entries = client.list(&ListKeys { prefix: Some(args.prefix), own: args.own }).await?;
     let mut out = output::Buffered::default();
     let mut before = "{\"entries\":[";
-    while let Some(entry) = entries.next().await? {
+    while let Some(entry) = entries.next_json().await? {
         if json {
-            out.write(&format!("{before}{}", entry.json))?;
+            out.write(&format!("{before}{entry}"))?;
             before = ",";
         } else {
-            let Entry { key, key_hex, content, .. } = entry.typed;
+            let Entry { key, key_hex, content, .. } = Reply::read(entry)?.typed;
             out.write(&format!("{}\n", typed::listed(&key, key_hex.as_deref(), &content)))?;
         }
     }

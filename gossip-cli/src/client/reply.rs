@@ -64,10 +64,15 @@ pub(super) struct Entries {
 
 impl Entries {
     /// Returns the next entry, or `None` after the last one.
-    pub(super) async fn next(&mut self) -> Result<Option<Reply<Entry>>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<Entry>, Failure> {
+        self.next_json().await?.map(|json| Ok(Reply::read(json)?.typed)).transpose()
+    }
+
+    /// Like [`Self::next`], for an entry that is only passed on.
+    pub(super) async fn next_json(&mut self) -> Result<Option<Value>, Failure> {
         loop {
             if let Some(waiting) = &mut self.waiting {
-                return waiting.pop_front().map(Reply::read).transpose();
+                return Ok(waiting.pop_front());
             }
             let line = tokio::time::timeout(PATIENCE, self.lines.line()).await.unwrap_or(Ok(None))?;
             let line = line.ok_or_else(|| {
@@ -84,7 +89,7 @@ impl Entries {
                         _ => return Err(unreadable("`entries` is not a list")),
                     }
                 }
-                entry => return Reply::read(read(entry.strip_suffix(b",").unwrap_or(entry))?).map(Some),
+                entry => return read(entry.strip_suffix(b",").unwrap_or(entry)).map(Some),
             }
         }
     }

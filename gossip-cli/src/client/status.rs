@@ -1,6 +1,6 @@
 //! Commands `status`, `info` and `keyring`, which show the agent itself.
 
-use gossip_api::{Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, MemberCounts};
+use gossip_api::{BytesByProtocol, Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, MemberCounts};
 use serde_json::Value;
 
 use super::http::Client;
@@ -42,8 +42,11 @@ fn lines(health: &Health) -> Vec<String> {
         (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
     lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old"));
     lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
-    let total = traffic.sent_by_protocol.values().sum::<u64>().max(1);
-    let shares = traffic.sent_by_protocol.iter().map(|(name, bytes)| (name, bytes * 100 / total));
+    let BytesByProtocol { aggregates, broadcast, direct, map, membership, monitor } = traffic.sent_by_protocol;
+    let bytes = [aggregates, broadcast, direct, map, membership, monitor];
+    let total = bytes.iter().sum::<u64>().max(1);
+    let names = ["aggregates", "broadcast", "direct", "map", "membership", "monitor"];
+    let shares = names.into_iter().zip(bytes.map(|bytes| bytes * 100 / total));
     let shares = shares.filter(|(_, percent)| *percent > 0).map(|(name, percent)| format!("{name} {percent} %"));
     let shares = shares.collect::<Vec<_>>().join(", ");
     lines.extend((!shares.is_empty()).then(|| format!("               {shares}")));

@@ -122,7 +122,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Fai
     if only_own || args.all && args.prefix.is_empty() {
         let mut entries = client.list(&keys(if only_own { &args.prefix } else { "@" })).await?;
         while let Some(entry) = entries.next().await? {
-            own.insert(entry.key.clone(), entry.typed);
+            own.insert(entry.key.clone(), entry);
         }
     }
     if !only_own {

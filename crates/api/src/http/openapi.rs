@@ -22,8 +22,9 @@ const MARK: &str = "Any value. It shows that no web page sent the request. Not n
 const REFUSED: &str = "Refused: 400 invalid input, 401 token missing or wrong, 403 client not allowed, 404 not found, \
     405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy.";
 
-/// Returns the OpenAPI 3.1 document of all [`ROUTES`].
-pub fn openapi() -> Value {
+/// Returns the OpenAPI 3.1 document of all [`ROUTES`]. `config` is a configuration as JSON, such as the default one: the
+/// document lists its keys and their types.
+pub fn openapi(config: &Value) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|it| it.definitions_path = "/components/schemas".into());
     // A request may leave out a field with a default. An answer has all fields that are not skipped.
     let mut requests = settings.clone().with_transform(RecursiveTransform(tidy)).into_generator();
@@ -35,6 +36,7 @@ pub fn openapi() -> Value {
     let error = answers.subschema_for::<Error>();
     let mut schemas = answers.take_definitions(true);
     schemas.extend(requests.take_definitions(true));
+    schemas.insert("Config".into(), schema_like(config));
     let licence = env!("CARGO_PKG_LICENSE");
     json!({
         "openapi": "3.1.1",
@@ -94,6 +96,21 @@ fn parameters(mut request: Schema) -> impl Iterator<Item = Value> {
         let description = description.unwrap_or_else(|| "".into());
         json!({ "name": name, "in": "query", "required": required, "description": description, "schema": schema })
     })
+}
+
+/// Returns a schema for values with the fields and types of this one. It allows further fields.
+fn schema_like(value: &Value) -> Value {
+    match value {
+        Value::Null => json!({}),
+        Value::Bool(_) => json!({ "type": "boolean" }),
+        Value::Number(number) => json!({ "type": if number.is_f64() { "number" } else { "integer" } }),
+        Value::String(_) => json!({ "type": "string" }),
+        Value::Array(_) => json!({ "type": "array" }),
+        Value::Object(fields) => {
+            let fields: Value = fields.iter().map(|(name, field)| (name.clone(), schema_like(field))).collect();
+            json!({ "type": "object", "properties": fields })
+        }
+    }
 }
 
 /// Joins the lines of each paragraph of a comment, and drops a default that only means "unset".

@@ -11,6 +11,7 @@ use super::{
     aggregates, agreed, card, committee, diff, direct, import, inbox, info, join, keyring, keys, listing, members,
     messages, metrics, page, reachability, rtt, status, stream, tasks, typed, watch,
 };
+use crate::config::File;
 
 /// Reads the request, and passes it to its handler.
 pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body) -> Result<Answer, ApiError> {
@@ -29,7 +30,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
     }
     Ok(handlers! {
         GetPage(_) => page::show()?,
-        GetOpenApi(_) => Object(api::openapi()),
+        GetOpenApi(_) => Object(api::openapi(&serde_json::to_value(File::default()).unwrap_or_default())),
         GetMetrics(_) => metrics::show(state),
         GetCard(_) => Object(card::show(state)?),
         GetInfo(_) => info::show(state),

@@ -19,7 +19,7 @@ pub(super) fn show(state: &State) -> Info {
     let disk = state.mesh.disk().map(disk);
     let transport = state.handle.transport();
     let seen_at = state.mesh.seen_at();
-    let tasks = named(state.tasks.with(|tasks, _, _| counts(tasks)));
+    let tasks = state.tasks.with(|tasks, _, _| counts(tasks));
     let queries = state.mesh.query_stats();
     let on_query = handlers(&state.queries, queries.running, queries.waiting, queries.refused);
     let refusals = Refusal::ALL.iter().filter(|refusal| !refusal.needs_option() || state.http.count(**refusal) > 0);
@@ -88,6 +88,6 @@ fn counters<S>(counters: &[CounterInfo<S>], stats: &S) -> Counters {
     named(counters.iter().map(|counter| (counter.field, (counter.read)(stats))))
 }
 
-pub(super) fn named(counts: impl IntoIterator<Item = (&'static str, u64)>) -> Counters {
+fn named(counts: impl IntoIterator<Item = (&'static str, u64)>) -> Counters {
     counts.into_iter().map(|(name, count)| (name.into(), count)).collect()
 }

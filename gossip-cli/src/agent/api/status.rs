@@ -3,10 +3,9 @@
 use std::cmp::Reverse;
 use std::net::SocketAddr;
 
-use gossip_api::{Condition, Convergence, Health, Lag, Problem, RecentCoverage, Traffic, millis};
+use gossip_api::{BytesByProtocol, Condition, Convergence, Health, Lag, Problem, RecentCoverage, Traffic, millis};
 use gossip_core::{Node, Stats, Status};
 
-use super::info::named;
 use super::members::{count_members, status_of};
 use super::names::name_of;
 use super::state::State;
@@ -72,13 +71,13 @@ fn traffic(stats: &Stats, uptime_s: u64) -> Traffic {
         bytes_received: stats.bytes_received,
         sent_per_second: stats.bytes_sent / uptime_s.max(1),
         received_per_second: stats.bytes_received / uptime_s.max(1),
-        sent_by_protocol: named([
-            ("membership", stats.membership_bytes),
-            ("broadcast", stats.broadcast_bytes),
-            ("map", stats.kv_bytes),
-            ("monitor", stats.monitor_bytes),
-            ("aggregates", stats.aggregate_bytes),
-            ("direct", stats.direct_bytes),
-        ]),
+        sent_by_protocol: BytesByProtocol {
+            membership: stats.membership_bytes,
+            broadcast: stats.broadcast_bytes,
+            map: stats.kv_bytes,
+            monitor: stats.monitor_bytes,
+            aggregates: stats.aggregate_bytes,
+            direct: stats.direct_bytes,
+        },
     }
 }

@@ -92,6 +92,10 @@ pub(super) fn refusal(failure: Failure) -> CallToolResult {
     CallToolResult::error(vec![ContentBlock::text(format!("{text}\n{warning}").trim_end())])
 }
 
+pub(super) fn stopped() -> Failure {
+    Failure::no_agent("the agent has stopped").hint("nothing was taken: call again when it runs")
+}
+
 /// Shortens texts to `longest` bytes, and lists and maps in proportion. The fields of the answer itself stay.
 fn cut(value: &mut Value, longest: usize) {
     let items = (longest / 16).max(32);

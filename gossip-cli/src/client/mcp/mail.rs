@@ -13,9 +13,8 @@ use tokio::time::Instant;
 
 use super::super::http::Client;
 use super::super::reply::{Reply, Stream};
-use super::answer::{ITEMS, List, Outcome};
+use super::answer::{ITEMS, List, Outcome, stopped};
 use super::calls::Calls;
-use super::mesh::stopped;
 use crate::exit::Failure;
 use crate::{output, task};
 

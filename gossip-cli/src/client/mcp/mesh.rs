@@ -49,7 +49,3 @@ impl Mesh {
         self.client()?.call(request).await
     }
 }
-
-pub(super) fn stopped() -> Failure {
-    Failure::no_agent("the agent has stopped").hint("nothing was taken: call again when it runs")
-}

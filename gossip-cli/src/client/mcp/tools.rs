@@ -43,10 +43,10 @@ impl Mesh {
         let read = async {
             let mut found = self.client()?.list(&ListKeys { prefix: Some(args.prefix), own: false }).await?;
             let (mut list, mut skip) = (List::new(args.limit.unwrap_or(ITEMS)), args.offset);
-            while let Some(entry) = found.next().await? {
+            while let Some(entry) = found.next_json().await? {
                 if skip > 0 {
                     skip -= 1;
-                } else if !list.add(&entry.json) {
+                } else if !list.add(&entry) {
                     break;
                 }
             }

@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::super::reply::Reply;
-use super::answer::{ITEMS, List, Outcome, answer};
+use super::answer::{ITEMS, List, Outcome, answer, stopped};
 use super::arguments::{FinishTask, ReportProgress, ShowTasks, SubmitTask, TakeTask};
 use super::calls::deadline;
-use super::mesh::{Mesh, Taken, stopped};
+use super::mesh::{Mesh, Taken};
 use crate::exit::Failure;
 use crate::{output, task};
 

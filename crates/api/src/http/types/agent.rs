@@ -90,9 +90,7 @@ answers! {
         pub disk: Option<DiskInfo>,
         /// Counters of the node.
         pub stats: Counters,
-        /// Numbers of tasks: `waiting` and `running` here, `started` and `submitted` here, and the submitted ones by
-        /// the state in which they ended.
-        pub tasks: Counters,
+        pub tasks: TaskCounts,
         /// Number of open connections of the stream lane.
         pub connections: u64,
         /// Counters of the transport.
@@ -115,6 +113,19 @@ answers! {
         pub suspect: usize,
         pub down: usize,
         pub left: usize,
+    }
+
+    /// Numbers of tasks: those that wait or run here, and how those that were submitted here have ended.
+    pub struct TaskCounts {
+        pub waiting: usize,
+        pub running: usize,
+        pub started: u64,
+        pub submitted: u64,
+        pub done: u64,
+        pub failed: u64,
+        pub lost: u64,
+        pub cancelled: u64,
+        pub expired: u64,
     }
 
     pub struct KvInfo {
@@ -205,9 +216,17 @@ answers! {
         pub sent_per_second: u64,
         /// Average since the start.
         pub received_per_second: u64,
-        /// Bytes sent for `membership`, `broadcast`, `map`, `monitor`, `aggregates` and `direct`, without the headers
-        /// of packets.
-        pub sent_by_protocol: Counters,
+        pub sent_by_protocol: BytesByProtocol,
+    }
+
+    /// Bytes sent, without the headers of packets.
+    pub struct BytesByProtocol {
+        pub membership: u64,
+        pub broadcast: u64,
+        pub map: u64,
+        pub monitor: u64,
+        pub aggregates: u64,
+        pub direct: u64,
     }
 
     pub struct Problem {
@@ -224,7 +243,7 @@ answers! {
 
     pub struct Configuration {
         /// Fields as listed by `gossip config default`.
-        #[schemars(with = "Object")]
+        #[schemars(extend("$ref" = "#/components/schemas/Config"))]
         pub config: serde_json::Value,
         /// Dotted paths of the fields that the command line overrides.
         pub command_line: Vec<String>,
