@@ -3,14 +3,16 @@
 use gossip_api::{self as api, Object, Operation, Request, Route};
 use hyper::body::Bytes;
 
-use super::answer::{Answer, Reply};
+use super::committee::{agreed, seats};
 use super::error::{ApiError, of_long_value};
-use super::request::Body;
+use super::http::answer::{Answer, Reply};
+use super::http::request::Body;
+use super::keys::{aggregates, diff, import, listing, plain, typed, watch};
+use super::members::{join, list, reachability, rtt};
+use super::messages::{broadcast, direct, events, inbox};
 use super::state::State;
-use super::{
-    aggregates, agreed, card, committee, diff, direct, import, inbox, info, join, keyring, keys, listing, members,
-    messages, metrics, page, reachability, rtt, status, stream, tasks, typed, watch,
-};
+use super::status::{card, health, info, keyring, metrics, page};
+use super::tasks;
 use crate::config::File;
 
 /// Reads the request, and passes it to its handler.
@@ -34,42 +36,42 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         GetMetrics(_) => metrics::show(state),
         GetCard(_) => Object(card::show(state)?),
         GetInfo(_) => info::show(state),
-        GetStatus(_) => status::show(state),
+        GetStatus(_) => health::show(state),
         GetConfig(_) => state.config(),
         GetKeyring(_) => keyring::show(state)?,
-        ListMembers(request) => members::list(state, &request)?,
+        ListMembers(request) => list::members(state, &request)?,
         GetRtt(request) => rtt::show(state, &request)?,
         Join(request) => join::join(state, request).await?,
-        Leave(_) => members::leave(state).await,
-        ForceLeave(request) => members::force_leave(state, &request.member)?,
+        Leave(_) => list::leave(state).await,
+        ForceLeave(request) => list::force_leave(state, &request.member)?,
         TestReachability(request) => reachability::test(state, request).await?,
         GetAggregates(request) => aggregates::show(state, &request)?,
         Contribute(request) => aggregates::contribute(state, request)?,
         Withdraw(request) => aggregates::withdraw(state, request.name)?,
-        GetKey(request) => keys::get(state, &request)?,
-        SetKey(request) => keys::set(state, request).await?,
+        GetKey(request) => plain::get(state, &request)?,
+        SetKey(request) => plain::set(state, request).await?,
         ChangeKey(request) => typed::change(state, request).await?,
-        DeleteKey(request) => keys::delete(state, request).await?,
+        DeleteKey(request) => plain::delete(state, request).await?,
         ListKeys(request) => listing::list(state, request),
         ImportKeys(request) => import::import(state, request).await?,
         WatchKeys(request) => watch::watch(state, request)?,
         ShowDiff(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
         Compare(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
-        Publish(request) => messages::publish(state, request).await?,
-        CancelMessage(request) => messages::cancel(state, request.version)?,
+        Publish(request) => broadcast::publish(state, request).await?,
+        CancelMessage(request) => broadcast::cancel(state, request.version)?,
         SendMessage(request) => direct::send(state, request).await?,
         Query(request) => direct::query(state, request)?,
         ReadInbox(request) => inbox::take(state, request).await?,
         ReserveMessages(request) => inbox::reserve(state, request).await?,
         AcknowledgeMessages(request) => inbox::acknowledge(state, &request.receipt)?,
-        WatchEvents(request) => stream::events(state, request),
-        GetCommittee(_) => committee::show(state),
-        SetCommittee(request) => committee::set(state, request).await?,
-        ListLocks(_) => committee::locks(state).await?,
-        ClaimLock(request) => committee::lock(state, request).await?,
-        Propose(request) => committee::propose(state, request).await?,
-        Vote(request) => committee::vote(state, request).await?,
-        ListDecisions(request) => committee::decisions(state, request).await?,
+        WatchEvents(request) => events::watch(state, request),
+        GetCommittee(_) => seats::show(state),
+        SetCommittee(request) => seats::set(state, request).await?,
+        ListLocks(_) => seats::locks(state).await?,
+        ClaimLock(request) => seats::lock(state, request).await?,
+        Propose(request) => seats::propose(state, request).await?,
+        Vote(request) => seats::vote(state, request).await?,
+        ListDecisions(request) => seats::decisions(state, request).await?,
         GetAgreed(request) => agreed::get(state, request).await?,
         SetAgreed(request) => agreed::set(state, request).await?,
         DeleteAgreed(request) => agreed::delete(state, request).await?,
@@ -94,7 +96,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
 fn too_long(state: &State, route: &Route, max: usize) -> Option<ApiError> {
     match route.operation {
         Operation::SetKey | Operation::ChangeKey => of_long_value(&state.handle, max),
-        Operation::Publish => messages::too_long(state, max),
+        Operation::Publish => broadcast::too_long(state, max),
         Operation::SendMessage => direct::too_long(state, max),
         Operation::Query => Some(direct::too_long_query(state)),
         _ => None,

@@ -14,7 +14,7 @@ use crate::exit::{Code, Failure};
 
 /// A failure and the HTTP status that fits it.
 #[derive(Debug)]
-pub(super) struct ApiError {
+pub(crate) struct ApiError {
     pub(super) status: StatusCode,
     failure: Failure,
 }

@@ -15,7 +15,7 @@ use gossip_mesh::keys::ChangeLog;
 use gossip_mesh::tasks::Queue;
 use tokio::sync::Notify;
 
-use super::guard::{Access, Port};
+use super::http::guard::{Access, Port};
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
 use crate::agent::mail::Mail;

@@ -11,10 +11,10 @@ use gossip_tasks::{InvalidSkill, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
 
 use super::error::{ApiError, of_key};
+use super::http::request::bytes;
+use super::http::stream::{self, Stream};
 use super::names::name_of;
-use super::request::bytes;
 use super::state::State;
-use super::stream::{self, Stream};
 use crate::agent::tasks::{row, worker};
 use crate::exit::Failure;
 use crate::{digits, task};

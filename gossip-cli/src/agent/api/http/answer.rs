@@ -1,0 +1,83 @@
+//! Answers of the API, and their bodies.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use gossip_api::{Json, Text};
+use hyper::body::{Body, Bytes, Frame, SizeHint};
+use hyper::header::HeaderValue;
+use serde_json::Value;
+use tokio::sync::mpsc;
+
+/// An answer other than an error.
+pub(crate) enum Answer {
+    Json(Value),
+    /// The media type and the text.
+    Text(&'static str, String),
+    /// An HTML page, and the policy for what it may load and run.
+    Page {
+        html: String,
+        policy: HeaderValue,
+    },
+    /// JSON objects, one on each line.
+    Stream(mpsc::Receiver<Bytes>),
+    /// The media type, and a text that comes in pieces, since it is too long to be held as a whole.
+    Pieces(&'static str, mpsc::Receiver<Bytes>),
+}
+
+/// The result of a handler, for a route whose answer has the type `T`.
+pub(crate) trait Reply<T> {
+    fn into_answer(self) -> Answer;
+}
+
+impl<T: Json> Reply<T> for T {
+    fn into_answer(self) -> Answer {
+        Answer::Json(self.to_json())
+    }
+}
+
+impl Reply<Text> for Answer {
+    fn into_answer(self) -> Answer {
+        self
+    }
+}
+
+/// The body of an answer, as a whole or in parts.
+pub(crate) enum AnswerBody {
+    Whole(Option<Bytes>),
+    Lines(mpsc::Receiver<Bytes>),
+    /// Pieces of a text that ends by itself.
+    Pieces(mpsc::Receiver<Bytes>),
+}
+
+impl AnswerBody {
+    /// Whether the body may go on until the reader goes away.
+    pub(crate) fn is_stream(&self) -> bool {
+        matches!(self, Self::Lines(_))
+    }
+
+    pub(crate) fn json(value: &Value) -> Self {
+        Self::Whole(Some(Bytes::from(format!("{value}\n"))))
+    }
+}
+
+impl Body for AnswerBody {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let bytes = match self.get_mut() {
+            Self::Whole(bytes) => bytes.take(),
+            Self::Lines(lines) | Self::Pieces(lines) => std::task::ready!(lines.poll_recv(cx)),
+        };
+        Poll::Ready(bytes.map(|bytes| Ok(Frame::data(bytes))))
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Whole(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, |bytes| bytes.len() as u64)),
+            Self::Lines(_) | Self::Pieces(_) => SizeHint::default(),
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Access rules of the listeners. File modes protect the Unix socket. The full port serves programs that have the
+//! token, if one is set. The read-only port serves a few routes to everybody. No port serves other sites' web pages.
+//!
+//! A web page can make the browser send requests to ports of its machine. So TCP ports refuse requests with an
+//! `Origin`, which browsers add to whatever a page may write with. A write needs a header that a page can add only
+//! after asking, and that is never allowed here. On the loopback device the `Host` must not be a name other than
+//! `localhost`, since a page's own name may be made to lead here. Browsers fetch images and the like without an
+//! `Origin`. Newer ones mark such requests by `Sec-Fetch-Site`, and no browser at all may empty the inbox.
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{PoisonError, RwLock};
+use std::time::Duration;
+
+use hyper::Method;
+use hyper::StatusCode;
+use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue, ORIGIN, REFERER, USER_AGENT};
+use hyper::http::request::Parts;
+
+use super::token::Token;
+use crate::agent::api::error::ApiError;
+
+/// Path of the inbox. Reading it takes messages out, so browsers never may.
+const INBOX: &str = "/v1/inbox";
+/// Path of the agent card, which is meant to be published.
+pub(crate) const CARD: &str = "/.well-known/agent-card.json";
+/// The paths of the read-only port. They change nothing, and show no keys, messages or tasks. All others are closed.
+const PUBLIC: [&str; 8] = ["/", "/metrics", "/v1/status", "/v1/info", "/v1/members", "/v1/rtt", "/openapi.json", CARD];
+/// The header that marks a write without a JSON body. Its value does not matter.
+const MARK: &str = "x-gossip-request";
+
+/// One of the two HTTP ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::agent) enum Port {
+    Full,
+    ReadOnly,
+}
+
+/// The kind of a listener, which decides what its clients may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Guard {
+    /// The Unix socket, which only its owner can use, and on request its group.
+    Owner,
+    /// A port of the loopback device.
+    Loopback,
+    /// A port that other machines can reach.
+    Remote,
+    /// The read-only port, on any address.
+    ReadOnly,
+}
+
+/// Reason why a request or a connection was refused before it was processed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The request came from a web page.
+    Origin,
+    /// The request was meant for another host.
+    Host,
+    /// The request is a write without the mark of a program.
+    Unmarked,
+    /// The maximum number of connections was open.
+    TooMany,
+    /// The token is missing or wrong.
+    Token,
+    /// The read-only port does not have this route.
+    ReadOnly,
+}
+
+impl Refusal {
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Origin, Self::Host, Self::Unmarked, Self::TooMany, Self::Token, Self::ReadOnly];
+
+    /// Whether only an agent with a token or a read-only port refuses for this reason.
+    pub(crate) const fn needs_option(self) -> bool {
+        matches!(self, Self::Token | Self::ReadOnly)
+    }
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Origin => "origin",
+            Self::Host => "host",
+            Self::Unmarked => "unmarked",
+            Self::TooMany => "too_many_connections",
+            Self::Token => "token",
+            Self::ReadOnly => "read_only",
+        }
+    }
+
+    fn error(self) -> ApiError {
+        let (message, hint) = match self {
+            Self::Origin => {
+                ("requests from web pages are refused", "this API is for programs, which send no header `Origin`")
+            }
+            Self::Host => (
+                "the header `Host` names another host",
+                "use the address or `localhost`; behind a proxy, use --http-read-only or --http-token-file",
+            ),
+            Self::Unmarked => (
+                "a write needs the header `Content-Type: application/json` or `X-Gossip-Request`",
+                "for example: curl -H 'X-Gossip-Request: 1'; the header shows that no web page sent the request",
+            ),
+            Self::TooMany => ("too many connections", "close some"),
+            Self::Token => (
+                "the token is missing or wrong",
+                "send `Authorization: Bearer TOKEN`; in a browser, enter the token as the password",
+            ),
+            Self::ReadOnly => (
+                "this port only serves metrics, status, members, the page and the card",
+                "use the agent's socket, or the port of --http",
+            ),
+        };
+        let status = if self == Self::Token { StatusCode::UNAUTHORIZED } else { StatusCode::FORBIDDEN };
+        ApiError::input(message).with_status(status).hint(hint)
+    }
+}
+
+/// The token in effect, and the numbers of refused requests and connections, by reason.
+#[derive(Default)]
+pub(crate) struct Access {
+    token: RwLock<Option<Token>>,
+    refused: [AtomicU64; Refusal::ALL.len()],
+}
+
+impl Access {
+    pub(crate) fn set_token(&self, token: Option<Token>) {
+        *self.token.write().unwrap_or_else(PoisonError::into_inner) = token;
+    }
+
+    pub(crate) fn count(&self, refusal: Refusal) -> u64 {
+        self.refused[refusal as usize].load(Relaxed)
+    }
+
+    pub(crate) fn refuse_connection(&self) {
+        self.add(Refusal::TooMany);
+    }
+
+    fn add(&self, refusal: Refusal) {
+        self.refused[refusal as usize].fetch_add(1, Relaxed);
+    }
+}
+
+impl Guard {
+    /// Refuses a request that must not be processed, and counts it.
+    pub(crate) fn check(self, head: &Parts, access: &Access) -> Result<(), ApiError> {
+        let token = access.token.read().unwrap_or_else(PoisonError::into_inner);
+        self.refusal(head, token.as_ref()).map_or(Ok(()), |refusal| {
+            access.add(refusal);
+            Err(refusal.error())
+        })
+    }
+
+    /// Maximum number of connections. Further ones are closed at once.
+    pub(crate) fn max_connections(self) -> usize {
+        if self == Self::Owner { 1024 } else { 64 }
+    }
+
+    /// Maximum length of a body, in bytes. The socket takes the longest message, written as hexadecimal digits. A port
+    /// takes so little that all connections together cannot fill the machine's memory.
+    pub(crate) fn max_body(self) -> usize {
+        if self == Self::Owner { 80 << 20 } else { 1 << 20 }
+    }
+
+    /// Time for which a client may read nothing of its answer, which takes memory until it is read. The owner has no
+    /// limit.
+    pub(crate) fn patience(self) -> Option<Duration> {
+        (self != Self::Owner).then_some(Duration::from_secs(60))
+    }
+
+    fn refusal(self, head: &Parts, token: Option<&Token>) -> Option<Refusal> {
+        let (path, reads) = (head.uri.path(), matches!(head.method, Method::GET | Method::HEAD));
+        if self == Self::Owner {
+            None
+        } else if head.headers.contains_key(ORIGIN)
+            || is_of_a_page(&head.headers)
+            || path == INBOX && is_of_a_browser(&head.headers)
+        {
+            Some(Refusal::Origin)
+        } else if self == Self::ReadOnly {
+            (!reads || !PUBLIC.contains(&path)).then_some(Refusal::ReadOnly)
+        } else if token.is_some_and(|token| !token.is_in(&head.headers)) {
+            Some(Refusal::Token)
+        // A page under another name does not have the token. A proxy in front of the card may pass on its own name.
+        } else if self == Self::Loopback && token.is_none() && path != CARD && !is_meant_for_here(head) {
+            Some(Refusal::Host)
+        } else if !reads && !is_marked(&head.headers) {
+            Some(Refusal::Unmarked)
+        } else {
+            None
+        }
+    }
+}
+
+fn is_meant_for_here(head: &Parts) -> bool {
+    let named = head.headers.get(HOST).map(|host| host.to_str().unwrap_or_default());
+    let Some(host) = head.uri.authority().map(|authority| authority.as_str()).or(named) else { return true };
+    let bare = match host.strip_prefix('[') {
+        Some(rest) => rest.split(']').next(),
+        None => host.split(':').next(),
+    };
+    let bare = bare.unwrap_or_default();
+    bare.eq_ignore_ascii_case("localhost") || bare.parse::<IpAddr>().is_ok()
+}
+
+/// Whether a browser fetches this for a page of another site, such as an image. A link that a user follows is allowed.
+fn is_of_a_page(headers: &HeaderMap) -> bool {
+    let field = |name| headers.get(name).map(HeaderValue::as_bytes);
+    matches!(field("sec-fetch-site"), Some(b"cross-site" | b"same-site"))
+        && field("sec-fetch-mode") != Some(b"navigate")
+}
+
+/// Whether the request comes from a browser, for a page or for a user. Older browsers show it only by their name.
+fn is_of_a_browser(headers: &HeaderMap) -> bool {
+    let named = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
+    named || headers.contains_key(REFERER) || headers.keys().any(|name| name.as_str().starts_with("sec-fetch-"))
+}
+
+fn is_marked(headers: &HeaderMap) -> bool {
+    let json = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).is_some_and(|kind| {
+        kind.split(';').next().is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
+    });
+    json || headers.contains_key(MARK)
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::Request;
+
+    use super::*;
+
+    fn refusal(guard: Guard, method: &Method, headers: &[(&str, &str)]) -> Option<Refusal> {
+        let builder = Request::builder().method(method).uri("/v1/info");
+        let request = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
+        guard.refusal(&request.body(()).unwrap().into_parts().0, None)
+    }
+
+    #[test]
+    fn a_write_over_tcp_needs_what_no_page_can_send() {
+        for guard in [Guard::Loopback, Guard::Remote] {
+            for method in [Method::POST, Method::PUT, Method::DELETE] {
+                assert_eq!(refusal(guard, &method, &[]), Some(Refusal::Unmarked));
+                for simple in
+                    ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data; x=application/json"]
+                {
+                    assert_eq!(refusal(guard, &method, &[("content-type", simple)]), Some(Refusal::Unmarked));
+                }
+                assert_eq!(refusal(guard, &method, &[("content-type", "Application/JSON; charset=utf-8")]), None);
+                assert_eq!(refusal(guard, &method, &[("x-gossip-request", "1")]), None);
+            }
+        }
+    }
+
+    #[test]
+    fn a_page_is_refused_even_if_it_reads() {
+        for origin in ["http://example.net", "http://127.0.0.1:7980", "null"] {
+            assert_eq!(refusal(Guard::Loopback, &Method::GET, &[("origin", origin)]), Some(Refusal::Origin));
+        }
+    }
+
+    #[test]
+    fn on_the_loopback_device_a_name_that_was_made_to_lead_here_is_refused() {
+        for host in ["example.net", "example.net:7980", "localhost.example.net", "", "[", "\u{e4}"] {
+            assert_eq!(refusal(Guard::Loopback, &Method::GET, &[("host", host)]), Some(Refusal::Host), "{host}");
+        }
+        for host in ["localhost:7980", "LOCALHOST", "127.0.0.1:7980", "[::1]:7980", "[::1]", "192.0.2.1"] {
+            assert_eq!(refusal(Guard::Loopback, &Method::GET, &[("host", host)]), None, "{host}");
+        }
+        assert_eq!(refusal(Guard::Remote, &Method::GET, &[("host", "gossip.example.net")]), None);
+    }
+
+    #[test]
+    fn a_page_fetches_nothing_and_no_browser_empties_the_inbox() {
+        let of = |path: &str, headers: &[(&str, &str)]| {
+            let builder = Request::builder().uri(path);
+            let request = headers.iter().fold(builder, |builder, (name, value)| builder.header(*name, *value));
+            Guard::Remote.refusal(&request.body(()).unwrap().into_parts().0, None)
+        };
+        let image = [("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "no-cors")];
+        let link = [("sec-fetch-site", "cross-site"), ("sec-fetch-mode", "navigate")];
+        let old = [("user-agent", "Mozilla/5.0 (X11; Linux x86_64)")];
+        assert_eq!(of("/v1/events", &image), Some(Refusal::Origin));
+        assert_eq!((of("/metrics", &link), of("/metrics", &old)), (None, None));
+        for headers in [&image[..], &link, &old, &[("referer", "http://x/")], &[("sec-fetch-site", "none")]] {
+            assert_eq!(of("/v1/inbox?count=3", headers), Some(Refusal::Origin), "{headers:?}");
+        }
+        assert_eq!(of("/v1/inbox", &[("user-agent", "curl/8.5.0"), ("accept", "*/*")]), None);
+    }
+
+    #[test]
+    fn the_owner_of_the_socket_needs_no_mark() {
+        assert_eq!(refusal(Guard::Owner, &Method::DELETE, &[("host", "gossip")]), None);
+    }
+}

@@ -1,0 +1,13 @@
+//! The HTTP server: its listeners, their access rules, and the bodies of requests and answers.
+
+pub(super) mod answer;
+mod exchange;
+pub(super) mod guard;
+pub(super) mod listener;
+mod patient;
+pub(super) mod request;
+mod route;
+pub(super) mod server;
+pub(super) mod stream;
+pub(super) mod tcp;
+pub(super) mod token;

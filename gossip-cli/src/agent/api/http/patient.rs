@@ -1,0 +1,99 @@
+//! A connection that gives up on a client that does not read, and answers a client that has closed its own side.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
+
+use super::exchange::Exchange;
+
+/// Wraps a stream. A write that makes no progress for too long fails.
+pub(crate) struct Patient<S> {
+    stream: S,
+    exchange: Arc<Exchange>,
+    patience: Option<Duration>,
+    /// Runs while the client reads nothing.
+    stalled: Option<Pin<Box<Sleep>>>,
+}
+
+impl<S> Patient<S> {
+    /// Without `patience`, a client may stop reading for ever.
+    pub(crate) fn new(stream: S, exchange: Arc<Exchange>, patience: Option<Duration>) -> Self {
+        Self { stream, exchange, patience, stalled: None }
+    }
+
+    fn watch<T>(&mut self, cx: &mut Context<'_>, progress: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        let Some(patience) = self.patience.filter(|_| progress.is_pending()) else {
+            self.stalled = None;
+            return progress;
+        };
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(patience)));
+        stalled.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let (room, before) = (buf.remaining() > 0, buf.filled().len());
+        let read = Pin::new(&mut this.stream).poll_read(cx, buf);
+        let ended = matches!(read, Poll::Ready(Ok(()))) && room && buf.filled().len() == before;
+        if ended && this.exchange.hides_end(cx) { Poll::Pending } else { read }
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        let progress = Pin::new(&mut this.stream).poll_write(cx, buf);
+        this.watch(cx, progress)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let progress = Pin::new(&mut this.stream).poll_flush(cx);
+        if progress.is_ready() {
+            this.exchange.flushed();
+        }
+        this.watch(cx, progress)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let progress = Pin::new(&mut this.stream).poll_shutdown(cx);
+        this.watch(cx, progress)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+    use tokio::time::advance;
+
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_reads_nothing_is_given_up() {
+        let (_silent, server) = duplex(4);
+        let mut server = Patient::new(server, Arc::default(), Some(PATIENCE));
+        assert_eq!(server.write_all(b"more than fits").await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_reads_slowly_is_served() {
+        let (mut slow, server) = duplex(4);
+        let mut server = Patient::new(server, Arc::default(), Some(PATIENCE));
+        let writing = tokio::spawn(async move { server.write_all(&[7; 12]).await });
+        for _ in 0..3 {
+            advance(PATIENCE / 2).await;
+            slow.read_exact(&mut [0; 4]).await.unwrap();
+        }
+        writing.await.unwrap().unwrap();
+    }
+}

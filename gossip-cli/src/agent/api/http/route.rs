@@ -1,0 +1,106 @@
+//! Finds the route of a request, and turns its answer into a response.
+
+use std::sync::Arc;
+
+use gossip_api::{ROUTES, Route};
+use hyper::body::Incoming;
+use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::{Method, Request, Response, StatusCode};
+use tokio::sync::mpsc;
+
+use super::answer::{Answer, AnswerBody};
+use super::exchange::Exchange;
+use super::guard::Guard;
+use super::request;
+use crate::agent::api::dispatch;
+use crate::agent::api::error::ApiError;
+use crate::agent::api::state::State;
+
+/// Answers one request. Errors become answers, too.
+pub(crate) async fn respond(
+    state: Arc<State>,
+    guard: Guard,
+    request: Request<Incoming>,
+    exchange: &Arc<Exchange>,
+) -> Response<AnswerBody> {
+    let uri = request.uri().clone();
+    let mut policy = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
+    let (status, kind, body) = match answer(&state, guard, request, exchange).await {
+        Ok(Answer::Json(value)) => (StatusCode::OK, "application/json", AnswerBody::json(&value)),
+        Ok(Answer::Text(kind, text)) => (StatusCode::OK, kind, AnswerBody::Whole(Some(text.into()))),
+        Ok(Answer::Page { html, policy: own }) => {
+            policy = own;
+            (StatusCode::OK, "text/html; charset=utf-8", AnswerBody::Whole(Some(html.into())))
+        }
+        Ok(Answer::Pieces(kind, pieces)) => (StatusCode::OK, kind, AnswerBody::Pieces(pieces)),
+        Ok(Answer::Stream(lines)) => (StatusCode::OK, "application/x-ndjson", AnswerBody::Lines(lines)),
+        Err(error) => (error.status, "application/json", AnswerBody::json(&error.body())),
+    };
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    if status == StatusCode::METHOD_NOT_ALLOWED
+        && let Ok(methods) = HeaderValue::from_str(&methods(uri.path()).join(", "))
+    {
+        headers.insert(ALLOW, methods);
+    }
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(CONTENT_SECURITY_POLICY, policy);
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
+
+async fn answer(
+    state: &State,
+    guard: Guard,
+    request: Request<Incoming>,
+    exchange: &Arc<Exchange>,
+) -> Result<Answer, ApiError> {
+    let (head, body) = request.into_parts();
+    guard.check(&head, &state.http)?;
+    let route = route(&head.method, head.uri.path())?;
+    // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.
+    if head.method == Method::HEAD && route.is_stream() {
+        return Ok(Answer::Stream(mpsc::channel(1).1));
+    }
+    let body = request::Body::new(body, guard.max_body(), exchange);
+    dispatch::answer(state, route, head.uri.query().unwrap_or_default(), body).await
+}
+
+/// The methods that a path allows. GET always comes with HEAD (RFC 9110, section 9.1).
+fn methods(path: &str) -> Vec<&'static str> {
+    let methods = ROUTES.iter().filter(|route| route.path == path).map(|route| route.method);
+    methods.flat_map(|method| [Some(method), (method == "GET").then_some("HEAD")]).flatten().collect()
+}
+
+fn route(method: &Method, path: &str) -> Result<&'static Route, ApiError> {
+    let read = if method == Method::HEAD { "GET" } else { method.as_str() };
+    if let Some(route) = ROUTES.iter().find(|route| route.path == path && route.method == read) {
+        return Ok(route);
+    }
+    let methods = methods(path);
+    let unknown = ApiError::input(format!("unknown request: {method} {path}"));
+    Err(if methods.is_empty() {
+        unknown
+            .with_status(StatusCode::NOT_FOUND)
+            .hint("/openapi.json lists all requests; the agent and the command may have different versions")
+    } else {
+        unknown.with_status(StatusCode::METHOD_NOT_ALLOWED).hint(format!("{path} accepts {}", methods.join(", ")))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_path_and_a_wrong_method_are_told_apart() {
+        let status = |method, path| route(&method, path).err().unwrap().status;
+        assert_eq!(status(Method::GET, "/v1/nothing"), StatusCode::NOT_FOUND);
+        assert_eq!(status(Method::PATCH, "/v1/key"), StatusCode::METHOD_NOT_ALLOWED);
+        assert!(route(&Method::DELETE, "/v1/key").is_ok());
+        assert!(route(&Method::HEAD, "/v1/key").is_ok() && route(&Method::HEAD, "/v1/join").is_err());
+        assert_eq!(methods("/v1/key"), ["GET", "HEAD", "PUT", "POST", "DELETE"]);
+    }
+}

@@ -1,0 +1,131 @@
+//! Serves the connections of any listener, each in a task of its own.
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use hyper::header::{HeaderValue, IF_NONE_MATCH, WWW_AUTHENTICATE};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, JoinSet};
+
+use super::exchange::{Answered, Exchange};
+use super::guard::{CARD, Guard};
+use super::patient::Patient;
+use super::route::respond;
+use super::token::CHALLENGES;
+use crate::agent::api::state::State;
+use crate::agent::api::status::card;
+use crate::task::{self, Work};
+
+/// Maximum time for answers in flight once the agent stops.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Maximum time for a client to send the head of a request, and for a connection to wait for its next request.
+const HEADER_PATIENCE: Duration = Duration::from_secs(30);
+
+/// A source of connections.
+pub(crate) trait Accept: Send + Sync + 'static {
+    type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
+
+    fn accept(&self) -> impl Future<Output = io::Result<Self::Stream>> + Send;
+}
+
+/// The task that serves a listener.
+pub(in crate::agent) struct Server {
+    stop: watch::Sender<bool>,
+    task: JoinHandle<()>,
+}
+
+impl Server {
+    /// Starts serving clients. `leftover` is dropped as soon as no more connections are accepted.
+    pub(crate) fn start(listener: impl Accept, leftover: impl Send + 'static, guard: Guard, state: Arc<State>) -> Self {
+        let (stop, stopped) = watch::channel(false);
+        Self { stop, task: task::spawn(accept(listener, leftover, guard, state, stopped)) }
+    }
+
+    /// Accepts no more connections, and lets answers in flight finish for a moment.
+    pub(in crate::agent) async fn stop(self) {
+        self.stop.send_replace(true);
+        if let Err(error) = self.task.await {
+            tracing::error!("the task that serves a listener failed: {error}");
+        }
+    }
+}
+
+async fn accept(
+    listener: impl Accept,
+    leftover: impl Send,
+    guard: Guard,
+    state: Arc<State>,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept() => match accepted {
+                Ok(_) if connections.len() >= guard.max_connections() => state.http.refuse_connection(),
+                Ok(stream) => {
+                    let served: Work<()> = Box::pin(serve(stream, guard, Arc::clone(&state), stopped.clone()));
+                    connections.spawn(served);
+                }
+                Err(error) => {
+                    // Most likely there are no file descriptors left. Connections that end free some.
+                    tracing::warn!("cannot accept a connection: {error}");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            },
+            Some(_) = connections.join_next() => {}
+            _ = stopped.changed() => break,
+        }
+    }
+    drop(listener);
+    drop(leftover);
+    let finished = async { while connections.join_next().await.is_some() {} };
+    // Streams have ended with the node. A client that still reads an answer after this time is cut off.
+    let _ = tokio::time::timeout(PATIENCE, finished).await;
+}
+
+async fn serve(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    guard: Guard,
+    state: Arc<State>,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let exchange = Arc::<Exchange>::default();
+    let stream = Patient::new(stream, Arc::clone(&exchange), guard.patience());
+    let service = service_fn(move |request| {
+        let (state, exchange) = (Arc::clone(&state), Arc::clone(&exchange));
+        exchange.begin();
+        async move {
+            let card = (request.uri().path() == CARD).then(|| request.headers().get(IF_NONE_MATCH).cloned());
+            let mut answer = respond(state, guard, request, &exchange).await;
+            if let Some(known) = card {
+                card::allow_caching(&mut answer, known.as_ref());
+            }
+            if answer.status() == StatusCode::UNAUTHORIZED {
+                answer.headers_mut().extend(CHALLENGES.map(|it| (WWW_AUTHENTICATE, HeaderValue::from_static(it))));
+            }
+            Ok::<_, Infallible>(answer.map(|body| Answered::new(body, exchange)))
+        }
+    });
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HEADER_PATIENCE);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let result = tokio::select! {
+        result = connection.as_mut() => result,
+        _ = stopped.changed() => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
+    if let Err(error) = result {
+        tracing::debug!("a client's connection ended: {error}");
+    }
+}

@@ -1,0 +1,86 @@
+//! Answers that go on for as long as the client reads: one JSON object on each line.
+
+use std::future::Future;
+use std::marker::PhantomData;
+
+use gossip_api::{Json, Lines};
+use hyper::body::Bytes;
+use tokio::sync::mpsc;
+
+use super::answer::{Answer, Reply};
+use crate::task;
+
+/// Maximum number of lines queued for a reader. If the reader is slower, the source counts the lines that it misses.
+const WAITING: usize = 64;
+
+/// A source of lines, in bounded batches.
+pub(crate) trait Source: Send + 'static {
+    /// Waits for the next lines, of which there may be none. `None` means that no more follow. Cancel safe.
+    fn next(&mut self) -> impl Future<Output = Option<Vec<String>>> + Send;
+}
+
+/// The lines of an answer, each of which is a `T`.
+pub(crate) struct Stream<T>(mpsc::Receiver<Bytes>, PhantomData<T>);
+
+impl<T> Reply<Lines<T>> for Stream<T> {
+    fn into_answer(self) -> Answer {
+        Answer::Stream(self.0)
+    }
+}
+
+/// The writing end of a [`Stream`].
+pub(crate) struct Sender<T>(mpsc::Sender<Bytes>, PhantomData<T>);
+
+/// Starts an answer. At most `waiting` lines are queued for its reader.
+pub(crate) fn channel<T>(waiting: usize) -> (Sender<T>, Stream<T>) {
+    let (to, lines) = mpsc::channel(waiting);
+    (Sender(to, PhantomData), Stream(lines, PhantomData))
+}
+
+impl<T: Json> Sender<T> {
+    /// Waits for room, and queues a line. Returns false if the reader has gone away.
+    pub(crate) async fn send(&self, line: &T) -> bool {
+        self.reserve().await.map(|send| send(line)).is_some()
+    }
+
+    /// Waits for room, and returns a function that queues a line at once. `None` means that the reader has gone away.
+    pub(crate) async fn reserve(&self) -> Option<impl FnOnce(&T)> {
+        let place = self.0.reserve().await.ok()?;
+        Some(move |line: &T| place.send(Bytes::from(text(line) + "\n")))
+    }
+
+    /// Waits until the reader has gone away.
+    pub(crate) async fn closed(&self) {
+        self.0.closed().await;
+    }
+}
+
+/// Starts an answer with a line, followed by those of the source.
+pub(crate) fn start<T: Json>(first: &T, source: impl Source) -> Stream<T> {
+    let (to, lines) = mpsc::channel(WAITING);
+    task::spawn(forward(vec![text(first)], source, to));
+    Stream(lines, PhantomData)
+}
+
+pub(crate) fn text(line: &impl Json) -> String {
+    line.to_json().to_string()
+}
+
+/// Passes lines on until the source ends or the reader goes away.
+async fn forward(first: Vec<String>, mut source: impl Source, to: mpsc::Sender<Bytes>) {
+    let mut texts = first;
+    loop {
+        for text in texts.drain(..) {
+            if to.send(Bytes::from(text + "\n")).await.is_err() {
+                return;
+            }
+        }
+        tokio::select! {
+            lines = source.next() => match lines {
+                Some(lines) => texts = lines,
+                None => return,
+            },
+            () = to.closed() => return,
+        }
+    }
+}

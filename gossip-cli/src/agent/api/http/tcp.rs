@@ -1,0 +1,183 @@
+//! The API on TCP: the full port, which is on the loopback device unless the user allows more, and the read-only port.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustix::net::sockopt;
+use tokio::net::{TcpListener, TcpStream};
+
+use super::guard::{Guard, Port};
+use super::server::{Accept, Server};
+use super::token::Token;
+use crate::agent::api::state::State;
+use crate::exit::Failure;
+use crate::task;
+
+/// Time after which a client is given up if its machine does not answer.
+const VANISHED: Duration = Duration::from_secs(60);
+
+impl Port {
+    /// Parses `IP[:PORT]`, or the empty text for no port. `flag` is the name of the option in errors.
+    pub(in crate::agent) fn parse(
+        self,
+        text: &str,
+        flag: &str,
+        allow_remote: bool,
+    ) -> Result<Option<SocketAddr>, Failure> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let addr = crate::mesh_error::parse_address(text, flag, if self == Self::Full { 7980 } else { 7981 })?;
+        if !addr.ip().is_loopback() && !allow_remote {
+            return Err(Failure::input(format!("{flag} {text}: not a loopback address")).hint(
+                "clients of this port can read and write everything, run tasks and stop the agent. For metrics, the \
+                 page and the card, use --http-read-only. Otherwise add --http-allow-remote, and --http-token-file",
+            ));
+        }
+        Ok(Some(addr))
+    }
+}
+
+/// The settings of the HTTP ports.
+#[derive(Clone, Debug, Default)]
+pub(in crate::agent) struct HttpSettings {
+    pub(in crate::agent) full: Option<SocketAddr>,
+    pub(in crate::agent) read_only: Option<SocketAddr>,
+    pub(in crate::agent) token: Option<Token>,
+}
+
+/// New settings whose ports are bound, but do not serve clients yet.
+pub(in crate::agent) struct HttpListeners {
+    /// The ports that are new, have moved or are closed.
+    changed: Vec<(Port, Option<(TcpListener, SocketAddr)>)>,
+    token: Option<Token>,
+}
+
+/// The servers of the HTTP ports.
+#[derive(Default)]
+pub(in crate::agent) struct HttpServers([Option<Server>; 2]);
+
+impl HttpSettings {
+    /// Binds the ports whose address differs from that in `former`.
+    pub(in crate::agent) async fn bind(&self, former: &Self) -> Result<HttpListeners, Failure> {
+        let mut changed = Vec::new();
+        for (port, new, old) in
+            [(Port::Full, self.full, former.full), (Port::ReadOnly, self.read_only, former.read_only)]
+        {
+            match new {
+                _ if new == old => {}
+                Some(addr) => changed.push((port, Some(bind(addr).await?))),
+                None => changed.push((port, None)),
+            }
+        }
+        Ok(HttpListeners { changed, token: self.token.clone() })
+    }
+}
+
+async fn bind(addr: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
+    let cannot = |error: io::Error| {
+        Failure::failed(format!("cannot listen at {addr} for HTTP: {error}"))
+            .hint("another agent may use this port; port 0 picks a free one")
+    };
+    let listener = TcpListener::bind(addr).await.map_err(cannot)?;
+    let addr = listener.local_addr().map_err(cannot)?;
+    Ok((listener, addr))
+}
+
+impl HttpServers {
+    /// Puts the token into effect and serves the new ports. Does not wait for the last answers of the old ones.
+    pub(in crate::agent) fn apply(&mut self, listeners: HttpListeners, state: &Arc<State>) {
+        let has_token = listeners.token.is_some();
+        state.http.set_token(listeners.token);
+        for (port, bound) in listeners.changed {
+            state.set_http_addr(port, bound.as_ref().map(|(_, addr)| *addr));
+            let new = bound.map(|(listener, addr)| {
+                let guard = match port {
+                    Port::ReadOnly => Guard::ReadOnly,
+                    Port::Full if addr.ip().is_loopback() => Guard::Loopback,
+                    Port::Full => Guard::Remote,
+                };
+                Server::start(listener, (), guard, Arc::clone(state))
+            });
+            if let Some(old) = std::mem::replace(&mut self.0[port as usize], new) {
+                task::spawn(old.stop());
+            }
+        }
+        match state.http_addr(Port::Full).filter(|addr| !addr.ip().is_loopback()) {
+            Some(addr) if has_token => {
+                tracing::warn!(
+                    "HTTP at {addr} is not encrypted: everybody who can read the network can read the token"
+                );
+            }
+            Some(addr) => tracing::warn!(
+                "HTTP at {addr} without a password: everybody who can reach this port can read and write everything, \
+                 run tasks and stop the agent; set --http-token-file, or use --http-read-only"
+            ),
+            None => {}
+        }
+    }
+
+    pub(in crate::agent) async fn stop(self) {
+        for server in self.0.into_iter().flatten() {
+            server.stop().await;
+        }
+    }
+}
+
+impl Accept for TcpListener {
+    type Stream = TcpStream;
+
+    async fn accept(&self) -> io::Result<TcpStream> {
+        let (stream, _) = Self::accept(self).await?;
+        // Answers are written as a whole, so nothing is gained by waiting for more data.
+        stream.set_nodelay(true)?;
+        keep_alive(&stream)?;
+        Ok(stream)
+    }
+}
+
+/// Ends the connection when the client's machine has vanished. A stream of rare events would not notice that.
+fn keep_alive(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_socket_keepalive(stream, true)?;
+    sockopt::set_tcp_keepidle(stream, VANISHED / 2)?;
+    sockopt::set_tcp_keepintvl(stream, VANISHED / 6)?;
+    sockopt::set_tcp_keepcnt(stream, 3)?;
+    // No keepalive probes are sent while data is unacknowledged. This timeout ends the connection then.
+    #[cfg(target_os = "linux")]
+    sockopt::set_tcp_user_timeout(stream, VANISHED.as_millis() as u32)?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_that_others_reach_must_be_allowed() {
+        for text in ["0.0.0.0:1", "[::]:1", "192.0.2.1:1", "[2001:db8::1]:1"] {
+            let failure = Port::Full.parse(text, "--http", false).unwrap_err();
+            assert!(failure.message.contains(text) && failure.hint.unwrap().contains("--http-allow-remote"));
+            assert!(Port::Full.parse(text, "--http", true).is_ok());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_client_that_vanished_is_noticed() {
+        let (listener, addr) = bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let _client = TcpStream::connect(addr).await.unwrap();
+        let stream = Accept::accept(&listener).await.unwrap();
+        assert!(sockopt::socket_keepalive(&stream).unwrap());
+        assert_eq!(sockopt::tcp_keepidle(&stream).unwrap(), Duration::from_secs(30));
+    }
+
+    #[test]
+    fn a_loopback_address_needs_no_more_and_may_lack_its_port() {
+        for text in ["127.0.0.1", "127.0.0.1:7980"] {
+            assert_eq!(Port::Full.parse(text, "--http", false).unwrap(), "127.0.0.1:7980".parse().ok());
+        }
+        assert!(Port::Full.parse("[::1]:0", "--http", false).is_ok());
+        assert!(Port::Full.parse("localhost", "--http", false).is_err());
+    }
+}

@@ -1,0 +1,65 @@
+//! The token of the full HTTP port.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use hyper::header::{AUTHORIZATION, HeaderMap};
+use subtle::ConstantTimeEq as _;
+use zeroize::Zeroizing;
+
+use crate::exit::Failure;
+use crate::mesh_error::failure;
+
+const CREATE: &str = "`(umask 077; head -c 24 /dev/urandom | base64 > FILE)` creates a token";
+
+/// The ways to send the token. `Basic` makes a browser ask for it.
+pub(crate) const CHALLENGES: [&str; 2] = ["Bearer realm=\"gossip\"", "Basic realm=\"gossip\""];
+/// Minimum length of a token. Clients may guess as often as they like.
+const SHORTEST: usize = 16;
+
+/// A secret that clients must send with each request.
+#[derive(Clone)]
+pub(in crate::agent) struct Token(Arc<Zeroizing<String>>);
+
+impl Token {
+    /// Reads a file with one token. White space around it is ignored.
+    pub(in crate::agent) fn read(path: &Path) -> Result<Self, Failure> {
+        if !path.exists() {
+            // The name may be the token itself, so it is not shown.
+            return Err(Failure::input(
+                "--http-token-file or agent.http_token_file names no file that the agent can see",
+            )
+            .hint(format!("give the name of a file, not the token; {CREATE}")));
+        }
+        let text = gossip_mesh::secrets::read_secret(path, "token", CREATE).map_err(failure)?;
+        let token = text.trim();
+        if token.len() < SHORTEST || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            let must = format!("must be one word of at least {SHORTEST} ASCII characters");
+            return Err(Failure::input(format!("the token in {} {must}", path.display())).hint(CREATE));
+        }
+        Ok(Self(Arc::new(Zeroizing::new(token.to_owned()))))
+    }
+
+    /// Whether the request has this token, as a bearer token or as the password of any user. The time of the comparison
+    /// depends only on the lengths.
+    pub(crate) fn is_in(&self, headers: &HeaderMap) -> bool {
+        offered(headers).is_some_and(|offered| offered.as_slice().ct_eq(self.0.as_bytes()).into())
+    }
+}
+
+impl std::fmt::Debug for Token {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Token")
+    }
+}
+
+fn offered(headers: &HeaderMap) -> Option<Vec<u8>> {
+    let (scheme, value) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    if scheme.eq_ignore_ascii_case("basic") {
+        let mut pair = BASE64_STANDARD.decode(value.trim()).ok()?;
+        let colon = pair.iter().position(|byte| *byte == b':')?;
+        return Some(pair.split_off(colon + 1));
+    }
+    scheme.eq_ignore_ascii_case("bearer").then(|| value.trim().into())
+}

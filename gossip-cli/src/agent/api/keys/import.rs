@@ -1,0 +1,163 @@
+//! Writes many keys in one request.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use gossip_api::{ImportKeys, ImportOutcome, Imported};
+use gossip_core::kv::{KvError, Scope};
+use gossip_core::{Instant, Node};
+
+use super::terms::Terms;
+use super::writes::Written;
+use crate::agent::api::error::{ApiError, of_key};
+use crate::agent::api::state::State;
+use crate::agent::content::replace;
+use crate::agent::keyname;
+use crate::change::{Change, Stored};
+
+/// Maximum number of entries checked under one lock of the node.
+const CHECKED_AT_ONCE: usize = 256;
+
+/// An entry and its place in the store.
+struct Entry {
+    /// The key as the user wrote it.
+    shown: String,
+    scope: Scope,
+    key: String,
+    len: usize,
+    values: Vec<Change>,
+}
+
+/// The entries to write, and the number of those left out because this member cannot write them.
+#[derive(Default)]
+struct Sorted {
+    entries: Vec<Entry>,
+    left_out: usize,
+    /// Reason for the first one left out.
+    why: Option<String>,
+}
+
+/// Writes many keys. Every error that can be found beforehand is reported before the first write.
+pub(crate) async fn import(state: &State, request: ImportKeys) -> Result<ImportOutcome, ApiError> {
+    let ImportKeys { entries, own, check: before } = request;
+    let nothing = |error: ApiError| error.prefixed("nothing was imported: ");
+    let Sorted { entries, left_out, why } = sort(state, entries, own).map_err(nothing)?;
+    let new = check(state, &entries, before.unwrap_or_default()).map_err(nothing)?;
+    if before.is_some() {
+        return Ok(ImportOutcome::Checked { new });
+    }
+    // The last write is on disk only when all before it are.
+    let version = match write_all(state, &entries)? {
+        Some(last) => Some(last.kept().await?.0.to_string()),
+        None => None,
+    };
+    let bytes: usize = entries.iter().map(|entry| entry.len).sum();
+    let left_out = (left_out > 0).then_some(left_out);
+    Ok(ImportOutcome::Imported(Imported { imported: entries.len(), bytes, version, left_out, why }))
+}
+
+/// Finds the place of each key in the store. `@NAME/KEY` is an own key of the member NAME, even with `own`. Other
+/// members' own keys are left out, since only they can import them.
+fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sorted, ApiError> {
+    let mut sorted = Sorted::default();
+    for (shown, value) in entries {
+        let (scope, key) = keyname::parse(&shown, own && !shown.starts_with('@'), state.me)?;
+        let (key, len, values) = (key.to_string(), value.len(), value.into_changes());
+        let why = match scope {
+            Scope::Own(owner) if owner != state.me && state.handle.with(|node, _| knows(node, scope)) => {
+                Some(format!("{shown:?} is another member's own key, which only that member can import"))
+            }
+            Scope::Own(owner) if owner != state.me => {
+                return Err(ApiError::input(format!("the key {shown:?} belongs to an unknown member"))
+                    .hint("@NAME/KEY is an own key of member NAME, and only that member can import it"));
+            }
+            _ => values.iter().find_map(|value| value.check().err()).map(|why| format!("{shown:?}: {why}")),
+        };
+        if why.is_some() {
+            sorted.left_out += 1;
+            sorted.why = sorted.why.or(why);
+        } else {
+            sorted.entries.push(Entry { shown, scope, key, len, values });
+        }
+    }
+    if own {
+        let mut keys = BTreeSet::new();
+        if let Some(twice) = sorted.entries.iter().find(|entry| !keys.insert(&entry.key)) {
+            return Err(ApiError::input(format!(
+                "the own key {:?} is there twice, with and without its owner",
+                twice.key
+            )));
+        }
+    }
+    Ok(sorted)
+}
+
+/// Whether the owner of the keys in this scope is, or was, a member.
+fn knows(node: &Node<SocketAddr>, scope: Scope) -> bool {
+    let Scope::Own(owner) = scope else { return true };
+    node.members().get(owner).is_some() || node.kv().keys(Some(scope), b"").next().is_some()
+}
+
+/// Checks that all entries can be written after `new` new keys. Returns the number of new keys, theirs included.
+fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiError> {
+    state.mesh.check_writable()?;
+    let mut ahead = new as u64;
+    for entries in entries.chunks(CHECKED_AT_ONCE) {
+        state.handle.with(|node, now| {
+            for entry in entries {
+                new += usize::from(node.kv().key(entry.scope, entry.key.as_bytes()).is_none());
+                ahead += entry.check(node, now, ahead).map_err(|error| of_key(&entry.shown, error))?;
+            }
+            Ok::<_, ApiError>(())
+        })?;
+    }
+    let (least, max) = state.handle.with(|node, _| {
+        let kv = node.kv();
+        // Deleted keys already have a place in the store. Up to that many of the new keys may be among them.
+        (kv.len() + kv.tombstones() + new.saturating_sub(kv.tombstones()), node.config().kv.max_entries)
+    });
+    match entries.first() {
+        Some(first) if least > max => Err(of_key(&first.shown, KvError::Full { max })),
+        _ => Ok(new),
+    }
+}
+
+fn write_all(state: &State, entries: &[Entry]) -> Result<Option<Written>, ApiError> {
+    let mut last = None;
+    // Lock the node for one entry at a time, so that a long import does not keep it from its packets.
+    for (done, entry) in entries.iter().enumerate() {
+        match entry.write(state) {
+            Ok(written) => last = Some(written),
+            Err(error) if done == 0 => return Err(error.prefixed("nothing was imported: ")),
+            Err(error) => {
+                let so_far = format!("imported {done} of {} entries, then: ", entries.len());
+                return Err(error.prefixed(&so_far).hint("you can repeat the same import"));
+            }
+        }
+    }
+    Ok(last)
+}
+
+impl Entry {
+    /// Checks that the entry can be written after `ahead` other versions, and returns how many versions it would use.
+    fn check(&self, node: &mut Node<SocketAddr>, now: Instant, ahead: u64) -> Result<u64, KvError> {
+        let mut kv = node.kv_mut(now);
+        let stamp = kv.stamp();
+        kv.check_update(self.scope, self.key.as_bytes(), ahead, |content, pen| {
+            replace(content, pen, stamp, &self.values);
+        })
+    }
+
+    fn write(&self, state: &State) -> Result<Written, ApiError> {
+        let (shown, key, terms) = (&self.shown, self.key.as_bytes(), Terms::default());
+        if let [Change::Register(value)] = &self.values[..] {
+            return state.set(shown, self.scope, key, value.as_ref(), &terms);
+        }
+        state.write(shown, &terms, |node, now| {
+            let mut kv = node.kv_mut(now);
+            let stamp = kv.stamp();
+            let written = kv.update(self.scope, key, |content, pen| replace(content, pen, stamp, &self.values));
+            written.map(|(version, ())| version).map_err(|error| of_key(shown, error))
+        })
+    }
+}

@@ -1,0 +1,13 @@
+//! The key-value store, and the aggregates that it carries.
+
+pub(super) mod aggregates;
+pub(super) mod diff;
+pub(super) mod import;
+pub(super) mod listing;
+pub(super) mod plain;
+mod selection;
+mod terms;
+pub(super) mod typed;
+mod wait;
+pub(super) mod watch;
+mod writes;

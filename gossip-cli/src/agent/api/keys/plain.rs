@@ -1,0 +1,59 @@
+//! Reads, sets and deletes one key of the store.
+
+use gossip_api::{DeleteKey, Entry, GetKey, SetKey, Written};
+use gossip_core::kv::{Holding, KvError};
+use hyper::StatusCode;
+
+use super::terms::Terms;
+use super::wait::Wait;
+use crate::agent::api::error::{ApiError, of_key};
+use crate::agent::api::http::request::bytes;
+use crate::agent::api::state::State;
+use crate::agent::content::{entry, siblings};
+use crate::agent::keyname;
+use crate::exit::Failure;
+
+pub(crate) fn get(state: &State, GetKey { key: text, own }: &GetKey) -> Result<Entry, ApiError> {
+    let (scope, key) = keyname::parse(text, *own, state.me)?;
+    let found = state.handle.with(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
+    found.ok_or_else(|| of_key(text, KvError::NotFound))
+}
+
+pub(crate) async fn set(state: &State, request: SetKey) -> Result<Written, ApiError> {
+    let SetKey { key: text, value, value_hex, pick, own, expires_ms, if_absent, if_version, wait, timeout_ms } =
+        request;
+    let value = (value.is_some() || value_hex.is_some()).then(|| bytes("value", value, value_hex)).transpose()?;
+    let wait = Wait::read(wait.as_deref(), timeout_ms)?;
+    let terms = Terms::read(expires_ms, if_absent, if_version, wait.quorum)?;
+    let (scope, key) = keyname::parse(&text, own, state.me)?;
+    let written = match (value, pick) {
+        (Some(value), None) => state.set(&text, scope, key.as_bytes(), &value, &terms)?,
+        (None, Some(version)) => state.write(&text, &terms, |node, now| {
+            let found = node.kv().key(scope, key.as_bytes());
+            let options = terms.check(&text, found)?;
+            let value = found.and_then(|found| picked(found, &version)).ok_or_else(|| no_sibling(&text, &version))?;
+            node.kv_mut(now).set_with(scope, key.as_bytes(), &value, &options).map_err(|error| of_key(&text, error))
+        })?,
+        _ => return Err(ApiError::input("a write needs either `value` or `pick`, the version of a current value")),
+    };
+    wait.answer(state, text, written).await
+}
+
+fn picked(found: Holding<'_>, version: &str) -> Option<gossip_core::kv::Blob> {
+    siblings(found).into_iter().find(|(of, _)| of.to_string() == version).map(|(_, value)| value)
+}
+
+fn no_sibling(shown: &str, version: &str) -> ApiError {
+    let failure = Failure::changed(format!("nothing was written: {shown:?} has no value of version {version}"));
+    ApiError::from(failure.hint("`gossip siblings` shows its current values with their versions"))
+        .with_status(StatusCode::PRECONDITION_FAILED)
+}
+
+pub(crate) async fn delete(state: &State, request: DeleteKey) -> Result<Written, ApiError> {
+    let DeleteKey { key: text, own, if_version, wait, timeout_ms } = request;
+    let wait = Wait::read(wait.as_deref(), timeout_ms)?;
+    let terms = Terms::read(None, false, if_version, wait.quorum)?;
+    let (scope, key) = keyname::parse(&text, own, state.me)?;
+    let written = state.delete(&text, scope, key.as_bytes(), &terms)?;
+    wait.answer(state, text, written).await
+}

@@ -1,0 +1,88 @@
+//! Selects the keys of a request: those with a prefix, of all members or of this one only.
+
+use std::net::SocketAddr;
+
+use gossip_core::Node;
+use gossip_core::kv::{Holding, Kv, Scope};
+use gossip_core::{Members, NodeId};
+
+use crate::agent::api::state::State;
+use crate::agent::keyname::Shown;
+
+/// Maximum number of keys read under one lock of the node.
+const PAGE: usize = 512;
+
+/// Selects keys by their shown form: `prefix` for shared keys, `@NAME/` for a member's own ones, and all if it is
+/// empty.
+#[derive(Debug)]
+pub(crate) struct Selection {
+    prefix: String,
+    /// Selects only own keys of this member, by their bare names.
+    own: Option<NodeId>,
+}
+
+impl Selection {
+    pub(crate) fn new(state: &State, prefix: Option<String>, own: bool) -> Self {
+        Self { prefix: prefix.unwrap_or_default(), own: own.then_some(state.me) }
+    }
+
+    /// The keys after `last` that may be selected, in the order of the store. [`Self::holds`] has to check each.
+    fn keys<'a>(&self, kv: Kv<'a>, last: Option<&(Scope, Vec<u8>)>) -> impl Iterator<Item = Holding<'a>> + use<'a> {
+        let scope = self.scope();
+        let prefix = if scope.is_some() { self.prefix.as_bytes() } else { b"" };
+        let (all, rest) = match last {
+            None => (Some(kv.keys(scope, prefix)), None),
+            Some((of, key)) => (None, Some(kv.keys_after(scope, prefix, (*of, key)))),
+        };
+        all.into_iter().flatten().chain(rest.into_iter().flatten())
+    }
+
+    /// Whether a key is selected.
+    pub(crate) fn holds(&self, scope: Scope, key: &[u8], members: &Members<'_, SocketAddr>, shown: &mut Shown) -> bool {
+        match self.scope() {
+            Some(only) => scope == only && key.starts_with(self.prefix.as_bytes()),
+            None if self.prefix.is_empty() => true,
+            None => scope != Scope::Shared && shown.key(scope, key, members).starts_with(&self.prefix),
+        }
+    }
+
+    /// The scope of the selected keys, if they all have the same.
+    fn scope(&self) -> Option<Scope> {
+        match self.own {
+            Some(me) => Some(Scope::Own(me)),
+            None if self.prefix.is_empty() || self.prefix.starts_with('@') => None,
+            None => Some(Scope::Shared),
+        }
+    }
+}
+
+/// Reads the selected keys page by page, so that a large map is neither copied nor locked for long. No key comes twice.
+/// A key that is written or deleted meanwhile may be missing.
+pub(crate) struct Pages {
+    pub(crate) selection: Selection,
+    pub(crate) shown: Shown,
+    /// The last key that was read.
+    pub(crate) last: Option<(Scope, Vec<u8>)>,
+}
+
+impl Pages {
+    pub(crate) fn new(selection: Selection) -> Self {
+        Self { selection, shown: Shown::default(), last: None }
+    }
+
+    /// Passes the keys of the next page to `take` until it returns `false`. Returns whether there was such a page.
+    pub(crate) fn next(&mut self, node: &Node<SocketAddr>, mut take: impl FnMut(String, Holding<'_>) -> bool) -> bool {
+        let members = node.members();
+        let mut last = None;
+        for entry in self.selection.keys(node.kv(), self.last.as_ref()).take(PAGE) {
+            last = Some((entry.scope(), entry.key()));
+            if self.selection.holds(entry.scope(), entry.key(), &members, &mut self.shown)
+                && !take(self.shown.key(entry.scope(), entry.key(), &members), entry)
+            {
+                break;
+            }
+        }
+        let last = last.map(|(scope, key)| (scope, key.to_vec()));
+        last.map(|last| self.last = Some(last)).is_some()
+    }
+}

@@ -1,0 +1,59 @@
+//! Changes typed values: counters, sets, maps and so on.
+
+use gossip_api::{ChangeKey, Written};
+use gossip_core::kv::KvError;
+
+use super::terms::Terms;
+use super::wait::Wait;
+use crate::agent::api::error::{ApiError, of_key};
+use crate::agent::api::state::State;
+use crate::agent::content::{self, Misfit, apply, has_nothing_for, misfit};
+use crate::agent::keyname;
+use crate::change::Change;
+
+/// Changes a key, and answers with its new content. A key that holds another type is left as it is.
+pub(crate) async fn change(state: &State, request: ChangeKey) -> Result<Written, ApiError> {
+    let ChangeKey { key: text, change, own, expires_ms, if_absent, if_version, wait, timeout_ms } = request;
+    change.check().map_err(ApiError::input)?;
+    let wait = Wait::read(wait.as_deref(), timeout_ms)?;
+    let terms = Terms::read(expires_ms, if_absent, if_version, wait.quorum)?;
+    let (scope, key) = keyname::parse(&text, own, state.me)?;
+    let key = key.as_bytes();
+    let mut held = None;
+    let written = state.write(&text, &terms, |node, now| {
+        let found = node.kv().key(scope, key);
+        let options = terms.check(&text, found)?;
+        let content = found.map(|found| found.content()).unwrap_or_default();
+        if let Some(misfit) = misfit(&content, &change) {
+            return Err(of_another_type(&text, &misfit));
+        }
+        let mut kv = node.kv_mut(now);
+        // Check the key first. If it may not be written, that is the error to report, whatever the key holds.
+        kv.check(scope, key, 0).map_err(|error| of_key(&text, error))?;
+        if change.only_removes() && has_nothing_for(&content, &change) {
+            return Err(nothing_there(&text, &change));
+        }
+        let stamp = kv.stamp();
+        let written = kv.update_with(scope, key, &options, |content, pen| apply(content, pen, stamp, &change));
+        let (version, ()) = written.map_err(|error| of_key(&text, error))?;
+        held = node.kv().key(scope, key).map(content::content);
+        Ok(version)
+    })?;
+    Ok(Written { content: held, ..wait.answer(state, text, written).await? })
+}
+
+fn nothing_there(shown: &str, change: &Change) -> ApiError {
+    match change {
+        Change::Map(_) => {
+            ApiError::not_found(format!("{shown:?} has no such field")).hint("`gossip get` shows its fields")
+        }
+        _ => of_key(shown, KvError::NotFound),
+    }
+}
+
+fn of_another_type(shown: &str, misfit: &Misfit) -> ApiError {
+    let Misfit { path, found, wanted } = misfit;
+    let of = if path.is_empty() { String::new() } else { format!(", field {:?},", path.join(".")) };
+    ApiError::failed(format!("nothing was written: {shown:?}{of} has the type {found}, not {wanted}"))
+        .hint("use another key or field, or delete the current value first")
+}

@@ -1,0 +1,193 @@
+//! Streams changes of keys, one JSON object on each line.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use gossip_api::{KeyChange, WatchKeys, WatchLine};
+use gossip_core::kv::Scope;
+use gossip_handle::Handle;
+use gossip_mesh::keys::{ChangeLog, Tip};
+use tokio::sync::watch::Receiver;
+
+use super::selection::{Pages, Selection};
+use crate::agent::api::error::ApiError;
+use crate::agent::api::http::stream::{self, Source, Stream, text};
+use crate::agent::api::state::State;
+use crate::agent::content::last_version;
+use crate::agent::line::key_change;
+
+/// Length at which a page of the list ends, in bytes.
+const PIECE: usize = 64 << 10;
+
+/// Streams the list of keys if that is asked for, and then their changes: from now on, or after a revision.
+pub(crate) fn watch(
+    state: &State,
+    WatchKeys { prefix, own, from, list }: WatchKeys,
+) -> Result<Stream<WatchLine>, ApiError> {
+    let (selection, run) = (Selection::new(state, prefix, own), state.run());
+    let from = from.map(|text| number_of(&run, &text)).transpose()?;
+    if list && from.is_some() {
+        return Err(ApiError::input("`list` and `from` cannot be used together"));
+    }
+    let changes = Arc::clone(&state.changes);
+    // Subscribe before the revision is read, so that changes in between wake the watcher.
+    let tip = changes.tip();
+    let now = state.handle.with(|node, _| changes.revision(node));
+    let after = from.unwrap_or(now);
+    check_kept(after, now, &changes)?;
+    let first = WatchLine::Start { name: state.name.clone(), revision: format!("{run}-{after}") };
+    let (handle, pages) = (state.handle.clone(), Pages::new(selection));
+    let list = list.then(List::default);
+    Ok(stream::start(&first, Watcher { handle, changes, tip, pages, run, after, list }))
+}
+
+/// Parses a revision of this run, and returns its number.
+fn number_of(run: &str, text: &str) -> Result<u64, ApiError> {
+    let (of, number) = text.rsplit_once('-').unwrap_or(("", text));
+    match number.parse() {
+        Ok(number) if of == run => Ok(number),
+        Ok(_) if of.contains('-') => {
+            Err(ApiError::failed(format!("the revision {text} is from another agent or another run"))
+                .hint(format!("revisions of this run begin with {run}-; start again with `gossip list --watch`")))
+        }
+        _ => Err(ApiError::input(format!("there is no revision `{text}`"))
+            .hint("write what `gossip watch` prints before each change, not the version of a write")),
+    }
+}
+
+fn check_kept(after: u64, now: u64, changes: &ChangeLog<SocketAddr>) -> Result<(), ApiError> {
+    if after > now {
+        return Err(ApiError::input(format!("the revision {after} is still to come: the last one is {now}")));
+    }
+    let floor = changes.floor();
+    if after < floor {
+        let message = format!("the changes after revision {after} are no longer known: the oldest is {floor}");
+        return Err(ApiError::failed(message).hint(
+            "start again with `gossip list --watch`; to keep more changes, raise agent.watch_history in the configuration",
+        ));
+    }
+    Ok(())
+}
+
+/// The list that precedes the changes. Keys may change while it is read, so the revision of each page is recorded.
+/// Changes that the list shows already are left out.
+#[derive(Default)]
+struct List {
+    /// The last key of each page, and the revision at which the page was read.
+    pages: Vec<((Scope, Vec<u8>), u64)>,
+    entries: usize,
+    /// The revision at which the list ended, once it has.
+    end: Option<u64>,
+}
+
+impl List {
+    /// Whether the list shows this change of a key already.
+    fn shows(&self, number: u64, scope: Scope, key: &[u8]) -> bool {
+        let page = self.pages.partition_point(|((of, last), _)| (*of, last.as_slice()) < (scope, key));
+        number <= self.pages.get(page).map_or(self.end.unwrap_or_default(), |(_, revision)| *revision)
+    }
+}
+
+/// One reader's place among the changes.
+struct Watcher {
+    handle: Handle<SocketAddr>,
+    changes: Arc<ChangeLog<SocketAddr>>,
+    tip: Receiver<Tip>,
+    pages: Pages,
+    run: String,
+    after: u64,
+    list: Option<List>,
+}
+
+impl Source for Watcher {
+    async fn next(&mut self) -> Option<Vec<String>> {
+        if self.list.as_ref().is_some_and(|list| list.end.is_none()) {
+            return Some(self.list());
+        }
+        loop {
+            let ended = self.tip.borrow_and_update().ended;
+            let (lines, more) = self.read();
+            if !lines.is_empty() {
+                return Some(lines);
+            }
+            if !more && (ended || self.tip.changed().await.is_err()) {
+                return None;
+            }
+        }
+    }
+}
+
+impl Watcher {
+    /// The lines of the next page of the list, or of its end.
+    fn list(&mut self) -> Vec<String> {
+        let Self { handle, changes, pages, run, after, list, .. } = self;
+        let (Some(list), mut lines, mut len) = (list, Vec::new(), 0) else { return Vec::new() };
+        handle.with(|node, _| {
+            let revision = changes.revision(node);
+            let more = pages.next(node, |key, entry| {
+                let line = last_version(entry).map(|last| text(&WatchLine::Key(key_change(key, last, Some(entry)))));
+                len += line.as_ref().map_or(0, String::len);
+                lines.extend(line);
+                len < PIECE
+            });
+            match pages.last.clone().filter(|_| more) {
+                Some(last) => list.pages.push((last, revision)),
+                None => list.end = Some(revision),
+            }
+        });
+        list.entries += lines.len();
+        if list.end.is_some() {
+            lines.push(text(&WatchLine::Listed { entries: list.entries, revision: format!("{run}-{after}") }));
+        }
+        lines
+    }
+
+    /// The lines of the next page of changes, and whether another one is there.
+    fn read(&mut self) -> (Vec<String>, bool) {
+        let Self { changes, pages: Pages { selection, shown, .. }, run, after, list, .. } = self;
+        self.handle.with(|node, _| {
+            let page = changes.page(node, *after);
+            *after = page.through;
+            let (members, mut lines) = (node.members(), Vec::new());
+            if page.missed > 0 {
+                lines.push(text(&WatchLine::Lagged { missed: page.missed, revision: format!("{run}-{}", page.floor) }));
+            }
+            for (number, change) in &page.changes {
+                let is_listed = list.as_ref().is_some_and(|list| list.shows(*number, change.scope, &change.key));
+                if is_listed || !selection.holds(change.scope, &change.key, &members, shown) {
+                    continue;
+                }
+                // The node is locked, and this is the key's last change, so the store holds its result.
+                let held = node.kv().key(change.scope, &change.key);
+                let line = key_change(shown.key(change.scope, &change.key, &members), change.version, held);
+                lines.push(text(&WatchLine::Key(KeyChange { revision: Some(format!("{run}-{number}")), ..line })));
+            }
+            (lines, page.more)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_is_of_this_run_or_refused_with_what_it_is() {
+        let run = "0011aabb-1763700000000";
+        let status = |text| number_of(run, text).map_err(|error| error.status.as_u16());
+        assert_eq!(status("0011aabb-1763700000000-42"), Ok(42));
+        assert_eq!(status("0011aabb-1763700000001-42"), Err(409));
+        assert_eq!(status("99ffffff-1763700000000-42"), Err(409));
+        for text in ["", "42", "0011aabb.1763700000000.42", "0011aabb-1763700000000-x", "-"] {
+            assert_eq!(status(text), Err(400), "{text}");
+        }
+    }
+    #[test]
+    fn a_change_is_listed_if_its_key_was_read_later() {
+        let page = |key: &str, revision| ((Scope::Shared, key.as_bytes().to_vec()), revision);
+        let list = List { pages: vec![page("b", 5), page("d", 8)], entries: 0, end: Some(9) };
+        let shows = |number, key: &str| list.shows(number, Scope::Shared, key.as_bytes());
+        assert!(shows(5, "a") && shows(5, "b") && !shows(6, "b"));
+        assert!(shows(8, "c") && !shows(9, "d") && shows(9, "e") && !shows(10, "e"));
+    }
+}

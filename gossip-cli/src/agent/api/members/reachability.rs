@@ -1,0 +1,35 @@
+//! Finds out which members reach each other.
+
+use std::time::Duration;
+
+use gossip_api::{BrokenLink, Contested, Reachability, TestReachability};
+use gossip_member::reach::MAX_TARGETS;
+
+use crate::agent::api::error::ApiError;
+use crate::agent::api::names::{name_of, names_of};
+use crate::agent::api::state::State;
+
+/// Default time to wait for reports, in milliseconds.
+const TIMEOUT_MS: u64 = 5_000;
+
+/// Asks all members, and answers when all have reported or the time is over.
+pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Reachability, ApiError> {
+    let findings = state.mesh.reachability(Duration::from_millis(request.timeout_ms.unwrap_or(TIMEOUT_MS))).await?;
+    Ok(state.handle.with(|node, _| {
+        let members = node.members();
+        let name = |id| name_of(&members, id);
+        let (broken, contested) = (findings.broken.iter(), findings.contested.iter());
+        Reachability {
+            reachable: findings.all_reachable(),
+            asked: findings.asked,
+            answered: findings.answered,
+            sampled: findings.asked > MAX_TARGETS + 1,
+            working: findings.working,
+            broken: broken.map(|it| BrokenLink { from: name(it.from), to: name(it.to), back: it.back }).collect(),
+            unheard: names_of(&members, &findings.unheard),
+            silent: names_of(&members, &findings.silent),
+            down: names_of(&members, &findings.down),
+            contested: contested.map(|(by, held)| Contested { by: name(*by), member: name(*held) }).collect(),
+        }
+    }))
+}

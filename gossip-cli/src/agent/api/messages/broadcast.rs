@@ -1,0 +1,109 @@
+//! Publishes broadcast messages for clients, and takes them back.
+
+use std::time::Duration;
+
+use gossip_api::{self as api, Cancelled, Coverage, Publish, Published};
+use gossip_core::broadcast::{BroadcastError, Class, MessageId, SendOptions};
+use gossip_core::reserved;
+
+use crate::agent::api::error::{ApiError, of_cancel, of_message, of_survey};
+use crate::agent::api::http::request::bytes;
+use crate::agent::api::state::State;
+use crate::agent::line::message_id;
+
+/// Default and maximum time to wait for coverage, in milliseconds.
+const TIMEOUT_MS: u64 = 10_000;
+const MAX_TIMEOUT_MS: u64 = 60_000;
+
+fn options(publish: &Publish) -> Result<SendOptions<'_>, ApiError> {
+    let mut options = SendOptions::new().class(match publish.class {
+        api::Class::Urgent => Class::Urgent,
+        api::Class::Normal => Class::Normal,
+        api::Class::Bulk => Class::Bulk,
+    });
+    if let Some(expires) = publish.expires_ms {
+        if expires == 0 {
+            return Err(ApiError::input("`expires_ms` must be at least 1"));
+        }
+        options = options.expires(Duration::from_millis(expires));
+    }
+    if let Some(key) = &publish.key {
+        options = options.key(key.as_bytes());
+    }
+    Ok(if publish.ordered { options.ordered() } else { options })
+}
+
+/// The share of members to wait for, and the time limit.
+fn wait(publish: &Publish) -> Result<Option<(f64, Duration)>, ApiError> {
+    let Some(share) = publish.wait_coverage else {
+        return match publish.timeout_ms {
+            Some(_) => Err(ApiError::input("`timeout_ms` needs `wait_coverage`")),
+            None => Ok(None),
+        };
+    };
+    if !(0.0..=1.0).contains(&share) {
+        return Err(ApiError::input(format!("`wait_coverage` must be between 0 and 1, not {share}")));
+    }
+    let timeout = publish.timeout_ms.unwrap_or(TIMEOUT_MS);
+    if !(1..=MAX_TIMEOUT_MS).contains(&timeout) {
+        return Err(ApiError::input(format!("`timeout_ms` must be 1 to {MAX_TIMEOUT_MS}, not {timeout}"))
+            .hint("--timeout must be 1ms to 60s"));
+    }
+    Ok(Some((share, Duration::from_millis(timeout))))
+}
+
+/// The error for a request that is too long, if the limit for messages is the reason.
+pub(crate) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
+    let bulk = state.handle.with(|node, _| node.config().broadcast.bulk_bytes);
+    let refused = || state.handle.publish_with(SendOptions::new(), b"", &vec![0; longest_body]).err();
+    (bulk < longest_body).then(refused).flatten().map(of_message)
+}
+
+pub(crate) async fn publish(state: &State, mut publish: Publish) -> Result<Published, ApiError> {
+    let payload = bytes("payload", publish.payload.take(), publish.payload_hex.take())?;
+    let topic = gossip_mesh::Bytes::from(publish.topic.clone());
+    if topic.starts_with(reserved::topic::PREFIX) {
+        return Err(ApiError::input(format!("the topic {:?} is reserved for agents", publish.topic))
+            .hint("choose a topic that does not begin with @gossip/; to ask members, use `gossip query`"));
+    }
+    let (options, wait) = (options(&publish)?, wait(&publish)?);
+    let id = state.mesh.try_publish(options, topic, payload.into()).map_err(of_message)?;
+    let mut answer = Published { topic: publish.topic, version: message_id(id), coverage: None };
+    if let Some((share, within)) = wait {
+        let coverage = state.handle.wait_coverage(id, share, within).await;
+        let coverage = coverage.map_err(|error| of_survey(&message_id(id), error))?;
+        // An agent that is alone has reached nobody.
+        let of_somebody = |share: f64| if coverage.have > 0 { share } else { 0.0 };
+        answer.coverage = Some(Coverage {
+            reached: coverage.have > 0 && coverage.at_least() >= share,
+            estimate: of_somebody(coverage.estimate()),
+            at_least: of_somebody(coverage.at_least()),
+            have: coverage.have,
+            asked: coverage.asked,
+            members: coverage.members,
+        });
+    }
+    Ok(answer)
+}
+
+pub(crate) fn cancel(state: &State, version: String) -> Result<Cancelled, ApiError> {
+    let id = own_message(state, &version)?;
+    let by = state.handle.cancel(id).map_err(|error| of_cancel(&version, error))?;
+    Ok(Cancelled { version, taken_back_by: message_id(by) })
+}
+
+/// Parses the id of one of this agent's messages, as `publish` returned it.
+fn own_message(state: &State, version: &str) -> Result<MessageId, ApiError> {
+    let me = state.handle.with(|node, _| node.identity());
+    let mut parts = version.splitn(3, '.');
+    let mut next = || parts.next().unwrap_or_default();
+    let (origin, generation, sequence) = (next(), next().parse(), next().parse());
+    let (Ok(generation), Ok(sequence)) = (generation, sequence) else {
+        return Err(ApiError::input(format!("there is no message {version:?}"))
+            .hint("write the version that `gossip publish` printed, such as 6e87284d.1763700000000.5"));
+    };
+    if origin != &me.id.to_string()[..8] {
+        return Err(of_cancel(version, BroadcastError::NotOwn));
+    }
+    Ok(MessageId { origin: me.id, generation, sequence })
+}

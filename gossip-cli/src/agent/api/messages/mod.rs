@@ -1,0 +1,6 @@
+//! Broadcast messages, direct messages, queries and events.
+
+pub(super) mod broadcast;
+pub(super) mod direct;
+pub(super) mod events;
+pub(super) mod inbox;

@@ -1,0 +1,60 @@
+//! Shows which members use which line of the keyring.
+
+use gossip_api::{Keyring, KeyringLine as Line};
+
+use crate::agent::api::error::ApiError;
+use crate::agent::api::names::name_of;
+use crate::agent::api::state::State;
+use crate::exit::Failure;
+
+pub(crate) fn show(state: &State) -> Result<Keyring, ApiError> {
+    let lines = state.handle.with(|node, _| {
+        let members = node.members();
+        let line = |key| {
+            let users = node.keys_in_use().filter(|(_, used)| *used == key).map(|(id, _)| name_of(&members, id));
+            let mut members: Vec<String> = users.collect();
+            members.sort_unstable();
+            Line { key: key.map_or_else(|| "unsealed".into(), |key| key.to_string()), members }
+        };
+        node.keyring().map(|keyring| keyring.ids().map(line).collect::<Vec<_>>())
+    });
+    let lines = lines.ok_or_else(|| {
+        Failure::failed("this agent has no keyring, so its packets are not sealed")
+            .hint("`gossip keygen FILE` creates a keyring, and `gossip agent --keyring FILE` uses it")
+    })?;
+    Ok(Keyring { next: next_step(&lines), lines })
+}
+
+/// The next step towards a keyring with one key, which all members hold.
+fn next_step(lines: &[Line]) -> String {
+    let Some((top, lower)) = lines.split_first() else { return String::new() };
+    let behind: Vec<&str> = lower.iter().flat_map(|line| &line.members).map(String::as_str).collect();
+    match (top.key.as_str(), lower) {
+        ("unsealed", []) => "put a key above the line `unsealed` in the keyring of every member".into(),
+        (key, []) => format!("nothing to do: all packets are sealed by the key {key}"),
+        (key, _) if behind.is_empty() => {
+            format!("all live members use `{key}`: remove the lines below it from the keyring of every member")
+        }
+        (key, _) => format!("put `{key}` first in the keyring of {}", behind.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_state_has_a_next_step() {
+        let next = |lines: &[(&str, &[&str])]| {
+            let line = |(key, members): &(&str, &[&str])| Line {
+                key: (*key).into(),
+                members: members.iter().map(ToString::to_string).collect(),
+            };
+            next_step(&lines.iter().map(line).collect::<Vec<_>>())
+        };
+        assert!(next(&[("unsealed", &["b"])]).contains("put a key above"));
+        assert!(next(&[("9c4e", &["b"]), ("unsealed", &["c", "d"])]).ends_with("the keyring of c, d"));
+        assert!(next(&[("9c4e", &["b"]), ("1234", &[])]).contains("remove the lines below"));
+        assert!(next(&[("9c4e", &["b"])]).starts_with("nothing to do"));
+    }
+}

@@ -1,0 +1,35 @@
+//! `/`: a page that shows the cluster live. It is one document without outside resources, and reads only this API.
+//!
+//! The page has no text from members when it is sent. Its script adds them as text, and the policy allows no other
+//! script, no other address and no frame around the page.
+
+use hyper::header::HeaderValue;
+
+use crate::agent::api::error::ApiError;
+use crate::agent::api::http::answer::Answer;
+
+const DOCUMENT: &str = include_str!("../../../page/page.html");
+const STYLE: &str = include_str!("../../../page/page.css");
+/// The script, in parts that share one scope.
+const SCRIPT: [&str; 6] = [
+    include_str!("../../../page/text.js"),
+    include_str!("../../../page/agent.js"),
+    include_str!("../../../page/map.js"),
+    include_str!("../../../page/rates.js"),
+    include_str!("../../../page/lists.js"),
+    include_str!("../../../page/main.js"),
+];
+
+/// Answers with the page, under a policy that allows only its own script and style.
+pub(crate) fn show() -> Result<Answer, ApiError> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(|error| ApiError::failed(format!("no random bytes: {error}")))?;
+    let nonce = format!("{:032x}", u128::from_le_bytes(bytes));
+    let policy = format!(
+        "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; connect-src 'self'; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+    );
+    let policy = HeaderValue::try_from(policy).map_err(|error| ApiError::failed(error.to_string()))?;
+    let html = DOCUMENT.replace("{nonce}", &nonce).replace("{style}", STYLE).replace("{script}", &SCRIPT.join("\n"));
+    Ok(Answer::Page { html, policy })
+}
