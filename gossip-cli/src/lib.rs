@@ -46,9 +46,13 @@ pub fn main() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     let json = cli.json;
-    match run(cli) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(json),
+    let outcome = run(cli);
+    supervisor::STDOUT.flush();
+    match (outcome, supervisor::STDERR.flush()) {
+        (Ok(()), _) => ExitCode::SUCCESS,
+        (Err(failure), true) => failure.report(json),
+        // The log's reader has stalled, so the report would block for ever.
+        (Err(failure), false) => failure.code.number().into(),
     }
 }
 

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
+use crate::supervisor::STDERR;
+
 /// Maximum number of times that the same line is written within a span.
 const WRITTEN: u32 = 3;
 const SPAN: Duration = Duration::from_secs(60);
@@ -58,7 +60,7 @@ impl Repeats {
             self.0.left_out.notified().await;
             tokio::time::sleep(SPAN).await;
             let counts = take_old(&mut self.lock(), Instant::now());
-            let _ = io::stderr().write_all(&counts);
+            STDERR.write(&counts);
         }
     }
 
@@ -85,12 +87,12 @@ pub(super) struct Writer(pub(super) Repeats);
 impl Write for Writer {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let redacted = crate::redact::key_lines(&String::from_utf8_lossy(line));
-        io::stderr().write_all(&self.0.take(Instant::now(), redacted.as_bytes()))?;
+        STDERR.write(&self.0.take(Instant::now(), redacted.as_bytes()));
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 

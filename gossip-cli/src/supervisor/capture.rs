@@ -9,6 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{ChildStderr, ChildStdout};
 
+use super::log::STDERR;
 use super::process::{Command, Control, Pipes, Process};
 use crate::task;
 
@@ -84,7 +85,7 @@ impl Capture {
                 let new = errors[logged..].to_vec();
                 errors.drain(..errors.len().saturating_sub(TAIL));
                 logged = errors.len();
-                write_log(&new).await;
+                STDERR.relay(&new).await;
             }
         };
         let time = async {
@@ -99,7 +100,7 @@ impl Capture {
         let status = tokio::select! { status = process.wait() => status, status = talk => status };
         stdout.iter().for_each(|pipe| read_rest(pipe, &mut output, max));
         stderr.iter().for_each(|pipe| read_rest(pipe, &mut errors, TAIL + PIPE));
-        write_log(&errors[logged..]).await;
+        STDERR.relay(&errors[logged..]).await;
         errors.drain(..errors.len().saturating_sub(TAIL));
         task::spawn(drain(stdout, stderr));
         let end = match status {
@@ -138,18 +139,10 @@ async fn drain(mut stdout: Option<ChildStdout>, mut stderr: Option<ChildStderr>)
     };
     let log = async {
         while read_more(&mut stderr, &mut errors).await {
-            write_log(&std::mem::take(&mut errors)).await;
+            STDERR.relay(&std::mem::take(&mut errors)).await;
         }
     };
     tokio::join!(discard, log);
-}
-
-async fn write_log(bytes: &[u8]) {
-    if !bytes.is_empty() {
-        let bytes = bytes.to_vec();
-        // The log's reader may be slow, or gone. The write goes on if this future is dropped.
-        _ = tokio::task::spawn_blocking(move || io::Write::write_all(&mut io::stderr(), &bytes)).await;
-    }
 }
 
 /// Whether standard error is a pipe or a socket that has lost its reader.

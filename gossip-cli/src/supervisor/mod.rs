@@ -6,6 +6,7 @@ mod group;
 mod guard;
 #[cfg(target_os = "linux")]
 mod init;
+mod log;
 mod process;
 mod program;
 mod signals;
@@ -15,6 +16,7 @@ use std::process::ExitCode;
 
 pub(crate) use capture::{Capture, End, Ended};
 pub(crate) use guard::{all_ended, hold};
+pub(crate) use log::{STDERR, STDOUT};
 pub(crate) use nix::sys::signal::Signal;
 pub(crate) use process::{Command, Control, GRACE, exit_code};
 pub(crate) use program::{check_program, is_unusable};

@@ -1,7 +1,7 @@
 //! The rules for the end of a command, for signals, for process 1 and for the log.
 
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -198,4 +198,45 @@ fn the_loss_of_the_logs_reader_ends_nothing() {
         trial.signal(Signal::SIGTERM);
         assert_eq!(trial.exit_code(), Some(0));
     });
+}
+
+/// A pipe that takes no further byte.
+fn full_pipe() -> (PipeReader, PipeWriter) {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    rustix::io::ioctl_fionbio(&writer, true).unwrap();
+    while writer.write(&[b'\n'; 4096]).is_ok() {}
+    rustix::io::ioctl_fionbio(&writer, false).unwrap();
+    (reader, writer)
+}
+
+#[test]
+fn a_stalled_reader_of_the_log_blocks_neither_work_nor_signals() {
+    for_each(&[User::Work, User::Handler], |user| {
+        let noise = if user == User::Work { "head -c 300000 /dev/zero >&2" } else { "" };
+        let mut trial = Trial::new(user, &format!("{noise}\nexit 1"), 60);
+        let (mut command, (_reader, log)) = (trial.shell("exec sh run"), full_pipe());
+        if user == User::Work {
+            command.stdout(log.try_clone().unwrap());
+        }
+        command.stderr(log);
+        trial.spawn(command);
+        trial.trigger();
+        trial.wait_for_end("failed");
+        trial.signal(Signal::SIGTERM);
+        assert_eq!(trial.exit_code(), Some(0));
+    });
+}
+
+#[test]
+fn a_reader_that_returns_learns_how_much_of_the_log_was_dropped() {
+    let mut trial = Trial::new(User::Work, "head -c 5000000 /dev/zero >&2", 60);
+    let (mut command, (reader, log)) = (trial.shell("exec sh run"), full_pipe());
+    command.stderr(log);
+    trial.spawn(command);
+    trial.trigger();
+    trial.wait_for_end("succeeded");
+    let line = BufReader::new(reader).lines().map(Result::unwrap).find(|line| !line.is_empty()).unwrap();
+    let warning = line.trim_start_matches('\0');
+    let dropped: usize = warning.split(' ').find_map(|word| word.parse().ok()).unwrap();
+    assert_eq!(line.len() - warning.len() + dropped, 5_000_000, "{warning}");
 }

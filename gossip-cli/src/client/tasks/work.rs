@@ -16,8 +16,8 @@ use crate::client::http::Client;
 use crate::client::input::text_or_hex;
 use crate::client::reply::Stream;
 use crate::exit::Failure;
-use crate::output::{self, printable};
-use crate::supervisor::{self, Control, End, Ended, Signal, Signals};
+use crate::output::printable;
+use crate::supervisor::{self, Control, End, Ended, STDERR, STDOUT, Signal, Signals};
 
 /// Interval at which a worker looks for an agent that has stopped.
 const RETRY: Duration = Duration::from_secs(1);
@@ -57,7 +57,7 @@ pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool
         if session.is_ending {
             return session.failure.map_or(Ok(()), Err);
         }
-        output::warn("the agent has stopped, and its tasks with it; waiting for it");
+        STDERR.line("warning: the agent has stopped, and its tasks with it; waiting for it");
     }
 }
 
@@ -161,7 +161,7 @@ impl<'a> Session<'a> {
                 Some(_) = self.requests.join_next() => {}
                 signal = signals.recv() => self.signal(signal),
                 () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => {
-                    return output::warn("the agent does not answer: tasks whose results it lacks will run again");
+                    return STDERR.line("warning: the agent does not answer: tasks whose results it lacks will run again");
                 }
             }
             self.start_waiting();
@@ -200,10 +200,7 @@ impl<'a> Session<'a> {
             self.requests.abort_all();
         }
         if self.phase == Phase::Working && phase == Phase::Draining && !self.running.is_empty() {
-            output::note(&format!(
-                "ending after the running tasks ({}); another signal stops them",
-                self.running.len()
-            ));
+            STDERR.line(&format!("ending after the running tasks ({}); another signal stops them", self.running.len()));
         }
         self.is_ending = true;
         self.enter(if self.phase == Phase::Working { phase } else { Phase::Stopping });
@@ -297,8 +294,7 @@ impl<'a> Session<'a> {
                 true => json!({ "task": task, "took_ms": took_ms, "error": end.error, "counts": is_known }).to_string(),
                 false => format!("{task} {how} ({})", seconds(took_ms)),
             };
-            // The work goes on if the log's reader is slow, or gone.
-            _ = tokio::task::spawn_blocking(move || output::line(&line)).await;
+            STDOUT.line(&line);
         });
     }
 }
