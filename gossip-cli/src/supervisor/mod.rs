@@ -18,7 +18,7 @@ pub(crate) use capture::{Capture, End, Ended};
 pub(crate) use guard::{all_ended, hold};
 pub(crate) use log::{STDERR, STDOUT};
 pub(crate) use nix::sys::signal::Signal;
-pub(crate) use process::{Command, Control, GRACE, exit_code};
+pub(crate) use process::{Command, Control, GRACE, exit};
 pub(crate) use program::{check_program, is_unusable};
 pub(crate) use signals::Signals;
 

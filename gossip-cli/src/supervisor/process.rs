@@ -185,7 +185,16 @@ impl Run {
     }
 }
 
+/// Ends this process as the command has ended.
+pub(crate) fn exit(status: ExitStatus) -> ! {
+    // After Ctrl-C, bash ends a script or a loop only if the signal has killed its child.
+    if status.signal() == Some(Signal::SIGINT as i32) && Terminal::get().is_some_and(Terminal::is_ours) {
+        _ = signal_hook::low_level::emulate_default_handler(Signal::SIGINT as i32);
+    }
+    std::process::exit(exit_code(status).into())
+}
+
 /// The exit code as a shell reports it: 128 plus the signal's number if a signal ended the process.
-pub(crate) fn exit_code(status: ExitStatus) -> u8 {
+pub(super) fn exit_code(status: ExitStatus) -> u8 {
     u8::try_from(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1)).unwrap_or(1)
 }

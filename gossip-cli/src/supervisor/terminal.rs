@@ -59,6 +59,11 @@ impl Terminal {
         Some(terminal)
     }
 
+    /// Whether this process is in the foreground.
+    pub(super) fn is_ours(&self) -> bool {
+        self.state().is_foreground(getpgrp())
+    }
+
     pub(super) fn add(&self, group: Group, is_attached: bool) {
         self.state().jobs.push(Job { group, is_attached, wants_terminal: is_attached && is_alone() });
         self.changed.notify_one();

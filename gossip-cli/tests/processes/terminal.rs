@@ -100,3 +100,17 @@ fn top_leaves_the_terminal_as_it_was_after_a_signal() {
         assert!(terminal.echoes(), "{signal}");
     }
 }
+
+#[test]
+fn ctrl_c_ends_the_script_around_a_holder() {
+    for job in ["echo $$ > child; exec sleep 60", PROMPT] {
+        let mut trial = Trial::new(User::Lock, job, 60);
+        let terminal = trial.start_at_terminal("bash -c 'sh run; echo > went-on'");
+        trial.pid("child");
+        until("the prompt", || terminal.echoes() != (job == PROMPT));
+        terminal.press("\x03");
+        until("the end", || state(trial.pid("supervisor")).is_none());
+        terminal.press("echo $? > code\n");
+        assert_eq!((trial.read("code").as_str(), trial.site.path("went-on").exists()), ("130", false));
+    }
+}

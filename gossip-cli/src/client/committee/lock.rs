@@ -95,7 +95,7 @@ async fn run(wish: &Wish<'_>, args: &HoldArgs, words: &[OsString]) -> Result<Inf
         return Err(wish.lost(by_agent).await);
     }
     let status = status.map_err(|error| Failure::failed(format!("cannot wait for the command: {error}")))?;
-    std::process::exit(supervisor::exit_code(status).into())
+    supervisor::exit(status)
 }
 
 /// Waits until the lock is lost. Returns until when it is valid, and whether the agent has stopped. `awake` is
