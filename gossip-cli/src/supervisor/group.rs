@@ -26,7 +26,13 @@ impl Group {
             return false;
         }
         let mut members = processes().filter(|process| process.group == self).peekable();
-        members.peek().is_none() || members.any(|process| !process.is_zombie)
+        members.peek().is_none() || members.any(|process| process.state != 'Z')
+    }
+
+    /// Whether a process of the group is stopped while the leader runs. No system call reports that.
+    pub(super) fn is_partly_stopped(self) -> bool {
+        let stopped: Vec<i32> = processes().filter(|it| it.group == self && it.state == 'T').map(|it| it.pid).collect();
+        !stopped.is_empty() && !stopped.contains(&self.0.as_raw())
     }
 }
 
@@ -34,7 +40,8 @@ impl Group {
 pub(super) struct Listed {
     pub(super) pid: i32,
     pub(super) group: Group,
-    is_zombie: bool,
+    /// The state as `ps` shows it.
+    state: char,
 }
 
 /// All processes. The list is empty on systems without `/proc`.
@@ -44,7 +51,7 @@ pub(super) fn processes() -> impl Iterator<Item = Listed> {
         let stat = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
         // The fields follow the program's name, which may contain anything.
         let mut fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?.split_whitespace();
-        let is_zombie = fields.next()? == "Z";
-        Some(Listed { pid, group: Group(Pid::from_raw(fields.nth(1)?.parse().ok()?)), is_zombie })
+        let state = fields.next()?.chars().next()?;
+        Some(Listed { pid, group: Group(Pid::from_raw(fields.nth(1)?.parse().ok()?)), state })
     })
 }

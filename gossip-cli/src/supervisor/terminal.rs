@@ -21,6 +21,8 @@ use crate::task;
 
 /// Interval at which a job in the background checks whether it has come to the foreground. No signal says so.
 const CHECK: Duration = Duration::from_millis(100);
+/// Interval at which a command is searched for a process that waits for the terminal.
+const SEARCH: Duration = Duration::from_secs(1);
 
 /// The controlling terminal of this process.
 pub(super) struct Terminal {
@@ -85,10 +87,15 @@ impl Terminal {
     async fn control(&self, mut signals: Signals) {
         loop {
             let is_wanted = self.state().jobs.iter().any(|job| job.wants_terminal);
+            let may_want = self.state().jobs.iter().any(|job| job.is_attached);
             let signal = tokio::select! {
                 signal = signals.recv() => Some(signal),
                 () = self.changed.notified() => None,
                 () = tokio::time::sleep(CHECK), if is_wanted => None,
+                () = tokio::time::sleep(SEARCH), if may_want => {
+                    self.state().notice_prompts();
+                    None
+                }
             };
             let mut state = self.state();
             if signal == Some(Signal::SIGTSTP) && has_job_control() {
@@ -144,6 +151,13 @@ impl State {
                 Some(Signal::SIGTSTP) if self.is_lent_to(group) => group.signal(Signal::SIGCONT),
                 _ => {}
             }
+        }
+    }
+
+    /// Finds prompts below a wrapper that the kernel's signal does not stop, such as `timeout`.
+    fn notice_prompts(&mut self) {
+        if self.is_foreground(getpgrp()) {
+            self.jobs.iter_mut().for_each(|job| job.wants_terminal |= job.group.is_partly_stopped());
         }
     }
 

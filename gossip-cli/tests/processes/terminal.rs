@@ -114,3 +114,15 @@ fn ctrl_c_ends_the_script_around_a_holder() {
         assert_eq!((trial.read("code").as_str(), trial.site.path("went-on").exists()), ("130", false));
     }
 }
+
+#[test]
+fn a_prompt_works_with_timeout_inside_or_around_a_holder() {
+    for (job, line) in [("exec timeout 100 sh prompt", "true | sh run"), (PROMPT, "timeout --foreground 100 sh run")] {
+        let mut trial = Trial::new(User::Lock, job, 60);
+        trial.site.file("prompt", PROMPT);
+        let terminal = trial.start_at_terminal(line);
+        until("the prompt", || !terminal.echoes());
+        terminal.press("secret\n");
+        assert_eq!(trial.read("answer"), "secret");
+    }
+}
