@@ -46,7 +46,9 @@ pub fn main() -> ExitCode {
         Err(error) => return refuse(&error),
     };
     let json = cli.json;
-    let outcome = run(cli);
+    // Errors of these commands quote paths, and never the output of a command.
+    let quotes_paths = matches!(cli.command, Command::Agent(_) | Command::Keygen { .. });
+    let outcome = run(cli).map_err(|failure| if quotes_paths { without_keys(failure) } else { failure });
     supervisor::STDOUT.flush();
     match (outcome, supervisor::STDERR.flush()) {
         (Ok(()), _) => ExitCode::SUCCESS,
@@ -73,6 +75,10 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Man(args) => reference::man(&args),
         Command::Client(command) => block_on(client::run(command, cli.socket, cli.json)),
     }
+}
+
+fn without_keys(Failure { code, message, hint }: Failure) -> Failure {
+    Failure { code, message: redact::keys(&message), hint: hint.as_deref().map(redact::keys) }
 }
 
 /// Prints help, the version or a usage error. With `--json` a usage error is printed as JSON.

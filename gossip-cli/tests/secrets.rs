@@ -32,8 +32,9 @@ fn a_key_in_place_of_a_file_name_is_not_shown() {
         hides(&gossip(&["--socket", &site.arg("none"), "import", given]), secret);
         hides(&gossip(&["--socket", given, "info"]), secret);
         hides(&gossip(&["agent", "--log", given]), secret);
+        hides(&agent(&["--data-dir", &format!("{ring}/{given}")]), secret);
+        hides(&gossip(&["keygen", &format!("{ring}/{given}")]), secret);
     }
-    hides(&agent(&["--data-dir", &format!("{ring}/{line}")]), &secret);
     // Without quotes, the shell splits the line.
     hides(&gossip(&[&["admit"], &pair.split(' ').collect::<Vec<_>>()[..]].concat()), &private);
     for other in ["pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=", "correct horse battery staple"] {
