@@ -108,3 +108,16 @@ fn the_limits_of_tasks_are_checked_and_take_effect_at_a_restart() {
     let changes = agent.ask(&["config", "check", &site.arg("gossip.toml")])["changes"].take();
     assert!(changes.as_array().unwrap().iter().any(|it| it["key"] == "tasks.max_bytes" && it["applies"] == "restart"));
 }
+
+#[test]
+fn a_result_above_the_default_limit_comes_back_from_another_member() {
+    let site = Site::new();
+    let limits = "[tasks]\nmax_payload = 100000\n[direct]\nmax_payload = 131072\n[transport]\nstream = 131072\n";
+    site.file("gossip.toml", format!("preset = \"local\"\n{limits}"));
+    let a = site.start("a", &[]);
+    let b = site.start("b", &["--join", a.addr()]);
+    a.wait_for_alive(&["a", "b"]);
+    let _worker = b.stream(&["work", "--can", "echo", "--", "cat"]);
+    let input: Vec<u8> = (0..=u8::MAX).cycle().take(100_000).collect();
+    assert!(a.run_with_input(&["submit", "--can", "echo", "--wait"], &input).ok().bytes == input);
+}
