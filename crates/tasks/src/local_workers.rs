@@ -42,6 +42,8 @@ struct Request {
     seat: u64,
     slots: u16,
     since: Instant,
+    /// Whether the owner has made an offer meanwhile. It may be newer than the answer, which can take the slower lane.
+    has_offer: bool,
 }
 
 /// A task that runs here.
@@ -122,6 +124,7 @@ impl LocalWorkers {
 
     /// Notes that tasks wait at an owner, or that none do any more.
     pub(crate) fn offered(&mut self, owner: NodeId, skill: &Skill, waits: bool) {
+        self.requests.entry(owner).and_modify(|request| request.has_offer |= waits);
         let known = self.offers.iter().position(|(other, what)| *other == owner && what == skill);
         match known {
             Some(at) if !waits => _ = self.offers.remove(at),
@@ -149,17 +152,18 @@ impl LocalWorkers {
         self.offers.push_back((owner, skill.clone()));
         if owner != me {
             self.seats.entry(seat).and_modify(|seat| seat.busy += slots);
-            self.requests.insert(owner, Request { seat, slots, since: now });
+            self.requests.insert(owner, Request { seat, slots, since: now, has_offer: false });
         }
         Some((owner, skill, slots))
     }
 
-    /// An owner has answered, or will not.
-    pub(crate) fn answered(&mut self, owner: NodeId) {
-        let Some(request) = self.requests.remove(&owner) else { return };
+    /// An owner has answered, or will not. Returns whether an offer may have overtaken the answer.
+    pub(crate) fn answered(&mut self, owner: NodeId) -> bool {
+        let Some(request) = self.requests.remove(&owner) else { return false };
         if let Some(seat) = self.seats.get_mut(&request.seat) {
             seat.busy = seat.busy.saturating_sub(request.slots);
         }
+        request.has_offer
     }
 
     /// An owner is gone, and its offers with it.
@@ -219,6 +223,19 @@ mod tests {
     use alloc::vec;
 
     use super::*;
+
+    #[test]
+    fn an_offer_that_overtakes_an_answer_is_noticed() {
+        let (ocr, [me, a]): (Skill, _) = ("ocr".parse().unwrap(), ["me", "a"].map(NodeId::from_name));
+        let mut local_workers = LocalWorkers::default();
+        local_workers.add_seat(vec![ocr.clone()], 1);
+        local_workers.offered(a, &ocr, true);
+        local_workers.next_request(me, Instant::ZERO).unwrap();
+        local_workers.offered(a, &ocr, true);
+        assert!(local_workers.answered(a));
+        local_workers.next_request(me, Instant::ZERO).unwrap();
+        assert!(!local_workers.answered(a));
+    }
 
     #[test]
     fn owners_are_asked_in_turn_and_only_for_free_slots() {

@@ -41,8 +41,8 @@ impl Tasks {
 
     /// Handles the answer to a request.
     pub(crate) fn handle_tasks(&mut self, from: Identity, skill: &Skill, more: bool, tasks: Vec<Given>) {
-        self.local_workers.answered(from.id);
-        self.local_workers.offered(from.id, skill, more);
+        let is_overtaken = self.local_workers.answered(from.id);
+        self.local_workers.offered(from.id, skill, more || is_overtaken);
         tasks.into_iter().for_each(|given| self.start(given, from));
     }
 
