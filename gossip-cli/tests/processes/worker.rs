@@ -70,7 +70,8 @@ fn a_worker_whose_command_cannot_start_fails_no_queue() {
     };
     let work = |command: &[&str]| agent.run(&[&["work", "--can", "x", "--"], command].concat());
     let scripts = [program(&site, "a", "#!/no/such/shell\n"), program(&site, "b", "#!/usr/bin/env no-such-shell\n")];
-    for command in ["no-such-program", &site.arg("none"), &site.file("text", ""), "/", &scripts[0], &scripts[1]] {
+    let (text, bare) = (site.file("text", ""), program(&site, "c", "echo no first line\n"));
+    for command in ["no-such-program", &site.arg("none"), &text, "/", &scripts[0], &scripts[1], &bare] {
         work(&[command]).refused(1, &["cannot start", command]);
     }
     assert_eq!(waiting(), 8);
