@@ -187,7 +187,7 @@ fn empty_optional_arguments_are_absent_and_a_conditional_write_never_deletes() {
     session.fail("write_key", &json!({ "key": "k", "expires_seconds": 60 }));
     assert_eq!(agent.run(&["get", "k"]).ok().stdout, "v\n");
     session.call("write_key", &json!({ "key": "k", "value": "" }));
-    assert_eq!(session.call("read_keys", &json!({ "prefix": "" }))["entries"][0]["value"], "");
+    assert_eq!(session.call("read_keys", &json!({ "prefix": "", "limit": 0 }))["entries"][0]["value"], "");
     session.call("write_key", &json!({ "key": "k" }));
     assert_eq!(agent.run(&["get", "k"]).code, 1);
 }

@@ -42,7 +42,7 @@ impl Mesh {
     async fn read_keys(&self, Parameters(args): Parameters<ReadKeys>) -> CallToolResult {
         let read = async {
             let mut found = self.client()?.list(&ListKeys { prefix: Some(args.prefix), own: false }).await?;
-            let (mut list, mut skip) = (List::new(args.limit.unwrap_or(ITEMS)), args.offset);
+            let (mut list, mut skip) = (List::new(args.limit.filter(|limit| *limit > 0).unwrap_or(ITEMS)), args.offset);
             while let Some(entry) = found.next_json().await? {
                 if skip > 0 {
                     skip -= 1;
