@@ -143,3 +143,24 @@ fn a_member_that_followed_the_committee_once_takes_a_seat_later() {
     let report = run(&Scenario::parse(text, "t").unwrap(), 1334, &mut |_| ()).unwrap();
     assert!(report.metrics["member.committee_s"].unwrap().as_f64() < 30.0, "{report:?}");
 }
+
+#[test]
+fn two_members_with_key_pairs_that_have_declared_each_other_down_meet_again() {
+    let text = r#"
+        name = "t"
+        nodes = 5
+        duration = "282s"
+        keyring = [1]
+        network = { latency = { per_pair = ["111us", "886us"] }, loss = 0.030 }
+        join = { via = ["n2"] }
+        member = { key_pairs = true }
+        event = [
+            { at = "6s", partition = { groups = [["n0"]], lasts = "4s" } },
+            { at = "8s", partition = { groups = [["n0", "n1"]], lasts = "9s" } },
+        ]
+    "#;
+    for seed in seeds() {
+        let report = run(&Scenario::parse(text, "t").unwrap(), seed, &mut |_| ()).unwrap();
+        assert!(report.metrics["member.cluster_s"].unwrap().as_f64() < 30.0, "{report:?}");
+    }
+}

@@ -82,6 +82,11 @@ impl<P: Peer> Membership<P> {
         if let Some(index) = cx.table.random_down(cx.rng) {
             let to = Target::member(cx.table, index);
             self.intents.push(cx.stats, to, Intent::Ping { number: cx.rng.u32(), promise: 0 });
+            // If the two have declared each other down, an encrypted ping proves too little. A join is proved by its cookie.
+            #[cfg(feature = "identities")]
+            if self.takes_unsigned() == Some(false) && self.is_running() {
+                self.joining.ask_once(cx.now, &cx.config.membership, &cx.table.row(index).addr, true);
+            }
         }
         #[cfg(feature = "identities")]
         self.repeat_signature(cx);
