@@ -7,13 +7,13 @@ use bytes::Bytes;
 use gossip_crdt::Register;
 use gossip_reconcile::KeyRange;
 
+use super::data::content::Content;
+use super::data::item::Held;
+use super::data::key::Key;
+use super::data::stable::Stability;
+use super::data::store::Store;
 #[cfg(feature = "reports")]
-use super::acks::{Acks, Awaiting};
-use super::content::Content;
-use super::item::Held;
-use super::key::Key;
-use super::stable::Stability;
-use super::store::Store;
+use super::reports::acks::{Acks, Awaiting};
 use super::{KvState, Scope, Version, own};
 use crate::identity::Identity;
 use crate::peer::Peer;

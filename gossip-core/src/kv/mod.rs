@@ -6,42 +6,15 @@
 //! A key *shows* a write that is one of its heads or that still has a part in its content. Values and contexts come
 //! from `gossip-crdt`. `gossip-reconcile` finds the keys in which two members differ.
 
-#[cfg(feature = "reports")]
-mod acks;
-mod compare;
-mod content;
-mod context;
-#[cfg(feature = "reports")]
-mod diff;
+mod data;
 mod error;
 mod facade;
-mod fetch;
-mod item;
-mod join;
-mod key;
-mod news;
+mod large;
 mod own;
-mod parts;
-#[cfg(feature = "broadcast")]
-mod pending;
 mod persist;
-mod pull;
-mod push;
-#[cfg(feature = "reports")]
-mod report;
-#[cfg(not(feature = "reports"))]
-mod reports_off;
-mod shown;
-#[cfg(feature = "identities")]
-mod signed;
-#[cfg(not(feature = "identities"))]
-#[path = "signed_off.rs"]
-mod signed;
-#[cfg(feature = "broadcast")]
-mod spread;
-mod stable;
-mod store;
-mod sync;
+mod repair;
+mod reports;
+mod sending;
 #[cfg(all(test, feature = "broadcast", feature = "values"))]
 mod tests;
 mod version;
@@ -50,15 +23,15 @@ mod write;
 pub use gossip_crdt as crdt;
 pub use gossip_reconcile::Way;
 
-#[cfg(feature = "reports")]
-pub use acks::{Acks, Quorum};
-pub use content::{Blob, Content, Typed};
+pub use data::content::{Blob, Content, Typed};
 pub use error::KvError;
 pub use facade::{Entry, Holding, Kv, Merge};
 pub use persist::Writes;
 pub(crate) use persist::{Persisted, SnapshotCursor};
 #[cfg(feature = "reports")]
-pub use report::{Cost, Diff, DiffId, Difference, End};
+pub use reports::acks::{Acks, Quorum};
+#[cfg(feature = "reports")]
+pub use reports::report::{Cost, Diff, DiffId, Difference, End};
 pub use version::{KvEvent, Pen, Scope, Version};
 pub use write::{Expect, KvMut, WriteOptions};
 
@@ -66,22 +39,21 @@ use alloc::vec::Vec;
 
 use gossip_crdt::{Clock, Dot};
 
-#[cfg(not(feature = "reports"))]
-use self::reports_off::{self as acks, self as diff};
-
-use self::acks::Awaiting;
-use self::compare::Comparison;
-use self::context::{Context, encode_beyond};
-use self::fetch::Fetching;
-use self::parts::Serving;
-use self::pull::{Pull, Span};
-use self::push::Hot;
-use self::signed::OwnKeys;
+use self::data::context::{Context, encode_beyond};
+use self::data::stable::Stability;
+use self::data::store::Store;
+use self::large::fetch::Fetching;
+use self::large::parts::Serving;
+use self::own::signed::OwnKeys;
+use self::repair::compare::{self, Comparison};
+use self::repair::pull::{Pull, Span};
+use self::repair::sync::{DeltaIntent, MAX_BEYOND};
+use self::reports::acks::Awaiting;
+use self::sending::push::Hot;
 #[cfg(feature = "broadcast")]
-pub(crate) use self::spread::TOPIC;
-use self::stable::Stability;
-use self::store::Store;
-use self::sync::{DeltaIntent, MAX_BEYOND};
+use self::sending::spread;
+#[cfg(feature = "broadcast")]
+pub(crate) use self::sending::spread::TOPIC;
 use self::version::{generation_of, writer_of};
 use crate::config::KvConfig;
 use crate::identity::{Identity, NodeId};

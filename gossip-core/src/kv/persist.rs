@@ -6,9 +6,9 @@ use core::time::Duration;
 
 use gossip_crdt::Codec as _;
 
-use super::item::{Item, expires_in, is_of};
-use super::key::Key;
-use super::sync::Range;
+use super::data::item::{Item, expires_in, is_of};
+use super::data::key::Key;
+use super::repair::sync::Range;
 use super::version::generation_of;
 use super::{Kv, KvState, Scope, Version};
 use crate::identity::{Identity, NodeId};

@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use gossip_crdt::Dot;
 
-use super::item::Item;
-use super::key::Key;
-use super::pull::{MAX_DOUBLINGS, Span};
+use super::data::item::Item;
+use super::data::key::Key;
+use super::repair::pull::{MAX_DOUBLINGS, Span};
 use super::{Blob, Content, Expect, Intent, KvError, KvState, Pen, Scope, Version, WriteOptions};
 use crate::broadcast::MessageId;
 use crate::identity::{Identity, NodeId};

@@ -5,10 +5,10 @@ use core::time::Duration;
 use bytes::Bytes;
 use gossip_crdt::{Codec as _, Dot, Stamp, Value as _};
 
-use super::content::{Blob, Content, LONG};
-use super::context::first_writes;
-use super::item::{Held, Item};
-use super::key::Key;
+use super::data::content::{Blob, Content, LONG};
+use super::data::context::first_writes;
+use super::data::item::{Held, Item};
+use super::data::key::Key;
 use super::version::generation_of;
 use super::{KvError, KvState, Merge, Pen, Scope, Version, own};
 use crate::identity::Identity;
@@ -357,7 +357,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
             }
         }
         #[cfg(feature = "broadcast")]
-        let large = (item.size() >= super::pending::LARGE).then(|| item.clone());
+        let large = (item.size() >= super::sending::pending::LARGE).then(|| item.clone());
         let stamp = self.state.clock.stamp(self.cx.unix_ms());
         let writer = self.state.writer(me);
         let (before, was) = (self.state.counter(writer).saturating_add(ahead), item.is_visible());

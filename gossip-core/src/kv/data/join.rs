@@ -7,10 +7,10 @@ use gossip_crdt::{Codec as _, Dot};
 use super::context::max_writers;
 use super::item::Item;
 use super::key::Key;
-use super::{KvEvent, KvState, MAX_ITEM, Version};
 use crate::config::Safeguard;
 use crate::event::Event;
 use crate::identity::Identity;
+use crate::kv::{KvEvent, KvState, MAX_ITEM, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
@@ -22,7 +22,7 @@ const DOT: usize = 64;
 
 /// The result of merging what another member knows of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Joined {
+pub(in crate::kv) enum Joined {
     Changed,
     Known,
     /// There was no room for it.
@@ -31,7 +31,7 @@ pub(super) enum Joined {
 
 impl<P: Peer> KvState<P> {
     /// Merges what another member knows of a key, if there is room for it.
-    pub(super) fn take(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
+    pub(in crate::kv) fn take(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
         if !self.is_by_owner(cx, key, other) || !self.has_room(cx, key, other) {
             return Joined::Full;
         }
@@ -41,7 +41,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Merges what another member or a snapshot knows of a key, and reports the change to the application.
-    pub(super) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
+    pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
         let before = self.store.open(key);
         let known = before.is_some();
         let mut before = before.unwrap_or_default();
@@ -82,7 +82,7 @@ impl<P: Peer> KvState<P> {
         Joined::Changed
     }
 
-    pub(super) fn put(&mut self, cx: &Cx<'_, P>, key: &Key, item: Item) {
+    pub(in crate::kv) fn put(&mut self, cx: &Cx<'_, P>, key: &Key, item: Item) {
         self.store.put(key, item, cx.now + cx.config.kv.tombstone_ttl);
     }
 
@@ -103,7 +103,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    pub(super) fn tell(&self, cx: &mut Cx<'_, P>, key: &Key, version: Version, was: bool, is: bool) {
+    pub(in crate::kv) fn tell(&self, cx: &mut Cx<'_, P>, key: &Key, version: Version, was: bool, is: bool) {
         if was || is {
             cx.events.push(Event::Kv(KvEvent { scope: key.scope(), key: key.name().into(), version, deleted: !is }));
         }

@@ -5,20 +5,20 @@ use core::time::Duration;
 
 use gossip_reconcile::Way;
 
-use super::{Scope, Version};
 use crate::identity::NodeId;
+use crate::kv::{Scope, Version};
 
 /// Number of bytes for the tag and the length of almost any section.
 const SECTION_HEAD: usize = 3;
 
 /// Identifies a comparison of this node with another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct DiffId(pub(super) u64);
+pub struct DiffId(pub(in crate::kv) u64);
 
-/// The result of a comparison that was requested with [`super::KvMut::diff`].
+/// The result of a comparison that was requested with [`crate::kv::KvMut::diff`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diff {
-    /// The comparison, as returned by [`super::KvMut::diff`].
+    /// The comparison, as returned by [`crate::kv::KvMut::diff`].
     pub id: DiffId,
     /// The other member.
     pub with: NodeId,
@@ -76,12 +76,12 @@ pub struct Cost {
 }
 
 impl Cost {
-    pub(super) fn send(&mut self, bytes: usize) {
+    pub(in crate::kv) fn send(&mut self, bytes: usize) {
         self.bytes_sent += bytes as u64;
         self.packets_sent += 1;
     }
 
-    pub(super) fn receive(&mut self, bytes: usize) {
+    pub(in crate::kv) fn receive(&mut self, bytes: usize) {
         self.bytes_received += (bytes + SECTION_HEAD) as u64;
         self.packets_received += 1;
     }

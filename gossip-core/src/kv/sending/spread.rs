@@ -4,14 +4,14 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::KvState;
-use super::item::Item;
-use super::key::Key;
 use super::pending::PendingChanges;
-use super::sync::Range;
 use crate::broadcast::{Broadcast, MessageId, SendOptions};
 use crate::config::{BroadcastMode, Config};
 use crate::identity::Identity;
+use crate::kv::KvState;
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::repair::sync::Range;
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -38,19 +38,19 @@ const MOST_KEPT: u64 = 32;
 
 /// Tracks which of its writes this node has broadcast.
 #[derive(Debug)]
-pub(super) struct BroadcastProgress {
+pub(in crate::kv) struct BroadcastProgress {
     writer: Identity,
     through: u64,
     pending: PendingChanges,
 }
 
 impl BroadcastProgress {
-    pub(super) fn new(writer: Identity) -> Self {
+    pub(in crate::kv) fn new(writer: Identity) -> Self {
         Self { writer, through: 0, pending: PendingChanges::default() }
     }
 
     /// Starts anew if the node writes under another identity. Other members have its earlier writes or will find them.
-    pub(super) fn begin(&mut self, writer: Identity, before: u64) {
+    pub(in crate::kv) fn begin(&mut self, writer: Identity, before: u64) {
         if self.writer != writer {
             *self = Self { through: before, ..Self::new(writer) };
         }
@@ -58,7 +58,7 @@ impl BroadcastProgress {
 }
 
 /// Whether new writes are sent as broadcast messages.
-pub(super) fn is_by_message(config: &Config) -> bool {
+pub(in crate::kv) fn is_by_message(config: &Config) -> bool {
     config.broadcast.enabled && config.broadcast.mode == BroadcastMode::Tree
 }
 
@@ -112,7 +112,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Returns the next message, if one is due, and the last write in it. Call [`Self::mark_broadcast`] after sending it.
-    pub(super) fn next_message(&mut self, cx: &mut Cx<'_, P>) -> Option<(Vec<u8>, u64)> {
+    pub(in crate::kv) fn next_message(&mut self, cx: &mut Cx<'_, P>) -> Option<(Vec<u8>, u64)> {
         let (writer, last) = self.counter;
         while self.progress.through < last {
             let range = (writer, self.progress.through + 1, last);
@@ -139,13 +139,13 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Notes that writes up to `through` were broadcast.
-    pub(super) fn mark_broadcast(&mut self, through: u64) {
+    pub(in crate::kv) fn mark_broadcast(&mut self, through: u64) {
         self.progress.through = through;
         self.progress.pending.mark_broadcast(through);
     }
 
     /// Tracks a write that turned `before` into `after`. `last` is the writer's counter before it.
-    pub(super) fn note_change(&mut self, cx: &Cx<'_, P>, key: &Key, last: u64, before: &Item, after: &Item) {
+    pub(in crate::kv) fn note_change(&mut self, cx: &Cx<'_, P>, key: &Key, last: u64, before: &Item, after: &Item) {
         let head = after.heads().last().filter(|_| Self::is_by_message(cx));
         if let Some(head) = head {
             self.progress.begin(head.writer, last);
@@ -154,7 +154,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Takes a message from another member.
-    pub(super) fn handle_message(&mut self, cx: &mut Cx<'_, P>, origin: MessageId, payload: &[u8]) {
+    pub(in crate::kv) fn handle_message(&mut self, cx: &mut Cx<'_, P>, origin: MessageId, payload: &[u8]) {
         if !cx.config.kv.enabled {
             return;
         }

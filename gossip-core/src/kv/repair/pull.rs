@@ -8,15 +8,15 @@ use core::time::Duration;
 
 use gossip_crdt::Dot;
 
-use super::{Intent, KvState};
 use crate::identity::Identity;
+use crate::kv::{Intent, KvState};
 use crate::path::RoundTrip;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::{Instant, earliest};
 
 /// Maximum number of times that the interval doubles while requests bring nothing.
-pub(super) const MAX_DOUBLINGS: u32 = 2;
+pub(in crate::kv) const MAX_DOUBLINGS: u32 = 2;
 /// Maximum number of datagrams in a request. Each lists a page of the context.
 const MAX_PAGES: u8 = 8;
 /// Maximum number of times that the wait for an answer doubles.
@@ -29,18 +29,18 @@ const LARGE: usize = 1536;
 /// The writers that a page of the context lists: those after `after`, and at least up to `through`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Span {
-    pub(super) after: Option<Identity>,
-    pub(super) through: Option<Identity>,
+    pub(in crate::kv) after: Option<Identity>,
+    pub(in crate::kv) through: Option<Identity>,
 }
 
 impl Span {
     /// Returns the span from one writer to another, both included.
-    pub(super) fn of(first: Identity, last: Identity) -> Self {
+    pub(in crate::kv) fn of(first: Identity, last: Identity) -> Self {
         let before = first.generation.checked_sub(1).map(|generation| Identity { generation, ..first });
         Self { after: before, through: Some(last) }
     }
 
-    pub(super) fn contains(&self, writer: Identity) -> bool {
+    pub(in crate::kv) fn contains(&self, writer: Identity) -> bool {
         self.after.is_none_or(|after| writer > after) && self.through.is_none_or(|through| writer <= through)
     }
 }
@@ -96,15 +96,15 @@ enum Owed {
 
 /// The open request and the next one.
 #[derive(Debug)]
-pub(super) struct Pull<P> {
+pub(in crate::kv) struct Pull<P> {
     next: Option<Next<P>>,
     open: Option<Open<P>>,
     /// When the last request was sent.
     last: Instant,
     /// Time from a request to its answer, including delays at the other member and in queues on the way.
-    pub(super) answers: RoundTrip,
+    pub(in crate::kv) answers: RoundTrip,
     /// Number of requests in a row that brought nothing, up to [`MAX_DOUBLINGS`].
-    pub(super) idle: u32,
+    pub(in crate::kv) idle: u32,
     /// Number of requests in a row that had no answer, up to [`MAX_BACKOFF`].
     unheard: u32,
     /// Number of pages that a request may have. It doubles after each one with news, and is 1 after an unanswered one.
@@ -118,7 +118,7 @@ pub(super) struct Pull<P> {
 }
 
 impl<P: Peer> Pull<P> {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(in crate::kv) fn new(now: Instant) -> Self {
         Self {
             next: None,
             open: None,
@@ -133,13 +133,13 @@ impl<P: Peer> Pull<P> {
         }
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         let owed = self.open.as_ref().filter(|open| open.owed.is_some());
         earliest([self.next.as_ref().map(|next| next.at), owed.map(|open| open.until)])
     }
 
     /// Whether the last few requests brought nothing.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(in crate::kv) fn is_idle(&self) -> bool {
         self.idle == MAX_DOUBLINGS
     }
 
@@ -171,7 +171,7 @@ impl<P: Peer> KvState<P> {
 
     /// Plans a request because a member's fingerprint differs. The missing writes are usually on their way, so the
     /// request waits a little. The wait is random, so that not both ends ask.
-    pub(super) fn mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
+    pub(in crate::kv) fn mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
         match &mut self.pull.next {
             Some(Next { why: why @ (Why::Gap(_) | Why::Page), .. }) => *why = Why::Summary,
             Some(_) => (),
@@ -181,7 +181,7 @@ impl<P: Peer> KvState<P> {
 
     /// Asks the first live member that this node hears for the keys under `kv.priority`. A node that has seen any
     /// writes does not need to ask.
-    pub(super) fn meet(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+    pub(in crate::kv) fn meet(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if self.pull.met || !cx.config.kv.enabled {
             return;
         }
@@ -196,7 +196,7 @@ impl<P: Peer> KvState<P> {
 
     /// Plans a request because a push shows that earlier writes are missing. They are usually on their way as well. If
     /// they are not here soon, this request asks for them before the next probe shows a difference.
-    pub(super) fn gap(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
+    pub(in crate::kv) fn gap(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
         if self.pull.next.is_none() {
             self.pull_later(cx, with, Why::Gap(writer));
         }
@@ -228,7 +228,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    pub(super) fn pull_if_due(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn pull_if_due(&mut self, cx: &mut Cx<'_, P>) {
         self.repeat_if_lost(cx.now);
         let Some(Next { with, why, .. }) = self.pull.next.take_if(|next| next.at <= cx.now) else { return };
         let later = |at| Some(Next { with: with.clone(), at, why });
@@ -267,7 +267,7 @@ impl<P: Peer> KvState<P> {
         self.send_context(cx, with, span, reply);
     }
 
-    pub(super) fn send_context(&mut self, cx: &mut Cx<'_, P>, to: P, span: Span, reply: bool) {
+    pub(in crate::kv) fn send_context(&mut self, cx: &mut Cx<'_, P>, to: P, span: Span, reply: bool) {
         let is_large = self.context.size() > LARGE;
         let to = if is_large { Target::patient(cx, to) } else { Target::to(to) };
         self.intents.push(cx.stats, to, Intent::Context { reply, span });
@@ -275,7 +275,7 @@ impl<P: Peer> KvState<P> {
 
     /// Handles a page that was cut after the writer `last`. The next page follows at once if the request may have more
     /// pages. Otherwise it follows later, if this page shows no difference.
-    pub(super) fn note_cut(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
+    pub(in crate::kv) fn note_cut(&mut self, cx: &mut Cx<'_, P>, to: &Target<P>, last: Identity, reply: bool) {
         let until = cx.now + self.patience(cx, &to.addr);
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == to.addr) {
             // The page may have waited for the uplink.
@@ -291,7 +291,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Notes a page from another member. If that member was asked, anything that it has to send follows the page.
-    pub(super) fn note_page(&mut self, from: &P) {
+    pub(in crate::kv) fn note_page(&mut self, from: &P) {
         if let Some(open) = self.pull.open.as_mut().filter(|open| open.with == *from) {
             open.is_heard = true;
         }
@@ -299,7 +299,7 @@ impl<P: Peer> KvState<P> {
 
     /// Requests the writes that another member's page shows to be missing here, unless an answer is awaited. `span`
     /// covers the writers of these writes.
-    pub(super) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
+    pub(in crate::kv) fn pull_from(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, span: Span) {
         // After an overload the wait takes seconds. A request that was only a guess must not block this one so long.
         let may_come = |open: &Open<P>| {
             open.is_heard || open.is_promising || cx.now < self.pull.last + patience(cx, &open.with) * 2
@@ -316,7 +316,7 @@ impl<P: Peer> KvState<P> {
 
     /// Notes a part of an answer. `more`: the sender has more to send. `torn`: the write before the part, if it
     /// is still missing.
-    pub(super) fn note_part(
+    pub(in crate::kv) fn note_part(
         &mut self,
         cx: &mut Cx<'_, P>,
         from: &P,
@@ -346,12 +346,12 @@ impl<P: Peer> KvState<P> {
 }
 
 /// Returns how long an answer may take.
-pub(super) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
+pub(in crate::kv) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     cx.table.find_addr(of).map_or_else(|| cx.table.typical_patience(), |row| cx.table.patience(row))
 }
 
 /// Returns how much later than others a packet of the same burst may arrive.
-pub(super) fn spread<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
+pub(in crate::kv) fn spread<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
     let row = cx.table.find_addr(of);
     let round_trip = row.map_or_else(|| cx.table.typical_round_trip(), |row| cx.table.round_trip(row));
     patience(cx, of).saturating_sub(round_trip)

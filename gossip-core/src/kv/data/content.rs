@@ -14,7 +14,7 @@ use crate::identity::Identity;
 pub type Typed = gossip_crdt::Typed<Identity, Blob>;
 
 /// The content of a key: at most one value of each kind, and usually only one. Several kinds are left if concurrent
-/// writes used different kinds, or if an [update](super::KvMut::update) added another kind.
+/// writes used different kinds, or if an [update](crate::kv::KvMut::update) added another kind.
 pub type Content = gossip_crdt::Content<Identity, Blob>;
 
 /// Immutable bytes. Clones share them.
@@ -22,7 +22,7 @@ pub type Content = gossip_crdt::Content<Identity, Blob>;
 pub struct Blob(Storage);
 
 /// Length from which a value is shared instead of copied. A shorter one might hold a much larger buffer.
-pub(super) const LONG: usize = 1024;
+pub(in crate::kv) const LONG: usize = 1024;
 
 #[derive(Clone)]
 enum Storage {

@@ -10,15 +10,15 @@ use gossip_collections::SmallVec;
 use gossip_crdt::Dot;
 use gossip_reconcile::{Found, Session, Slot, Want};
 
-use super::diff::Report;
-use super::item::Item;
-use super::join::Joined;
-use super::key::Key;
-use super::parts::sibling;
 use super::pull::patience;
-use super::push::{read_entry, write_entry};
-use super::{KvState, Scope};
 use crate::identity::Identity;
+use crate::kv::data::item::Item;
+use crate::kv::data::join::Joined;
+use crate::kv::data::key::Key;
+use crate::kv::large::parts::sibling;
+use crate::kv::reports::diff::Report;
+use crate::kv::sending::push::{read_entry, write_entry};
+use crate::kv::{KvState, Scope};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::{Instant, earliest};
@@ -28,7 +28,7 @@ use crate::wire::{NoSpace, Writer, tag};
 /// Number of times that an unanswered question is repeated. From the second time on, the wait doubles.
 const RETRIES: u8 = 4;
 /// Maximum number of entries that answer a request, or that a comparison sends. The next comparison finds the rest.
-pub(super) const MAX_STATES: usize = 8192;
+pub(in crate::kv) const MAX_STATES: usize = 8192;
 /// Maximum length of a question, an answer or a request.
 const MAX_BYTES: usize = 1400;
 
@@ -58,7 +58,7 @@ pub(crate) enum State {
 
 /// The role of a message in the comparison that this node has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(in crate::kv) enum Part {
     Question,
     /// A consequence of the differences that were found.
     Exchange,
@@ -67,7 +67,7 @@ pub(super) enum Part {
 }
 
 impl Intent {
-    pub(super) fn part(&self) -> Part {
+    pub(in crate::kv) fn part(&self) -> Part {
         match self {
             Self::Question => Part::Question,
             Self::Wants(_) | Self::States { wants_answer: true, .. } => Part::Exchange,
@@ -78,24 +78,24 @@ impl Intent {
 
 /// The comparison that this node has begun.
 #[derive(Debug)]
-pub(super) struct Comparison<P> {
-    pub(super) running: Option<Running<P>>,
+pub(in crate::kv) struct Comparison<P> {
+    pub(in crate::kv) running: Option<Running<P>>,
     /// A comparison that the application has requested. It waits until no other one runs.
     #[cfg(feature = "reports")]
-    pub(super) asked_for: Option<(P, Box<Report>)>,
+    pub(in crate::kv) asked_for: Option<(P, Box<Report>)>,
     /// Number of comparisons that the application has requested.
     #[cfg(feature = "reports")]
-    pub(super) last: u64,
+    pub(in crate::kv) last: u64,
 }
 
 #[derive(Debug)]
-pub(super) struct Running<P> {
-    pub(super) session: Session,
-    pub(super) with: P,
-    pub(super) due: Instant,
+pub(in crate::kv) struct Running<P> {
+    pub(in crate::kv) session: Session,
+    pub(in crate::kv) with: P,
+    pub(in crate::kv) due: Instant,
     retries: u8,
     /// The report, if the application requested this comparison.
-    pub(super) report: Option<Box<Report>>,
+    pub(in crate::kv) report: Option<Box<Report>>,
 }
 
 impl<P> Default for Comparison<P> {
@@ -111,7 +111,7 @@ impl<P> Default for Comparison<P> {
 }
 
 impl<P: Peer> Comparison<P> {
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         let running = self.running.as_ref()?;
         earliest([
             Some(running.due),
@@ -123,21 +123,21 @@ impl<P: Peer> Comparison<P> {
 
     /// Returns the report on the running comparison with a member.
     #[cfg(feature = "reports")]
-    pub(super) fn report(&mut self, with: &P) -> Option<&mut Report> {
+    pub(in crate::kv) fn report(&mut self, with: &P) -> Option<&mut Report> {
         self.running.as_mut().filter(|running| running.with == *with)?.report.as_deref_mut()
     }
 }
 
 impl<P: Peer> KvState<P> {
     /// Begins to compare entries with a member, unless a comparison is running.
-    pub(super) fn compare(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+    pub(in crate::kv) fn compare(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if self.comparison.running.is_some() {
             return;
         }
         self.begin(cx, from.addr.clone(), None);
     }
 
-    pub(super) fn begin(&mut self, cx: &mut Cx<'_, P>, with: P, report: Option<Box<Report>>) {
+    pub(in crate::kv) fn begin(&mut self, cx: &mut Cx<'_, P>, with: P, report: Option<Box<Report>>) {
         cx.stats.kv_comparisons += 1;
         let session = Session::new(cx.rng.u32());
         let to = with.clone();
@@ -146,7 +146,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Asks for the keys that a node without any writes needs first.
-    pub(super) fn ask_for_priority(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+    pub(in crate::kv) fn ask_for_priority(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let want = |prefix: &String| Want::Range {
             range: Key::range(Scope::Shared, prefix.as_bytes()),
             salt: 0,
@@ -159,15 +159,15 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    pub(super) fn send(&mut self, cx: &mut Cx<'_, P>, to: P, intent: Intent) {
+    pub(in crate::kv) fn send(&mut self, cx: &mut Cx<'_, P>, to: P, intent: Intent) {
         let to = match &intent {
             Intent::States { told, .. } if told.len() > 16 => Target::patient(cx, to),
             _ => Target::to(to),
         };
-        self.intents.push(cx.stats, to, super::Intent::Compare(intent));
+        self.intents.push(cx.stats, to, crate::kv::Intent::Compare(intent));
     }
 
-    pub(super) fn compare_if_due(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn compare_if_due(&mut self, cx: &mut Cx<'_, P>) {
         self.diff_if_due(cx);
         let Some(running) = self.comparison.running.as_mut().filter(|running| running.due <= cx.now) else { return };
         if running.is_naming() {
@@ -185,13 +185,13 @@ impl<P: Peer> KvState<P> {
         self.send(cx, to, Intent::Question);
     }
 
-    pub(super) fn handle_question(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, question: &[u8]) {
+    pub(in crate::kv) fn handle_question(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, question: &[u8]) {
         if question.len() <= MAX_BYTES {
             self.send(cx, from.addr.clone(), Intent::Answer(SmallVec::from_slice(question)));
         }
     }
 
-    pub(super) fn handle_answer(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, answer: &[u8]) {
+    pub(in crate::kv) fn handle_answer(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, answer: &[u8]) {
         let Some(running) = self.comparison.running.as_mut().filter(|running| running.with == *from.addr) else {
             return;
         };
@@ -225,7 +225,7 @@ impl<P: Peer> KvState<P> {
         self.tell_states(cx, from.addr.clone(), ours);
     }
 
-    pub(super) fn handle_wants(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, wants: &[u8]) {
+    pub(in crate::kv) fn handle_wants(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, wants: &[u8]) {
         let Ok(wants) = Want::read(wants) else {
             cx.stats.kv_malformed += 1;
             return;
@@ -236,7 +236,7 @@ impl<P: Peer> KvState<P> {
         self.tell_states(cx, from.addr.clone(), wanted);
     }
 
-    pub(super) fn tell_states(&mut self, cx: &mut Cx<'_, P>, to: P, slots: Vec<Slot>) {
+    pub(in crate::kv) fn tell_states(&mut self, cx: &mut Cx<'_, P>, to: P, slots: Vec<Slot>) {
         if !slots.is_empty() {
             let told = slots.into_iter().rev().map(State::At).collect();
             self.send(cx, to, Intent::States { told, wants_answer: true });
@@ -244,7 +244,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Takes what another member knows of keys that differ, and reports which of its writes are gone here.
-    pub(super) fn handle_states(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, states: States<'_>) {
+    pub(in crate::kv) fn handle_states(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, states: States<'_>) {
         let mut told = Vec::new();
         self.note_received(from.addr, states.entries.bytes() + 1);
         for entry in states.entries.iter() {
@@ -259,14 +259,14 @@ impl<P: Peer> KvState<P> {
         self.answer_states(cx, from.addr.clone(), told);
     }
 
-    pub(super) fn answer_states(&mut self, cx: &mut Cx<'_, P>, to: P, told: Vec<State>) {
+    pub(in crate::kv) fn answer_states(&mut self, cx: &mut Cx<'_, P>, to: P, told: Vec<State>) {
         if !told.is_empty() {
             self.send(cx, to, Intent::States { told, wants_answer: false });
         }
     }
 
     /// Merges what another member knows of a key. Adds answers about writes that are gone here to `told`.
-    pub(super) fn take_state(
+    pub(in crate::kv) fn take_state(
         &mut self,
         cx: &mut Cx<'_, P>,
         key: &Key,
@@ -290,7 +290,7 @@ impl<P: Peer> KvState<P> {
         told.extend(gone.into_iter().map(|dot| State::Gone(key.clone(), dot)));
     }
 
-    pub(super) fn write_comparison(
+    pub(in crate::kv) fn write_comparison(
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,

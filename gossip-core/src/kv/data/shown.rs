@@ -14,7 +14,7 @@ const CHUNK: u64 = 64;
 
 /// Location of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EntryPlace {
+pub(in crate::kv) enum EntryPlace {
     Live(Slot),
     /// Number of a tombstone.
     Deleted(u32),
@@ -22,7 +22,7 @@ pub(super) enum EntryPlace {
 
 /// The writes that keys show, with their locations.
 #[derive(Debug, Default)]
-pub(super) struct Shown {
+pub(in crate::kv) struct Shown {
     writers: BTreeMap<Identity, Writes>,
 }
 
@@ -45,18 +45,18 @@ struct Chunk {
 }
 
 impl Shown {
-    pub(super) fn get(&self, dot: &Dot<Identity>) -> Option<EntryPlace> {
+    pub(in crate::kv) fn get(&self, dot: &Dot<Identity>) -> Option<EntryPlace> {
         let chunk = self.writers.get(&dot.writer)?.chunks.get(&(dot.counter / CHUNK))?;
         chunk.place(dot.counter % CHUNK)
     }
 
-    pub(super) fn insert(&mut self, dot: &Dot<Identity>, place: EntryPlace) {
+    pub(in crate::kv) fn insert(&mut self, dot: &Dot<Identity>, place: EntryPlace) {
         let writes = self.writers.entry(dot.writer);
         let writes = writes.or_insert_with(|| Writes { name: Arc::new(dot.writer), chunks: BTreeMap::new() });
         writes.chunks.entry(dot.counter / CHUNK).or_default().insert(dot.counter % CHUNK, place);
     }
 
-    pub(super) fn remove(&mut self, dot: &Dot<Identity>) {
+    pub(in crate::kv) fn remove(&mut self, dot: &Dot<Identity>) {
         let Some(writes) = self.writers.get_mut(&dot.writer) else { return };
         let number = dot.counter / CHUNK;
         let Some(chunk) = writes.chunks.get_mut(&number) else { return };
@@ -70,12 +70,12 @@ impl Shown {
     }
 
     /// Returns a writer's identity, which all its entries share.
-    pub(super) fn name(&self, writer: Identity) -> Arc<Identity> {
+    pub(in crate::kv) fn name(&self, writer: Identity) -> Arc<Identity> {
         self.writers.get(&writer).map_or_else(|| Arc::new(writer), |writes| Arc::clone(&writes.name))
     }
 
     /// Returns a writer's writes from `first` to `last`, both included, ascending.
-    pub(super) fn range(
+    pub(in crate::kv) fn range(
         &self,
         writer: Identity,
         first: u64,

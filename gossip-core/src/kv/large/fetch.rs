@@ -8,10 +8,10 @@ use gossip_collections::VecDeque;
 use gossip_crdt::Dot;
 
 use super::parts::{PART, encode};
-use super::persist::read_item;
-use super::pull::{patience, spread};
-use super::{Intent, KvState, MAX_ITEM, Version};
 use crate::identity::{Identity, NodeId};
+use crate::kv::persist::read_item;
+use crate::kv::repair::pull::{patience, spread};
+use crate::kv::{Intent, KvState, MAX_ITEM, Version};
 use crate::path::RoundTrip;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
@@ -33,7 +33,7 @@ const HEAD: usize = 1 << 16;
 
 /// The keys to fetch.
 #[derive(Debug)]
-pub(super) struct Fetching<P> {
+pub(in crate::kv) struct Fetching<P> {
     waiting: VecDeque<Wanted<P>>,
     open: Vec<Open<P>>,
     /// Number of requests so far.
@@ -142,17 +142,17 @@ impl<P> Fetching<P> {
 
     /// Whether a key is still to be fetched that such a write names.
     #[cfg(feature = "reports")]
-    pub(super) fn wants(&self, is_it: impl Fn(&Dot<Identity>) -> bool) -> bool {
+    pub(in crate::kv) fn wants(&self, is_it: impl Fn(&Dot<Identity>) -> bool) -> bool {
         self.open.iter().map(|open| &open.wanted).chain(self.waiting.iter()).any(|wanted| is_it(&wanted.dot))
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         self.open.iter().filter_map(Open::due).min()
     }
 }
 
 impl<P: Peer> KvState<P> {
-    pub(super) fn handle_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, part: Part<'_>) {
+    pub(in crate::kv) fn handle_part(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, part: Part<'_>) {
         let dot = Dot::new(part.writer, part.counter);
         let is_named = |wanted: &Wanted<P>| wanted.dot == dot && wanted.with == *from.addr;
         if part.total > max_len(cx) {
@@ -252,7 +252,7 @@ impl<P: Peer> KvState<P> {
 
     /// Requests more parts when half of the window is free. `is_arriving` says whether a message with writes of this
     /// member is arriving in parts: it likely has the announced key.
-    pub(super) fn fetch_more(&mut self, cx: &mut Cx<'_, P>, is_arriving: impl Fn(&Cx<'_, P>, NodeId) -> bool) {
+    pub(in crate::kv) fn fetch_more(&mut self, cx: &mut Cx<'_, P>, is_arriving: impl Fn(&Cx<'_, P>, NodeId) -> bool) {
         if self.fetching.waiting.is_empty() && self.fetching.open.is_empty() {
             return;
         }
@@ -313,7 +313,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Requests the parts again that are late.
-    pub(super) fn fetch_if_due(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn fetch_if_due(&mut self, cx: &mut Cx<'_, P>) {
         while let Some(at) = self.fetching.open.iter().position(|open| open.due().is_some_and(|at| at <= cx.now)) {
             let open = &mut self.fetching.open[at];
             open.tries += 1;

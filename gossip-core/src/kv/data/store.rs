@@ -7,11 +7,11 @@ use gossip_collections::{BTreeMap, BTreeSet, SmallVec, VecDeque};
 use gossip_crdt::{Dot, Stamp};
 use gossip_reconcile::{HashKey, Index, KeyRange, Slot};
 
-use super::Version;
 use super::item::{Held, Item};
 use super::key::Key;
 use super::shown::{EntryPlace, Shown};
 use crate::identity::Identity;
+use crate::kv::Version;
 use crate::time::Instant;
 use crate::wire::ClusterKey;
 

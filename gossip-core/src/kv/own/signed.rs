@@ -7,11 +7,11 @@ use core::time::Duration;
 use gossip_collections::VecDeque;
 use gossip_crdt::{Dot, Value as _};
 
-use super::item::Item;
-use super::key::Key;
-use super::version::generation_of;
-use super::{Blob, KvState, Scope, WriteOptions, own};
 use crate::identity::{Identity, NodeId};
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::version::generation_of;
+use crate::kv::{Blob, KvState, Scope, WriteOptions, own};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::seal::KeyPair;
@@ -25,7 +25,7 @@ const MAX_REPAIRS: u32 = 1000;
 
 /// The state of own keys; without a key pair while members without one are accepted.
 #[derive(Debug, Default)]
-pub(super) struct OwnKeys {
+pub(in crate::kv) struct OwnKeys {
     key: Option<KeyPair>,
     /// The generation of this node when it got the key pair, or restored a snapshot after that.
     born: u64,
@@ -45,12 +45,12 @@ pub(super) struct OwnKeys {
 
 impl OwnKeys {
     /// Whether own keys hold signed values alone.
-    pub(super) fn are_signed(&self) -> bool {
+    pub(in crate::kv) fn are_signed(&self) -> bool {
         self.key.is_some()
     }
 
     /// Signs a value if all own keys are signed.
-    pub(super) fn sign(&self, hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: Blob) -> Blob {
+    pub(in crate::kv) fn sign(&self, hashes: &ClusterKey, name: &Key, dot: &Dot<Identity>, value: Blob) -> Blob {
         match &self.key {
             Some(key) if matches!(name.scope(), Scope::Own(_)) => {
                 own::join(&value, &key.sign_for(PROTOCOL, &message(hashes, name, dot, &value)))
@@ -59,7 +59,7 @@ impl OwnKeys {
         }
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         (self.relist || !self.lost.is_empty() || !self.inherited.is_empty()).then_some(self.due)
     }
 
@@ -70,7 +70,7 @@ impl OwnKeys {
 
     /// Lets this node's deletion of a key cover the writes of its earlier lives. Such a life may have written the key anew
     /// by itself, and ended before its disk had that write.
-    pub(super) fn keep_deleted(&self, me: NodeId, key: &Key, known: &mut Item, other: &Item) {
+    pub(in crate::kv) fn keep_deleted(&self, me: NodeId, key: &Key, known: &mut Item, other: &Item) {
         if self.are_signed() && key.scope() == Scope::Own(me) && known.is_deletion() {
             let last = known.heads().last().map_or(0, |head| head.writer.generation);
             other.dots().iter().filter(|dot| dot.writer.generation < last).for_each(|dot| known.outlived(dot));
@@ -79,7 +79,7 @@ impl OwnKeys {
 
     /// Notes a key of this node that others have changed. A member without a key pair cannot tell who wrote. Neither can
     /// this node for the writes of its earlier lives.
-    pub(super) fn defend(&mut self, (now, me): (Instant, NodeId), key: &Key, before: &Item, after: &Item) {
+    pub(in crate::kv) fn defend(&mut self, (now, me): (Instant, NodeId), key: &Key, before: &Item, after: &Item) {
         if self.are_signed()
             && key.scope() == Scope::Own(me)
             && before.is_visible()
@@ -119,7 +119,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Runs `restore`. The writes and deletions that it brings are this node's own, so none of them is undone.
-    pub(super) fn trusting(&mut self, cx: &mut Cx<'_, P>, restore: impl FnOnce(&mut Self, &mut Cx<'_, P>)) {
+    pub(in crate::kv) fn trusting(&mut self, cx: &mut Cx<'_, P>, restore: impl FnOnce(&mut Self, &mut Cx<'_, P>)) {
         let key = self.own.key.take();
         restore(self, cx);
         self.own.key = key;
@@ -183,7 +183,7 @@ impl<P: Peer> KvState<P> {
 
     /// Whether the owner of a key has made these writes, as far as they are new. Writes that nobody can check now count as
     /// foreign, and come again.
-    pub(super) fn is_by_owner(&mut self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
+    pub(in crate::kv) fn is_by_owner(&mut self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
         let Scope::Own(owner) = key.scope() else { return true };
         if !self.own.are_signed() || item.content().is_empty() {
             return true;

@@ -4,12 +4,12 @@
 use gossip_collections::VecDeque;
 use gossip_crdt::{Codec as _, Dot, Stamp};
 
-use super::item::{Item, expires_in, is_of};
-use super::join::Joined;
-use super::key::Key;
-use super::store::Store;
-use super::{Blob, Intent, KvState, Scope, Version};
 use crate::identity::Identity;
+use crate::kv::data::item::{Item, expires_in, is_of};
+use crate::kv::data::join::Joined;
+use crate::kv::data::key::Key;
+use crate::kv::data::store::Store;
+use crate::kv::{Blob, Intent, KvState, Scope, Version};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
@@ -71,7 +71,7 @@ impl Hot {
 }
 
 impl<P: Peer> KvState<P> {
-    pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
+    pub(in crate::kv) fn push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
         if Self::is_by_message(cx) {
             if version.writer() == self.writer(*cx.me) {
                 self.push_at.get_or_insert(cx.now);
@@ -84,7 +84,12 @@ impl<P: Peer> KvState<P> {
         self.push_at.get_or_insert(cx.now + cx.config.kv.push_interval);
     }
 
-    pub(super) fn handle_entries(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, entries: List<'_, Entry<'_>>) {
+    pub(in crate::kv) fn handle_entries(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        entries: List<'_, Entry<'_>>,
+    ) {
         for entry in entries.iter() {
             let Ok(Some((key, item))) = self.read_news(cx, &entry) else { continue };
             self.check_memory(cx, entry.writer, entry.counter);
@@ -102,14 +107,14 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Writes new entries into a packet of their own.
-    pub(super) fn write_push(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
+    pub(in crate::kv) fn write_push(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         // An entry that does not fit here fits no packet of this node. Drop it, so that the next ones go out.
         while self.hot.write(&self.store, cx.now, packet) == 0 && self.hot.pop() {
             cx.stats.kv_dropped += 1;
         }
     }
 
-    pub(super) fn push_if_due(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn push_if_due(&mut self, cx: &mut Cx<'_, P>) {
         if self.push_at.is_none_or(|at| at > cx.now) || Self::is_by_message(cx) {
             return;
         }
@@ -174,13 +179,13 @@ pub(crate) fn read_entry(entry: &Entry<'_>, now: Instant) -> Option<(Key, Item)>
 }
 
 /// Returns the key of an entry and what is known of it. Returns none if others than its owner wrote an owned key.
-pub(super) fn checked(entry: &Entry<'_>, mut item: Item, now: Instant) -> Option<(Key, Item)> {
+pub(in crate::kv) fn checked(entry: &Entry<'_>, mut item: Item, now: Instant) -> Option<(Key, Item)> {
     let ttl = entry.expires.map(core::time::Duration::from_millis);
     item.expires = ttl.map(|ttl| now + ttl);
     (!entry.own || is_of(&item, entry.writer.id)).then(|| (key_of(entry), item))
 }
 
-pub(super) fn key_of(entry: &Entry<'_>) -> Key {
+pub(in crate::kv) fn key_of(entry: &Entry<'_>) -> Key {
     Key::new(if entry.own { Scope::Own(entry.writer.id) } else { Scope::Shared }, entry.key)
 }
 

@@ -9,8 +9,8 @@ use gossip_collections::SmallVec;
 use gossip_crdt::{Dot, Stamp};
 
 use super::content::{Blob, LONG, winner};
-use super::own;
 use crate::identity::{Identity, NodeId};
+use crate::kv::own;
 use crate::time::Instant;
 
 /// All that one replica knows of a key.

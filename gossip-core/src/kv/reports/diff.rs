@@ -10,16 +10,16 @@ use gossip_collections::{BTreeMap, BTreeSet};
 use gossip_crdt::Dot;
 use gossip_reconcile::{Found, Session, Slot, Want, Way};
 
-use super::compare::{Intent, MAX_STATES, Part, Running};
-use super::item::Item;
-use super::key::Key;
-use super::parts::sibling;
-use super::pull::{patience, spread};
 use super::report::{Cost, Diff, DiffId, Difference, End};
-use super::store::Store;
-use super::{KvError, KvMut, KvState, Version};
 use crate::event::Event;
 use crate::identity::{Identity, NodeId};
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::data::store::Store;
+use crate::kv::large::parts::sibling;
+use crate::kv::repair::compare::{Intent, MAX_STATES, Part, Running};
+use crate::kv::repair::pull::{patience, spread};
+use crate::kv::{KvError, KvMut, KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -31,11 +31,11 @@ const ROUNDS: u8 = 6;
 
 /// State of a comparison that the application has requested.
 #[derive(Debug)]
-pub(super) struct Report {
+pub(in crate::kv) struct Report {
     id: DiffId,
     with: NodeId,
     begun: Instant,
-    pub(super) deadline: Instant,
+    pub(in crate::kv) deadline: Instant,
     differences: BTreeMap<Key, Noted>,
     /// Keys to send once all entries of the other member are here. Earlier, it would merge them before it answers.
     ours: Vec<Slot>,
@@ -203,7 +203,7 @@ impl<P: Peer> KvMut<'_, P> {
 
 impl<P: Peer> KvState<P> {
     /// Ends a comparison whose time is over. Begins the requested one as soon as no other comparison runs.
-    pub(super) fn diff_if_due(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn diff_if_due(&mut self, cx: &mut Cx<'_, P>) {
         let running = &mut self.comparison.running;
         let over = running.take_if(|running| running.deadline().is_some_and(|deadline| deadline <= cx.now));
         if let Some(running) = over {
@@ -221,7 +221,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Counts a message of a comparison that was written for a member.
-    pub(super) fn note_sent(&mut self, to: &P, part: Part, bytes: usize) {
+    pub(in crate::kv) fn note_sent(&mut self, to: &P, part: Part, bytes: usize) {
         let Some(report) = self.comparison.report(to).filter(|_| bytes > 0) else { return };
         match part {
             Part::Question => report.comparison.send(bytes),
@@ -231,7 +231,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Counts an answer of `bytes` bytes, and notes the differences that it showed.
-    pub(super) fn note_answer(running: &mut Running<P>, store: &Store, bytes: usize, found: &[Found]) {
+    pub(in crate::kv) fn note_answer(running: &mut Running<P>, store: &Store, bytes: usize, found: &[Found]) {
         let Some(report) = &mut running.report else { return };
         report.comparison.receive(bytes);
         found.iter().for_each(|found| report.find(store, found));
@@ -243,14 +243,14 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Counts `bytes` bytes of entries that came from a member.
-    pub(super) fn note_received(&mut self, from: &P, bytes: usize) {
+    pub(in crate::kv) fn note_received(&mut self, from: &P, bytes: usize) {
         if let Some(report) = self.comparison.report(from) {
             report.exchange.receive(bytes);
         }
     }
 
     /// Notes what a member holds of a key, before that is merged.
-    pub(super) fn note_theirs(&mut self, cx: &Cx<'_, P>, from: &P, key: &Key, item: &Item) {
+    pub(in crate::kv) fn note_theirs(&mut self, cx: &Cx<'_, P>, from: &P, key: &Key, item: &Item) {
         let Some(running) = self.comparison.running.as_mut().filter(|running| running.with == *from) else { return };
         let Some(report) = &mut running.report else { return };
         running.due = cx.now + patience(cx, from);
@@ -273,14 +273,14 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Notes that the other member announced a long key by this write.
-    pub(super) fn note_announced(&mut self, from: &P, dot: Dot<Identity>) {
+    pub(in crate::kv) fn note_announced(&mut self, from: &P, dot: Dot<Identity>) {
         if let Some(report) = self.comparison.report(from).filter(|report| report.announced.len() < MAX_STATES) {
             report.announced.insert(dot);
         }
     }
 
     /// When all differing keys are known, sends the other member what it lacks. The comparison ends a little later.
-    pub(super) fn end_diff_if_named(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn end_diff_if_named(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
         let fetches = self.fetching.wants(|dot| report.announced.contains(dot));
@@ -302,7 +302,7 @@ impl<P: Peer> KvState<P> {
 
     /// Goes on if all differences were found but nothing arrived for a while. Either the comparison is over, or the
     /// missing keys are requested again, or another round finds out how many there are.
-    pub(super) fn ask_for_names(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn ask_for_names(&mut self, cx: &mut Cx<'_, P>) {
         let Some(running) = &mut self.comparison.running else { return };
         let Some(report) = &mut running.report else { return };
         let is_over = report.is_sent || report.is_cut || report.round.number == ROUNDS;
@@ -337,11 +337,11 @@ fn end_diff<P: Peer>(cx: &mut Cx<'_, P>, store: &Store, running: Running<P>, end
 }
 
 impl<P> Running<P> {
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(in crate::kv) fn deadline(&self) -> Option<Instant> {
         self.report.as_ref().map(|report| report.deadline)
     }
 
-    pub(super) fn is_naming(&self) -> bool {
+    pub(in crate::kv) fn is_naming(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.round.is_naming)
     }
 }

@@ -2,7 +2,13 @@
 //! signature and a mark. So all paths of the key-value store carry the signature, snapshots too, and readers see the
 //! value alone.
 
-use super::content::{Blob, Content};
+#[cfg(feature = "identities")]
+pub(super) mod signed;
+#[cfg(not(feature = "identities"))]
+#[path = "signed_off.rs"]
+pub(super) mod signed;
+
+use super::data::content::{Blob, Content};
 
 /// The end of a signed value.
 const MARK: [u8; 8] = *b"\0signed\0";

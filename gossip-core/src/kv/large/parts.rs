@@ -5,11 +5,11 @@ use alloc::vec::Vec;
 use gossip_collections::{SmallVec, VecDeque};
 use gossip_crdt::{Codec as _, Dot};
 
-use super::item::{Item, expires_in};
-use super::key::Key;
-use super::persist::put_item;
-use super::{Intent, KvState, Version};
 use crate::identity::Identity;
+use crate::kv::data::item::{Item, expires_in};
+use crate::kv::data::key::Key;
+use crate::kv::persist::put_item;
+use crate::kv::{Intent, KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::Instant;
@@ -17,7 +17,7 @@ use crate::wire::kv::{Fetch, Part};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Number of bytes in each part but the last. Two parts fit into a packet of 1 200 bytes, one into the smallest packet.
-pub(super) const PART: usize = 400;
+pub(in crate::kv) const PART: usize = 400;
 /// Size of a key in bytes above which its siblings are sent one by one. Shorter keys take one round trip.
 const LONG: usize = 32 * PART;
 /// Maximum number of encodings that are kept.
@@ -28,7 +28,7 @@ const MAX_FETCHES: usize = 256;
 
 /// Requests for parts, and the encodings of the keys that were last requested.
 #[derive(Debug)]
-pub(super) struct Serving<P> {
+pub(in crate::kv) struct Serving<P> {
     /// Requests in their order. Each is answered whole before the next, so that its sender soon has parts for others.
     /// An intent for the first one is queued.
     fetches: VecDeque<(Target<P>, Fetch)>,
@@ -54,7 +54,7 @@ impl<P> Default for Serving<P> {
 
 impl<P: Peer> KvState<P> {
     /// Announces a key that does not fit into the packet, so that the receiver can ask for its parts.
-    pub(super) fn announce_parts(
+    pub(in crate::kv) fn announce_parts(
         &self,
         cx: &Cx<'_, P>,
         key: &Key,
@@ -70,7 +70,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Queues the answer to a request, without parts that are queued already.
-    pub(super) fn handle_fetch(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, mut fetch: Fetch) {
+    pub(in crate::kv) fn handle_fetch(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, mut fetch: Fetch) {
         let fetches = &mut self.serving.fetches;
         for (other, queued) in fetches.iter() {
             if other.addr == to.addr && (queued.writer, queued.counter) == (fetch.writer, fetch.counter) {
@@ -102,7 +102,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Writes as many parts of the first request as fit.
-    pub(super) fn write_parts(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
+    pub(in crate::kv) fn write_parts(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         let Some((to, fetch)) = self.serving.fetches.pop_front() else { return };
         let mask = fetch.mask;
         match self.write_requested(cx, fetch, packet) {
@@ -171,12 +171,12 @@ fn nothing(writer: Identity, counter: u64) -> Part<'static> {
 }
 
 /// Returns one sibling of a long key. So a member fetches only those that it lacks, however many the key has.
-pub(super) fn sibling(item: &Item, head: &Dot<Identity>) -> Option<Item> {
+pub(in crate::kv) fn sibling(item: &Item, head: &Dot<Identity>) -> Option<Item> {
     (item.size() > LONG).then(|| item.alone(head)).flatten()
 }
 
 /// Encodes a key as in a snapshot, but without its remaining lifetime, which would differ from part to part.
-pub(super) fn encode(key: &Key, item: &Item, named: &Dot<Identity>) -> Vec<u8> {
+pub(in crate::kv) fn encode(key: &Key, item: &Item, named: &Dot<Identity>) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut item = sibling(item, named).unwrap_or_else(|| item.clone());
     item.expires = None;

@@ -7,8 +7,8 @@ use core::fmt;
 use gossip_collections::SmallVec;
 use gossip_reconcile::KeyRange;
 
-use super::Scope;
 use crate::identity::NodeId;
+use crate::kv::Scope;
 
 const SHARED: u8 = 0;
 const OWN: u8 = 1;

@@ -6,19 +6,19 @@ use alloc::vec::Vec;
 use gossip_collections::{BTreeMap, BTreeSet};
 use gossip_crdt::{Change, Codec as _, Dot};
 
-use super::Blob;
-use super::item::Item;
-use super::key::Key;
 use crate::identity::Identity;
+use crate::kv::Blob;
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
 
 /// Size in bytes from which on only the change of a key is sent.
-pub(super) const LARGE: usize = 256;
+pub(in crate::kv) const LARGE: usize = 256;
 /// Maximum number of keys whose changes are tracked.
 const MAX_CHANGED: usize = 64;
 
 /// Tracked changes by key.
 #[derive(Debug, Default)]
-pub(super) struct PendingChanges(BTreeMap<Key, Changed>);
+pub(in crate::kv) struct PendingChanges(BTreeMap<Key, Changed>);
 
 #[derive(Debug)]
 struct Changed {
@@ -33,7 +33,7 @@ struct Changed {
 
 impl PendingChanges {
     /// Tracks the write `head`, which turned `before` into `after`. `told` is the last broadcast write of its writer.
-    pub(super) fn note(&mut self, key: &Key, head: Dot<Identity>, told: u64, before: &Item, after: &Item) {
+    pub(in crate::kv) fn note(&mut self, key: &Key, head: Dot<Identity>, told: u64, before: &Item, after: &Item) {
         let mut changed =
             self.0.remove(key).filter(|changed| changed.writer == head.writer).unwrap_or_else(|| Changed {
                 writer: head.writer,
@@ -56,7 +56,7 @@ impl PendingChanges {
     }
 
     /// Returns the change to send instead of the whole key, if it is smaller.
-    pub(super) fn of(&self, key: &Key, item: &Item) -> Option<Vec<u8>> {
+    pub(in crate::kv) fn of(&self, key: &Key, item: &Item) -> Option<Vec<u8>> {
         let Changed { writer, first, last, base, removed } = self.0.get(key)?;
         let change = Change::<Identity, Blob>::new(item, Dot::new(*writer, *last), *first, base, removed)?;
         let bytes = change.to_bytes();
@@ -64,7 +64,7 @@ impl PendingChanges {
     }
 
     /// Forgets changes up to `through`, which have been broadcast.
-    pub(super) fn mark_broadcast(&mut self, through: u64) {
+    pub(in crate::kv) fn mark_broadcast(&mut self, through: u64) {
         self.0.retain(|_, changed| changed.last > through);
     }
 }

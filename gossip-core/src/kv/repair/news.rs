@@ -3,18 +3,18 @@
 use gossip_collections::SmallVec;
 use gossip_crdt::{Change, Codec as _, Dot};
 
-use super::item::Item;
-use super::key::Key;
-use super::push::{checked, key_of, read_entry};
-use super::{Blob, KvState};
 use crate::identity::Identity;
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::sending::push::{checked, key_of, read_entry};
+use crate::kv::{Blob, KvState};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::wire::kv::{Entry, State};
 
 /// The reason why nothing can be taken from an entry.
 #[derive(Clone, Debug)]
-pub(super) enum Refused {
+pub(in crate::kv) enum Refused {
     /// The entry is malformed.
     Unreadable,
     /// The entry changes a state that this node does not know. These writes stay unseen.
@@ -23,7 +23,11 @@ pub(super) enum Refused {
 
 impl<P: Peer> KvState<P> {
     /// Reads an entry. Returns none if all writes that it shows were seen.
-    pub(super) fn read_news(&self, cx: &mut Cx<'_, P>, entry: &Entry<'_>) -> Result<Option<(Key, Item)>, Refused> {
+    pub(in crate::kv) fn read_news(
+        &self,
+        cx: &mut Cx<'_, P>,
+        entry: &Entry<'_>,
+    ) -> Result<Option<(Key, Item)>, Refused> {
         let is_seen = |dot: &Dot<Identity>| self.context.contains(dot);
         let is_full = matches!(entry.state, State::Full(_));
         if !is_full && is_seen(&Dot::new(entry.writer, entry.counter)) {

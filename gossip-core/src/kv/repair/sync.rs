@@ -7,15 +7,15 @@ use alloc::vec::Vec;
 use gossip_collections::SmallVec;
 use gossip_crdt::Dot;
 
-use super::context::{encode_beyond, max_writers, missing};
-use super::item::Item;
-use super::join::Joined;
-use super::key::Key;
 use super::news::Refused;
 use super::pull::Span;
-use super::push::with_entry;
-use super::{Intent, KvState};
 use crate::identity::Identity;
+use crate::kv::data::context::{encode_beyond, max_writers, missing};
+use crate::kv::data::item::Item;
+use crate::kv::data::join::Joined;
+use crate::kv::data::key::Key;
+use crate::kv::sending::push::with_entry;
+use crate::kv::{Intent, KvState};
 use crate::lane::Lane;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
@@ -24,16 +24,16 @@ use crate::wire::kv::{ContextPage, Delta, Entry, Previous, Seen, State};
 use crate::wire::{Item as _, NoSpace, Writer, tag};
 
 /// Maximum number of datagrams that answer a page. `FRAMES_PER_PAGE` is the same for frames of the stream lane.
-pub(super) const PACKETS_PER_PAGE: u8 = 12;
+pub(in crate::kv) const PACKETS_PER_PAGE: u8 = 12;
 const FRAMES_PER_PAGE: u8 = 4;
 /// Number of versions up to which a difference is small. About as many fit into the datagrams that answer a page.
 const MANY_VERSIONS: u64 = 64;
 /// Maximum number of bytes in a page for the writes of one writer that were seen beyond a hole.
-pub(super) const MAX_BEYOND: usize = 96;
+pub(in crate::kv) const MAX_BEYOND: usize = 96;
 /// Number of differing pages after which the keys are compared as well.
 const LOOK_CLOSER: u32 = 16;
 /// Maximum number of ranges that answer a page.
-pub(super) const MAX_RANGES: usize = 128;
+pub(in crate::kv) const MAX_RANGES: usize = 128;
 
 /// A writer, and the first and last of its versions, both included.
 pub(crate) type Range = (Identity, u64, u64);
@@ -41,16 +41,16 @@ pub(crate) type Range = (Identity, u64, u64);
 /// Ranges of versions to send.
 #[derive(Clone, Debug)]
 pub(crate) struct DeltaIntent {
-    pub(super) ranges: SmallVec<[Range; 2]>,
+    pub(in crate::kv) ranges: SmallVec<[Range; 2]>,
     /// Maximum number of packets.
-    pub(super) packets: u8,
+    pub(in crate::kv) packets: u8,
     /// Whether the receiver lacks more than these ranges.
-    pub(super) more: bool,
+    pub(in crate::kv) more: bool,
 }
 
 impl<P: Peer> KvState<P> {
     /// Writes a page of the context.
-    pub(super) fn write_context(
+    pub(in crate::kv) fn write_context(
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,
@@ -87,7 +87,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    pub(super) fn handle_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
+    pub(in crate::kv) fn handle_context(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         self.note_page(from.addr);
         if page.fingerprints.1 == self.store.fingerprint_of_all() {
             self.take_context(cx, from, page);
@@ -212,7 +212,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Writes as many ranges as fit, and queues the rest.
-    pub(super) fn write_delta(
+    pub(in crate::kv) fn write_delta(
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,
@@ -257,7 +257,7 @@ impl<P: Peer> KvState<P> {
 
     /// Writes a writer's entries from `first` on. `shorter` may give a change to send instead of a whole key. Returns
     /// the last version that the section covers, or none if there was no room.
-    pub(super) fn write_range(
+    pub(in crate::kv) fn write_range(
         &self,
         now: Instant,
         (writer, first, last): Range,
@@ -300,7 +300,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Takes a part of an answer.
-    pub(super) fn handle_answered(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, delta: Delta<'_>) {
+    pub(in crate::kv) fn handle_answered(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, delta: Delta<'_>) {
         let (before, writer) = (self.context.fingerprint(), delta.writer);
         if self.handle_delta(cx, delta) && from.is_known() {
             self.mismatch(cx, from.addr);
@@ -311,7 +311,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Takes in writes. Returns whether some build on writes that are missing here.
-    pub(super) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
+    pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
         let writer = delta.writer;
         self.check_memory(cx, writer, delta.through);
         if !self.context.has_place(max_writers(cx.config), writer) {

@@ -10,9 +10,9 @@ use gossip_collections::{BTreeMap, VecDeque};
 use gossip_crdt::Dot;
 
 use super::item::Item;
-use super::{KvState, Version};
 use crate::config::Safeguard;
 use crate::identity::Identity;
+use crate::kv::{KvState, Version};
 use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -26,7 +26,7 @@ const GRAVE_PERIOD: Duration = Duration::from_secs(10);
 const MAX_FORMER: usize = 64;
 
 #[derive(Debug, Default)]
-pub(super) struct Stability {
+pub(in crate::kv) struct Stability {
     /// Number of the current state. `former` has the fingerprints of the last states with their numbers.
     number: u64,
     former: VecDeque<(u64, u64)>,
@@ -41,17 +41,17 @@ pub(super) struct Stability {
 }
 
 impl Stability {
-    pub(super) fn is_stable(&self, dot: &Dot<Identity>) -> bool {
+    pub(in crate::kv) fn is_stable(&self, dot: &Dot<Identity>) -> bool {
         self.through(dot.writer) >= dot.counter
     }
 
     /// Returns the counter up to which every member has seen all writes of a writer.
-    pub(super) fn through(&self, writer: Identity) -> u64 {
+    pub(in crate::kv) fn through(&self, writer: Identity) -> u64 {
         self.stable.get(&writer).copied().unwrap_or(0)
     }
 
     /// Notes that a member has seen all that this node has.
-    pub(super) fn has_all(&mut self, member: Identity) {
+    pub(in crate::kv) fn has_all(&mut self, member: Identity) {
         // If all members have seen everything, there is nothing to keep.
         if self.number > self.reached {
             self.seen.insert(member, self.number);
@@ -59,7 +59,7 @@ impl Stability {
     }
 
     /// Notes the fingerprint that a member reports.
-    pub(super) fn has(&mut self, member: Identity, summary: u64) {
+    pub(in crate::kv) fn has(&mut self, member: Identity, summary: u64) {
         if self.number == self.reached {
             return;
         }
@@ -83,13 +83,13 @@ impl Stability {
 
 impl<P: Peer> KvState<P> {
     /// Notes the current fingerprint before another member's report is compared with it.
-    pub(super) fn note_summary(&mut self) {
+    pub(in crate::kv) fn note_summary(&mut self) {
         let summary = self.fingerprint();
         self.stability.note(summary);
     }
 
     /// Checks how far all members have come. Those that left or were forgotten hold nothing up.
-    pub(super) fn tend_stability(&mut self, cx: &Cx<'_, P>) {
+    pub(in crate::kv) fn tend_stability(&mut self, cx: &Cx<'_, P>) {
         let (me, stability) = (cx.me.id, &mut self.stability);
         if cx.now < stability.tended + PERIOD {
             return;
@@ -114,7 +114,7 @@ impl<P: Peer> KvState<P> {
         }
     }
     /// Removes entries that have expired, and tombstones whose time is over and that all members have seen.
-    pub(super) fn forget(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn forget(&mut self, cx: &mut Cx<'_, P>) {
         while let Some(key) = self.store.expired(cx.now) {
             let before = self.store.open(&key).unwrap_or_default();
             if let Some(head) = before.heads().last() {

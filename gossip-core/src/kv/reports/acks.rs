@@ -10,11 +10,11 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
 
-use super::push::write_entry;
-use super::sync::{DeltaIntent, MAX_RANGES, PACKETS_PER_PAGE, Range};
-use super::{Intent, KvError, KvMut, KvState, Version};
 use crate::event::Event;
 use crate::identity::{Identity, NodeId};
+use crate::kv::repair::sync::{DeltaIntent, MAX_RANGES, PACKETS_PER_PAGE, Range};
+use crate::kv::sending::push::write_entry;
+use crate::kv::{Intent, KvError, KvMut, KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
@@ -38,7 +38,7 @@ pub enum Quorum {
 }
 
 impl Quorum {
-    pub(super) fn of(self, others: usize) -> usize {
+    pub(in crate::kv) fn of(self, others: usize) -> usize {
         match self {
             Self::Count(count) => count,
             Self::Majority => others.div_ceil(2),
@@ -47,7 +47,7 @@ impl Quorum {
     }
 }
 
-/// The acknowledgements of a write, from [`super::Kv::acks`].
+/// The acknowledgements of a write, from [`crate::kv::Kv::acks`].
 #[derive(Clone, Copy, Debug)]
 pub struct Acks<'a>(&'a Write);
 
@@ -118,20 +118,20 @@ pub(crate) struct Awaiting {
 }
 
 impl Awaiting {
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::kv) fn len(&self) -> usize {
         self.writes.len()
     }
 
-    pub(super) fn acks(&self, version: Version) -> Option<Acks<'_>> {
+    pub(in crate::kv) fn acks(&self, version: Version) -> Option<Acks<'_>> {
         self.writes.get(&version).map(Acks)
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(in crate::kv) fn poll_timeout(&self) -> Option<Instant> {
         let (left, until) = self.pace;
         self.due.first().map(|(at, _)| if left == 0 { until.max(*at) } else { *at })
     }
 
-    pub(super) fn add<P: Peer>(&mut self, cx: &mut Cx<'_, P>, version: Version, wanted: usize) {
+    pub(in crate::kv) fn add<P: Peer>(&mut self, cx: &mut Cx<'_, P>, version: Version, wanted: usize) {
         let live = cx.table.rows().filter(|row| row.status.is_live() && row.member.id != cx.me.id);
         let mut members: Vec<(NodeId, bool)> = live.map(|row| (row.member.id, false)).collect();
         members.sort_unstable();
@@ -146,7 +146,7 @@ impl Awaiting {
         self.writes.insert(version, Write { wanted, have: 0, members });
     }
 
-    pub(super) fn forget(&mut self, version: Version) {
+    pub(in crate::kv) fn forget(&mut self, version: Version) {
         let Some(write) = self.writes.remove(&version) else { return };
         if !write.is_enough() {
             self.release(&write.members);
@@ -154,7 +154,12 @@ impl Awaiting {
     }
 
     /// Notes that a member has seen the awaited writes for which `covers` returns true.
-    pub(super) fn acknowledge<P: Peer>(&mut self, cx: &mut Cx<'_, P>, by: NodeId, covers: impl Fn(&Version) -> bool) {
+    pub(in crate::kv) fn acknowledge<P: Peer>(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        by: NodeId,
+        covers: impl Fn(&Version) -> bool,
+    ) {
         let Some(asked) = self.members.get(&by).map(|asked| asked.writes) else { return };
         let mut left = asked;
         let mut enough: SmallVec<[Version; 4]> = SmallVec::new();
@@ -189,7 +194,7 @@ impl Awaiting {
     }
 
     /// Notes which writes of a writer a member has seen.
-    pub(super) fn receive<P: Peer>(&mut self, cx: &mut Cx<'_, P>, by: NodeId, seen: &Seen<'_>) {
+    pub(in crate::kv) fn receive<P: Peer>(&mut self, cx: &mut Cx<'_, P>, by: NodeId, seen: &Seen<'_>) {
         if self.of_writer(seen.writer).next().is_none() {
             return;
         }
@@ -256,8 +261,8 @@ impl<P: Peer> KvMut<'_, P> {
     /// Asks the other members whether they have a write, and sends it to those that lack it, until `quorum` is reached.
     /// [`Event::Acknowledged`](crate::Event::Acknowledged) reports that, at once if no acknowledgement is required.
     ///
-    /// Only members that are alive now are asked. Those that fail meanwhile stay [missing](super::Acks::missing) until
-    /// they are back and acknowledge. [`Kv::acks`](super::Kv::acks) shows the progress until [`KvMut::forget_acks`] is
+    /// Only members that are alive now are asked. Those that fail meanwhile stay [missing](crate::kv::Acks::missing) until
+    /// they are back and acknowledge. [`Kv::acks`](crate::kv::Kv::acks) shows the progress until [`KvMut::forget_acks`] is
     /// called, which the node never does by itself. If the write is awaited again, it begins anew.
     ///
     /// # Errors
@@ -303,7 +308,7 @@ impl<P: Peer> KvMut<'_, P> {
 }
 
 impl<P: Peer> KvState<P> {
-    pub(super) fn ask_if_due(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn ask_if_due(&mut self, cx: &mut Cx<'_, P>) {
         if self.awaiting.poll_timeout().is_none_or(|at| at > cx.now) {
             return;
         }
@@ -322,7 +327,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Writes a question, and as many of the awaited writes as fit.
-    pub(super) fn write_question(&self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) {
+    pub(in crate::kv) fn write_question(&self, cx: &Cx<'_, P>, member: NodeId, packet: &mut Writer<'_>) {
         let mut lacking = self.awaiting.lacking(member).peekable();
         let Some(writer) = lacking.peek().map(Version::writer) else { return };
         if packet.section(tag::KV_RECEIPT, |w| Receipt::Question(writer).write(w)).is_err() {
@@ -337,7 +342,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Notes what a member has seen. Sends it the awaited writes that it still lacks, once for each question.
-    pub(super) fn handle_receipt(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, seen: &Seen<'_>) {
+    pub(in crate::kv) fn handle_receipt(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, seen: &Seen<'_>) {
         let member = from.sender.id;
         self.check_memory(cx, seen.writer, seen.runs().last().map_or(0, |run| run.1));
         self.awaiting.receive(cx, member, seen);

@@ -1,0 +1,10 @@
+//! The state of a replica: keys, their contents, the causal context, and the merge of received entries.
+
+pub(super) mod content;
+pub(super) mod context;
+pub(super) mod item;
+pub(super) mod join;
+pub(super) mod key;
+pub(super) mod shown;
+pub(super) mod stable;
+pub(super) mod store;

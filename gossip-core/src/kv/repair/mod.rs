@@ -1,0 +1,6 @@
+//! Anti-entropy, which finds and fetches the writes that a member missed.
+
+pub(super) mod compare;
+pub(super) mod news;
+pub(super) mod pull;
+pub(super) mod sync;

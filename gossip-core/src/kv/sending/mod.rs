@@ -1,0 +1,7 @@
+//! Sends new writes to other members, as broadcast messages or as rumours.
+
+#[cfg(feature = "broadcast")]
+pub(super) mod pending;
+pub(super) mod push;
+#[cfg(feature = "broadcast")]
+pub(super) mod spread;
