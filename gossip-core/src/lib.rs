@@ -39,6 +39,7 @@ pub mod aggregate;
 #[cfg(feature = "broadcast")]
 pub mod broadcast;
 pub mod config;
+mod congestion;
 #[cfg(feature = "direct")]
 pub mod direct;
 pub mod error;
@@ -53,7 +54,6 @@ pub mod membership;
 #[cfg(feature = "kv")]
 pub mod monitor;
 mod node;
-mod pacing;
 mod path;
 #[cfg(any(feature = "broadcast", feature = "direct"))]
 mod payload;
@@ -66,7 +66,6 @@ mod seal;
 mod snapshot;
 mod stats;
 mod time;
-mod uplink;
 #[cfg(any(feature = "broadcast", feature = "direct"))]
 mod window;
 // Public for the simulator, the fuzz targets and the benchmarks. `docs/wire-format.md` specifies the format.

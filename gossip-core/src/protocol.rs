@@ -16,6 +16,7 @@ use core::time::Duration;
 use gossip_collections::VecDeque;
 
 use crate::config::Config;
+use crate::congestion::uplink::Uplink;
 use crate::event::Events;
 use crate::identity::Identity;
 use crate::lane::Lane;
@@ -24,7 +25,6 @@ use crate::peer::Peer;
 use crate::random::Rng;
 use crate::stats::{Fill, Stats};
 use crate::time::Instant;
-use crate::uplink::Uplink;
 use crate::wire::{ClusterKey, Writer};
 
 /// The shared state that a protocol works with. Only membership can change the table.

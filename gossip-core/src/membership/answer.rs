@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
-use super::repair::PageIntent;
+use super::updates::repair::PageIntent;
 use super::{Applied, Intent, MemberIndex, Membership, Status};
 use crate::event::Event;
 use crate::lane::Lane;

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use super::row::{ME, MemberIndex, Status, Verdict};
 use super::table::Table;
+use super::table::row::{ME, MemberIndex, Status, Verdict};
 use crate::identity::NodeId;
 use crate::peer::Peer;
 use crate::time::Instant;

@@ -2,8 +2,8 @@
 
 use gossip_collections::SmallVec;
 
-use super::repair::PageIntent;
-use super::row::MemberIndex;
+use super::table::row::MemberIndex;
+use super::updates::repair::PageIntent;
 use crate::identity::Identity;
 use crate::protocol::Urgency;
 use crate::wire::membership::{PingReply, PingRequest, Suspicion};

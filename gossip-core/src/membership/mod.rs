@@ -4,78 +4,44 @@
 //! This folder alone changes the member table. It also keeps the schedule of pings, the pings that others promised, the
 //! open checks, and the queue of updates to spread.
 
-mod absent;
-mod allowance;
 mod answer;
-mod apply;
-mod assume;
-mod buckets;
-mod checks;
-mod cluster;
-#[cfg_attr(not(feature = "coordinates"), path = "coordinates_off.rs")]
-mod coordinates;
-mod detect;
-mod draw;
+mod detection;
 mod facade;
-mod frames;
-mod indirect;
 mod intent;
-mod join;
-mod lazy;
-mod leave;
-mod lenience;
-mod loss;
-mod namesake;
-mod narrow;
-mod notes;
-mod observers;
-mod partition;
+mod lifecycle;
 mod paths;
-mod profiles;
-mod promises;
-mod quorum;
-mod repair;
-mod row;
-mod schedule;
-mod selection;
-#[cfg_attr(not(feature = "identities"), path = "signing_off.rs")]
-mod signing;
-mod spread;
-#[cfg(feature = "identities")]
-mod statements;
-mod suspicion;
 mod table;
 mod timers;
 mod updates;
 
 pub use facade::{Hearing, Member, Members};
 pub(crate) use intent::Intent;
-pub(crate) use narrow::SHORT;
-pub(crate) use row::{ME, MemberIndex};
-pub use row::{Status, Verdict};
+pub(crate) use paths::narrow::SHORT;
 pub(crate) use table::Table;
+pub(crate) use table::row::{ME, MemberIndex};
+pub use table::row::{Status, Verdict};
 
 use gossip_collections::{SmallVec, VecDeque};
 
-use self::absent::Absent;
-use self::apply::{Applied, Tombstone};
-use self::checks::Checks;
-use self::cluster::Cluster;
-use self::coordinates::Coordinates;
-use self::indirect::IndirectProbes;
-use self::join::{Cookies, Joining};
-use self::lazy::Lazy;
-use self::leave::Phase;
-use self::lenience::Wariness;
-use self::namesake::Namesakes;
-use self::narrow::Narrow;
-use self::partition::Partition;
-use self::profiles::Profiles;
-use self::promises::Promises;
-use self::repair::Repair;
-use self::schedule::Schedule;
-use self::signing::Signing;
-use self::updates::UpdateQueue;
+use self::detection::checks::Checks;
+use self::detection::indirect::IndirectProbes;
+use self::detection::lenience::Wariness;
+use self::detection::partition::Partition;
+use self::detection::promises::Promises;
+use self::detection::schedule::Schedule;
+use self::lifecycle::absent::Absent;
+use self::lifecycle::cluster::Cluster;
+use self::lifecycle::join::{Cookies, Joining};
+use self::lifecycle::leave::Phase;
+use self::lifecycle::namesake::Namesakes;
+use self::paths::coordinates::Coordinates;
+use self::paths::narrow::Narrow;
+use self::updates::apply::{Applied, Tombstone};
+use self::updates::lazy::Lazy;
+use self::updates::profiles::Profiles;
+use self::updates::queue::UpdateQueue;
+use self::updates::repair::Repair;
+use self::updates::signing::Signing;
 use crate::config::MembershipConfig;
 use crate::error::CommandError;
 use crate::lane::Lane;

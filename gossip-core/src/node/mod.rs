@@ -16,6 +16,8 @@ use crate::aggregate::{self, Renewal, average::Averages};
 #[cfg(feature = "broadcast")]
 use crate::broadcast;
 use crate::config::{Config, ConfigError};
+use crate::congestion::pacing::Pacing;
+use crate::congestion::uplink::Uplink;
 #[cfg(feature = "direct")]
 use crate::direct;
 use crate::error::PacketError;
@@ -27,7 +29,6 @@ use crate::lane::Lane;
 use crate::membership::{Membership, Table};
 #[cfg(feature = "kv")]
 use crate::monitor::MonitorState;
-use crate::pacing::Pacing;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol, Source};
 use crate::random::Rng;
@@ -36,7 +37,6 @@ use crate::seal::{Proof, Seal};
 use crate::snapshot::{Content, Snapshot, SnapshotError};
 use crate::stats::Stats;
 use crate::time::{Instant, earliest};
-use crate::uplink::Uplink;
 #[cfg(not(feature = "sealed"))]
 use crate::wire::Packet;
 use crate::wire::{ClusterKey, Section, Sender, tag};

@@ -1,0 +1,147 @@
+//! Evidence against silent members: who confirmed that a member does not answer, and how long it may be silent.
+
+use core::time::Duration;
+
+use gossip_collections::SmallVec;
+
+use super::observers::Ranked;
+use crate::config::SuspicionConfig;
+use crate::identity::NodeId;
+use crate::membership::Status;
+use crate::membership::table::Table;
+use crate::membership::table::row::MemberIndex;
+use crate::peer::Peer;
+use crate::time::Instant;
+
+/// Maximum number of accusers remembered for one member.
+const MAX_ACCUSERS: usize = 16;
+/// Number of spare observers added each time that the present ones do not suffice.
+const SPARES: usize = 3;
+
+/// A member that got no answer from the suspect.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::membership) struct Accuser {
+    pub(in crate::membership) by: NodeId,
+    /// When the accuser last reported this.
+    at: Instant,
+    /// How long the suspect may be silent by the accuser's own measure. Its word counts only after that.
+    patience: Duration,
+}
+
+/// Evidence that a member does not answer.
+#[derive(Debug, Default)]
+pub(in crate::membership) struct Case {
+    /// Members that got no answer, including this node once it got none.
+    pub(super) accusers: SmallVec<[Accuser; 4]>,
+    /// Members whose confirmation counts, by rank: first the observers, then spare ones.
+    pub(super) ranked: Ranked,
+    /// Number of pings sent since this node suspects the member.
+    pub(in crate::membership) pings: u8,
+    /// Number of times that suspicions were sent while too few observers had confirmed.
+    pub(super) spares: u8,
+}
+
+impl Case {
+    /// Notes that `by` got no answer. If many members say so, the word of an observer takes the place of another one.
+    pub(super) fn accuse<P: Peer>(&mut self, now: Instant, table: &Table<P>, by: NodeId, patience: Duration) {
+        let accuser = Accuser { by, at: now, patience };
+        let place = self.accusers.iter().position(|accuser| accuser.by == by);
+        if place.is_none() && self.accusers.len() < MAX_ACCUSERS {
+            return self.accusers.push(accuser);
+        }
+        let replaced = || self.accusers.iter().rposition(|accuser| !self.observes(table, accuser.by));
+        if let Some(place) = place.or_else(|| replaced().filter(|_| self.observes(table, by))) {
+            self.accusers[place] = accuser;
+        }
+    }
+
+    fn observes<P: Peer>(&self, table: &Table<P>, by: NodeId) -> bool {
+        self.ranked.iter().any(|index| table.row(*index).member.id == by)
+    }
+
+    /// Returns the observers to notify now. Spare observers are added in place of observers that are suspected
+    /// themselves, and each time that too few confirmed.
+    pub(super) fn to_tell<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> &[MemberIndex] {
+        let doubtful = |index: &&MemberIndex| table.row(**index).status == Status::Suspect;
+        let doubtful = self.ranked.iter().take(config.observers).filter(doubtful).count();
+        let reach = config.observers + doubtful + SPARES * usize::from(self.spares.saturating_sub(1));
+        &self.ranked[..reach.min(self.ranked.len())]
+    }
+
+    /// Returns the observers that confirmed within the last `validity`, and that consider `silent` long enough.
+    pub(in crate::membership) fn confirmed<P: Peer>(
+        &self,
+        now: Instant,
+        table: &Table<P>,
+        validity: Duration,
+        silent: Duration,
+    ) -> SmallVec<[NodeId; 4]> {
+        let counts = |accuser: &&Accuser| {
+            now.since(accuser.at) <= validity && silent >= accuser.patience && self.observes(table, accuser.by)
+        };
+        self.accusers.iter().filter(counts).map(|accuser| accuser.by).collect()
+    }
+
+    /// Number of observers that must confirm. If fewer are alive, all must: one of two members decides alone.
+    pub(in crate::membership) fn needed(&self, config: &SuspicionConfig) -> usize {
+        config.confirmations.min(self.ranked.len()).max(1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::MembershipConfig;
+    use crate::wire::membership::{Claim, Record};
+
+    fn at(seconds: u64) -> Instant {
+        Instant::from_micros(seconds * 1_000_000)
+    }
+
+    /// Returns a table with this node alone, its id, and a case in which it is the only observer.
+    fn observed_by_me() -> (Table<u64>, NodeId, Case) {
+        let mut rng = crate::random::Rng::new([1; 32]);
+        let me = crate::identity::Identity::new(NodeId::from_name("me"), 1);
+        let table = Table::new(crate::wire::ClusterKey::new(""), &mut rng, me, 1, Duration::ZERO);
+        (table, me.id, Case { ranked: [crate::membership::ME].into_iter().collect(), ..Case::default() })
+    }
+
+    #[test]
+    fn who_is_more_patient_than_the_suspect_was_silent_does_not_count() {
+        let (table, me, mut case) = observed_by_me();
+        case.accuse(at(9), &table, me, Duration::from_secs(5));
+        let confirmed =
+            |now, silent| case.confirmed(at(now), &table, Duration::from_secs(2), Duration::from_secs(silent));
+        assert_eq!([(9, 4), (9, 5), (11, 5), (12, 5)].map(|(now, silent)| confirmed(now, silent).len()), [0, 1, 1, 0]);
+    }
+
+    #[test]
+    fn an_observer_is_heard_however_many_others_accuse() {
+        let (table, me, mut case) = observed_by_me();
+        (1..=100).for_each(|other| case.accuse(at(9), &table, NodeId::from_bytes([other; 16]), Duration::ZERO));
+        case.accuse(at(9), &table, me, Duration::ZERO);
+        assert_eq!(case.confirmed(at(9), &table, Duration::from_secs(1), Duration::ZERO).as_slice(), [me]);
+        assert_eq!(case.accusers.len(), MAX_ACCUSERS);
+    }
+
+    #[test]
+    fn spare_observers_are_asked_as_time_goes_on() {
+        let config = MembershipConfig::default().suspicion;
+        let mut case = Case { ranked: (1..=10).map(MemberIndex).collect(), ..Case::default() };
+        let mut rng = crate::random::Rng::new([1; 32]);
+        let identity = |at: u8| crate::identity::Identity::new(NodeId::from_bytes([at; 16]), 1);
+        let mut table = Table::new(crate::wire::ClusterKey::new(""), &mut rng, identity(0), 0_u64, Duration::ZERO);
+        for at in 1..=10 {
+            let status = if at == 4 { Status::Suspect } else { Status::Alive };
+            let record =
+                Record { member: identity(at), incarnation: 0, claim: Claim::Alive, addr: at.into(), profile: 0 };
+            table.insert(&record, status);
+        }
+        let told = [0, 2, 3, 9].map(|spares| {
+            case.spares = spares;
+            case.to_tell(&config, &table).len()
+        });
+        // One of the first five observers is suspected itself.
+        assert_eq!(told, [6, 9, 10, 10]);
+    }
+}

@@ -1,0 +1,90 @@
+//! Members of a restored snapshot that are not in the table yet. They may be on the other side of a partition, so they
+//! are asked as members that are down are, and the next snapshot lists them again.
+
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use crate::membership::Membership;
+use crate::membership::table::Table;
+use crate::membership::table::row::{ME, Status};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+
+/// Maximum number of members of a snapshot that are asked at once to let this node in.
+const ASKED_AT_ONCE: usize = 8;
+/// Maximum number of down or absent members in a snapshot. As many of its live members are kept as absent.
+const MAX_SAVED: usize = 64;
+
+#[derive(Debug)]
+pub(in crate::membership) struct Absent<P> {
+    addrs: Vec<P>,
+    /// When all of them are forgotten.
+    until: Instant,
+}
+
+impl<P: Peer> Absent<P> {
+    pub(in crate::membership) fn new() -> Self {
+        Self { addrs: Vec::new(), until: Instant::ZERO }
+    }
+
+    pub(in crate::membership) fn contains(&self, addr: &P) -> bool {
+        self.addrs.contains(addr)
+    }
+
+    /// Notes that the table has a row with this address.
+    pub(in crate::membership) fn remove(&mut self, addr: &P) {
+        self.addrs.retain(|absent| absent != addr);
+    }
+}
+
+impl<P: Peer> Membership<P> {
+    /// Returns the addresses for a snapshot: live members, then those that failed last, then absent ones.
+    pub(crate) fn to_remember<'a>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = &'a P> {
+        let me = table.row(ME).member.id;
+        let live = table.rows().filter(move |row| row.status.is_live() && row.member.id != me);
+        let mut down: Vec<_> = table.indices().filter(|index| table.row(*index).status == Status::Down).collect();
+        down.sort_unstable_by_key(|index| (Reverse(table.notes(*index).verdict().map(|verdict| verdict.at)), *index));
+        let away = down.into_iter().map(|index| &table.row(index).addr).chain(&self.absent.addrs);
+        live.map(|row| &row.addr).chain(away.filter(|addr| table.find_addr(addr).is_none()).take(MAX_SAVED))
+    }
+
+    /// Asks a few of the members that a former generation of this node knew to let it in, and keeps the others for
+    /// later.
+    pub(crate) fn remember(&mut self, cx: &mut Cx<'_, P>, members: &[P]) {
+        if members.is_empty() {
+            return;
+        }
+        let config = &cx.config.membership;
+        // The list begins with the live members, and does not say where they end.
+        let random = (0..ASKED_AT_ONCE / 2).map(|_| &members[cx.rng.below(members.len())]);
+        let first = if members.len() <= ASKED_AT_ONCE { ASKED_AT_ONCE } else { ASKED_AT_ONCE / 2 };
+        for member in members.iter().take(first).chain(random) {
+            self.joining.add_quietly(cx.now, config.join_timeout, config, member);
+        }
+        let (front, rest) = members.split_at(members.len().min(MAX_SAVED));
+        let back = &rest[rest.len().saturating_sub(MAX_SAVED)..];
+        self.absent = Absent { addrs: [front, back].concat(), until: cx.now + config.forget_after };
+        cx.table.rows().for_each(|row| self.absent.remove(&row.addr));
+    }
+
+    /// Asks one absent member to let this node in.
+    pub(in crate::membership) fn ask_absent(&mut self, cx: &mut Cx<'_, P>) {
+        if cx.now >= self.absent.until {
+            self.absent.addrs = Vec::new();
+        }
+        self.absent.addrs.retain(|addr| cx.table.find_addr(addr).is_none());
+        if !self.absent.addrs.is_empty() {
+            let addr = &self.absent.addrs[cx.rng.below(self.absent.addrs.len())];
+            self.joining.ask_once(cx.now, &cx.config.membership, addr, true);
+        }
+    }
+
+    /// Asks a contact once more.
+    pub(crate) fn retry_join(&mut self, cx: &Cx<'_, P>, contact: &P) {
+        if self.takes_commands() {
+            let was_member = self.absent.contains(contact) || cx.table.rows().any(|row| row.addr == *contact);
+            self.joining.ask_once(cx.now, &cx.config.membership, contact, was_member);
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The cluster's identity, and the address at which others see this node.
+//!
+//! The first member that lets another one in creates an identity for the cluster, and joiners learn it. Addresses are
+//! reused, so a member that looks for one that failed may meet a member of another cluster. The two clusters become one
+//! only if the application on one side asked to join the other. Joiners that send no CLUSTER section are let in without
+//! this check.
+
+use crate::event::Event;
+use crate::identity::{Identity, NodeId};
+use crate::membership::Membership;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source};
+use crate::time::Instant;
+use crate::wire::{Writer, read_peer, tag};
+
+/// One ping in this many carries the identity.
+const PINGS_PER_IDENTITY: u32 = 16;
+/// Flag for a sender whose application named the receiver as a contact.
+const ASKED_FOR: u8 = 1;
+
+#[derive(Debug, Default)]
+pub(in crate::membership) struct Cluster {
+    id: Option<u64>,
+    /// Sender of the packet that is being read, and what it said about its cluster.
+    told: Option<(Identity, Claim)>,
+    /// The last joiner that was refused.
+    refused: Option<NodeId>,
+    /// Whether a contact last saw this node at another address than the advertised one.
+    seen: bool,
+    /// Whether the identity of a former generation was restored.
+    resumed: bool,
+}
+
+/// The sender's cluster, and whether its application named this node as a contact.
+#[derive(Clone, Copy, Debug)]
+struct Claim {
+    id: Option<u64>,
+    asked_for: bool,
+}
+
+impl<P: Peer> Membership<P> {
+    /// Returns the cluster's identity; `None` until this node has met another member.
+    pub(crate) fn cluster_id(&self) -> Option<u64> {
+        self.cluster.id
+    }
+
+    /// Restores the identity that a former generation of this node knew.
+    pub(crate) fn resume_cluster(&mut self, id: u64) {
+        self.learn_cluster(Some(id));
+        self.cluster.resumed = true;
+    }
+
+    /// Keeps the lower one of two identities, so that all members arrive at the same.
+    fn learn_cluster(&mut self, id: Option<u64>) {
+        self.cluster.id = [self.cluster.id, id].into_iter().flatten().filter(|id| *id != 0).min();
+    }
+
+    /// Adds the cluster's identity to a packet.
+    pub(in crate::membership) fn write_cluster(&self, to: &P, packet: &mut Writer<'_>) {
+        let flags = if self.joining.merges(to) { ASKED_FOR } else { 0 };
+        _ = packet.section(tag::CLUSTER, |w| {
+            w.u8(flags)?;
+            w.u64(self.cluster.id.unwrap_or_default())
+        });
+    }
+
+    /// Adds the cluster's identity to a ping now and then.
+    pub(in crate::membership) fn write_cluster_rarely(&self, number: u32, to: &P, packet: &mut Writer<'_>) {
+        if number % PINGS_PER_IDENTITY == 0 && self.cluster.id.is_some() {
+            self.write_cluster(to, packet);
+        }
+    }
+
+    /// Adds the address at which this node sees the receiver.
+    pub(in crate::membership) fn write_seen(to: &P, packet: &mut Writer<'_>) {
+        _ = packet.section(tag::SEEN_AT, |w| w.peer(to));
+    }
+
+    /// Handles the sections CLUSTER and SEEN_AT.
+    pub(crate) fn handle_cluster(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
+        match (tag, body) {
+            (tag::CLUSTER, [flags, id @ ..]) => {
+                let Ok(id) = id.try_into().map(u64::from_be_bytes) else { return };
+                let id = Some(id).filter(|id| *id != 0);
+                self.cluster.told = Some((from.sender, Claim { id, asked_for: flags & ASKED_FOR != 0 }));
+                if from.row.is_some_and(|row| cx.table.is_live_at(row, from.addr)) {
+                    self.learn_cluster(id);
+                }
+            }
+            (tag::SEEN_AT, _) => {
+                if let Some(seen) = read_peer(body).filter(|_| self.joining.is_contact(from.addr)) {
+                    self.seen_at(cx, seen);
+                }
+            }
+            _ => (),
+        }
+    }
+
+    fn seen_at(&mut self, cx: &mut Cx<'_, P>, observed: P) {
+        let advertised = cx.table.row(crate::membership::ME).addr.clone();
+        let differs = observed != advertised;
+        if core::mem::replace(&mut self.cluster.seen, differs) != differs {
+            cx.events.push(Event::SeenAt { observed, advertised });
+        }
+    }
+
+    /// Whether to let in a joiner that proved its address. A joiner from another cluster is refused, unless an
+    /// application on either side named the other, or the joiner is a known member that came back.
+    pub(in crate::membership) fn lets_in(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
+        let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
+        let Some((_, told)) = told else { return true };
+        // Parts of a cluster that restart without its identity each create a new one.
+        let remembered = !self.cluster.resumed && self.absent.contains(from.addr);
+        let known = remembered || cx.table.find(from.sender.id).is_some();
+        if told.id == self.cluster.id || told.asked_for || known || self.joining.is_given(from.addr) {
+            self.learn_cluster(told.id);
+            return true;
+        }
+        if self.cluster.refused.replace(from.sender.id) != Some(from.sender.id) {
+            cx.events.push(Event::Stranger { id: from.sender.id, addr: from.addr.clone() });
+        }
+        false
+    }
+
+    /// Creates the cluster's identity when the first joiner is let in.
+    pub(in crate::membership) fn found_cluster(&mut self, cx: &Cx<'_, P>) {
+        if self.cluster.id.is_none() {
+            self.learn_cluster(Some(self.cookies.make(
+                Instant::ZERO,
+                &cx.table.row(crate::membership::ME).addr,
+                cx.me.id,
+            )));
+        }
+    }
+
+    /// Takes over the identity of the cluster that let this node in.
+    pub(in crate::membership) fn joined_cluster(&mut self, from: &Source<'_, P>) {
+        let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
+        self.learn_cluster(told.and_then(|(_, told)| told.id));
+    }
+}

@@ -1,0 +1,429 @@
+//! Joining a cluster: contacts are asked in turn until each has answered or its time is over.
+
+use alloc::vec::Vec;
+use core::hash::Hasher as _;
+use core::time::Duration;
+
+use siphasher::sip::SipHasher24;
+
+use crate::config::MembershipConfig;
+use crate::error::CommandError;
+use crate::identity::{Identity, NodeId};
+use crate::membership::table::Table;
+use crate::peer::Peer;
+use crate::random::Rng;
+use crate::time::Instant;
+
+/// Maximum number of contacts remembered.
+const MAX_CONTACTS: usize = 64;
+/// Number of questions to each contact after which the time between two of them doubles, and how often it does. Many
+/// members may join through one contact behind a slow link.
+const BRISK: u32 = 3;
+const MAX_DOUBLINGS: u32 = 2;
+/// Longest time to wait for a contact's second answer, in units of `join_retry`. The contact may have been down before.
+const LONGEST_WAIT: u32 = 8;
+/// Length of a cookie period. A cookie is valid in the period in which it was made, and in the next one.
+const COOKIE_LIFE: Duration = Duration::from_secs(30);
+
+#[derive(Debug)]
+struct Contact<P> {
+    addr: P,
+    /// End of the time in which the contact is asked; `None` if it is not being asked.
+    asked_until: Option<Instant>,
+    /// Whether the application still has to hear of the outcome.
+    report: bool,
+    /// Whether a failure was reported already.
+    failed: bool,
+    /// When the contact is forgotten, unless the application gave it. A late answer counts until then.
+    passing: Option<Instant>,
+    /// When the first question was sent that the contact has not answered with a cookie.
+    asked: Option<Instant>,
+    /// End of the time in which a single question may be answered.
+    retried: Option<Instant>,
+    /// Whether a member was seen at this address since the application gave it.
+    met: bool,
+    /// Whether the questions ask to merge the contact's cluster with this one.
+    merges: bool,
+}
+
+impl<P> Contact<P> {
+    /// `passing` is `None` if the application gave the contact.
+    fn new(addr: P, asked_until: Option<Instant>, passing: Option<Instant>) -> Self {
+        let given = passing.is_none();
+        Self {
+            addr,
+            asked_until,
+            report: given,
+            failed: false,
+            passing,
+            asked: None,
+            retried: None,
+            met: false,
+            merges: given,
+        }
+    }
+
+    fn may_answer(&self) -> bool {
+        self.asked_until.is_some() || self.passing.is_some() || self.retried.is_some()
+    }
+}
+
+/// Contacts to ask. Those that the application gave are kept.
+#[derive(Debug)]
+pub(in crate::membership) struct Joining<P> {
+    contacts: Vec<Contact<P>>,
+    turn: usize,
+    next: Option<Instant>,
+    /// Number of questions since a contact was added or answered.
+    questions: u32,
+    stranger: Option<Stranger<P>>,
+}
+
+/// An unknown node that probes this one.
+#[derive(Debug)]
+struct Stranger<P> {
+    sender: Identity,
+    addr: P,
+    /// When the unknown sender is asked to let this node in, if it is still unknown.
+    at: Instant,
+}
+
+impl<P: Peer> Joining<P> {
+    pub(in crate::membership) fn new() -> Self {
+        Self { contacts: Vec::new(), turn: 0, next: None, questions: 0, stranger: None }
+    }
+
+    pub(in crate::membership) fn add(
+        &mut self,
+        now: Instant,
+        config: &MembershipConfig,
+        addr: P,
+    ) -> Result<(), CommandError> {
+        let asked_until = Some(now + config.join_timeout);
+        let known = self.contacts.iter().position(|contact| contact.addr == addr);
+        // A contact that the application did not give makes room, or else one that is not being asked.
+        let passing = || {
+            let over = |contact: &Contact<P>| contact.asked_until.is_none();
+            let passing = self.contacts.iter().position(|contact| contact.passing.is_some());
+            passing.or_else(|| self.contacts.iter().position(over))
+        };
+        let known = if self.contacts.len() == MAX_CONTACTS { known.or_else(passing) } else { known };
+        let contact = Contact::new(addr, asked_until, None);
+        match known {
+            Some(at) => self.contacts[at] = contact,
+            None if self.contacts.len() == MAX_CONTACTS => {
+                return Err(CommandError::TooManyContacts { max: MAX_CONTACTS });
+            }
+            None => self.contacts.push(contact),
+        }
+        self.again(now);
+        Ok(())
+    }
+
+    /// Asks a contact for the time `asked_for`, if there is room for it. The application does not hear of the outcome.
+    pub(in crate::membership) fn add_quietly(
+        &mut self,
+        now: Instant,
+        asked_for: Duration,
+        config: &MembershipConfig,
+        addr: &P,
+    ) {
+        let (asked_until, passing) = (Some(now + asked_for), Some(now + config.join_timeout));
+        let contact = Contact::new(addr.clone(), asked_until, passing);
+        match self.contacts.iter().position(|known| known.addr == *addr) {
+            Some(at) if self.contacts[at].passing.is_some() => self.contacts[at] = contact,
+            None if self.contacts.len() < MAX_CONTACTS => self.contacts.push(contact),
+            _ => return,
+        }
+        self.next = Some(now);
+    }
+
+    /// Asks an address once, unless it is being asked. The application's join ends when its contact is a member. Later
+    /// questions merge no clusters, because the address may belong to another one by then.
+    pub(in crate::membership) fn ask_once(
+        &mut self,
+        now: Instant,
+        config: &MembershipConfig,
+        addr: &P,
+        was_member: bool,
+    ) {
+        match self.contacts.iter_mut().find(|contact| contact.addr == *addr) {
+            Some(contact) if contact.asked_until.is_some() => (),
+            Some(contact) if contact.passing.is_none() => {
+                contact.merges = !(contact.met || was_member);
+                contact.asked_until = Some(now + config.join_retry);
+                (contact.asked, contact.retried) = (None, Some(now + config.join_timeout));
+                self.next = Some(now);
+            }
+            _ => self.add_quietly(now, config.join_retry, config, addr),
+        }
+    }
+
+    /// Notes that the table has a row with this address.
+    pub(in crate::membership) fn met(&mut self, addr: &P) {
+        self.contacts.iter_mut().filter(|contact| contact.addr == *addr).for_each(|contact| contact.met = true);
+    }
+
+    /// Whether a join at this address may merge two clusters.
+    pub(super) fn merges(&self, addr: &P) -> bool {
+        self.contacts.iter().any(|contact| contact.addr == *addr && contact.merges)
+    }
+
+    /// Asks a contact again although its time was over, because the node is alone.
+    pub(in crate::membership) fn retry(&mut self, now: Instant, config: &MembershipConfig, rng: &mut Rng) {
+        if self.next.is_some() || self.contacts.is_empty() {
+            return;
+        }
+        let at = rng.below(self.contacts.len());
+        let contact = &mut self.contacts[at];
+        (contact.asked_until, contact.merges) = (Some(now + config.join_retry), contact.passing.is_none());
+        self.next = Some(now);
+    }
+
+    pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
+        [self.next, self.stranger.as_ref().map(|stranger| stranger.at)].into_iter().flatten().min()
+    }
+
+    /// Remembers an unknown node that probes this one. Usually the news of it is still on its way. Otherwise this node
+    /// lost its memory, or two clusters are to become one. One unknown sender at a time is enough for that.
+    pub(in crate::membership) fn notice(
+        &mut self,
+        now: Instant,
+        config: &MembershipConfig,
+        sender: Identity,
+        addr: &P,
+    ) {
+        let at = now + config.sync_pause() * 2;
+        self.stranger.get_or_insert_with(|| Stranger { sender, addr: addr.clone(), at });
+    }
+
+    /// Asks an unknown sender to let this node in, unless it is known by now. It is asked only once, so a forged
+    /// address receives no more than one question at a time.
+    pub(in crate::membership) fn meet(&mut self, now: Instant, config: &MembershipConfig, table: &Table<P>) {
+        let Some(Stranger { sender, addr, .. }) = self.stranger.take_if(|stranger| stranger.at <= now) else { return };
+        let known = table.find(sender.id).is_some_and(|index| table.row(index).member.generation >= sender.generation);
+        if !known {
+            self.add_quietly(now, config.join_retry * 2 / 3, config, &addr);
+        }
+    }
+
+    /// Returns a contact whose time is over, if the application has to hear of it.
+    pub(in crate::membership) fn expired(&mut self, now: Instant) -> Option<P> {
+        self.contacts.retain(|contact| contact.passing.is_none_or(|until| until > now));
+        self.contacts.iter_mut().for_each(|contact| _ = contact.retried.take_if(|until| *until <= now));
+        let over = |contact: &&mut Contact<P>| contact.asked_until.is_some_and(|until| until <= now);
+        while let Some(contact) = self.contacts.iter_mut().find(over) {
+            contact.asked_until = None;
+            if contact.report && !core::mem::replace(&mut contact.failed, true) {
+                return Some(contact.addr.clone());
+            }
+        }
+        None
+    }
+
+    /// Returns the contact to ask now.
+    pub(in crate::membership) fn due(&mut self, now: Instant, config: &MembershipConfig) -> Option<P> {
+        self.next.filter(|next| *next <= now)?;
+        let count = self.contacts.len();
+        let asked = |at: &usize| self.contacts[at % count].asked_until.is_some();
+        let Some(at) = (self.turn..self.turn + count).find(asked) else {
+            self.next = None;
+            return None;
+        };
+        self.turn = (at + 1) % count;
+        // At first each contact is asked once per `join_retry`, however many there are.
+        let waiting = self.contacts.iter().filter(|contact| contact.asked_until.is_some()).count() as u32;
+        self.questions = self.questions.saturating_add(1);
+        let doublings = (self.questions / waiting).saturating_sub(BRISK).min(MAX_DOUBLINGS);
+        self.next = Some(now + config.join_retry / waiting * (1 << doublings));
+        let contact = &mut self.contacts[at % count];
+        contact.asked.get_or_insert(now);
+        Some(contact.addr.clone())
+    }
+
+    /// Whether an answer from this contact is expected: it is being asked, or it may still answer late.
+    #[cfg(feature = "sealed")]
+    pub(in crate::membership) fn is_asked(&self, addr: &P) -> bool {
+        self.contacts.iter().any(|contact| contact.addr == *addr && contact.may_answer())
+    }
+
+    /// Whether to answer a cookie from this contact. Only the first one after a question counts, because a slow contact
+    /// sends one for each repeated question. Its next answer may take as long, so no contact is asked before.
+    pub(in crate::membership) fn takes_cookie(&mut self, now: Instant, config: &MembershipConfig, addr: &P) -> bool {
+        let contact = self.contacts.iter_mut().find(|contact| contact.addr == *addr && contact.may_answer());
+        let Some(asked) = contact.and_then(|contact| contact.asked.take()) else { return false };
+        let wait = (now.since(asked) * 3 / 2).min(config.join_retry * LONGEST_WAIT);
+        self.next = self.next.map(|next| next.max(now + wait));
+        true
+    }
+
+    /// Whether the application gave this address as a contact.
+    pub(super) fn is_given(&self, addr: &P) -> bool {
+        self.contacts.iter().any(|contact| contact.addr == *addr && contact.passing.is_none())
+    }
+
+    pub(in crate::membership) fn is_contact(&self, addr: &P) -> bool {
+        self.contacts.iter().any(|contact| contact.addr == *addr)
+    }
+
+    /// Asks again, without delay, the contacts that have not answered yet.
+    pub(in crate::membership) fn again(&mut self, now: Instant) {
+        (self.next, self.questions) = (Some(now), 0);
+    }
+
+    /// Notes that a contact let this node in. Returns whether to report that to the application.
+    pub(in crate::membership) fn welcomed(&mut self, addr: &P) -> bool {
+        let Some(contact) = self.contacts.iter_mut().find(|contact| contact.addr == *addr) else { return false };
+        (contact.asked_until, contact.met) = (None, true);
+        // An answer is still reported after a reported failure.
+        core::mem::take(&mut contact.report)
+    }
+}
+
+/// Proof of addresses without any state: a cookie is SipHash-2-4 of address, id and time under a secret of this node.
+#[derive(Debug)]
+pub(in crate::membership) struct Cookies {
+    secret: [u8; 16],
+}
+
+impl Cookies {
+    pub(in crate::membership) fn new(rng: &mut Rng) -> Self {
+        let mut secret = [0; 16];
+        secret[..8].copy_from_slice(&rng.u64().to_be_bytes());
+        secret[8..].copy_from_slice(&rng.u64().to_be_bytes());
+        Self { secret }
+    }
+
+    pub(in crate::membership) fn make<P: Peer>(&self, now: Instant, addr: &P, id: NodeId) -> u64 {
+        self.cookie(epoch(now), addr, id)
+    }
+
+    pub(in crate::membership) fn proves<P: Peer>(&self, now: Instant, addr: &P, id: NodeId, cookie: u64) -> bool {
+        let epoch = epoch(now);
+        cookie == self.cookie(epoch, addr, id) || cookie == self.cookie(epoch.wrapping_sub(1), addr, id)
+    }
+
+    fn cookie<P: Peer>(&self, epoch: u64, addr: &P, id: NodeId) -> u64 {
+        let mut encoded = [0; 255];
+        let len = addr.encode(&mut encoded);
+        let mut hasher = SipHasher24::new_with_key(&self.secret);
+        hasher.write(&epoch.to_be_bytes());
+        hasher.write(id.as_bytes());
+        hasher.write(&encoded[..len]);
+        // Zero stands for no cookie.
+        hasher.finish().max(1)
+    }
+}
+
+fn epoch(now: Instant) -> u64 {
+    now.as_micros() / COOKIE_LIFE.as_micros() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Instant {
+        Instant::from_micros(seconds * 1_000_000)
+    }
+
+    #[test]
+    fn a_cookie_proves_one_address_of_one_node_for_a_while() {
+        let cookies = Cookies::new(&mut Rng::new([1; 32]));
+        let id = NodeId::from_name("a");
+        let cookie = cookies.make(at(100), &7_u64, id);
+        assert!(cookies.proves(at(100), &7_u64, id, cookie));
+        assert!(cookies.proves(at(120), &7_u64, id, cookie));
+        assert!(!cookies.proves(at(170), &7_u64, id, cookie));
+        assert!(!cookies.proves(at(100), &8_u64, id, cookie));
+        assert!(!cookies.proves(at(100), &7_u64, NodeId::from_name("b"), cookie));
+        assert!(!cookies.proves(at(100), &7_u64, id, 0));
+    }
+
+    #[test]
+    fn contacts_are_asked_in_turn_until_their_time_is_over() {
+        let config = MembershipConfig::default();
+        let mut joining = Joining::new();
+        joining.add(at(0), &config, 1_u64).unwrap();
+        joining.add(at(0), &config, 2_u64).unwrap();
+        assert_eq!(joining.due(at(0), &config), Some(1));
+        assert_eq!(joining.due(at(0), &config), None);
+        assert_eq!(joining.due(at(1), &config), Some(2));
+        assert!(joining.welcomed(&1));
+        assert_eq!(joining.due(at(2), &config), Some(2));
+        assert_eq!((joining.expired(at(10)), joining.expired(at(10))), (Some(2), None));
+        assert_eq!((joining.due(at(11), &config), joining.poll_timeout()), (None, None));
+    }
+
+    #[test]
+    fn a_contact_that_does_not_answer_is_asked_less_often() {
+        let (config, mut joining) = (MembershipConfig::default(), Joining::new());
+        let retry = config.join_retry;
+        joining.add(at(0), &config, 1_u64).unwrap();
+        let mut now = at(0);
+        let waits: Vec<u32> = (0..6)
+            .map(|_| {
+                assert_eq!(joining.due(now, &config), Some(1));
+                let next = joining.poll_timeout().unwrap();
+                let wait = next.since(now).as_micros() / retry.as_micros();
+                now = next;
+                wait as u32
+            })
+            .collect();
+        assert_eq!(waits, [1, 1, 1, 2, 4, 4]);
+    }
+
+    #[test]
+    fn who_was_asked_once_may_answer_late() {
+        let config = MembershipConfig::default();
+        let mut joining = Joining::new();
+        joining.add_quietly(at(0), Duration::from_millis(200), &config, &1_u64);
+        assert_eq!(joining.due(at(0), &config), Some(1));
+        assert_eq!((joining.expired(at(1)), joining.due(at(1), &config)), (None, None));
+        assert!(
+            joining.takes_cookie(at(1), &config, &1) && joining.is_contact(&1),
+            "a cookie and a welcome still count"
+        );
+        assert_eq!(joining.expired(at(10)), None);
+        assert!(!joining.takes_cookie(at(10), &config, &1) && !joining.is_contact(&1));
+    }
+
+    #[test]
+    fn one_cookie_of_a_slow_contact_is_answered_and_its_next_answer_awaited() {
+        let (config, mut joining) = (MembershipConfig::default(), Joining::new());
+        let moment = |units: u32| at(0) + config.join_retry * units;
+        joining.add(at(0), &config, 1_u64).unwrap();
+        for units in 0..2 {
+            assert_eq!(joining.due(moment(units), &config), Some(1));
+        }
+        assert!(joining.takes_cookie(moment(2), &config, &1) && !joining.takes_cookie(moment(2), &config, &1));
+        assert_eq!(joining.poll_timeout(), Some(moment(5)));
+        assert_eq!(joining.due(moment(5), &config), Some(1));
+        assert!(joining.takes_cookie(moment(30), &config, &1));
+        assert_eq!(joining.poll_timeout(), Some(moment(38)), "the contact was down for a while");
+    }
+
+    #[test]
+    fn a_contact_that_is_not_asked_any_more_makes_room_for_another() {
+        let config = MembershipConfig::default();
+        let mut joining = Joining::new();
+        for addr in 0..MAX_CONTACTS as u64 {
+            joining.add(at(0), &config, addr).unwrap();
+        }
+        assert!(joining.add(at(0), &config, 1000).is_err());
+        while joining.expired(at(10)).is_some() {}
+        assert_eq!(joining.add(at(10), &config, 1000), Ok(()));
+        assert!(joining.is_contact(&1000) && joining.contacts.len() == MAX_CONTACTS);
+    }
+
+    #[test]
+    fn who_was_asked_by_the_way_makes_room_for_a_contact() {
+        let config = MembershipConfig::default();
+        let mut joining = Joining::new();
+        for addr in 0..MAX_CONTACTS as u64 {
+            joining.add_quietly(at(0), config.join_timeout, &config, &addr);
+        }
+        assert_eq!(joining.add(at(0), &config, 1000), Ok(()));
+        assert!(joining.is_contact(&1000) && joining.contacts.len() == MAX_CONTACTS);
+    }
+}

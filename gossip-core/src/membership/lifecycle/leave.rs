@@ -1,0 +1,134 @@
+//! Graceful leave: this node hands over what it alone may hold, and then says goodbye. It can also say goodbye for a
+//! member that is down.
+
+use gossip_collections::SmallVec;
+
+use crate::error::CommandError;
+use crate::event::Event;
+use crate::identity::NodeId;
+use crate::membership::ME;
+use crate::membership::detection::checks::Claimed;
+use crate::membership::{Claim, Intent, Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+
+/// Whether this node takes part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::membership) enum Phase {
+    Running,
+    /// This node is about to leave, but still acts like any other member. That ends when another member has all that
+    /// was written here, or at `until`. A member is pinged at `next` to find out.
+    HandingOver {
+        until: Instant,
+        next: Instant,
+    },
+    /// The goodbye spreads, until `until` at most. This node answers members that ask about it until `asked` at least.
+    Leaving {
+        until: Instant,
+        asked: Instant,
+    },
+    /// Another node keeps this node's id. This node sends nothing of its own any more, but answers until `until`.
+    Yielding {
+        until: Instant,
+    },
+    Left,
+}
+
+impl<P: Peer> Membership<P> {
+    /// Whether this node acts as a member: it probes, answers, and lets others in.
+    pub(in crate::membership) fn is_running(&self) -> bool {
+        matches!(self.phase, Phase::Running | Phase::HandingOver { .. })
+    }
+
+    /// Whether the application may still give commands.
+    pub(crate) fn takes_commands(&self) -> bool {
+        self.phase == Phase::Running
+    }
+
+    pub(crate) fn has_left(&self) -> bool {
+        self.phase == Phase::Left
+    }
+
+    /// Answers a ping with the goodbye if this node is leaving. Any other answer would say that it stays.
+    pub(in crate::membership) fn says_goodbye(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
+        let Phase::Leaving { asked, .. } = &mut self.phase else { return false };
+        if from.is_known() {
+            *asked = cx.now + cx.config.membership.probe_timeout;
+        }
+        self.intents.push(cx.stats, Target::answer(from), Intent::Records(SmallVec::from_slice(&[ME])));
+        true
+    }
+
+    /// Whether this node gave up its id to another one.
+    pub(in crate::membership) fn has_yielded(&self) -> bool {
+        matches!(self.phase, Phase::Yielding { .. })
+    }
+
+    /// Begins to leave. [`Event::Left`] follows when the goodbye has spread, or after `membership.leave_timeout`.
+    pub(crate) fn leave(&mut self, cx: &mut Cx<'_, P>) {
+        if self.phase == Phase::Running {
+            // Half of the time is for what was written here, half for the goodbye.
+            let until = cx.now + cx.config.membership.leave_timeout / 2;
+            self.phase = Phase::HandingOver { until, next: cx.now };
+        }
+        self.go_on_leaving(cx);
+    }
+
+    /// Says goodbye for a member that is down, under the incarnation in which it failed, so that it can return under a
+    /// higher one. A goodbye may be repeated for members that missed it, because table digests leave out the dead.
+    pub(crate) fn force_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
+        if !self.takes_commands() {
+            return Err(CommandError::Leaving);
+        }
+        let index = cx.table.find(id).ok_or(CommandError::UnknownMember)?;
+        let row = cx.table.row(index);
+        match row.status {
+            Status::Alive | Status::Suspect => return Err(CommandError::NotDown),
+            Status::Down => {
+                let (member, incarnation) = (row.member, row.incarnation);
+                self.enter(cx, index, Claimed { claim: Claim::Left, member, incarnation });
+            }
+            Status::Left => self.spread(cx, index),
+        }
+        Ok(())
+    }
+
+    /// Takes the next step of leaving.
+    pub(in crate::membership) fn go_on_leaving(&mut self, cx: &mut Cx<'_, P>) {
+        if let Phase::HandingOver { until, next } = self.phase {
+            if *cx.handed_over || until <= cx.now || cx.table.live().len() == 1 {
+                let config = &cx.config.membership;
+                self.phase =
+                    Phase::Leaving { until: cx.now + config.leave_timeout / 2, asked: cx.now + config.probe_timeout };
+                self.restate(cx, |_| ());
+            } else if next <= cx.now {
+                let number = cx.rng.u32();
+                for index in cx.table.sample(cx.rng, 1, |_| true) {
+                    let to = Target::member(cx.table, index);
+                    self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
+                }
+                self.phase = Phase::HandingOver { until, next: cx.now + cx.config.membership.gossip_interval };
+            }
+        }
+        if let Phase::Leaving { until, asked } = self.phase {
+            let told = !self.updates.contains(ME) && self.intents.is_empty() && asked <= cx.now;
+            if told || until <= cx.now || cx.table.live().is_empty() {
+                self.has_gone(cx);
+            } else if asked <= cx.now && !self.intents.is_empty() {
+                // The last packets are about to leave. Look again a little later, not at this moment.
+                self.phase = Phase::Leaving { until, asked: cx.now + cx.config.membership.gossip_interval };
+            }
+        }
+        if matches!(self.phase, Phase::Yielding { until } if until <= cx.now) {
+            self.has_gone(cx);
+        }
+    }
+
+    fn has_gone(&mut self, cx: &mut Cx<'_, P>) {
+        self.phase = Phase::Left;
+        self.intents.clear();
+        self.gossip_at = None;
+        cx.events.push(Event::Left);
+    }
+}

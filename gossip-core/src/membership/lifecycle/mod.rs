@@ -1,0 +1,8 @@
+//! This node's own membership: how it joins, keeps its id, and leaves.
+
+pub(super) mod absent;
+pub(super) mod assume;
+pub(super) mod cluster;
+pub(super) mod join;
+pub(super) mod leave;
+pub(super) mod namesake;

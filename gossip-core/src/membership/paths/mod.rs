@@ -1,0 +1,161 @@
+//! Round trips to members. All protocols derive their timeouts and retries from them.
+
+#[cfg_attr(not(feature = "coordinates"), path = "coordinates_off.rs")]
+pub(super) mod coordinates;
+pub(super) mod frames;
+pub(super) mod narrow;
+
+use core::time::Duration;
+
+use crate::membership::table::Table;
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::path::RoundTrip;
+use crate::peer::Peer;
+
+/// Round trip to a typical member.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Typical {
+    /// Measured over the answers of all members.
+    measured: RoundTrip,
+    /// The same for the faster half of the members: those that often stop or read late hardly count.
+    prompt: RoundTrip,
+    /// Used until an answer was measured.
+    start: RoundTrip,
+    /// How much the round trips to one member differ, as the mean over all members.
+    variation: Duration,
+    /// Number of samples in that mean, of which the last 16 count.
+    varied: u32,
+}
+
+impl Typical {
+    /// Before any measurement, an answer is awaited for the configured timeout.
+    pub(super) fn new(probe_timeout: Duration) -> Self {
+        let (measured, start) = (RoundTrip::default(), RoundTrip::new(probe_timeout / 3));
+        Self { measured, prompt: measured, start, variation: Duration::ZERO, varied: 0 }
+    }
+
+    fn sample(&mut self, rtt: Duration) {
+        self.measured.sample(rtt);
+        // A high sample counts as less than the timeout, so the estimate rises only if many answers in a row are slow.
+        let most = self.prompt.smoothed().map(|usual| usual + self.prompt.timeout().saturating_sub(usual) * 2 / 5);
+        self.prompt.sample(most.map_or(rtt, |most| rtt.min(most)));
+    }
+
+    fn path(&self) -> &RoundTrip {
+        if self.measured.is_measured() { &self.measured } else { &self.start }
+    }
+}
+
+impl<P: Peer> Table<P> {
+    /// Takes in the round trip of an answer from this member.
+    pub(super) fn measured(&mut self, index: MemberIndex, rtt: Duration) {
+        let typical = self.typical.measured;
+        self.typical.sample(rtt);
+        let own = &mut self.notes_mut(index).rtt;
+        let Some(usual) = own.smoothed() else {
+            *own = RoundTrip::of_length(rtt);
+            return;
+        };
+        *own = own.like(typical);
+        own.sample(rtt);
+        let Typical { variation, varied, .. } = &mut self.typical;
+        *varied = (*varied + 1).min(16);
+        *variation = (*variation * (*varied - 1) + rtt.abs_diff(usual).min(usual)) / *varied;
+    }
+
+    /// How much the round trips to one member differ: the jitter of a typical path.
+    pub(crate) fn variation(&self) -> Duration {
+        self.typical.variation
+    }
+
+    /// Best estimate of the path to a member: its own round trips, a certain coordinate, or else the typical path.
+    fn path(&self, index: MemberIndex) -> RoundTrip {
+        self.path_like(index, *self.typical.path())
+    }
+
+    fn path_like(&self, index: MemberIndex, typical: RoundTrip) -> RoundTrip {
+        let notes = self.notes(index);
+        if notes.rtt.is_measured() {
+            return notes.rtt.like(typical);
+        }
+        let places = notes.place.zip(self.notes(ME).place).filter(|(a, b)| a.is_certain() && b.is_certain());
+        places.map_or(typical, |(theirs, mine)| RoundTrip::of_length(mine.round_trip(theirs)).like(typical))
+    }
+
+    /// Smoothed round trip to a member, or the best estimate. Never zero.
+    #[allow(dead_code, reason = "not every protocol is built in")]
+    pub(crate) fn round_trip(&self, index: MemberIndex) -> Duration {
+        self.path(index).smoothed().unwrap_or(Duration::from_micros(1))
+    }
+
+    /// How long to wait for an answer of a member before it is late (RFC 6298's timeout). Repeated waits must back off.
+    pub(crate) fn patience(&self, index: MemberIndex) -> Duration {
+        self.path(index).timeout()
+    }
+
+    /// Like [`Self::patience`], for a member that others report down. If it was hardly measured, the paths to the
+    /// faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
+    pub(super) fn patience_with_accused(&self, index: MemberIndex) -> Duration {
+        let prompt = self.typical.prompt;
+        self.path_like(index, if prompt.is_measured() { prompt } else { self.typical.start }).timeout()
+    }
+
+    /// Like [`Self::round_trip`], for a node that is not in the table.
+    #[allow(dead_code, reason = "not every protocol is built in")]
+    pub(crate) fn typical_round_trip(&self) -> Duration {
+        self.typical.path().smoothed().unwrap_or(Duration::from_micros(1))
+    }
+
+    /// Like [`Self::patience`], for a node that is not in the table.
+    #[allow(dead_code, reason = "not every protocol is built in")]
+    pub(crate) fn typical_patience(&self) -> Duration {
+        self.typical.path().timeout()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::{Identity, NodeId};
+    use crate::membership::Status;
+    use crate::random::Rng;
+    use crate::wire::ClusterKey;
+    use crate::wire::membership::{Claim, Record};
+
+    #[test]
+    fn a_member_that_was_not_measured_is_waited_for_as_long_as_the_others() {
+        let mut rng = Rng::new([1; 32]);
+        let identity = |at: u8| Identity::new(NodeId::from_bytes([at; 16]), 1);
+        let timeout = Duration::from_millis(300);
+        let mut table = Table::new(ClusterKey::new(""), &mut rng, identity(0), 0_u64, timeout);
+        let [a, b] = [1, 2].map(|at| {
+            let record =
+                Record { member: identity(at), incarnation: 0, claim: Claim::Alive, addr: at.into(), profile: 0 };
+            table.insert(&record, Status::Alive)
+        });
+        assert_eq!([table.patience(a), table.typical_patience()], [timeout; 2]);
+        assert_eq!(table.round_trip(a), timeout / 3);
+        (0..50).for_each(|_| table.measured(a, Duration::from_millis(900)));
+        assert_eq!([table.round_trip(b), table.typical_round_trip()], [Duration::from_millis(900); 2]);
+        assert_eq!(table.patience(b), table.patience(a));
+        (0..50).for_each(|_| table.measured(b, Duration::from_micros(100)));
+        assert_eq!(table.round_trip(b), Duration::from_micros(100));
+        assert_eq!(table.round_trip(a), Duration::from_millis(900));
+    }
+
+    #[test]
+    fn members_that_stop_now_and_then_do_not_delay_the_news_of_others() {
+        let mut typical = Typical::new(Duration::from_millis(300));
+        let mut timeouts = |slow: u64| {
+            for answer in 0..200 {
+                let rtt = if answer % 10 < slow { 8_000 } else { 40 + answer % 7 };
+                typical.sample(Duration::from_millis(rtt));
+            }
+            [typical.prompt, typical.measured].map(|path| path.timeout().as_millis())
+        };
+        assert!(timeouts(0).into_iter().all(|timeout| timeout < 100));
+        let [prompt, measured] = timeouts(2);
+        assert!(prompt < 100 && measured > 500, "{prompt} and {measured} ms");
+        assert!(timeouts(10)[0] > 8_000, "a path that became slow is followed");
+    }
+}

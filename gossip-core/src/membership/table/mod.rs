@@ -1,0 +1,408 @@
+//! The member table. Rows are found by id, address and short name in constant time, and live and down members are
+//! listed for random draws.
+
+pub(super) mod buckets;
+pub(super) mod draw;
+pub(super) mod notes;
+pub(super) mod row;
+pub(super) mod selection;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::{HashTable, SmallVec};
+
+use self::buckets::{Bucket, LOG_BUCKETS};
+use self::notes::Notes;
+use self::row::{Frames, ME, MemberIndex, NONE, Row};
+use crate::identity::{Identity, NodeId};
+use crate::membership::detection::loss::Loss;
+use crate::membership::paths::Typical;
+use crate::membership::{Claim, Record, Status};
+use crate::peer::Peer;
+use crate::random::{MapHasher, Rng};
+use crate::time::Instant;
+use crate::wire::ClusterKey;
+
+/// Number of changed rows remembered for [`Table::newest`].
+const RECENT: usize = 10;
+
+/// All known members. Only membership changes the table.
+#[derive(Debug)]
+pub(crate) struct Table<P> {
+    pub(super) key: ClusterKey,
+    hasher: MapHasher,
+    pub(super) rows: Vec<Option<Row<P>>>,
+    /// Notes on each row, at the same index.
+    notes: Vec<Notes>,
+    free: Vec<u32>,
+    by_id: HashTable<u32>,
+    /// Live members only, since an address may have belonged to other members before.
+    by_addr: HashTable<u32>,
+    by_short: HashTable<u32>,
+    live: Vec<u32>,
+    down: Vec<u32>,
+    pub(super) buckets: Box<[Bucket; 1 << LOG_BUCKETS]>,
+    pub(super) fingerprint: u64,
+    revision: u64,
+    /// Loss of first pings, as a measure of the network.
+    pub(crate) loss: Loss,
+    pub(super) typical: Typical,
+    /// Highest weight of all members; 0 until a weight is set.
+    pub(super) heaviest: u16,
+    /// Ring buffer of the rows that changed last.
+    recent: [u32; RECENT],
+    recent_at: usize,
+    /// A member that long packets may not reach.
+    pub(super) doubted_path: Option<MemberIndex>,
+}
+
+impl<P: Peer> Table<P> {
+    /// Creates a table that holds only this node.
+    pub(crate) fn new(key: ClusterKey, rng: &mut Rng, me: Identity, addr: P, probe_timeout: Duration) -> Self {
+        let mut table = Self {
+            key,
+            hasher: MapHasher::new(rng),
+            rows: Vec::new(),
+            notes: Vec::new(),
+            free: Vec::new(),
+            by_id: HashTable::new(),
+            by_addr: HashTable::new(),
+            by_short: HashTable::new(),
+            live: Vec::new(),
+            down: Vec::new(),
+            buckets: buckets::empty(),
+            fingerprint: 0,
+            revision: 0,
+            loss: Loss::default(),
+            typical: Typical::new(probe_timeout),
+            heaviest: 0,
+            recent: [NONE; RECENT],
+            recent_at: 0,
+            doubted_path: None,
+        };
+        table.insert(&Record { member: me, incarnation: 0, claim: Claim::Alive, addr, profile: 0 }, Status::Alive);
+        table
+    }
+
+    /// Reserves room for exactly `members` more live members.
+    pub(super) fn reserve(&mut self, members: usize) {
+        self.rows.reserve_exact(members);
+        self.notes.reserve_exact(members);
+        self.live.reserve_exact(members);
+        let (rows, hasher) = (&self.rows, &self.hasher);
+        self.by_id.reserve(members, |at| hasher.hash_bytes(row_of(rows, *at).member.id.as_bytes()));
+        self.by_short.reserve(members, |at| hasher.spread(row_of(rows, *at).short));
+        self.by_addr.reserve(members, |at| hasher.hash(&row_of(rows, *at).addr));
+    }
+
+    /// Adds a member that is not in the table yet.
+    pub(super) fn insert(&mut self, record: &Record<P>, status: Status) -> MemberIndex {
+        let row = Row::new(record, status, self.key.short(record.member), self.key.position(record.member.id));
+        let at = self.free.pop().unwrap_or_else(|| {
+            push(&mut self.rows, None);
+            push(&mut self.notes, Notes::new());
+            (self.rows.len() - 1) as u32
+        });
+        self.rows[at as usize] = Some(row);
+        self.notes[at as usize].expect_profile(record.profile);
+        let (rows, hasher) = (&self.rows, &self.hasher);
+        let hash = |at: &u32| hasher.hash_bytes(row_of(rows, *at).member.id.as_bytes());
+        self.by_id.insert_unique(hash(&at), at, hash);
+        self.link_bucket(at);
+        self.link(at);
+        self.note_recent(at);
+        MemberIndex(at)
+    }
+
+    /// Applies a newer record to a row, and updates the indices and sums.
+    pub(super) fn update(&mut self, index: MemberIndex, record: &Record<P>, status: Status) {
+        self.unlink(index.0);
+        if self.row(index).member.generation != record.member.generation {
+            if index == ME {
+                // No member knows this node's new generation yet.
+                self.rows.iter_mut().flatten().for_each(|row| row.knows_me = false);
+            } else {
+                self.row_mut(index).knows_me = false;
+                self.notes_mut(index).drop_profile();
+            }
+        }
+        let known = self.row(index);
+        if known.frames == Frames::Again && (known.member != record.member || !known.status.is_live()) {
+            // The member could not be reached because it was away.
+            self.row_mut(index).frames = Frames::Yes;
+        }
+        let known = self.row(index);
+        let short = if known.member == record.member { known.short } else { self.key.short(record.member) };
+        let row = self.row_mut(index);
+        row.short = short;
+        row.member = record.member;
+        row.incarnation = record.incarnation;
+        row.status = status;
+        row.addr = record.addr.clone();
+        let notes = self.notes_mut(index);
+        notes.expect_profile(record.profile);
+        if status.is_live() {
+            notes.clear_verdict();
+        }
+        self.link(index.0);
+        self.note_recent(index.0);
+    }
+
+    fn note_recent(&mut self, at: u32) {
+        self.recent[self.recent_at] = at;
+        self.recent_at = (self.recent_at + 1) % RECENT;
+    }
+
+    /// Marks a live member as suspect, or as alive again. Sums do not cover this, so other members' tables still match.
+    pub(super) fn set_doubt(&mut self, index: MemberIndex, doubt: bool) {
+        let row = self.row_mut(index);
+        if row.status.is_live() {
+            row.status = if doubt { Status::Suspect } else { Status::Alive };
+            self.revision += 1;
+        }
+    }
+
+    pub(super) fn remove(&mut self, index: MemberIndex) {
+        self.unlink(index.0);
+        self.unlink_bucket(index.0);
+        let hash = self.hasher.hash_bytes(self.row(index).member.id.as_bytes());
+        if let Ok(entry) = self.by_id.find_entry(hash, |at| *at == index.0) {
+            entry.remove();
+        }
+        self.rows[index.0 as usize] = None;
+        self.notes[index.0 as usize] = Notes::new();
+        self.free.push(index.0);
+    }
+
+    /// Marks a member as left, for tests of the protocols that only read the table.
+    #[cfg(all(test, feature = "broadcast"))]
+    pub(crate) fn bury(&mut self, id: NodeId) {
+        if let Some(index) = self.find(id) {
+            let record = self.record(index);
+            self.update(index, &record, Status::Left);
+        }
+    }
+
+    /// Outside of [`Self::update`], only fields that no sum or index covers may be changed.
+    pub(super) fn row_mut(&mut self, index: MemberIndex) -> &mut Row<P> {
+        self.rows[index.0 as usize].as_mut().expect("an index in use belongs to a row")
+    }
+
+    pub(super) fn notes_mut(&mut self, index: MemberIndex) -> &mut Notes {
+        &mut self.notes[index.0 as usize]
+    }
+
+    /// Advances the revision after a change outside of the rows, such as a new profile.
+    pub(super) fn touch(&mut self) {
+        self.revision += 1;
+    }
+
+    pub(crate) fn row(&self, index: MemberIndex) -> &Row<P> {
+        row_of(&self.rows, index.0)
+    }
+
+    /// Returns the row, or `None` if the index is not in use.
+    pub(super) fn get(&self, index: MemberIndex) -> Option<&Row<P>> {
+        self.rows.get(index.0 as usize)?.as_ref()
+    }
+
+    /// Returns the notes on a row. They are empty if the index is not in use.
+    pub(super) fn notes(&self, index: MemberIndex) -> &Notes {
+        &self.notes[index.0 as usize]
+    }
+
+    /// Returns the row as a record. A suspect counts as alive, since a suspicion is local to this node.
+    pub(crate) fn record(&self, index: MemberIndex) -> Record<P> {
+        let (row, notes) = (self.row(index), self.notes(index));
+        let claim = match row.status {
+            Status::Alive | Status::Suspect => Claim::Alive,
+            Status::Down => Claim::Down { by: notes.verdict().map_or(row.member.id, |verdict| verdict.by) },
+            Status::Left => Claim::Left,
+        };
+        Record {
+            member: row.member,
+            incarnation: row.incarnation,
+            claim,
+            addr: row.addr.clone(),
+            profile: notes.profile_version(),
+        }
+    }
+
+    pub(crate) fn find(&self, id: NodeId) -> Option<MemberIndex> {
+        let found =
+            self.by_id.find(self.hasher.hash_bytes(id.as_bytes()), |at| row_of(&self.rows, *at).member.id == id);
+        found.map(|at| MemberIndex(*at))
+    }
+
+    /// Returns the live member at an address.
+    pub(crate) fn find_addr(&self, addr: &P) -> Option<MemberIndex> {
+        let found = self.by_addr.find(self.hasher.hash(addr), |at| row_of(&self.rows, *at).addr == *addr);
+        found.map(|at| MemberIndex(*at))
+    }
+
+    /// Whether the row still belongs to a live member at this address.
+    pub(crate) fn is_live_at(&self, index: MemberIndex, addr: &P) -> bool {
+        self.get(index).is_some_and(|row| row.status.is_live() && row.addr == *addr)
+    }
+
+    /// Returns this node's short name, or `None` until the table holds its present generation.
+    pub(crate) fn own_short(&self, me: Identity) -> Option<u32> {
+        let row = self.row(ME);
+        (row.member == me).then_some(row.short)
+    }
+
+    /// Returns the member with a short name. If several share the name, the one at `addr` is preferred.
+    pub(crate) fn find_short(&self, short: u32, addr: &P) -> Option<MemberIndex> {
+        let hash = self.hasher.spread(short);
+        let named = |at: &u32| row_of(&self.rows, *at).short == short;
+        let at_addr = |at: &u32| named(at) && row_of(&self.rows, *at).addr == *addr;
+        let found = self.by_short.find(hash, at_addr).or_else(|| self.by_short.find(hash, named));
+        found.map(|at| MemberIndex(*at))
+    }
+
+    /// Returns the member with a short name, or `None` if several share it.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn find_only_short(&self, short: u32) -> Option<MemberIndex> {
+        let hash = self.hasher.spread(short);
+        let mut named = self.by_short.iter_hash(hash).filter(|at| row_of(&self.rows, **at).short == short);
+        named.next().filter(|_| named.next().is_none()).map(|at| MemberIndex(*at))
+    }
+
+    /// Returns the live member with a short name, or `None` if several members share it.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn find_live_short(&self, short: u32) -> Option<MemberIndex> {
+        self.find_only_short(short).filter(|index| self.row(*index).status.is_live())
+    }
+
+    /// Notes that a member knows this node's generation: it answered another protocol's question under the full name.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn has_answered(&mut self, index: MemberIndex) {
+        self.row_mut(index).knows_me = true;
+    }
+
+    /// Whether the row still belongs to this generation of a member, and the member is live.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn is_member(&self, index: MemberIndex, member: Identity) -> bool {
+        self.get(index).is_some_and(|row| row.status.is_live() && row.member == member)
+    }
+
+    /// Iterates over all rows, this node's first.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = &Row<P>> {
+        self.rows.iter().flatten()
+    }
+
+    /// Iterates over the indices of [`Self::rows`].
+    pub(super) fn indices(&self) -> impl Iterator<Item = MemberIndex> + use<'_, P> {
+        (0..self.rows.len() as u32).map(MemberIndex).filter(|index| self.get(*index).is_some())
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.rows.len() - self.free.len()
+    }
+
+    /// Highest number of members ever held. Free rows are reused before new ones are added.
+    pub(super) fn peak(&self) -> usize {
+        self.rows.len()
+    }
+
+    pub(super) fn down(&self) -> &[u32] {
+        &self.down
+    }
+
+    /// Indices of the live members, this node included.
+    pub(crate) fn live(&self) -> &[u32] {
+        &self.live
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub(crate) fn fingerprint(&self) -> u32 {
+        self.fingerprint as u32
+    }
+
+    /// Returns the live members whose rows changed last, each once, newest first.
+    pub(super) fn newest(&self) -> SmallVec<[MemberIndex; 4]> {
+        let mut newest = SmallVec::new();
+        for back in 1..=RECENT {
+            let index = MemberIndex(self.recent[(self.recent_at + RECENT - back) % RECENT]);
+            if !newest.contains(&index) && self.get(index).is_some_and(|row| row.status.is_live()) {
+                newest.push(index);
+            }
+        }
+        newest
+    }
+
+    pub(super) fn position(&self, index: MemberIndex) -> u32 {
+        self.row(index).position
+    }
+
+    /// Counts the members that are down and were entered as such at `since` or later.
+    pub(super) fn fallen_since(&self, since: Instant) -> usize {
+        let fell = |at: &&u32| self.notes(MemberIndex(**at)).verdict().is_some_and(|verdict| verdict.at >= since);
+        self.down.iter().filter(fell).count()
+    }
+
+    /// Adds a row to the sums, the indices, and the list of live or down members.
+    fn link(&mut self, at: u32) {
+        self.revision += 1;
+        self.add_to_sums(at);
+        let (rows, hasher) = (&self.rows, &self.hasher);
+        let row = row_of(rows, at);
+        let hash = |at: &u32| hasher.spread(row_of(rows, *at).short);
+        self.by_short.insert_unique(hash(&at), at, hash);
+        let list = match row.status {
+            Status::Alive | Status::Suspect => {
+                self.by_addr.insert_unique(hasher.hash(&row.addr), at, |at| hasher.hash(&row_of(rows, *at).addr));
+                &mut self.live
+            }
+            Status::Down => &mut self.down,
+            Status::Left => return,
+        };
+        let place = list.len() as u32;
+        push(list, at);
+        self.notes_mut(MemberIndex(at)).drawn_at = place;
+    }
+
+    /// Removes a row from everything that [`Self::link`] added it to.
+    fn unlink(&mut self, at: u32) {
+        self.take_from_sums(at);
+        let row = row_of(&self.rows, at);
+        let hash = self.hasher.spread(row.short);
+        if let Ok(entry) = self.by_short.find_entry(hash, |other| *other == at) {
+            entry.remove();
+        }
+        let list = match row.status {
+            Status::Alive | Status::Suspect => {
+                if let Ok(entry) = self.by_addr.find_entry(self.hasher.hash(&row.addr), |other| *other == at) {
+                    entry.remove();
+                }
+                &mut self.live
+            }
+            Status::Down => &mut self.down,
+            Status::Left => return,
+        };
+        let place = self.notes[at as usize].drawn_at as usize;
+        list.swap_remove(place);
+        if let Some(moved) = list.get(place).copied() {
+            self.notes_mut(MemberIndex(moved)).drawn_at = place as u32;
+        }
+    }
+}
+
+#[cfg_attr(not(feature = "fast"), inline(never))]
+pub(super) fn row_of<P>(rows: &[Option<Row<P>>], at: u32) -> &Row<P> {
+    rows[at as usize].as_ref().expect("an index in use belongs to a row")
+}
+
+/// Appends to a list that may become as long as the table. The capacity grows by an eighth, since doubling it could
+/// leave half of it unused.
+pub(super) fn push<T>(list: &mut Vec<T>, item: T) {
+    if list.len() == list.capacity() {
+        list.reserve_exact(list.len() / 8 + 16);
+    }
+    list.push(item);
+}

@@ -1,0 +1,376 @@
+//! Merges received records into the table. The highest record wins, by generation, then incarnation, then claim, so the
+//! order of arrival does not matter.
+
+use alloc::boxed::Box;
+use core::cmp::Ordering;
+use core::time::Duration;
+
+use gossip_collections::SmallVec;
+
+use crate::config::Safeguard;
+use crate::event::{MemberChange, MemberEvent};
+use crate::identity::{Identity, NodeId};
+use crate::membership::detection::allowance::Allowance;
+use crate::membership::detection::checks::Claimed;
+use crate::membership::table::Table;
+use crate::membership::table::row::{ME, MemberIndex, Verdict};
+use crate::membership::{Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::wire::membership::{Claim, Record};
+
+/// From this incarnation on a refutation takes a new generation, not the next incarnation. Otherwise a forged maximum
+/// would leave this node without an answer.
+const MAX_INCARNATION: u64 = 1 << 40;
+/// How long a member that was entered as down still counts towards the expected number of members.
+pub(in crate::membership) const ROSTER_MEMORY: Duration = Duration::from_secs(60);
+
+/// Result of merging a record into the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::membership) enum Applied {
+    /// The table holds a newer record.
+    Older,
+    /// The table holds this record already.
+    Same,
+    /// The record was entered or is being checked, or it concerns this node.
+    Known,
+    /// The member is unknown, and the table is full.
+    NoRoom,
+}
+
+impl<P: Peer> Membership<P> {
+    /// Merges a record into the table. `first_hand` means that the member it describes sent it.
+    pub(in crate::membership) fn apply(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
+        #[cfg(feature = "identities")]
+        if self.signing.is_on() {
+            return self.apply_signed(cx, record, first_hand);
+        }
+        self.merge(cx, record, first_hand)
+    }
+
+    /// Merges a record that needs no signature.
+    pub(in crate::membership) fn merge(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
+        if record.member.id == cx.me.id {
+            return self.apply_to_me(cx, record);
+        }
+        let Some(index) = cx.table.find(record.member.id) else {
+            return self.admit(cx, record);
+        };
+        match compare(cx.table, index, record) {
+            Ordering::Less => Applied::Older,
+            Ordering::Equal => Applied::Same,
+            Ordering::Greater => {
+                self.accept(cx, index, record, first_hand);
+                Applied::Known
+            }
+        }
+    }
+
+    /// Adds a member that was not in the table. Dead members are added too, so that stale updates cannot revive them.
+    pub(in crate::membership) fn admit(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
+        if cx.table.len() >= cx.config.membership.max_members && !self.forget_one(cx) {
+            cx.stats.dropped_members += 1;
+            return Applied::NoRoom;
+        }
+        let status = status_of(record.claim);
+        let index = cx.table.insert(record, status);
+        if status.is_live() {
+            self.schedule.admit(cx.rng, index, cx.table.live().len());
+        }
+        self.note_verdict(cx, index, record.claim);
+        self.changed(cx, index, record, Some(change_to(status)));
+        Applied::Known
+    }
+
+    /// Handles a newer record about a member in the table.
+    pub(super) fn accept(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, first_hand: bool) {
+        let row = cx.table.row(index);
+        let before = row.status;
+        let same_life = row.member.generation == record.member.generation;
+        if before.is_live() && record.claim != Claim::Alive && !first_hand {
+            let Record { claim, member, incarnation, .. } = *record;
+            let author = match claim {
+                Claim::Down { by } => cx.table.find(by).unwrap_or(ME),
+                Claim::Alive | Claim::Left => index,
+            };
+            if !self.is_settled(cx, index) {
+                self.weigh(cx, index, author, Claimed { claim, member, incarnation });
+            }
+            return;
+        }
+        let status = match status_of(record.claim) {
+            // An alive record does not clear this node's own suspicion.
+            Status::Alive if same_life && before.is_live() => before,
+            status => status,
+        };
+        let revived = !before.is_live() && status.is_live();
+        let moved = row.addr != record.addr || cx.table.notes(index).profile_version() != record.profile;
+        if same_life && before.is_live() && status.is_live() && !moved {
+            // A higher incarnation that changes nothing else refutes a verdict that others believed.
+            cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
+        }
+        // A newer record settles a claim that is still being checked.
+        let answered = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
+        if before != status || !same_life || answered {
+            self.checks.close(cx.table, index);
+        }
+        cx.table.update(index, record, status);
+        self.note_verdict(cx, index, record.claim);
+        if revived {
+            if before == Status::Down {
+                cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
+                self.falls.pop_back();
+            }
+            self.schedule.admit(cx.rng, index, cx.table.live().len());
+            // Other members behind the same broken link may be back too, so the next one is contacted soon.
+            self.reconnect_at = cx.now + cx.config.membership.gossip_interval;
+        }
+        let change = match before {
+            Status::Alive | Status::Suspect if same_life && status == before => moved.then_some(MemberChange::Updated),
+            _ => Some(change_to(status)),
+        };
+        self.changed(cx, index, record, change);
+    }
+
+    /// Whether a claim that a live member failed or left changes nothing: the accused disproved one within
+    /// `suspicion.patience`, or one is being checked already.
+    pub(super) fn is_settled(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
+        let memory = cx.config.membership.suspicion.patience;
+        let dismissed = cx.table.notes(index).trouble().and_then(|trouble| trouble.dismissed);
+        dismissed.is_some_and(|at| cx.now.since(at) < memory)
+            || self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some())
+    }
+
+    /// Checks another member's claim that a live member failed or left, unless the allowance is used up. Each author of
+    /// down verdicts has an allowance, and so has each member that is said to have left.
+    pub(super) fn weigh(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, author: MemberIndex, claimed: Claimed) {
+        if !cx.config.keeps(Safeguard::Asking) {
+            return self.enter(cx, index, claimed);
+        }
+        if cx.table.notes_mut(author).trouble_mut().claims.take(cx.now, Allowance::VERDICTS) {
+            self.hear_claim(cx, index, claimed);
+        }
+    }
+
+    /// Follows up on a changed row. `change` is reported to the application.
+    fn changed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, change: Option<MemberChange>) {
+        let status = cx.table.row(index).status;
+        self.absent.remove(&record.addr);
+        self.joining.met(&record.addr);
+        if !status.is_live() {
+            let tombstone = Tombstone { member: record.member, incarnation: record.incarnation };
+            self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));
+            // Members that fail again and again leave outdated tombstones behind.
+            if self.tombstones.len() > Self::max_tombstones(cx.table.len()) {
+                self.tombstones.retain(|(_, tombstone)| tombstone.occupant(cx.table).is_some());
+            }
+            self.tombstones_peak = self.tombstones_peak.max(self.tombstones.len());
+            self.profiles.unwanted(index);
+        } else if self.profiles.is_stale(cx.table, index) {
+            self.profiles.want(index);
+            self.gossip_soon(cx);
+        }
+        if let Some(change) = change {
+            self.tell(cx, index, change);
+        }
+        self.spread(cx, index);
+    }
+
+    /// Maximum number of tombstones for this number of members.
+    pub(in crate::membership) fn max_tombstones(members: usize) -> usize {
+        2 * members + 16
+    }
+
+    /// Enters this node's own verdict.
+    pub(in crate::membership) fn declare_down(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        index: MemberIndex,
+        accused: Option<NodeId>,
+        confirmed: SmallVec<[NodeId; 4]>,
+    ) {
+        self.checks.close(cx.table, index);
+        cx.stats.verdicts += 1;
+        let row = cx.table.row(index);
+        let claim = Claim::Down { by: cx.me.id };
+        self.enter(cx, index, Claimed { claim, member: row.member, incarnation: row.incarnation });
+        if let Some(verdict) = cx.table.notes_mut(index).verdict_mut() {
+            verdict.accused = accused;
+            verdict.confirmed = confirmed.into_vec();
+        }
+    }
+
+    /// Enters into the table that a live member failed or left.
+    pub(in crate::membership) fn enter(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+        #[cfg(feature = "identities")]
+        let claimed = self.sign_verdict(cx, index, claimed);
+        let Claimed { claim, member, incarnation } = claimed;
+        let record = Record { claim, member, incarnation, ..cx.table.record(index) };
+        let status = status_of(claim);
+        cx.table.update(index, &record, status);
+        self.note_verdict(cx, index, claim);
+        self.changed(cx, index, &record, Some(change_to(status)));
+        if status == Status::Down {
+            self.falls.push_back(cx.now);
+            self.suspect_partition(cx);
+        }
+    }
+
+    fn note_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claim: Claim) {
+        if let Claim::Down { by } = claim {
+            let verdict = Verdict { by, accused: None, confirmed: alloc::vec::Vec::new(), at: cx.now };
+            cx.table.notes_mut(index).trouble_mut().verdict = Some(Box::new(verdict));
+        }
+    }
+
+    /// Whether one more member down would exceed three quarters of those that were live a minute ago. In that case it
+    /// is more likely that this node is cut off.
+    pub(in crate::membership) fn would_be_alone(&mut self, cx: &Cx<'_, P>) -> bool {
+        while self.falls.front().is_some_and(|at| cx.now.since(*at) > ROSTER_MEMORY) {
+            self.falls.pop_front();
+        }
+        4 * (self.falls.len() + 1) > 3 * (cx.table.live().len() + self.falls.len())
+    }
+
+    /// Reports a change of a member to the application.
+    pub(in crate::membership) fn tell(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, change: MemberChange) {
+        let trouble = cx.table.notes_mut(index).trouble_mut_if();
+        let flapping = trouble.as_ref().is_some_and(|trouble| trouble.lenience.is_flapping(cx.now));
+        let change = match change {
+            MemberChange::Up if flapping && trouble.is_some_and(|trouble| trouble.lenience.take_news()) => {
+                MemberChange::Flapping
+            }
+            // A flapping member that is suspected once more is not reported.
+            MemberChange::Suspect if flapping => return,
+            change => change,
+        };
+        let row = cx.table.row(index);
+        let event = MemberEvent {
+            id: row.member.id,
+            generation: row.member.generation,
+            incarnation: row.incarnation,
+            addr: row.addr.clone(),
+            change,
+        };
+        cx.events.push_member(event, &mut cx.table.notes_mut(index).event);
+    }
+
+    /// Forgets the member that has been down or gone for longest. Returns whether there was one.
+    pub(in crate::membership) fn forget_one(&mut self, cx: &mut Cx<'_, P>) -> bool {
+        while let Some((_, tombstone)) = self.tombstones.pop_front() {
+            if let Some(index) = tombstone.occupant(cx.table) {
+                self.updates.remove(index);
+                self.lazy.queue.remove(index);
+                self.signing.forget(index);
+                cx.table.remove(index);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Handles a record about this node. An accusation is refuted under a higher incarnation (SWIM §4.2).
+    pub(super) fn apply_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> Applied {
+        if self.has_yielded() || record.claim == Claim::Alive && self.meets_namesake(cx, record) {
+            return Applied::Known;
+        }
+        let mine = cx.table.row(ME);
+        if record.member.generation < cx.me.generation {
+            return Applied::Older;
+        }
+        if record.member.generation > cx.me.generation {
+            // A later generation that is alive speaks for itself. If it is said to be down or gone, this node has to
+            // outrank the claim: else it would count as dead under a generation that it never had.
+            if record.claim != Claim::Alive && self.is_running() {
+                cx.stats.refutations += 1;
+                self.outlive(cx, record.member.generation);
+            }
+            return Applied::Known;
+        }
+        let accused = record.incarnation == mine.incarnation && rank(record.claim) > rank_of(mine.status);
+        if record.incarnation < mine.incarnation {
+            return Applied::Older;
+        }
+        if record.incarnation == mine.incarnation && !accused {
+            return Applied::Known;
+        }
+        self.refute(cx, record.incarnation);
+        Applied::Known
+    }
+
+    /// Publishes a statement that outranks everything said about this node under `incarnation`.
+    pub(in crate::membership) fn refute(&mut self, cx: &mut Cx<'_, P>, incarnation: u64) {
+        cx.stats.refutations += 1;
+        // Then this node's record spreads like that of any member that had seemed to fail.
+        cx.table.notes_mut(ME).trouble_mut().lenience.refuted(cx.now);
+        let mut answer = cx.table.record(ME);
+        if incarnation < MAX_INCARNATION {
+            answer.incarnation = incarnation + 1;
+        } else {
+            cx.me.generation = cx.me.generation.saturating_add(1);
+            answer.incarnation = answer.profile;
+        }
+        answer.member = *cx.me;
+        self.publish(cx, answer);
+    }
+
+    /// Takes the generation after `known`, under which others hold a record of this node.
+    pub(in crate::membership) fn outlive(&mut self, cx: &mut Cx<'_, P>, known: u64) {
+        cx.me.generation = known.saturating_add(1);
+        self.restate(cx, |_| ());
+    }
+}
+
+/// A member that failed or left, and the incarnation under which it did.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::membership) struct Tombstone {
+    member: Identity,
+    incarnation: u64,
+}
+
+impl Tombstone {
+    /// Returns the member, unless a newer record of it has arrived.
+    fn occupant<P: Peer>(&self, table: &Table<P>) -> Option<MemberIndex> {
+        let index = table.find(self.member.id)?;
+        let row = table.row(index);
+        let same = row.member == self.member && row.incarnation == self.incarnation && !row.status.is_live();
+        same.then_some(index)
+    }
+}
+
+/// Compares a record with the table's.
+pub(in crate::membership) fn compare<P: Peer>(table: &Table<P>, index: MemberIndex, record: &Record<P>) -> Ordering {
+    let row = table.row(index);
+    let said = (record.member.generation, record.incarnation, rank(record.claim));
+    said.cmp(&(row.member.generation, row.incarnation, rank_of(row.status)))
+}
+
+fn status_of(claim: Claim) -> Status {
+    match claim {
+        Claim::Alive => Status::Alive,
+        Claim::Down { .. } => Status::Down,
+        Claim::Left => Status::Left,
+    }
+}
+
+fn change_to(status: Status) -> MemberChange {
+    match status {
+        Status::Alive => MemberChange::Up,
+        Status::Suspect => MemberChange::Suspect,
+        Status::Down => MemberChange::Down,
+        Status::Left => MemberChange::Left,
+    }
+}
+
+fn rank(claim: Claim) -> u8 {
+    rank_of(status_of(claim))
+}
+
+/// Rank of a claim. The higher one of two claims under one incarnation wins (SWIM §4.2).
+fn rank_of(status: Status) -> u8 {
+    match status {
+        Status::Alive | Status::Suspect => 0,
+        Status::Down => 1,
+        Status::Left => 2,
+    }
+}

@@ -1,0 +1,146 @@
+//! Lazy push, as in Plumtree (Leitao, Pereira, Rodrigues, SRDS 2007 §3). An update is sent in full once, and then
+//! announced by notices of five bytes, unless it says that a member failed or left. Members that lack the record ask
+//! for it. While many members join, most updates reach members that have them already, and a full record is six times
+//! as long.
+
+use core::time::Duration;
+
+use gossip_collections::{SmallVec, VecDeque};
+
+use super::queue::UpdateQueue;
+use crate::membership::table::Table;
+use crate::membership::table::row::{MemberIndex, Row};
+use crate::membership::{Intent, Membership};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::stats::Stats;
+use crate::time::Instant;
+use crate::wire::List;
+use crate::wire::membership::Notice;
+use crate::wire::{Item as _, Writer, tag};
+
+/// Number of notices sent for an update. With this many, about one member in a thousand is missed (Demers et al., PODC
+/// 1987 §1.4), which the table digest repairs.
+const NOTICES: u8 = 7;
+/// Number of notices for a member that had seemed to fail. All members heard that it was down, so the correction has to
+/// reach all of them soon.
+const REVIVALS: u8 = 10;
+/// Maximum number of records that this node waits for, and that it sends on one request.
+const MAX_ASKED: usize = 256;
+
+/// Updates to announce by notices, and records that this node asked for.
+#[derive(Debug)]
+pub(in crate::membership) struct Lazy {
+    pub(in crate::membership) queue: UpdateQueue,
+    /// Whether the packet that is being built carries notices.
+    pub(in crate::membership) due: bool,
+    /// Short names of the requested records, in the order of the times until which no other member is asked.
+    asked: VecDeque<(Instant, u32)>,
+}
+
+impl Lazy {
+    pub(in crate::membership) fn new() -> Self {
+        Self { queue: UpdateQueue::new(), due: false, asked: VecDeque::new() }
+    }
+
+    /// Whether to ask for a record now. If so, nobody else is asked during the next `patience`.
+    fn asks(&mut self, stats: &mut Stats, now: Instant, patience: Duration, name: u32) -> bool {
+        while self.asked.front().is_some_and(|(until, _)| *until <= now) {
+            self.asked.pop_front();
+        }
+        if self.asked.iter().any(|(_, asked)| *asked == name) {
+            return false;
+        }
+        let has_room = self.asked.len() < MAX_ASKED;
+        if has_room {
+            self.asked.push_back((now + patience, name));
+        }
+        stats.dropped_intents += u64::from(!has_room);
+        has_room
+    }
+
+    pub(in crate::membership) fn write<P: Peer>(table: &Table<P>, members: &[MemberIndex], packet: &mut Writer<'_>) {
+        let mut rows = members.iter().filter_map(|index| table.get(*index));
+        packet.list(tag::NOTICES, |w| rows.next().map_or(Ok(false), |row| notice(row).write(w).map(|()| true)));
+    }
+
+    pub(in crate::membership) fn write_request(names: &[u32], packet: &mut Writer<'_>) {
+        let mut names = names.iter();
+        packet.list(tag::RECORD_REQUEST, |w| names.next().map_or(Ok(false), |name| w.u32(*name).map(|()| true)));
+    }
+}
+
+fn told_enough<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> u8 {
+    if cx.table.notes(index).lenience().was_refuted(cx.now) { REVIVALS } else { NOTICES }
+}
+
+fn notice<P>(row: &Row<P>) -> Notice {
+    Notice { name: row.short, incarnation: row.incarnation }
+}
+
+impl<P: Peer> Membership<P> {
+    pub(in crate::membership) fn handle_notices(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        notices: List<'_, Notice>,
+    ) {
+        let mut lacking: SmallVec<[u32; 4]> = SmallVec::new();
+        for Notice { name, incarnation } in notices.iter() {
+            let known = cx.table.find_short(name, from.addr);
+            match known {
+                // Another member announced this update, too: count that as one of our own transmissions, as in `hear`.
+                Some(index) if cx.table.row(index).incarnation == incarnation && self.lazy.queue.contains(index) => {
+                    self.lazy.queue.sent(index, told_enough(cx, index));
+                }
+                Some(index) if cx.table.row(index).incarnation >= incarnation => {}
+                _ if self.lazy.asks(cx.stats, cx.now, cx.config.membership.sync_pause() / 2, name) => {
+                    lacking.push(name);
+                }
+                _ => {}
+            }
+        }
+        if !lacking.is_empty() && from.is_known() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::RecordRequest(lacking));
+        }
+    }
+
+    pub(in crate::membership) fn handle_record_request(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        names: List<'_, u32>,
+    ) {
+        if !from.is_known() {
+            return;
+        }
+        let members: SmallVec<[MemberIndex; 4]> =
+            names.iter().take(MAX_ASKED).filter_map(|name| cx.table.find_short(name, from.addr)).collect();
+        if !members.is_empty() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Records(members));
+        }
+    }
+
+    pub(in crate::membership) fn write_notices(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
+        if self.lazy.queue.len() == 0 {
+            return;
+        }
+        let mut cursor = self.lazy.queue.cursor();
+        packet.list(tag::NOTICES, |w| {
+            let Some(index) = self.lazy.queue.next(&mut cursor) else { return Ok(false) };
+            notice(cx.table.row(index)).write(w)?;
+            self.lazy.queue.sent(index, told_enough(cx, index));
+            Ok(true)
+        });
+    }
+
+    /// Counts a full transmission of an update. After the last one the update is announced by notices, unless it says
+    /// that a member failed or left.
+    pub(in crate::membership) fn told(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
+        self.updates.sent(index, self.transmissions(cx, index));
+        let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
+        if !self.updates.contains(index) && cx.table.row(index).status.is_live() && !claimed {
+            self.lazy.queue.put(index);
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Updates of the member table: how records are merged, signed, spread by gossip, and repaired. Start with [`apply`].
+
+pub(super) mod apply;
+pub(super) mod lazy;
+pub(super) mod profiles;
+pub(super) mod queue;
+pub(super) mod repair;
+#[cfg_attr(not(feature = "identities"), path = "signing_off.rs")]
+pub(super) mod signing;
+pub(super) mod spread;
+#[cfg(feature = "identities")]
+pub(super) mod statements;

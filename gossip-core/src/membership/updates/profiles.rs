@@ -1,0 +1,169 @@
+//! Profiles of members: metadata, hints and zone. Records carry only their version, and members ask for the content.
+
+use alloc::boxed::Box;
+use core::ops::Bound;
+
+use gossip_collections::{BTreeSet, SmallVec};
+
+use crate::event::MemberChange;
+use crate::identity::NodeId;
+use crate::membership::table::Table;
+use crate::membership::table::notes::Profile;
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::membership::{Intent, MAX_HINTS, Membership};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::random::Rng;
+use crate::wire::{self, Item as _, List, Writer, tag};
+
+/// Maximum number of profiles requested in one packet.
+const MAX_ASKED: usize = 4;
+
+/// Members whose profile is older than their record says.
+#[derive(Debug, Default)]
+pub(in crate::membership) struct Profiles {
+    wanted: BTreeSet<MemberIndex>,
+    /// Last member of the previous request. The next request continues after it.
+    turn: Option<MemberIndex>,
+}
+
+impl Profiles {
+    /// Replaces this node's own profile. Metadata or hints that are `None` are kept.
+    pub(in crate::membership) fn set_own<P: Peer>(
+        table: &mut Table<P>,
+        version: u64,
+        metadata: Option<&[u8]>,
+        hints: Option<&[u8]>,
+        zone: &str,
+    ) {
+        let notes = table.notes_mut(ME);
+        let (old_metadata, old_hints) =
+            notes.drop_profile().map_or_else(Default::default, |old| (old.metadata, old.hints));
+        notes.set_profile(Profile {
+            newest: version,
+            version,
+            metadata: metadata.map_or(old_metadata, Box::from),
+            hints: hints.map_or(old_hints, Box::from),
+            zone: Box::from(zone.as_bytes()),
+        });
+    }
+
+    pub(super) fn is_stale<P: Peer>(&self, table: &Table<P>, index: MemberIndex) -> bool {
+        let notes = table.notes(index);
+        table.get(index).is_some_and(|row| row.status.is_live()) && notes.profile_version() > notes.held_version()
+    }
+
+    pub(super) fn want(&mut self, index: MemberIndex) {
+        self.wanted.insert(index);
+    }
+
+    pub(super) fn unwanted(&mut self, index: MemberIndex) {
+        self.wanted.remove(&index);
+    }
+
+    /// Returns the members whose profiles to request, and the peer to ask: one of them, or a random member.
+    pub(in crate::membership) fn request<P: Peer>(
+        &mut self,
+        table: &Table<P>,
+        rng: &mut Rng,
+    ) -> Option<(P, SmallVec<[MemberIndex; 4]>)> {
+        let after = self.turn.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut asked: SmallVec<[MemberIndex; 4]> =
+            self.wanted.range((after, Bound::Unbounded)).copied().take(MAX_ASKED).collect();
+        if asked.is_empty() {
+            asked = self.wanted.iter().copied().take(MAX_ASKED).collect();
+        }
+        let subject = *asked.first()?;
+        self.turn = asked.last().copied();
+        let anybody = table.sample(rng, 1, |_| true).first().copied();
+        let peer = if rng.below(2) == 0 { anybody.unwrap_or(subject) } else { subject };
+        Some((table.get(peer)?.addr.clone(), asked))
+    }
+
+    pub(in crate::membership) fn write_request<P: Peer>(
+        table: &Table<P>,
+        members: &[MemberIndex],
+        packet: &mut Writer<'_>,
+    ) {
+        let mut ids = members.iter().filter_map(|index| table.get(*index)).map(|row| row.member.id);
+        packet.list(tag::PROFILE_REQUEST, |w| ids.next().map_or(Ok(false), |id| id.write(w).map(|()| true)));
+    }
+}
+
+impl<P: Peer> Table<P> {
+    /// Returns a member's profile, once it has arrived.
+    pub(in crate::membership) fn profile(&self, index: MemberIndex) -> Option<wire::membership::Profile<'_>> {
+        let profile = self.get(index).and_then(|_| self.notes(index).profile())?;
+        Some(wire::membership::Profile {
+            member: self.row(index).member,
+            version: profile.version,
+            metadata: &profile.metadata,
+            hints: &profile.hints,
+            zone: &profile.zone,
+        })
+    }
+}
+
+impl<P: Peer> Membership<P> {
+    pub(in crate::membership) fn write_profiles(
+        &self,
+        table: &Table<P>,
+        members: &[MemberIndex],
+        packet: &mut Writer<'_>,
+    ) {
+        for index in members {
+            let Some(profile) = table.profile(*index) else { continue };
+            let signed = |w: &mut Writer<'_>| self.signing.attach_profile(*index, w);
+            if packet.section(tag::PROFILE, |w| profile.write(w).and_then(|()| signed(w))).is_err() {
+                return;
+            }
+        }
+    }
+
+    pub(in crate::membership) fn handle_profile_request(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        ids: List<'_, NodeId>,
+    ) {
+        if !from.is_known() {
+            return;
+        }
+        let known = ids.iter().take(MAX_ASKED).filter_map(|id| cx.table.find(id));
+        let members: SmallVec<[MemberIndex; 4]> =
+            known.filter(|index| cx.table.notes(*index).profile().is_some()).collect();
+        if !members.is_empty() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Profiles(members));
+        }
+    }
+
+    pub(in crate::membership) fn handle_profile(&mut self, cx: &mut Cx<'_, P>, profile: wire::membership::Profile<'_>) {
+        #[cfg(feature = "identities")]
+        let signature = self.signing.next();
+        let Some(index) = cx.table.find(profile.member.id).filter(|index| *index != ME) else { return };
+        let too_large = profile.metadata.len() > cx.config.membership.max_metadata || profile.hints.len() > MAX_HINTS;
+        let known = cx.table.row(index).member == profile.member;
+        let notes = cx.table.notes(index);
+        let newest = notes.profile_version();
+        if !known || too_large || !(notes.held_version() + 1..=newest).contains(&profile.version) {
+            return;
+        }
+        #[cfg(feature = "identities")]
+        if !self.verify_profile(cx, index, &profile, signature) {
+            return;
+        }
+        let notes = cx.table.notes_mut(index);
+        notes.set_profile(Profile {
+            newest,
+            version: profile.version,
+            metadata: Box::from(profile.metadata),
+            hints: Box::from(profile.hints),
+            zone: Box::from(profile.zone),
+        });
+        cx.table.touch();
+        if !self.profiles.is_stale(cx.table, index) {
+            self.profiles.unwanted(index);
+        }
+        self.tell(cx, index, MemberChange::Updated);
+    }
+}

@@ -1,0 +1,459 @@
+//! Signatures of members. A node with a key pair keeps the signatures of each record beside its row, and passes them on
+//! with the record.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::VecDeque;
+
+use crate::identity::NodeId;
+use crate::membership::table::Table;
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::seal::{KeyPair, Roster, id_of, is_pass, is_signed};
+use crate::stats::Stats;
+use crate::time::Instant;
+use crate::wire::membership::{Claim, Profile, Record};
+use crate::wire::{ClusterKey, NoSpace, Signature, Signatures, Writer};
+
+/// Maximum number of signatures checked in a second, for packets whose sender is proved and for others: each is about 5 %
+/// of the time of a server's core.
+const MAX_CHECKS: u32 = 1000;
+/// Number of wrong signatures after which the statements of a member are ignored. Honest members pass on only what they
+/// have checked.
+const STRIKES: u8 = 3;
+/// Wrong signatures within this time add up. It is also the first time for which a member is ignored. Each further time
+/// is twice as long, up to 64 times.
+const SILENCE: Duration = Duration::from_secs(60);
+/// Maximum number of members with wrong signatures remembered. At the limit the oldest is forgotten.
+const MAX_CONVICTS: usize = 64;
+
+/// The signatures of a node; empty without a key pair.
+#[derive(Debug)]
+pub(in crate::membership) struct Signing(pub(in crate::membership) Option<Box<Signer>>);
+
+#[derive(Debug)]
+pub(in crate::membership) struct Signer {
+    pub(in crate::membership) key: KeyPair,
+    roster: Roster,
+    /// Certificates that the allow list takes, and that were checked.
+    admitted: BTreeMap<NodeId, Signature>,
+    /// The rest of the section SIGNATURES of the packet that is being handled.
+    incoming: Vec<u8>,
+    /// The signatures for each row of the member table; `None` for members without a key pair.
+    rows: Vec<Option<Box<Signed>>>,
+    /// The sender of that packet, if no other member could have made it.
+    sender: Option<NodeId>,
+    /// Members that sent wrong signatures.
+    convicts: VecDeque<Convict>,
+    checks: Checks,
+    /// The highest generation under which this node's key pair was heard to speak.
+    pub(in crate::membership) heard: u64,
+}
+
+/// Numbers of signatures checked in a second.
+#[derive(Debug, Default)]
+struct Checks {
+    second: u64,
+    unproved: u32,
+    proved: u32,
+    by_sender: BTreeMap<NodeId, u32>,
+}
+
+impl Checks {
+    /// Counts a check, if this second has room for it. One member can use up half of the room of proved senders.
+    fn take(&mut self, now: Instant, sender: Option<NodeId>) -> bool {
+        let second = now.as_micros() / 1_000_000;
+        if self.second != second {
+            *self = Self { second, ..Self::default() };
+        }
+        let take = |count: &mut u32, most| {
+            let has_room = *count < most;
+            *count += u32::from(has_room);
+            has_room
+        };
+        match sender {
+            Some(id) => {
+                take(self.by_sender.entry(id).or_default(), MAX_CHECKS / 2) && take(&mut self.proved, MAX_CHECKS)
+            }
+            None => take(&mut self.unproved, MAX_CHECKS),
+        }
+    }
+}
+
+/// A member that sent wrong signatures.
+#[derive(Clone, Copy, Debug)]
+struct Convict {
+    id: NodeId,
+    /// Number of wrong signatures, and the time of the last one.
+    strikes: u8,
+    at: Instant,
+    /// Number of times that it was ignored, and the end of the last time.
+    times: u32,
+    until: Instant,
+}
+
+/// Signatures about a member.
+#[derive(Clone, Copy, Debug)]
+struct Signed {
+    record: Signatures,
+    /// The claim that was checked last, and its signature.
+    claimed: Option<(Claim, Signature)>,
+    profile: Option<Signature>,
+}
+
+impl Signing {
+    pub(in crate::membership) fn new() -> Self {
+        Self(None)
+    }
+
+    pub(in crate::membership) fn is_on(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Writes the signatures of a row's record.
+    pub(in crate::membership) fn attach(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
+        self.write(packet, || self.row(index).map(|row| row.record))
+    }
+
+    /// Writes the signature of a member's profile.
+    pub(super) fn attach_profile(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
+        self.write(packet, || Some(Signatures { subject: self.row(index)?.profile, ..Signatures::default() }))
+    }
+
+    /// Whether to pass on a claim about this member while it is being checked.
+    pub(super) fn passes_on(&self, index: MemberIndex) -> bool {
+        self.row(index).is_none_or(|row| row.claimed.is_some())
+    }
+
+    /// Writes the signatures of a row's record together with the claim that is being checked.
+    pub(super) fn attach_claim(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
+        self.write(packet, || {
+            self.row(index).map(|row| Signatures { verdict: row.claimed.map(|(_, verdict)| verdict), ..row.record })
+        })
+    }
+
+    pub(super) fn public_key(&self, index: MemberIndex) -> Option<&[u8; 32]> {
+        self.row(index)?.record.subject.as_ref().map(|subject| &subject.by)
+    }
+
+    pub(in crate::membership) fn forget(&mut self, index: MemberIndex) {
+        if let Some(row) = self.0.as_mut().and_then(|signer| signer.rows.get_mut(index.number())) {
+            *row = None;
+        }
+    }
+
+    /// Signs this node's own record and profile.
+    pub(super) fn sign_own(&mut self, key: &ClusterKey, table: &Table<impl Peer>) {
+        if let Some(signer) = &mut self.0 {
+            signer.sign_own(key, table);
+        }
+    }
+
+    /// Whether this node may have had a later generation, or an equal one: only its own key pair can prove that.
+    pub(in crate::membership) fn has_heard(&self, generation: u64) -> bool {
+        self.0.as_ref().is_none_or(|signer| signer.heard >= generation)
+    }
+
+    /// Takes the signature of the next profile of the packet.
+    pub(in crate::membership) fn next(&mut self) -> Option<Signature> {
+        self.0.as_mut()?.next().subject
+    }
+
+    fn write(&self, packet: &mut Writer<'_>, of: impl FnOnce() -> Option<Signatures>) -> Result<(), NoSpace> {
+        if self.is_on() { packet.sign(&of().unwrap_or_default()) } else { Ok(()) }
+    }
+
+    fn row(&self, index: MemberIndex) -> Option<&Signed> {
+        self.0.as_ref()?.rows.get(index.number())?.as_deref()
+    }
+}
+
+impl Signer {
+    pub(in crate::membership) fn new(key: KeyPair, roster: Roster) -> Self {
+        let (incoming, rows, convicts) = (Vec::new(), Vec::new(), VecDeque::new());
+        let (admitted, checks) = (BTreeMap::new(), Checks::default());
+        Self { key, roster, admitted, incoming, rows, sender: None, convicts, checks, heard: 0 }
+    }
+
+    /// Replaces the allow list, and looks at the certificates of all members again.
+    pub(super) fn set_roster(&mut self, hashes: &ClusterKey, table: &Table<impl Peer>, roster: Roster) {
+        let passes = |index: &MemberIndex| {
+            let (id, pass) = (table.row(*index).member.id, self.rows.get(index.number())?.as_ref()?.record.pass?);
+            (roster.takes_pass(id, id_of(&pass.by)) && is_pass(hashes, id, &pass)).then_some((id, pass))
+        };
+        self.admitted = table.indices().filter_map(|index| passes(&index)).collect();
+        self.roster = roster;
+    }
+
+    pub(in crate::membership) fn takes_unsigned(&self) -> bool {
+        self.roster.takes_unsigned()
+    }
+
+    pub(super) fn takes_passes(&self, id: NodeId) -> bool {
+        self.roster.takes_passes(id)
+    }
+
+    /// Whether the allow list accepts a member, by its line or by a certificate that it has shown.
+    pub(in crate::membership) fn accepts(&self, id: NodeId) -> bool {
+        self.roster.admits(id) || self.admitted.contains_key(&id)
+    }
+
+    /// Like [`Self::accepts`], but also looks at a new pass.
+    pub(super) fn admits(&mut self, cx: &mut Cx<'_, impl Peer>, id: NodeId, pass: Option<Signature>) -> bool {
+        let new = pass.filter(|pass| {
+            // Others pass it on without a look at it, so a wrong one convicts nobody.
+            self.admitted.get(&id) != Some(pass)
+                && self.roster.takes_pass(id, id_of(&pass.by))
+                && self.may_check(cx.now, cx.stats)
+                && is_pass(cx.hashes, id, pass)
+        });
+        if let Some(pass) = new {
+            self.admit(cx.table, cx.config.membership.max_members, id, pass);
+        }
+        self.accepts(id)
+    }
+
+    /// The checked pass of a member. No statement covers the pass beside it, so anybody can leave that out or change it.
+    pub(super) fn pass(&self, id: NodeId) -> Option<Signature> {
+        self.admitted.get(&id).copied()
+    }
+
+    /// Remembers a member with a certificate. Those that are in the table no more are forgotten at twice the number of
+    /// members that it holds. They show their passes again if they come back.
+    fn admit(&mut self, table: &Table<impl Peer>, max_members: usize, id: NodeId, pass: Signature) {
+        if self.admitted.len() / 2 >= max_members {
+            self.admitted.retain(|id, _| table.find(*id).is_some());
+        }
+        self.admitted.insert(id, pass);
+    }
+
+    /// Begins a packet with this body of the section SIGNATURES.
+    pub(in crate::membership) fn begin(&mut self, signatures: &[u8], sender: Option<NodeId>) {
+        self.sender = sender;
+        self.incoming.clear();
+        self.incoming.extend_from_slice(signatures);
+    }
+
+    /// Takes the signatures of the next record or profile of the packet.
+    pub(in crate::membership) fn next(&mut self) -> Signatures {
+        let mut rest = &self.incoming[..];
+        let signatures = Signatures::take(&mut rest);
+        let len = rest.len();
+        self.incoming.truncate(len);
+        signatures
+    }
+
+    pub(in crate::membership) fn has(&self, index: MemberIndex) -> bool {
+        self.rows.get(index.number()).is_some_and(Option::is_some)
+    }
+
+    /// Whether a record is about the statement in a row, unchanged and with the signature that was checked.
+    pub(in crate::membership) fn knows<P: Peer>(
+        &self,
+        table: &Table<P>,
+        index: MemberIndex,
+        record: &Record<P>,
+        signatures: &Signatures,
+    ) -> bool {
+        let kept = self.rows.get(index.number()).and_then(|row| row.as_ref()?.record.subject);
+        kept == signatures.subject && *record == Record { claim: record.claim, ..table.record(index) }
+    }
+
+    /// Keeps the signatures of a record that was entered into the table.
+    pub(in crate::membership) fn keep(&mut self, index: MemberIndex, record: Signatures) {
+        if self.rows.len() <= index.number() {
+            self.rows.resize(index.number() + 1, None);
+        }
+        let row = &mut self.rows[index.number()];
+        match row {
+            Some(row) => (row.record, row.claimed) = (record, None),
+            None => *row = Some(Box::new(Signed { record, claimed: None, profile: None })),
+        }
+    }
+
+    /// Keeps the signature of a claim that is about to be checked.
+    pub(super) fn keep_claim(&mut self, index: MemberIndex, claimed: Option<(Claim, Signature)>) {
+        if let Some(Some(row)) = self.rows.get_mut(index.number()) {
+            row.claimed = claimed;
+        }
+    }
+
+    pub(super) fn keep_profile(&mut self, index: MemberIndex, profile: Signature) {
+        if let Some(Some(row)) = self.rows.get_mut(index.number()) {
+            row.profile = Some(profile);
+        }
+    }
+
+    /// Signs the verdict that is about to be entered, unless the member that decided it has signed it. Returns whether
+    /// this node speaks for itself.
+    pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, impl Peer>, index: MemberIndex, claim: Claim) -> bool {
+        let Some(Some(row)) = self.rows.get_mut(index.number()) else { return false };
+        let given = row.claimed.take().filter(|(signed, _)| *signed == claim).map(|(_, verdict)| verdict);
+        let subject = cx.table.record(index);
+        row.record.verdict = given.or_else(|| Some(self.key.sign(&verdict(cx.hashes, &Record { claim, ..subject }))));
+        given.is_none()
+    }
+
+    /// Signs this node's own record and profile.
+    pub(super) fn sign_own(&mut self, key: &ClusterKey, table: &Table<impl Peer>) {
+        let record = self.key.sign(&statement(key, &table.record(ME)));
+        self.keep(ME, Signatures { subject: Some(record), verdict: None, pass: self.key.pass() });
+        if let Some(own) = table.profile(ME) {
+            self.keep_profile(ME, self.key.sign(&profile(key, &own)));
+        }
+    }
+
+    /// Whether this second has room for one more check. If so, counts it.
+    fn may_check(&mut self, now: Instant, stats: &mut Stats) -> bool {
+        let ignored = |convict: &Convict| Some(convict.id) == self.sender && now < convict.until;
+        if self.convicts.iter().any(ignored) || !self.checks.take(now, self.sender) {
+            stats.signatures_unchecked += 1;
+            return false;
+        }
+        stats.signatures_checked += 1;
+        true
+    }
+
+    /// Checks a signature, if this second has room for one more check.
+    pub(super) fn is_right(&mut self, now: Instant, stats: &mut Stats, message: &[u8], signature: &Signature) -> bool {
+        if !self.may_check(now, stats) {
+            return false;
+        }
+        let right = is_signed(message, signature);
+        if !right {
+            stats.signatures_wrong += 1;
+            self.convict(now);
+        }
+        right
+    }
+
+    /// Counts a wrong signature against the sender of the packet.
+    fn convict(&mut self, now: Instant) {
+        let Some(id) = self.sender else { return };
+        let known = self.convicts.iter().position(|convict| convict.id == id);
+        let known = known.and_then(|at| self.convicts.remove(at));
+        let mut convict = known.unwrap_or(Convict { id, strikes: 0, at: now, times: 0, until: Instant::ZERO });
+        convict.strikes = if now.since(convict.at) < SILENCE { convict.strikes + 1 } else { 1 };
+        convict.at = now;
+        if convict.strikes == STRIKES {
+            (convict.strikes, convict.until) = (0, now + SILENCE * (1 << convict.times));
+            convict.times = (convict.times + 1).min(6);
+        }
+        if self.convicts.len() == MAX_CONVICTS {
+            self.convicts.pop_front();
+        }
+        self.convicts.push_back(convict);
+    }
+}
+
+/// Begins a message to sign. The label keeps members of two clusters apart that have the same key pairs.
+fn begin(kind: &[u8], key: &ClusterKey, record: &Record<impl Peer>) -> Vec<u8> {
+    let Record { member, incarnation, .. } = record;
+    let numbers = [member.generation, *incarnation].map(u64::to_be_bytes);
+    [kind, &key.body(b"sealed").to_be_bytes(), member.id.as_bytes(), numbers.as_flattened()].concat()
+}
+
+/// The bytes that a member signs about itself.
+pub(in crate::membership) fn statement<P: Peer>(key: &ClusterKey, record: &Record<P>) -> Vec<u8> {
+    let mut message = begin(b"gossip/1 statement", key, record);
+    message.push(u8::from(record.claim == Claim::Left));
+    message.extend_from_slice(&record.profile.to_be_bytes());
+    let mut addr = [0; 255];
+    let len = record.addr.encode(&mut addr);
+    message.extend_from_slice(&addr[..len]);
+    message
+}
+
+/// The bytes that a member signs about another one which is down or gone.
+pub(in crate::membership) fn verdict(key: &ClusterKey, record: &Record<impl Peer>) -> Vec<u8> {
+    let mut message = begin(b"gossip/1 verdict", key, record);
+    message.push(u8::from(record.claim == Claim::Left));
+    message
+}
+
+/// The bytes that a member signs about its profile.
+pub(in crate::membership) fn profile(key: &ClusterKey, profile: &Profile<'_>) -> Vec<u8> {
+    let Profile { member, version, metadata, hints, zone } = profile;
+    let record = Record { member: *member, incarnation: *version, claim: Claim::Alive, addr: 0_u64, profile: 0 };
+    let mut message = begin(b"gossip/1 profile", key, &record);
+    for blob in [metadata, hints, zone] {
+        message.extend_from_slice(&(blob.len() as u16).to_be_bytes());
+        message.extend_from_slice(blob);
+    }
+    message
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+
+    use super::*;
+
+    #[test]
+    fn who_sends_three_wrong_signatures_is_ignored_for_a_while_and_then_for_longer() {
+        let mut signer = Signer::new(KeyPair::new(&[1; 32]), Roster::default());
+        let mut stats = Stats::default();
+        let right = signer.key.sign(b"right");
+        let mut checked = |seconds: u64, sender: Option<&str>, message: &[u8]| {
+            let before = stats.signatures_checked;
+            signer.begin(&[], sender.map(NodeId::from_name));
+            let is_right = signer.is_right(Instant::from_micros(seconds * 1_000_000), &mut stats, message, &right);
+            (is_right, stats.signatures_checked > before)
+        };
+        for (from, silence) in [(0, 60), (1000, 120), (2000, 240)] {
+            assert_eq!(
+                [0; 4].map(|_| checked(from, Some("liar"), b"wrong")),
+                [(false, true), (false, true), (false, true), (false, false)]
+            );
+            assert_eq!(checked(from, Some("honest"), b"right"), (true, true));
+            assert_eq!(checked(from + silence - 1, Some("liar"), b"right"), (false, false));
+            assert_eq!(checked(from + silence, Some("liar"), b"right"), (true, true));
+        }
+        // A packet that any member may have made convicts nobody, but all of them together have a limit.
+        assert_eq!((0..3000).filter(|_| checked(5000, None, b"wrong").1).count(), MAX_CHECKS as usize);
+        assert_eq!(checked(5000, Some("honest"), b"right"), (true, true));
+    }
+
+    #[test]
+    fn members_with_passes_are_forgotten_once_they_are_gone() {
+        let mut signer = Signer::new(KeyPair::new(&[1; 32]), Roster::default());
+        let me = crate::identity::Identity::new(NodeId::from_name("me"), 1);
+        let mut rng = crate::random::Rng::new([1; 32]);
+        let table = Table::new(ClusterKey::new(""), &mut rng, me, 1_u64, Duration::ZERO);
+        let pass = signer.key.sign(b"pass");
+        signer.admit(&table, 8, me.id, pass);
+        for number in 0..100 {
+            signer.admit(&table, 8, NodeId::from_name(&format!("{number}")), pass);
+            assert!(signer.admitted.contains_key(&me.id) && signer.admitted.len() <= 16);
+        }
+        assert!(signer.admitted.contains_key(&NodeId::from_name("99")));
+    }
+
+    #[test]
+    fn one_member_cannot_use_up_the_checks_of_all() {
+        let mut checks = Checks::default();
+        let mut flood = |second: u64, sender: Option<&str>| {
+            let (now, sender) = (Instant::from_micros(second * 1_000_000), sender.map(NodeId::from_name));
+            (0..10_000).filter(|_| checks.take(now, sender)).count()
+        };
+        assert_eq!([None, Some("a"), Some("b"), Some("c")].map(|sender| flood(0, sender)), [1000, 500, 500, 0]);
+        assert_eq!(flood(1, Some("a")), 500);
+    }
+
+    #[test]
+    fn a_member_that_sent_wrong_signatures_is_forgotten_after_64_others_have() {
+        let mut signer = Signer::new(KeyPair::new(&[1; 32]), Roster::default());
+        let (mut stats, right) = (Stats::default(), signer.key.sign(b"right"));
+        let mut is_heard = |sender: usize, message: &[u8]| {
+            signer.begin(&[], Some(NodeId::from_name(&format!("{sender}"))));
+            signer.is_right(Instant::ZERO, &mut stats, message, &right)
+        };
+        assert!((0..3).all(|_| !is_heard(0, b"wrong")) && !is_heard(0, b"right"));
+        assert!((1..MAX_CONVICTS).all(|other| !is_heard(other, b"wrong")) && !is_heard(0, b"right"));
+        assert!(!is_heard(MAX_CONVICTS, b"wrong") && is_heard(0, b"right"));
+    }
+}

@@ -1,0 +1,137 @@
+//! How updates about members spread: this node's own statements, the queue, and the number of transmissions.
+
+use gossip_collections::SmallVec;
+
+use super::apply::Applied;
+use super::queue::MAX_TRANSMISSIONS;
+use crate::membership::detection::checks::Claimed;
+use crate::membership::table::Table;
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::membership::{Intent, Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::wire::membership::{Claim, Record};
+use crate::wire::{Item as _, NoSpace, Writer, tag};
+
+/// Number of full transmissions of an update. After that notices announce it, unless a member failed, left or came
+/// back.
+const EAGER: u8 = 1;
+/// Number of queued updates above which notices also announce that a member came back, as after a partition.
+const FEW: usize = 8;
+
+impl<P: Peer> Membership<P> {
+    /// Publishes a new statement of this node under its next incarnation.
+    pub(in crate::membership) fn restate(&mut self, cx: &mut Cx<'_, P>, change: impl FnOnce(&mut Record<P>)) {
+        let mut record = cx.table.record(ME);
+        record.member = *cx.me;
+        record.incarnation += 1;
+        change(&mut record);
+        self.publish(cx, record);
+    }
+
+    /// Replaces this node's own row, and queues it as an update.
+    pub(super) fn publish(&mut self, cx: &mut Cx<'_, P>, record: Record<P>) {
+        if self.has_yielded() {
+            return;
+        }
+        let status = if self.is_running() { Status::Alive } else { Status::Left };
+        let record = Record { claim: if self.is_running() { Claim::Alive } else { Claim::Left }, ..record };
+        cx.table.update(ME, &record, status);
+        self.signing.sign_own(cx.hashes, cx.table);
+        self.spread(cx, ME);
+    }
+
+    /// Queues a member's row as an update, to be sent soon.
+    pub(in crate::membership) fn spread(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
+        self.updates.put(index);
+        self.lazy.queue.remove(index);
+        self.gossip_soon(cx);
+    }
+
+    pub(super) fn gossip_soon(&mut self, cx: &Cx<'_, P>) {
+        let interval = cx.config.membership.gossip_interval;
+        self.gossip_at.get_or_insert_with(|| cx.now.max(self.gossiped + interval));
+    }
+
+    /// Number of full transmissions of an update: about 4 log10 N if a member failed, left or came back
+    /// (memberlist's RetransmitMult), else [`EAGER`].
+    pub(super) fn transmissions(&self, cx: &Cx<'_, P>, index: MemberIndex) -> u8 {
+        let live = cx.table.live().len().max(1);
+        let full = (live.ilog2() + 3).min(u32::from(MAX_TRANSMISSIONS) - 1) as u8;
+        let claimed = self.checks.get(cx.table, index).is_some_and(|check| check.claim.is_some());
+        // The correction of a false verdict has to reach all members, too.
+        let corrects = cx.table.notes(index).lenience().was_refuted(cx.now) && self.updates.len() <= FEW;
+        let urgent = claimed || corrects || !cx.table.row(index).status.is_live();
+        if urgent { full } else { EAGER }
+    }
+
+    /// Handles a record that arrived as an update. If the same alive record is queued here, that counts as one of our
+    /// own transmissions (the feedback of Demers et al., PODC 1987 §1.4). Reports of failures and departures do not
+    /// count this way.
+    pub(in crate::membership) fn hear(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, record: &Record<P>) {
+        let goodbye = record.claim == Claim::Left
+            && record.member == from.sender
+            && from.row.is_some_and(|row| cx.table.is_live_at(row, from.addr));
+        let same = self.apply(cx, record, goodbye) == Applied::Same;
+        if same && record.claim == Claim::Alive && self.updates.len() > 0 {
+            let Some(index) = cx.table.find(record.member.id) else { return };
+            if self.updates.contains(index) {
+                self.told(cx, index);
+            }
+        }
+    }
+
+    /// Writes the record to spread about a member. A verdict that is still being checked is passed on, too.
+    pub(in crate::membership) fn write_news(
+        &self,
+        table: &Table<P>,
+        index: MemberIndex,
+        packet: &mut Writer<'_>,
+    ) -> Result<(), NoSpace> {
+        let claimed = self.checks.get(table, index).and_then(|check| check.claim);
+        let Some(Claimed { claim, member, incarnation }) = claimed.filter(|_| self.signing.passes_on(index)) else {
+            return self.write_record(table, index, packet);
+        };
+        Record { claim, member, incarnation, ..table.record(index) }.write(packet)?;
+        self.signing.attach_claim(index, packet)
+    }
+
+    /// Writes a member's record.
+    pub(super) fn write_record(
+        &self,
+        table: &Table<P>,
+        index: MemberIndex,
+        packet: &mut Writer<'_>,
+    ) -> Result<(), NoSpace> {
+        table.record(index).write(packet)?;
+        self.signing.attach(index, packet)
+    }
+
+    /// Writes members' records as one section. Returns how many fitted.
+    pub(in crate::membership) fn write_records(
+        &self,
+        cx: &Cx<'_, P>,
+        members: &[MemberIndex],
+        packet: &mut Writer<'_>,
+    ) -> usize {
+        let mut members = members.iter().filter(|index| cx.table.get(**index).is_some());
+        packet.list(tag::UPDATES, |w| {
+            let Some(index) = members.next() else { return Ok(false) };
+            self.write_record(cx.table, *index, w).map(|()| true)
+        })
+    }
+
+    pub(in crate::membership) fn write_records_or_requeue(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        members: &[MemberIndex],
+        packet: &mut Writer<'_>,
+    ) {
+        let written = self.write_records(cx, members, packet);
+        if (1..members.len()).contains(&written) {
+            let rest = SmallVec::from_slice(&members[written..]);
+            self.intents.push(cx.stats, to.clone(), Intent::Records(rest));
+        }
+    }
+}

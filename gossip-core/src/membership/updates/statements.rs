@@ -1,0 +1,304 @@
+//! Records with signatures. A member alone says where it is and that it leaves. That it is down, or gone without a word,
+//! is said by others in their own names, and each member asks it before it believes that.
+//!
+//! A record is compared first. Only signatures that would change the table are checked.
+
+use alloc::vec::Vec;
+use core::cmp::Ordering;
+
+use zeroize::Zeroizing;
+
+use super::apply::{Applied, compare};
+use super::signing::{self, Signer};
+use crate::error::PacketError;
+use crate::identity::Identity;
+use crate::membership::detection::checks::Claimed;
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::membership::{Claim, Membership, Record};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source};
+use crate::seal::{KeyPair, Proof, Roster, id_of};
+use crate::wire::membership::Section;
+use crate::wire::{self, Signature, Signatures};
+
+impl<P: Peer> Membership<P> {
+    /// Gives this node the key pair that its id follows from.
+    pub(crate) fn set_key_pair(&mut self, cx: &mut Cx<'_, P>, key: KeyPair, roster: Roster) {
+        let signer = self.signing.0.insert(Signer::new(key, roster).into());
+        signer.sign_own(cx.hashes, cx.table);
+    }
+
+    /// Replaces the allow list. Members that the new one does not accept leave the table of this node.
+    pub(crate) fn set_roster(&mut self, cx: &mut Cx<'_, P>, roster: Roster) {
+        let Some(signer) = &mut self.signing.0 else { return };
+        signer.set_roster(cx.hashes, cx.table, roster);
+        let accepts = |index: MemberIndex| match signer.has(index) {
+            true => signer.accepts(cx.table.row(index).member.id),
+            false => signer.takes_unsigned(),
+        };
+        let refused = cx.table.indices().filter(|index| *index != ME && !accepts(*index));
+        for index in refused.collect::<Vec<_>>() {
+            let row = cx.table.row(index);
+            let claimed = Claimed { claim: Claim::Left, member: row.member, incarnation: row.incarnation };
+            if row.status.is_live() {
+                self.checks.close(cx.table, index);
+                self.enter(cx, index, claimed);
+            }
+            // Each member has its own allow list, so the others hear nothing.
+            self.updates.remove(index);
+            self.signing.forget(index);
+        }
+    }
+
+    /// The key pair of this node.
+    #[cfg(feature = "kv")]
+    pub(crate) fn key_pair(&self) -> Option<KeyPair> {
+        self.signing.0.as_ref().map(|signer| signer.key.clone())
+    }
+
+    /// Whether the allow list accepts members without a key pair; `None` if this node has none itself.
+    pub(crate) fn takes_unsigned(&self) -> Option<bool> {
+        self.signing.0.as_ref().map(|signer| signer.takes_unsigned())
+    }
+
+    /// Whether a member signs its statements.
+    pub(crate) fn is_signed(&self, index: MemberIndex) -> bool {
+        self.signing.0.as_ref().is_some_and(|signer| signer.has(index))
+    }
+
+    /// States this node's record anew now and then, while members without a key pair are accepted. They pass records on
+    /// without signatures, so others may have got this node's record from them. All members together repeat about four
+    /// records a second.
+    pub(in crate::membership) fn repeat_signature(&mut self, cx: &mut Cx<'_, P>) {
+        let repeats = self.takes_unsigned() == Some(true) && self.is_running();
+        if repeats && cx.rng.below(1 + cx.table.live().len() / 16) == 0 {
+            self.restate(cx, |_| ());
+        }
+    }
+
+    /// The public key of a member that signs its statements.
+    pub(crate) fn public_key(&self, index: MemberIndex) -> Option<&[u8; 32]> {
+        self.signing.public_key(index)
+    }
+
+    /// The secret that this node shares with the member that has a public key.
+    pub(crate) fn agree(&self, public: &[u8; 32]) -> Option<Zeroizing<[u8; 32]>> {
+        self.signing.0.as_ref()?.key.agree(public)
+    }
+
+    /// Decides how much a packet is worth whose sender has this row, and reads its signatures.
+    ///
+    /// # Errors
+    /// If the allow list denies the sender.
+    pub(crate) fn judge(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        packet: &wire::Packet<'_>,
+        sender: Option<Identity>,
+        row: Option<MemberIndex>,
+        proof: Proof,
+    ) -> Result<Proof, PacketError> {
+        let Some(signer) = &mut self.signing.0 else { return Ok(proof) };
+        signer.begin(packet.signatures(), sender.filter(|_| proof == Proof::Own).map(|sender| sender.id));
+        if let Some(sender) = sender.filter(|sender| !signer.accepts(sender.id)) {
+            // A new member shows its pass with its own record.
+            let mut rest = packet.signatures();
+            let mut passes = core::iter::from_fn(|| (!rest.is_empty()).then(|| Signatures::take(&mut rest).pass));
+            if !passes.any(|pass| signer.admits(cx, sender.id, pass)) {
+                // It may show one later. Until then it can ask, and answer questions.
+                return if signer.takes_passes(sender.id) { Ok(Proof::Shared) } else { Err(PacketError::Denied) };
+            }
+        }
+        // A member that was put out for want of a signature may still show one.
+        let gone = |row: MemberIndex| !cx.table.row(row).status.is_live() && !signer.has(row);
+        let put_out = !signer.takes_unsigned() && row.is_some_and(gone);
+        // Any member can name a generation of another one that is not in the table, and has no key of a pair here.
+        let unproved = !signer.takes_unsigned() && row.is_some() && proof == Proof::Fresh;
+        Ok(if put_out && proof != Proof::Question || unproved { Proof::Shared } else { proof })
+    }
+
+    /// Handles a section of a packet that any member may have made. Questions are answered. Answers count if they show
+    /// that the question arrived, and records and profiles by their signatures.
+    pub(crate) fn handle_unproved(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
+        match section {
+            Section::Ping(_) => {
+                self.ask_for_signature(cx, from);
+                self.handle_question(cx, from, section);
+                // After a split, pings go by the key of the cluster. Without the verdict the sender would stay down.
+                if self.is_running() && from.row.is_some_and(|row| cx.table.row(row).addr == *from.addr) {
+                    self.tell_verdict(cx, from);
+                }
+            }
+            Section::Ack(probe) => self.handle_ack(cx, from, probe),
+            Section::PingReply(reply) => self.handle_ping_reply(cx, from, reply),
+            Section::Cookie(cookie) => self.handle_cookie(cx, from, cookie),
+            Section::Welcome(welcome) => self.handle_welcome(cx, from, welcome),
+            Section::Updates(records) => records.iter().for_each(|record| _ = self.apply(cx, &record, false)),
+            Section::TablePage(page) => self.handle_page(cx, from, &page),
+            Section::Profile(profile) => self.handle_profile(cx, profile),
+            section => self.handle_question(cx, from, section),
+        }
+    }
+
+    /// Joins a member that was put out for want of a signature, at most once in `join_timeout`. The answer has its
+    /// signature, if it has a key pair.
+    fn ask_for_signature(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
+        let (Some(signer), Some(row)) = (&self.signing.0, from.row) else { return };
+        let lacks = !signer.has(row) && signer.accepts(from.sender.id) && cx.table.row(row).addr == *from.addr;
+        if lacks && self.is_running() && !self.joining.is_contact(from.addr) {
+            let config = &cx.config.membership;
+            self.joining.add_quietly(cx.now, config.join_retry * 2 / 3, config, from.addr);
+        }
+    }
+
+    /// Merges a record into the table, as far as its signatures prove it.
+    pub(super) fn apply_signed(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, first_hand: bool) -> Applied {
+        let Some(signer) = &mut self.signing.0 else { return Applied::Known };
+        let signatures = signer.next();
+        if record.claim == Claim::Alive && signatures.verdict.is_some() {
+            cx.stats.statements_refused += 1;
+            return Applied::Known;
+        }
+        if record.member.id == cx.me.id {
+            return self.apply_signed_to_me(cx, record, &signatures);
+        }
+        let known = cx.table.find(record.member.id);
+        let signed = known.filter(|index| signer.has(*index));
+        match signed.map(|index| compare(cx.table, index, record)) {
+            Some(Ordering::Less) => return Applied::Older,
+            Some(Ordering::Equal) => return Applied::Same,
+            _ => (),
+        }
+        if signatures.subject.is_none() && signed.is_none() && signer.takes_unsigned() {
+            return self.merge(cx, record, first_hand);
+        }
+        let heard = signed.is_some_and(|index| signer.knows(cx.table, index, record, &signatures));
+        let by_itself = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
+        // A verdict about a known statement needs no second look at the statement.
+        if (by_itself || !heard) && !self.is_by_subject(cx, record, &signatures) {
+            return Applied::Known;
+        }
+        let Some(index) = known else {
+            return if by_itself || self.is_by_member(cx, record, &signatures) {
+                let applied = self.admit(cx, record);
+                self.keep_signatures(cx, record, signatures);
+                applied
+            } else {
+                Applied::Known
+            };
+        };
+        if by_itself || !cx.table.row(index).status.is_live() && self.is_by_member(cx, record, &signatures) {
+            self.accept(cx, index, record, true);
+            self.keep_signatures(cx, record, signatures);
+        } else if cx.table.row(index).status.is_live() {
+            if !heard {
+                self.accept(cx, index, &Record { claim: Claim::Alive, addr: record.addr.clone(), ..*record }, true);
+                self.keep_signatures(cx, record, Signatures { verdict: None, ..signatures });
+            }
+            self.weigh_signed(cx, index, record, &signatures);
+        }
+        Applied::Known
+    }
+
+    /// Handles a record about this node. Only its own key pair can speak for a later generation, or for another
+    /// address.
+    fn apply_signed_to_me(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> Applied {
+        let known = cx.table.row(ME);
+        let order = compare(cx.table, ME, record);
+        let heard = (known.member, known.incarnation) == (record.member, record.incarnation);
+        if order == Ordering::Less || order == Ordering::Equal && known.addr == record.addr {
+            return if order == Ordering::Less { Applied::Older } else { Applied::Known };
+        }
+        let by_itself = signatures.verdict.is_none() && !matches!(record.claim, Claim::Down { .. });
+        if (by_itself || !heard) && !self.is_by_subject(cx, record, signatures) {
+            return Applied::Known;
+        }
+        if let Some(signer) = &mut self.signing.0 {
+            signer.heard = signer.heard.max(record.member.generation);
+        }
+        if by_itself || self.is_by_member(cx, record, signatures) {
+            self.apply_to_me(cx, record);
+        }
+        Applied::Known
+    }
+
+    /// Follows up on another member's claim that a live member is down or gone.
+    fn weigh_signed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, record: &Record<P>, signatures: &Signatures) {
+        if self.is_settled(cx, index) || !self.is_by_member(cx, record, signatures) {
+            return;
+        }
+        if let Some(signer) = &mut self.signing.0 {
+            signer.keep_claim(index, signatures.verdict.map(|verdict| (record.claim, verdict)));
+        }
+        let author = signatures.verdict.and_then(|verdict| cx.table.find(id_of(&verdict.by))).unwrap_or(ME);
+        let Record { claim, member, incarnation, .. } = *record;
+        self.weigh(cx, index, author, Claimed { claim, member, incarnation });
+    }
+
+    /// Whether the subject of a record signed what it says about address, profile and incarnation.
+    fn is_by_subject(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
+        let Some(signer) = &mut self.signing.0 else { return false };
+        let own = signatures.subject.filter(|own| id_of(&own.by) == record.member.id);
+        let Some(own) = own.filter(|_| signer.admits(cx, record.member.id, signatures.pass)) else {
+            cx.stats.statements_refused += 1;
+            return false;
+        };
+        let claim = if signatures.verdict.is_some() { Claim::Alive } else { record.claim };
+        let message = signing::statement(cx.hashes, &Record { claim, addr: record.addr.clone(), ..*record });
+        signer.is_right(cx.now, cx.stats, &message, &own)
+    }
+
+    /// Whether the next record of the packet is signed by this node's own key pair.
+    pub(in crate::membership) fn is_by_namesake(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>) -> bool {
+        let Some(signatures) = self.signing.0.as_mut().map(|signer| signer.next()) else { return false };
+        record.member.id == cx.me.id && self.is_by_subject(cx, record, &signatures)
+    }
+
+    /// Whether a known member signed that the subject of a record is down or gone.
+    fn is_by_member(&mut self, cx: &mut Cx<'_, P>, record: &Record<P>, signatures: &Signatures) -> bool {
+        let Some(signer) = &mut self.signing.0 else { return false };
+        let Some(verdict) = signatures.verdict else { return signer.takes_unsigned() };
+        let by = id_of(&verdict.by);
+        let named = !matches!(record.claim, Claim::Down { by: named } if named != by);
+        if !named || cx.table.find(by).is_none() {
+            cx.stats.statements_refused += 1;
+            return false;
+        }
+        signer.is_right(cx.now, cx.stats, &signing::verdict(cx.hashes, record), &verdict)
+    }
+
+    fn keep_signatures(&mut self, cx: &Cx<'_, P>, record: &Record<P>, signatures: Signatures) {
+        if let (Some(signer), Some(index)) = (&mut self.signing.0, cx.table.find(record.member.id)) {
+            signer.keep(index, Signatures { pass: signer.pass(record.member.id).or(signatures.pass), ..signatures });
+        }
+    }
+
+    /// Signs a verdict that is entered into the table in this node's own name, unless another member signed it.
+    pub(super) fn sign_verdict(&mut self, cx: &Cx<'_, P>, index: MemberIndex, claimed: Claimed) -> Claimed {
+        let Some(signer) = &mut self.signing.0 else { return claimed };
+        let own = signer.sign_verdict(cx, index, claimed.claim);
+        let claim = if own && claimed.claim != Claim::Left { Claim::Down { by: cx.me.id } } else { claimed.claim };
+        Claimed { claim, ..claimed }
+    }
+
+    /// Checks and stores the signature of a member's profile. Returns whether it is valid, or none is needed.
+    pub(super) fn verify_profile(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        index: MemberIndex,
+        profile: &wire::membership::Profile<'_>,
+        signature: Option<Signature>,
+    ) -> bool {
+        let Some(signer) = &mut self.signing.0 else { return true };
+        if !signer.has(index) {
+            return signer.takes_unsigned();
+        }
+        let own = signature.filter(|own| id_of(&own.by) == profile.member.id);
+        let Some(own) = own.filter(|own| signer.is_right(cx.now, cx.stats, &signing::profile(cx.hashes, profile), own))
+        else {
+            return false;
+        };
+        signer.keep_profile(index, own);
+        true
+    }
+}
