@@ -11,7 +11,9 @@ mod keyname;
 mod line;
 mod logs;
 mod mail;
+mod parent;
 mod query;
+mod questions;
 mod reload;
 mod repeats;
 mod settings;
@@ -19,7 +21,9 @@ mod setup;
 mod tasks;
 
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::json;
 use tokio::task::JoinHandle;
@@ -34,8 +38,12 @@ use settings::Settings;
 pub(crate) use settings::check as check_file;
 pub use settings::in_effect as config_in_effect;
 
+/// Time in which an agent whose parent has ended tries to leave the cluster.
+const ORPHANED: Duration = Duration::from_secs(1);
+
 /// Runs a member until a signal, `gossip leave` or a failure ends it.
 pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
+    let mut parent = pin!(parent::ended(args.end_with_parent));
     let settings = Settings::read(&args)?;
     let log = logs::init(settings.file.agent.log);
     let socket = socket::path(socket);
@@ -65,8 +73,14 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
         tracing::warn!("the agent is ready, but could not tell the service manager at NOTIFY_SOCKET: {error}");
     }
 
+    let mut is_orphan = false;
     let outcome = loop {
         tokio::select! {
+            () = &mut parent => {
+                tracing::info!("the parent process has ended: leaving the cluster");
+                is_orphan = true;
+                break Ok(());
+            }
             name = signals.recv() => {
                 tracing::info!("received {name}: leaving the cluster");
                 break Ok(());
@@ -82,6 +96,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     };
     tokio::select! {
         () = stop(server, reloader, handlers, &state) => outcome,
+        () = tokio::time::sleep(ORPHANED), if is_orphan => Ok(()),
         name = signals.recv() => Err(Failure::failed(format!("received {name} again: stopped without leaving the cluster"))),
     }
 }

@@ -98,6 +98,9 @@ pub(crate) struct AgentArgs {
     /// File mode of the Unix socket
     #[arg(long, value_name = "MODE", default_value = "600")]
     pub(crate) socket_mode: SocketMode,
+    /// Leave the cluster and end when the parent process has ended, or when a pipe at standard input closes
+    #[arg(long)]
+    pub(crate) end_with_parent: bool,
     /// Lowest severity of messages to log. Default: info
     #[arg(long, value_name = "LEVEL", env = "GOSSIP_LOG", hide_env_values = true)]
     pub(crate) log: Option<LogLevel>,

@@ -55,6 +55,11 @@ impl<P: Address> Mesh<P> {
         Ok(())
     }
 
+    /// Whether a name has a handler.
+    pub fn is_serving(&self, name: &str) -> bool {
+        lock(&self.shared.queries.handlers).contains_key(name)
+    }
+
     /// Removes the handler of a name. Its running calls go on.
     pub fn stop_serving(&self, name: &str) {
         let former = lock(&self.shared.queries.handlers).remove(name);

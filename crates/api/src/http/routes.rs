@@ -113,6 +113,8 @@ routes! {
     POST "/v1/inbox/reserve" as "reserveMessages": ReserveMessages => Lines<Received>, LINES;
     POST "/v1/inbox/acknowledge" as "acknowledgeMessages": AcknowledgeMessages => Removed, JSON;
     POST "/v1/query" as "query": Query => Lines<QueryLine>, LINES;
+    POST "/v1/query/serve" as "serveQuery": ServeQuery => Lines<Question>, LINES;
+    POST "/v1/query/answer" as "answerQuestion": AnswerQuestion => Answered, JSON;
     POST "/v1/reachability" as "reachability": TestReachability => Reachability, JSON;
     GET "/v1/watch" as "watch": WatchKeys => Lines<WatchLine>, LINES;
     GET "/v1/committee" as "committee": GetCommittee => Committee, JSON;

@@ -9,7 +9,7 @@ use super::http::answer::{Answer, Reply};
 use super::http::request::Body;
 use super::keys::{aggregates, diff, import, listing, plain, typed, watch};
 use super::members::{join, list, reachability, rtt};
-use super::messages::{broadcast, direct, events, inbox};
+use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, page};
 use super::tasks;
@@ -61,6 +61,8 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         CancelMessage(request) => broadcast::cancel(state, request.version)?,
         SendMessage(request) => direct::send(state, request).await?,
         Query(request) => direct::query(state, request)?,
+        ServeQuery(request) => questions::serve(state, request)?,
+        AnswerQuestion(request) => questions::answer(state, request)?,
         ReadInbox(request) => inbox::take(state, request).await?,
         ReserveMessages(request) => inbox::reserve(state, request).await?,
         AcknowledgeMessages(request) => inbox::acknowledge(state, &request.receipt)?,

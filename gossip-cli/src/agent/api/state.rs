@@ -19,6 +19,7 @@ use super::http::guard::{Access, Port};
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
 use crate::agent::mail::Mail;
+use crate::agent::questions::Questions;
 
 /// The state that requests read and change.
 pub(in crate::agent) struct State {
@@ -45,6 +46,7 @@ pub(in crate::agent) struct State {
     pub(in crate::agent) committee: Committee,
     /// The outcomes of the handlers of queries.
     pub(in crate::agent) queries: Arc<hooks::Counts>,
+    pub(super) questions: Questions,
     pub(in crate::agent) tasks: Queue,
     pub(super) leave: Notify,
 }
@@ -68,6 +70,7 @@ impl State {
             changes: Arc::clone(mesh.change_log()),
             hooks: Arc::default(),
             queries: Arc::default(),
+            questions: Questions::default(),
             tasks: mesh.task_queue(),
             committee: mesh.committee(),
             feed: Feed::new(mesh),

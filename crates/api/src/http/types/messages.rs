@@ -106,6 +106,27 @@ bodies! {
         #[schemars(range(min = 1, max = 3_600_000), extend("default" = 5000))]
         pub timeout_ms: Option<u64>,
     }
+
+    /// Answer the queries of a name: one JSON object per line, as long as the client reads.
+    ///
+    /// The first line is the event `start`. Answer each question with /v1/query/answer. A name that has a handler at
+    /// this agent is refused.
+    pub struct ServeQuery {
+        /// Name of the query.
+        pub name: String,
+    }
+
+    /// Answer a question of /v1/query/serve.
+    pub struct AnswerQuestion {
+        /// Number of the question.
+        pub question: u64,
+        /// Text.
+        pub data: Option<String>,
+        /// Bytes as pairs of hexadecimal digits, instead of `data`.
+        pub data_hex: Option<String>,
+        /// The reason why there is no answer.
+        pub error: Option<String>,
+    }
 }
 
 /// Urgent messages use more links, bulk messages are sent when nothing else waits.
@@ -141,6 +162,30 @@ variants! {
             /// For /v1/inbox/acknowledge. Only /v1/inbox/reserve sends it.
             #[serde(skip_serializing_if = "Option::is_none")]
             receipt: Option<String>,
+        },
+        /// A line of a newer version.
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+
+    /// One line for a program that answers queries.
+    #[serde(tag = "event", rename_all = "lowercase")]
+    pub enum Question {
+        Start,
+        Question {
+            /// Number for /v1/query/answer.
+            question: u64,
+            /// Name of the member that asks.
+            from: String,
+            /// Time for which that member still waits.
+            time_left_ms: u64,
+            /// Text.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            data: Option<String>,
+            /// Bytes as pairs of hexadecimal digits, instead of `data`.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            data_hex: Option<String>,
         },
         /// A line of a newer version.
         #[serde(other)]
@@ -210,6 +255,10 @@ answers! {
     pub struct Removed {
         /// Number of messages that were still in the inbox.
         pub removed: usize,
+    }
+
+    pub struct Answered {
+        pub question: u64,
     }
 
     pub struct Delivered {

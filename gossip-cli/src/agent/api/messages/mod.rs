@@ -4,3 +4,4 @@ pub(super) mod broadcast;
 pub(super) mod direct;
 pub(super) mod events;
 pub(super) mod inbox;
+pub(super) mod questions;

@@ -1,0 +1,36 @@
+//! Notices the end of the process that started the agent.
+
+use std::io;
+use std::time::Duration;
+
+use rustix::fs::{FileType, fstat};
+use rustix::process::getppid;
+use tokio::sync::oneshot;
+
+/// Interval at which the id of the parent is compared.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Waits until the parent has ended. Without `watch` it waits for ever.
+///
+/// There are two signs, because each misses a case. A pipe at standard input stays open in the parent's forks. The id
+/// of the parent does not change if it runs another program, or if it ended before this call.
+pub(super) fn ended(watch: bool) -> impl Future<Output = ()> {
+    let parent = getppid();
+    let (closed, has_closed) = oneshot::channel();
+    if watch && fstat(io::stdin()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Fifo) {
+        // A thread of the runtime would delay the agent's end for as long as it reads.
+        std::thread::spawn(move || closed.send(io::copy(&mut io::stdin(), &mut io::sink())).is_ok());
+    }
+    let adopted = async move {
+        while getppid() == parent {
+            tokio::time::sleep(INTERVAL).await;
+        }
+    };
+    async move {
+        tokio::select! {
+            Ok(_) = has_closed => {}
+            () = adopted, if watch => {}
+            else => std::future::pending::<()>().await,
+        }
+    }
+}
