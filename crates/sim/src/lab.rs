@@ -50,6 +50,7 @@ use crate::engine::stage::{self, Due, Stage, Trace};
 use crate::random::{Random, Stream};
 use crate::scenario::Spec;
 use crate::scenario::spec::Latency;
+pub use crate::scenario::spec::Nat;
 use crate::trace::Cause;
 
 /// The settings of the engine that a test cannot change.
@@ -183,6 +184,29 @@ impl<L: Layer<u64>> Lab<L> {
         self.hosts.get_mut(&member)?.stop(&mut self.stage, Cause::Crash)
     }
 
+    /// Puts members behind one NAT, or none. Each call gives them new outer addresses, as a move to another network does.
+    /// Members behind the same NAT reach each other directly.
+    pub fn set_nat(&mut self, members: &[usize], nat: Option<Nat>) {
+        self.stage.network.obstacles.set_nat(members, nat);
+    }
+
+    /// Sets whether a member can only open connections: it sends and receives no datagram, and accepts no connection.
+    pub fn set_tcp_only(&mut self, member: usize, is_tcp_only: bool) {
+        self.stage.network.obstacles.set_firewall(member, is_tcp_only.then_some(false));
+    }
+
+    /// Puts the members at random points of a square. Each pair then has a fixed latency within [`Network::latency`],
+    /// which later changes of that field do not affect.
+    pub fn place_members(&mut self) {
+        let (shortest, longest) = self.network.latency;
+        self.stage.network.set_distances(Latency::Plane(shortest, longest.max(shortest)), self.random.number());
+    }
+
+    /// The latency between two members, after [`Lab::place_members`].
+    pub fn latency(&self, from: usize, to: usize) -> Option<Duration> {
+        self.stage.network.between(from, to)
+    }
+
     /// Calls `f` with the layer and the node of a running member. `None` if the member does not run.
     pub fn with<R>(&mut self, member: usize, f: impl FnOnce(&mut L, &mut Node<u64>, Instant) -> R) -> Option<R> {
         let result = self.hosts.get_mut(&member)?.with(&self.stage, f)?;
@@ -256,7 +280,9 @@ impl<L: Layer<u64>> Lab<L> {
         let Some(host) = self.hosts.get_mut(&member) else { return false };
         let Network { latency: (shortest, longest), loss, repeated, reaches } = &mut self.network;
         let network = &mut self.stage.network;
-        network.spec.latency = Latency::Uniform(*shortest, (*longest).max(*shortest));
+        if !matches!(network.spec.latency, Latency::Plane(..)) {
+            network.spec.latency = Latency::Uniform(*shortest, (*longest).max(*shortest));
+        }
         (network.spec.loss, network.spec.duplicate) = (*loss, *repeated);
         // The test owns the function, so the engine only borrows it.
         network.reaches = Some(Reaches(std::mem::replace(reaches, Box::new(|_, _| true))));

@@ -37,15 +37,33 @@ impl Memories {
 }
 
 impl World<'_> {
-    /// Chooses the live nodes that an event affects. Fractions are rounded half up, to at least one node.
+    /// Chooses the live nodes that an event affects.
     pub(super) fn draw(&mut self, event: usize, who: &Who) -> Vec<usize> {
-        let live = self.live().into_iter().filter(|node| !(who.healthy && self.touched[*node])).collect::<Vec<_>>();
-        let count = match &who.pick {
-            Pick::Nodes(nodes) => return nodes.iter().copied().filter(|node| live.contains(node)).collect(),
-            Pick::Count(count) => *count,
-            Pick::Fraction(fraction) => ((live.len() as f64 * fraction + 0.5).floor() as usize).max(1),
+        self.draw_from(event, who, self.live())
+    }
+
+    pub(super) fn draw_from(&mut self, event: usize, who: &Who, mut nodes: Vec<usize>) -> Vec<usize> {
+        nodes.retain(|node| !(who.healthy && self.touched[*node]));
+        if let Pick::Nodes(named) = &who.pick {
+            return named.iter().copied().filter(|node| nodes.contains(node)).collect();
+        }
+        let count = who.pick.count(nodes.len());
+        self.randoms[event].choose(nodes, count)
+    }
+
+    /// Returns the group of each node that has one.
+    pub(super) fn draw_groups(&mut self, event: usize, groups: &Groups, except: &[usize]) -> Vec<Option<usize>> {
+        let others = (0..self.hosts.len()).filter(|node| !except.contains(node)).collect::<Vec<_>>();
+        let lists = match groups {
+            Groups::Nodes(groups) => groups.clone(),
+            Groups::Fractions(fractions) => split(&self.randoms[event].choose(others, usize::MAX), fractions),
+            Groups::Each => others.into_iter().map(|node| vec![node]).collect(),
         };
-        self.randoms[event].choose(live, count)
+        let mut group_of = vec![None; self.hosts.len()];
+        for (group, nodes) in lists.into_iter().enumerate() {
+            nodes.into_iter().filter(|node| !except.contains(node)).for_each(|node| group_of[node] = Some(group));
+        }
+        group_of
     }
 
     pub(super) fn crash(&mut self, event: usize, who: &Who) {
@@ -113,19 +131,8 @@ impl World<'_> {
     }
 
     pub(super) fn separate(&mut self, event: usize, partition: &Partition) {
-        let nodes = self.hosts.len();
-        let mut sides = match &partition.groups {
-            Groups::Nodes(groups) => groups.clone(),
-            Groups::Fractions(fractions) => {
-                let shuffled = self.randoms[event].choose((0..nodes).collect(), nodes);
-                split(&shuffled, fractions)
-            }
-        };
-        let mut side_of = vec![sides.len(); nodes];
-        for (side, members) in sides.drain(..).enumerate() {
-            members.into_iter().for_each(|node| side_of[node] = side);
-        }
-        self.stage.network.separate(event, side_of);
+        let groups = self.draw_groups(event, &partition.groups, &[]);
+        self.stage.network.separate(event, groups.into_iter().map(|group| group.unwrap_or(usize::MAX)).collect());
         self.stage.observe(&Observation::PartitionBegan);
         self.stage.schedule(partition.lasts, Step::End { event });
     }

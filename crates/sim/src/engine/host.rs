@@ -10,6 +10,7 @@ use super::inbox::Inbox;
 use super::keys::Keys;
 use super::members::Above;
 use super::network::Leg;
+use super::obstacles::node_of;
 use super::process::{Process, last_changes, live_writes};
 use super::stage::{Due, Input, Stage, Trace};
 use crate::scenario::Spec;
@@ -124,16 +125,16 @@ impl<L: Layer<u64>> Host<L> {
                 Ok(())
             }
             Input::NoStream { to } => {
-                self.command(stage, |node, now| node.handle_no_stream(now, &(to as u64)));
+                self.command(stage, |node, now| node.handle_no_stream(now, &to));
                 self.drain(stage)
             }
-            Input::Packet { from, bytes, leg: Leg::Arrived, lane } => self.reach(stage, from, lane, bytes),
-            Input::Packet { from, bytes, leg, lane } => {
-                match stage.network.forward(stage.now, (from, number), (bytes.len(), lane), leg) {
+            Input::Packet { from, to, bytes, leg: Leg::Arrived, lane } => self.reach(stage, (from, to), lane, bytes),
+            Input::Packet { from, to, bytes, leg, lane } => {
+                match stage.network.forward(stage.now, (node_of(from), number), (bytes.len(), lane), leg) {
                     Some((at, leg)) => {
                         // Frames that arrive at the same instant keep their order.
                         let rank = if lane == Lane::Stream { 1 } else { stage.rank(true) };
-                        stage.queue.push(at, rank, Due::At(number, Input::Packet { from, bytes, leg, lane }));
+                        stage.queue.push(at, rank, Due::At(number, Input::Packet { from, to, bytes, leg, lane }));
                     }
                     None => stage.recycle(bytes),
                 }
@@ -144,8 +145,16 @@ impl<L: Layer<u64>> Host<L> {
     }
 
     /// Handles a packet at the end of its way. A partition also stops packets that are already in flight.
-    fn reach(&mut self, stage: &mut Stage, from: usize, lane: Lane, packet: Vec<u8>) -> Result<(), String> {
-        let (to, connects) = (self.number, stage.network.connects(from, self.number));
+    fn reach(
+        &mut self,
+        stage: &mut Stage,
+        (source, address): (u64, u64),
+        lane: Lane,
+        packet: Vec<u8>,
+    ) -> Result<(), String> {
+        let (from, to) = (node_of(source), self.number);
+        let connects = stage.network.connects(from, to)
+            && (lane == Lane::Stream || stage.network.obstacles.admits(stage.now, source, address));
         if lane == Lane::Stream && !(connects && self.process.is_some()) {
             stage.break_stream(from, to, Duration::ZERO);
         }
@@ -156,7 +165,7 @@ impl<L: Layer<u64>> Host<L> {
         if self.process.is_some() && stage.network.reunites(from, to) {
             stage.observe(&Observation::Reunited);
         }
-        self.arrive(stage, from, lane, packet)
+        self.arrive(stage, source, lane, packet)
     }
 
     /// Restricts this and all later processes to messages of these topics.
@@ -211,7 +220,7 @@ impl<L: Layer<u64>> Host<L> {
     }
 
     /// Handles a packet that arrives at the node's socket: it is read now or queued.
-    fn arrive(&mut self, stage: &mut Stage, from: usize, lane: Lane, mut packet: Vec<u8>) -> Result<(), String> {
+    fn arrive(&mut self, stage: &mut Stage, from: u64, lane: Lane, mut packet: Vec<u8>) -> Result<(), String> {
         if self.process.is_none() || (!self.halted && self.inbox.is_prompt(stage.now)) {
             let result = self.receive(stage, from, lane, &mut packet);
             stage.recycle(packet);
@@ -238,12 +247,12 @@ impl<L: Layer<u64>> Host<L> {
         Ok(())
     }
 
-    fn receive(&mut self, stage: &mut Stage, from: usize, lane: Lane, packet: &mut [u8]) -> Result<(), String> {
+    fn receive(&mut self, stage: &mut Stage, from: u64, lane: Lane, packet: &mut [u8]) -> Result<(), String> {
         let now = self.clock.now(stage.now);
         let Some(process) = &mut self.process else { return Ok(()) };
         self.inbox.handle(stage.now);
         // The node itself counts invalid packets.
-        let _ = process.node.handle_packet(now, lane, &(from as u64), packet);
+        let _ = process.node.handle_packet(now, lane, &from, packet);
         self.drain(stage)
     }
 

@@ -22,7 +22,7 @@ pub(super) struct Inbox {
 #[derive(Debug, PartialEq)]
 pub(super) struct Packet {
     readable: Instant,
-    pub(super) from: usize,
+    pub(super) from: u64,
     pub(super) lane: Lane,
     pub(super) bytes: Vec<u8>,
 }
@@ -48,7 +48,7 @@ impl Inbox {
     }
 
     /// Queues a packet and returns when it may be read. Returns the packet itself if the buffer is full.
-    pub(super) fn push(&mut self, now: Instant, from: usize, lane: Lane, bytes: Vec<u8>) -> Result<Instant, Vec<u8>> {
+    pub(super) fn push(&mut self, now: Instant, from: u64, lane: Lane, bytes: Vec<u8>) -> Result<Instant, Vec<u8>> {
         if lane == Lane::Datagram && self.bytes + bytes.len() > self.limit {
             return Err(bytes);
         }
@@ -94,11 +94,11 @@ mod tests {
         Instant::from_micros(second * 1_000_000)
     }
 
-    fn push(inbox: &mut Inbox, at: u64, from: usize, bytes: Vec<u8>) -> Result<Instant, Vec<u8>> {
+    fn push(inbox: &mut Inbox, at: u64, from: u64, bytes: Vec<u8>) -> Result<Instant, Vec<u8>> {
         inbox.push(second(at), from, Lane::Datagram, bytes)
     }
 
-    fn read(inbox: &mut Inbox, at: u64) -> Vec<usize> {
+    fn read(inbox: &mut Inbox, at: u64) -> Vec<u64> {
         std::iter::from_fn(|| inbox.pop(second(at))).map(|packet| packet.from).collect()
     }
 

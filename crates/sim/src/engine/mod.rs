@@ -17,6 +17,7 @@ mod links;
 mod load;
 mod members;
 pub(crate) mod network;
+mod obstacles;
 mod pipe;
 mod process;
 mod queue;
@@ -40,7 +41,7 @@ use stage::{Due, Input, Stage, Step, Trace};
 
 use crate::random::{Random, Stream, mix};
 use crate::report::SeedReport;
-use crate::scenario::spec::{Action, State};
+use crate::scenario::spec::{Action, Event, State};
 use crate::scenario::{Scenario, Spec};
 use crate::trace::{Fault, Memory, Observation};
 
@@ -165,6 +166,12 @@ impl<'a> World<'a> {
         let mut randoms =
             (0..spec.events.len()).map(|event| Random::new(seed, Stream::Event(event))).collect::<Vec<_>>();
         let mut stage = Stage::new(spec, seed, if spec.member.is_some() { Trace::Floods } else { Trace::All });
+        // Obstacles of the first moment are there before the first packet.
+        let is_first = |event: &usize| {
+            let Event { at, action } = &spec.events[*event];
+            at.is_zero() && matches!(action, Action::Obstacle(_))
+        };
+        (0..spec.events.len()).filter(is_first).for_each(|event| stage.schedule(Duration::ZERO, Step::Begin { event }));
         let mut after = Duration::ZERO;
         for node in 0..spec.nodes {
             stage.schedule(after, Step::Join(node));
@@ -172,7 +179,9 @@ impl<'a> World<'a> {
         }
         let mut memories = Vec::new();
         for (event, random) in randoms.iter_mut().enumerate() {
-            stage.schedule(spec.events[event].at, Step::Begin { event });
+            if !is_first(&event) {
+                stage.schedule(spec.events[event].at, Step::Begin { event });
+            }
             memories.push(Memories::plan(&mut stage, spec, event, random));
         }
         if spec.member.is_some() {
@@ -231,6 +240,7 @@ impl<'a> World<'a> {
             Action::Pause(pause) => self.begin_pause(event, pause),
             Action::Lag(lag) => self.begin_lag(event, lag),
             Action::Link(link) => self.begin_link(event, link),
+            Action::Obstacle(obstacle) => self.begin_obstacle(event, obstacle),
             Action::Clock(clock) => self.jump(event, clock)?,
             Action::Byzantine(byzantine) => self.begin_forgery(event, byzantine)?,
             Action::Churn(_) => self.begin_churn(event)?,
@@ -253,6 +263,7 @@ impl<'a> World<'a> {
             Action::Pause(_) => self.end_pause(event)?,
             Action::Lag(lag) => self.end_lag(event, lag)?,
             Action::Link(_) => self.end_link(event),
+            Action::Obstacle(obstacle) => self.end_obstacle(event, obstacle),
             Action::Byzantine(_) => self.release(event, Fault::Byzantine),
             _ => {}
         }

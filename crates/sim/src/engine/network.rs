@@ -12,6 +12,7 @@ use gossip_core::{Instant, Lane};
 use super::bursts::Bursts;
 use super::latency::Distances;
 use super::links::Links;
+use super::obstacles::Obstacles;
 use super::pipe::Pipes;
 use crate::random::{Random, Stream, mix};
 use crate::scenario::spec::{Latency, Network as Spec};
@@ -22,6 +23,7 @@ pub(crate) struct Network {
     pub(crate) spec: Spec,
     /// Cuts that a test makes. They may have one direction, and spare packets that are in flight.
     pub(crate) reaches: Option<Reaches>,
+    pub(crate) obstacles: Obstacles,
     random: Random,
     distances: Distances,
     uplinks: Option<Pipes>,
@@ -100,6 +102,7 @@ impl Network {
             contacts: Random::new(seed, Stream::Contacts).number(),
             spec: spec.clone(),
             reaches: None,
+            obstacles: Obstacles::default(),
             distances,
         }
     }
@@ -198,11 +201,17 @@ impl Network {
     }
 
     fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.reaches.as_ref().is_some_and(|reaches| !reaches.0(from, to))
+        self.obstacles.is_cut(from, to) || self.reaches.as_ref().is_some_and(|reaches| !reaches.0(from, to))
+    }
+
+    /// Replaces the model of latency by one that gives each pair its own.
+    pub(crate) fn set_distances(&mut self, latency: Latency, seed: u64) {
+        self.distances = Distances::new(&latency, seed);
+        self.spec.latency = latency;
     }
 
     /// Latency between two nodes, if the model assigns one to each pair.
-    pub(super) fn between(&self, from: usize, to: usize) -> Option<Duration> {
+    pub(crate) fn between(&self, from: usize, to: usize) -> Option<Duration> {
         self.distances.between(from, to)
     }
 

@@ -10,6 +10,7 @@ use gossip_core::{Instant, Lane, NodeId};
 use super::flood::Flood;
 use super::ledger::Ledger;
 use super::network::{Leg, Network};
+use super::obstacles::node_of;
 use super::queue::Queue;
 use super::rounds::Rounds;
 use super::streams::Streams;
@@ -71,12 +72,12 @@ pub(crate) enum Due {
 /// Something that a machine has to handle.
 #[derive(Debug)]
 pub(crate) enum Input {
-    /// A packet on its way to the machine.
-    Packet { from: usize, bytes: Vec<u8>, leg: Leg, lane: Lane },
+    /// A packet on its way to the machine, with the addresses that the network sees.
+    Packet { from: u64, to: u64, bytes: Vec<u8>, leg: Leg, lane: Lane },
     /// Its stream may send more.
     Pump { to: usize },
-    /// It learns that its stream to another node failed.
-    NoStream { to: usize },
+    /// It learns that its stream to this address failed.
+    NoStream { to: u64 },
     /// A packet that is queued there may be read.
     Read,
     /// Its next deadline has come.
@@ -230,14 +231,18 @@ impl Stage {
         let broadcast = if self.plan.broadcast { self.observe_broadcast(from, to, plain) } else { 0 };
         let broadcast = if broadcast == plain.len() { packet.len() } else { broadcast };
         self.observe(&Observation::Sent { node: from, bytes: packet.len(), of: Parts { kv, broadcast } });
-        let Some(to) = usize::try_from(to).ok().filter(|to| !is_planned || *to < self.ids.len()) else { return Ok(()) };
+        let (address, to) = (to, node_of(to));
+        if is_planned && to >= self.ids.len() {
+            return Ok(());
+        }
         if self.has_newcomer() {
             self.observe(&Observation::Exchanged { between: [from, to], bytes: packet.len() });
         }
         if lane == Lane::Stream && self.rounds.is_none() {
-            self.send_frame(from, to, packet);
+            self.send_frame(from, address, packet);
             return Ok(());
         }
+        let Some(source) = self.network.obstacles.leave(self.now, from, address) else { return Ok(()) };
         for delivery in self.network.send(self.now, from, to, packet.len()).into_iter().flatten() {
             let mut bytes = self.spare.pop().unwrap_or_default();
             bytes.clear();
@@ -249,7 +254,11 @@ impl Stage {
                 Some(rounds) => rounds.arrival(inspect::is_content(plain)),
                 None => (delivery.at, self.rank(true)),
             };
-            self.queue.push(at, rank, Due::At(to, Input::Packet { from, bytes, leg: delivery.leg, lane }));
+            self.queue.push(
+                at,
+                rank,
+                Due::At(to, Input::Packet { from: source, to: address, bytes, leg: delivery.leg, lane }),
+            );
         }
         Ok(())
     }
@@ -266,7 +275,7 @@ impl Stage {
             if let Some(message) = ledger.message(name) {
                 metrics.observe(*now, &Observation::Payload { message, bytes });
                 if *topics {
-                    metrics.observe(*now, &Observation::Carried { message, from, to: to as usize, bytes });
+                    metrics.observe(*now, &Observation::Carried { message, from, to: node_of(to), bytes });
                 }
             }
         })

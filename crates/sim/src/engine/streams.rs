@@ -11,6 +11,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Lane};
 
 use super::network::Leg;
+use super::obstacles::node_of;
 use super::stage::{Due, Input, Stage};
 use crate::random::{Random, Stream};
 use crate::trace::{Observation, Parts};
@@ -57,9 +58,14 @@ impl Streams {
 
 impl Stage {
     /// Queues a frame on the stream between two nodes. Opens the stream if necessary.
-    pub(super) fn send_frame(&mut self, from: usize, to: usize, frame: &[u8]) {
+    pub(super) fn send_frame(&mut self, from: usize, address: u64, frame: &[u8]) {
+        let to = node_of(address);
         if !self.network.can_dial(from, to) {
             self.break_stream(from, to, DIAL_TIMEOUT);
+            return;
+        }
+        if !self.network.obstacles.connect(self.now, from, address) {
+            self.queue.push(self.now + DIAL_TIMEOUT, 1, Due::At(from, Input::NoStream { to: address }));
             return;
         }
         let round_trip = self.network.sample_latency(from, to) * 2;
@@ -103,7 +109,10 @@ impl Stage {
                 let (at, bytes) = (connection.last, std::mem::take(&mut frame.bytes));
                 connection.frames.pop_front();
                 let leg = Leg::Leaves(Duration::ZERO);
-                self.queue.push(at, 1, Due::At(to, Input::Packet { from, bytes, leg, lane: Lane::Stream }));
+                let address = |node, peer| self.network.obstacles.stream_address(node, peer);
+                let packet =
+                    Input::Packet { from: address(from, to), to: address(to, from), bytes, leg, lane: Lane::Stream };
+                self.queue.push(at, 1, Due::At(to, packet));
             }
             if resent > 0 {
                 self.observe(&Observation::Sent { node: from, bytes: resent, of: Parts::default() });
@@ -114,11 +123,13 @@ impl Stage {
     /// Drops everything queued on a stream. The sender learns of it after this delay.
     pub(super) fn break_stream(&mut self, from: usize, to: usize, after: Duration) {
         self.streams.open.remove(&(from, to));
+        let to = self.network.obstacles.stream_address(to, from);
         self.queue.push(self.now + after, 1, Due::At(from, Input::NoStream { to }));
     }
 
     /// Closes all streams of a node whose process has ended.
     pub(super) fn close_streams(&mut self, node: usize) {
         self.streams.open.retain(|(from, to), _| *from != node && *to != node);
+        self.network.obstacles.hang_up(node);
     }
 }

@@ -6,6 +6,7 @@ mod read;
 mod read_event;
 mod read_fault;
 mod read_member;
+mod read_obstacle;
 mod reader;
 mod shorten;
 pub(crate) mod spec;

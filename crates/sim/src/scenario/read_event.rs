@@ -6,10 +6,11 @@ use super::error::{ScenarioError, suggestion};
 use super::read::{read_keyring, read_node, read_nodes};
 use super::read_fault::{read_fault, read_who};
 use super::read_member::{WORKS, misfit, read_work};
+use super::read_obstacle::{OBSTACLES, read_obstacle};
 use super::reader::{Field, Section};
 use super::spec::{Action, Broadcast, Class, Event, From, Kv, Member, Op, Rekey, Subscribe};
 
-const ACTIONS: [&str; 23] = [
+const ACTIONS: [&str; 27] = [
     "crash",
     "restart",
     "leave",
@@ -17,6 +18,10 @@ const ACTIONS: [&str; 23] = [
     "pause",
     "lag",
     "link",
+    "cut",
+    "nat",
+    "tcp_only",
+    "move",
     "clock",
     "churn",
     "byzantine",
@@ -101,6 +106,7 @@ fn read_action(key: &str, field: &Field<'_>, nodes: usize, at: Duration) -> Resu
         }
         "broadcast" => Action::Broadcast(read_broadcast(&mut section, nodes)?),
         "kv" => Action::Kv(read_kv(&mut section, nodes)?),
+        other if OBSTACLES.contains(&other) => Action::Obstacle(read_obstacle(other, &mut section, nodes)?),
         other => match WORKS.iter().find(|(name, _)| *name == other) {
             Some((_, kind)) => Action::Work(read_work(*kind, &mut section, nodes)?),
             None => read_fault(other, &mut section, nodes, at)?,

@@ -77,16 +77,21 @@ fn read_restart(section: &mut Section<'_>, nodes: usize, at: Duration) -> Result
 }
 
 fn read_partition(section: &mut Section<'_>, nodes: usize) -> Result<Partition, ScenarioError> {
-    let field = section.required("groups")?;
+    let groups = read_groups(&section.required("groups")?, nodes)?;
+    Ok(Partition { groups, lasts: section.required("lasts")?.duration()? })
+}
+
+pub(super) fn read_groups(field: &Field<'_>, nodes: usize) -> Result<Groups, ScenarioError> {
+    if field.text().is_ok_and(|text| text == "each") {
+        return Ok(Groups::Each);
+    }
     let lists = field.items()?.filter(Field::is_list).count();
-    let groups = match field.items()?.count() {
-        0 => return Err(field.error("must list at least one group")),
-        count if lists == count => Groups::Nodes(read_lists(&field, nodes)?),
-        _ if lists == 0 => Groups::Fractions(read_fractions(&field)?),
-        _ => return Err(field.error("must be all fractions or all lists of nodes")),
-    };
-    let lasts = section.required("lasts")?.duration()?;
-    Ok(Partition { groups, lasts })
+    match field.items()?.count() {
+        0 => Err(field.error("must list at least one group")),
+        count if lists == count => read_lists(field, nodes).map(Groups::Nodes),
+        _ if lists == 0 => read_fractions(field).map(Groups::Fractions),
+        _ => Err(field.error("must be all fractions or all lists of nodes")),
+    }
 }
 
 fn read_lists(field: &Field<'_>, nodes: usize) -> Result<Vec<Vec<usize>>, ScenarioError> {

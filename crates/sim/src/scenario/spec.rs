@@ -156,6 +156,7 @@ impl Event {
             | Action::Lag(Lag { lasts, .. })
             | Action::Link(Link { lasts, .. })
             | Action::Full { lasts, .. } => *lasts,
+            Action::Obstacle(obstacle) => obstacle.lasts.unwrap_or_default(),
             Action::Restart(restart) => restart.spread + restart.down,
             Action::Keyring(rekey) => rekey.spread,
             Action::Work(work) => work.every.saturating_mul(work.times as u32 - 1),
@@ -177,6 +178,7 @@ pub(crate) enum Action {
     Pause(Pause),
     Lag(Lag),
     Link(Link),
+    Obstacle(Obstacle),
     Clock(Clock),
     Churn(Churn),
     Byzantine(Byzantine),
@@ -247,6 +249,17 @@ pub(crate) enum Pick {
     Fraction(f64),
 }
 
+impl Pick {
+    /// The number of chosen nodes. Fractions are rounded half up, to at least one node.
+    pub(crate) fn count(&self, of: usize) -> usize {
+        match self {
+            Self::Nodes(nodes) => nodes.len(),
+            Self::Count(count) => *count,
+            Self::Fraction(fraction) => ((of as f64 * fraction + 0.5).floor() as usize).max(1),
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Restart {
     pub(crate) who: Who,
@@ -280,6 +293,37 @@ pub(crate) enum Groups {
     /// Shares of all nodes.
     Fractions(Vec<f64>),
     Nodes(Vec<Vec<usize>>),
+    /// Each node by itself.
+    Each,
+}
+
+/// Something that keeps some nodes from reaching each other directly.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Obstacle {
+    pub(crate) barrier: Barrier,
+    /// Until the end of the scenario if absent.
+    pub(crate) lasts: Option<Duration>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Barrier {
+    /// The groups do not reach each other. Nodes in no group, and those in `except`, reach all.
+    Cut { groups: Groups, except: Vec<usize>, one_way: bool },
+    /// Each node is behind a NAT of its own, or all are behind a `shared` one.
+    Nat { who: Who, nat: Nat, shared: bool },
+    /// The nodes receive no datagrams, and accept no connections.
+    TcpOnly { who: Who, sends_udp: bool },
+    /// Nodes behind a NAT get another outer address.
+    Move(Who),
+}
+
+/// The behaviour of a NAT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Nat {
+    /// Whether all peers see the same outer port. Otherwise each mapping has a new one.
+    pub keeps_ports: bool,
+    /// Time after the last outgoing datagram at which a mapping ends.
+    pub expires: Duration,
 }
 
 /// Processes that stop and run in turn.

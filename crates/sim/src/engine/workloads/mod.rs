@@ -168,6 +168,7 @@ impl Cx<'_> {
         let disturbs = |action: &Action| match action {
             Action::Restart(_) | Action::Crash(_) => with_kills,
             Action::Partition(_) | Action::Pause(_) | Action::Lag(_) | Action::Link(_) | Action::Loss(_) => true,
+            Action::Obstacle(_) => true,
             _ => false,
         };
         let begun = self.spec.events.iter().filter(|event| Instant::ZERO + event.at <= self.stage.now);

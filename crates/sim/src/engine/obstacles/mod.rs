@@ -1,0 +1,232 @@
+//! Obstacles between nodes that run well: cut paths, NAT, and firewalls that only let outgoing TCP pass.
+//!
+//! The address of a node is its number. A NAT shows the node under other addresses, which have a port in their upper half.
+
+mod events;
+mod router;
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use gossip_core::Instant;
+use router::Router;
+
+use crate::scenario::spec::Nat;
+
+/// Time without a frame after which the adapters close a connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// All maps are looked up only, or filtered.
+#[derive(Debug, Default)]
+pub(crate) struct Obstacles {
+    cuts: Vec<Cut>,
+    routers: HashMap<usize, Router>,
+    /// Nodes that receive no datagrams and accept no connections, and whether their own datagrams leave.
+    firewalls: HashMap<usize, bool>,
+    /// Connections that nodes behind a NAT or a firewall have opened, and the time of their last frame.
+    dialled: HashMap<(usize, usize), Instant>,
+    /// The last port that a NAT has used. No port is used twice.
+    port: u32,
+}
+
+/// Groups of nodes that do not reach each other. A node without a group reaches all.
+#[derive(Debug)]
+struct Cut {
+    number: usize,
+    groups: Vec<Option<usize>>,
+    /// Only packets from a lower to a higher group are lost.
+    one_way: bool,
+}
+
+/// The node behind an address.
+pub(crate) fn node_of(address: u64) -> usize {
+    address as u32 as usize
+}
+
+fn port_of(address: u64) -> u32 {
+    (address >> 32) as u32
+}
+
+fn address(node: usize, port: u32) -> u64 {
+    u64::from(port) << 32 | node as u64
+}
+
+impl Obstacles {
+    /// Cuts the paths between groups, until [`Obstacles::mend`] is called with the same number.
+    pub(super) fn cut(&mut self, number: usize, groups: Vec<Option<usize>>, one_way: bool) {
+        self.cuts.push(Cut { number, groups, one_way });
+    }
+
+    pub(super) fn mend(&mut self, number: usize) {
+        self.cuts.retain(|cut| cut.number != number);
+    }
+
+    pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.cuts.iter().any(|cut| match (cut.groups[from], cut.groups[to]) {
+            (Some(a), Some(b)) => a < b || (a > b && !cut.one_way),
+            _ => false,
+        })
+    }
+
+    /// Puts nodes behind one new NAT, or none. They lose their mappings and connections.
+    pub(crate) fn set_nat(&mut self, nodes: &[usize], nat: Option<Nat>) {
+        let lan = self.port;
+        for node in nodes {
+            self.hang_up(*node);
+            self.port += 1;
+            match nat {
+                Some(nat) => self.routers.insert(*node, Router::new(nat, lan, self.port)),
+                None => self.routers.remove(node),
+            };
+        }
+    }
+
+    pub(super) fn nat(&self, node: usize) -> Option<Nat> {
+        self.routers.get(&node).map(|router| router.nat)
+    }
+
+    /// Puts a node behind a firewall, which may let its datagrams out. `None` removes the firewall.
+    pub(crate) fn set_firewall(&mut self, node: usize, sends_udp: Option<bool>) {
+        match sends_udp {
+            Some(sends_udp) => self.firewalls.insert(node, sends_udp),
+            None => self.firewalls.remove(&node),
+        };
+    }
+
+    /// Lets a datagram leave a node. Returns the sender's address as the receiver sees it.
+    pub(super) fn leave(&mut self, now: Instant, from: usize, to: u64) -> Option<u64> {
+        if self.firewalls.get(&from) == Some(&false) {
+            return None;
+        }
+        let is_local = port_of(to) == 0 && self.share_lan(from, node_of(to));
+        let router = self.routers.get_mut(&from).filter(|_| !is_local);
+        Some(address(from, router.map_or(0, |router| router.map(now, to, &mut self.port))))
+    }
+
+    /// Whether a datagram from one address to another reaches the receiver's socket.
+    pub(super) fn admits(&self, now: Instant, from: u64, to: u64) -> bool {
+        let node = node_of(to);
+        !self.firewalls.contains_key(&node)
+            && match (self.routers.get(&node), port_of(to)) {
+                (None, port) => port == 0,
+                (Some(_), 0) => self.share_lan(node_of(from), node),
+                (Some(router), port) => router.admits(now, from, port),
+            }
+    }
+
+    /// Whether a frame can be sent to an address: over a new connection, or over one that the receiver has opened.
+    pub(super) fn connect(&mut self, now: Instant, from: usize, to: u64) -> bool {
+        let node = node_of(to);
+        let is_its_address = to == self.stream_address(node, from);
+        if let Some(used) = self.dialled.get_mut(&(node, from))
+            && is_its_address
+            && now.since(*used) < IDLE_TIMEOUT
+        {
+            *used = now;
+            return true;
+        }
+        let accepts = port_of(to) == 0 && (!self.is_hidden(node) || self.share_lan(from, node));
+        let accepts = accepts && !self.firewalls.contains_key(&node);
+        if accepts && self.is_hidden(from) {
+            self.dialled.insert((from, node), now);
+        }
+        accepts
+    }
+
+    /// The address under which `peer` sees the frames of a node: the outer IP address, and the node's own port.
+    pub(super) fn stream_address(&self, node: usize, peer: usize) -> u64 {
+        let router = self.routers.get(&node).filter(|_| !self.share_lan(node, peer));
+        address(node, router.map_or(0, |router| router.kept_port))
+    }
+
+    /// Closes the connections of a node.
+    pub(super) fn hang_up(&mut self, node: usize) {
+        self.dialled.retain(|(from, to), _| *from != node && *to != node);
+    }
+
+    fn is_hidden(&self, node: usize) -> bool {
+        self.routers.contains_key(&node) || self.firewalls.contains_key(&node)
+    }
+
+    fn share_lan(&self, a: usize, b: usize) -> bool {
+        self.routers.get(&a).is_some_and(|a| self.routers.get(&b).is_some_and(|b| a.lan == b.lan))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEEPS: Nat = Nat { keeps_ports: true, expires: Duration::from_secs(30) };
+    const STRICT: Nat = Nat { keeps_ports: false, ..KEEPS };
+
+    fn at(second: u64) -> Instant {
+        Instant::from_micros(second * 1_000_000)
+    }
+
+    /// Node 0 is behind this NAT.
+    fn behind(nat: Nat) -> Obstacles {
+        let mut obstacles = Obstacles::default();
+        obstacles.set_nat(&[0], Some(nat));
+        obstacles
+    }
+
+    #[test]
+    fn a_nat_admits_only_answers_and_only_until_the_mapping_expires() {
+        let mut net = behind(KEEPS);
+        let outer = net.leave(at(0), 0, 1).unwrap();
+        assert!(net.admits(at(29), 1, outer));
+        assert!(!net.admits(at(1), 2, outer) && !net.admits(at(1), 1, 0) && !net.admits(at(30), 1, outer));
+        assert_eq!(net.leave(at(40), 0, 2), Some(outer));
+    }
+
+    #[test]
+    fn a_strict_nat_has_a_port_for_each_peer_and_a_new_one_after_a_pause() {
+        let mut net = behind(STRICT);
+        let (first, second) = (net.leave(at(0), 0, 1).unwrap(), net.leave(at(0), 0, 2).unwrap());
+        assert!(net.admits(at(1), 2, second) && !net.admits(at(1), 2, first));
+        assert_eq!(net.leave(at(29), 0, 1), Some(first));
+        assert_ne!(net.leave(at(31), 0, 2), Some(second));
+    }
+
+    #[test]
+    fn a_new_nat_ends_the_old_address_and_its_connections() {
+        let mut net = behind(KEEPS);
+        let outer = net.leave(at(0), 0, 1).unwrap();
+        assert!(net.connect(at(0), 0, 1) && net.connect(at(1), 1, outer));
+        net.set_nat(&[0], Some(KEEPS));
+        let moved = net.leave(at(2), 0, 1).unwrap();
+        assert!(net.admits(at(3), 1, moved) && !net.admits(at(3), 1, outer));
+        assert!(!net.connect(at(3), 1, outer) && !net.connect(at(3), 1, moved));
+    }
+
+    #[test]
+    fn nodes_behind_one_nat_reach_each_other_at_their_own_addresses() {
+        let mut net = behind(STRICT);
+        net.set_nat(&[1, 2], Some(STRICT));
+        assert_eq!(net.leave(at(0), 1, 2), Some(1));
+        assert!(net.admits(at(0), 1, 2) && net.connect(at(0), 1, 2));
+        let other = net.leave(at(0), 0, 2).unwrap();
+        assert!(!net.admits(at(0), other, 2) && !net.connect(at(0), 0, 2));
+    }
+
+    #[test]
+    fn a_node_without_udp_is_reached_only_over_its_own_connection_until_that_is_idle() {
+        let mut net = Obstacles::default();
+        net.set_firewall(0, Some(false));
+        assert!(net.leave(at(0), 0, 1).is_none() && !net.admits(at(0), 1, 0) && !net.connect(at(0), 1, 0));
+        assert!(net.connect(at(0), 0, 1) && net.connect(at(59), 1, 0) && !net.connect(at(59), 2, 0));
+        assert!(!net.connect(at(119), 1, 0));
+    }
+
+    #[test]
+    fn a_cut_spares_nodes_without_a_group_and_may_have_one_direction() {
+        let mut net = Obstacles::default();
+        net.cut(7, vec![Some(0), None, Some(1)], true);
+        assert_eq!([(0, 2), (2, 0), (0, 1), (1, 2)].map(|(a, b)| net.is_cut(a, b)), [true, false, false, false]);
+        net.cut(8, vec![Some(0), None, Some(1)], false);
+        assert!(net.is_cut(2, 0));
+        net.mend(8);
+        assert!(!net.is_cut(2, 0));
+    }
+}
