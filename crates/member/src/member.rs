@@ -172,6 +172,8 @@ impl<P: Peer> Member<P> {
         if let Some((disk, stored)) = disk.as_mut().zip(stored) {
             disk.tasks = TaskFiles::open(&mut tasks, &mut node, now, &stored).map_err(|_| OpenError::Tasks)?;
         }
+        #[cfg(feature = "tasks")]
+        tasks.flush_once_a_turn();
         let services = Services::new(
             Contacts::new(contacts, now),
             #[cfg(feature = "committee")]

@@ -1,5 +1,6 @@
 //! Greetings: members that do not know this protocol can keep no tasks. A member greets another one before it relies on
 //! it for the first time. One that gets the greeting and does not return it is passed over from then on.
+//! The returned greeting names the member's version of the protocol.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -8,9 +9,12 @@ use core::time::Duration;
 use gossip_core::{Instant, NodeId};
 
 use crate::outbox::Sent;
+use crate::task::{Skill, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
+/// Version of the protocol. Version 2 has extras, long messages and parts of results.
+pub(crate) const VERSION: u8 = 2;
 /// Time to return a greeting.
 const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -22,12 +26,26 @@ pub(crate) struct Greetings {
     greeted: BTreeMap<NodeId, Option<Instant>>,
     /// Members whose greeting could not be returned, because this member considered them down.
     owed: BTreeSet<NodeId>,
+    versions: BTreeMap<NodeId, u8>,
+    /// Members whose version is needed: when they are asked again, and the copies that wait for it.
+    awaited: BTreeMap<NodeId, (Instant, BTreeSet<TaskId>)>,
 }
 
 impl Greetings {
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.heard.remove(&member);
         self.greeted.remove(&member);
+        self.versions.remove(&member);
+        self.awaited.remove(&member);
+    }
+
+    /// Keeps a copy back until the version of its receiver is known. Call it after [`Tasks::version`].
+    pub(crate) fn hold_copy(&mut self, to: NodeId, id: TaskId) {
+        self.awaited.entry(to).and_modify(|(_, ids)| _ = ids.insert(id));
+    }
+
+    pub(crate) fn holds_copies(&self) -> bool {
+        self.awaited.values().any(|(_, ids)| !ids.is_empty())
     }
 
     pub(crate) fn has_heard(&self, member: NodeId) -> bool {
@@ -35,7 +53,7 @@ impl Greetings {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.greeted.values().flatten().min().copied()
+        self.greeted.values().flatten().chain(self.awaited.values().map(|(at, _)| at)).min().copied()
     }
 }
 
@@ -50,10 +68,43 @@ impl Tasks {
         is_known
     }
 
+    /// A member's version of the protocol. If it is not known, the member is asked, and gets new offers after its answer.
+    pub(crate) fn version(&mut self, member: NodeId) -> Option<u8> {
+        let version = if member == self.me.id { Some(VERSION) } else { self.greetings.versions.get(&member).copied() };
+        if version.is_none() && !self.greetings.awaited.contains_key(&member) && self.cluster.is_live(member) {
+            self.ask_version(member);
+        }
+        version
+    }
+
+    fn ask_version(&mut self, member: NodeId) {
+        self.greetings.awaited.entry(member).or_default().0 = self.now + PATIENCE;
+        if self.greet(member) {
+            self.say(member, &Message::Hello { asks: true }, Sent::Note);
+        }
+    }
+
+    pub(crate) fn handle_version(&mut self, from: NodeId, version: u8) {
+        self.greetings.versions.insert(from, version);
+        if let Some((_, ids)) = self.greetings.awaited.remove(&from) {
+            ids.into_iter().for_each(|id| self.outbox.copy(from, [id]));
+            self.offer_again(from);
+        }
+    }
+
+    /// Tells a worker of the waiting tasks again, since it may take more of them than before.
+    fn offer_again(&mut self, worker: NodeId) {
+        let is_able = |skill: &&Skill| self.cluster.able(skill).contains(&worker);
+        for skill in self.queues.keys().filter(is_able).cloned().collect::<Vec<_>>() {
+            self.queues.get_mut(&skill).map(|queue| queue.offer(worker, self.now));
+            self.say(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill));
+        }
+    }
+
     /// Returns a greeting.
     pub(crate) fn greet_back(&mut self, to: NodeId) {
         self.greetings.owed.remove(&to);
-        self.say(to, &Message::Hello { asks: false }, Sent::Answer);
+        self.say(to, &Message::Version(VERSION), Sent::Answer);
     }
 
     /// A greeting could not be returned. It is, once the member is back.
@@ -100,8 +151,11 @@ impl Tasks {
         for id in silent {
             // It stays in the list, without an end, so that it is not greeted again.
             self.greetings.greeted.insert(id, None);
+            self.greetings.awaited.remove(&id);
             is_new |= self.cluster.pass_over(id, true);
         }
+        let due = self.greetings.awaited.iter().filter(|(_, (at, _))| *at <= now).map(|(id, _)| *id);
+        due.collect::<Vec<_>>().into_iter().for_each(|id| self.ask_version(id));
         if is_new {
             self.rebalance(&BTreeSet::new());
         }

@@ -333,7 +333,7 @@ impl Tasks {
         if others.all(|keeper| keeps(keeper.id)) {
             let copies = self.held(id);
             self.pending_submits.remove(&id);
-            self.store.change(id, |record| record.copies = copies);
+            self.store.local_mut(id).into_iter().for_each(|record| record.copies = copies);
             self.news.push_back(News::Kept(id));
         }
     }

@@ -22,7 +22,7 @@ impl<P: Peer> Layer<P> for Tasks {
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
         if self.advance(node, now) {
-            self.flush(node);
+            self.flush_soon(node);
         }
         match event {
             Event::Direct(direct) if direct.port == PORT => self.handle_message(direct),
@@ -57,12 +57,15 @@ impl<P: Peer> Layer<P> for Tasks {
             }
             _ => return false,
         }
-        self.flush(node);
+        self.flush_soon(node);
         matches!(event, Event::Direct(_) | Event::Sent { .. })
     }
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.advance(node, now);
+        if self.flush_at.is_some() && self.next_deadline().is_none_or(|at| at > now) {
+            return self.flush(node);
+        }
         self.handle_greetings();
         self.handle_logs();
         self.handle_recovery();
@@ -85,7 +88,7 @@ impl<P: Peer> Layer<P> for Tasks {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        self.deadline
+        self.flush_at.or(self.deadline)
     }
 
     fn has_news(&self) -> bool {
@@ -144,7 +147,9 @@ impl Tasks {
                 }
             }
             Some(Message::Hello { asks: true }) => self.greet_back(from.id),
-            Some(Message::Hello { asks: false }) => (),
+            Some(Message::Hello { asks: false }) => self.handle_version(from.id, 1),
+            Some(Message::Version(version)) => self.handle_version(from.id, version),
+            Some(Message::Probe) => (),
             Some(Message::Want(id)) if self.store.get(id).is_some() => self.outbox.copy(from.id, [id]),
             Some(Message::Want(id)) => self.refuse(from.id, vec![id]),
             None => self.counters.dropped += 1,
@@ -179,6 +184,7 @@ impl Tasks {
             self.local_workers.forget(id);
             self.outbox.forget(id);
             self.greetings.forget(id);
+            self.lanes.forget(id);
             self.recovery.forget(id);
             self.unreachable.remove(&id);
             self.queues.values_mut().for_each(|queue| queue.forget(id));

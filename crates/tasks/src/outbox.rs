@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::ops::Bound;
 use core::time::Duration;
 
 use gossip_core::direct::DirectId;
@@ -34,6 +35,8 @@ pub(crate) enum Sent {
     Answer,
     /// A question about a task.
     Want(TaskId),
+    /// A test of the stream lane.
+    Probe,
     /// Nothing depends on it.
     Note,
 }
@@ -140,8 +143,10 @@ impl Outbox {
         self.copies.iter().filter(|(_, copies)| may(copies)).map(|(to, _)| *to).collect()
     }
 
-    pub(crate) fn copies(&self, to: NodeId) -> impl Iterator<Item = TaskId> + '_ {
-        self.copies.get(&to).into_iter().flat_map(|copies| copies.ids.iter().copied())
+    /// The next copy for a member after this one.
+    pub(crate) fn next_copy(&self, to: NodeId, after: Option<TaskId>) -> Option<TaskId> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.copies.get(&to)?.ids.range((start, Bound::Unbounded)).next().copied()
     }
 
     /// These copies are on the way, or needless.
@@ -186,7 +191,9 @@ impl Outbox {
 
     /// Whether everything has arrived.
     pub(crate) fn is_empty(&self) -> bool {
-        self.notes.is_empty() && self.reports.is_empty() && self.copies.is_empty()
+        self.notes.is_empty()
+            && self.reports.is_empty()
+            && self.copies.values().all(|copies| copies.under_way == 0 && copies.ids.is_empty())
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {

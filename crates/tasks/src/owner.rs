@@ -12,7 +12,7 @@ use crate::outbox::Sent;
 use crate::queue::Queue;
 use crate::task::{Outcome, Permit, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::{Given, Message, Report, What};
+use crate::wire::{GIVE_HEADER, Given, Message, Report, What, given_len};
 
 /// A report that has passed this many members without finding its owner is dropped.
 const MAX_HOPS: u8 = 20;
@@ -147,11 +147,16 @@ impl Tasks {
 
     /// Answers a worker that has free slots.
     pub(crate) fn give(&mut self, worker: Identity, skill: Skill, slots: u8) {
-        let (mut tasks, mut len) = (Vec::new(), 0);
-        // Several tasks go together if they fit into one datagram.
-        while tasks.len() < usize::from(slots) && len * 2 < self.datagram {
+        let (mut tasks, mut room) = (Vec::new(), self.lanes.room(worker.id).saturating_sub(GIVE_HEADER));
+        while tasks.len() < usize::from(slots) {
+            // Several tasks go together if they fit, whichever of them is next.
+            let is_too_long = |id| self.store.get(id).is_some_and(|record| given_len(&record.task) > room);
+            if !tasks.is_empty() && self.queues.get(&skill).and_then(|queue| queue.next(is_too_long)).is_some() {
+                self.want_frames(worker.id);
+                break;
+            }
             let Some(given) = self.next_for(worker, &skill) else { break };
-            len += given.task.payload.len() + 60;
+            room = room.saturating_sub(given_len(&given.task));
             tasks.push(given);
         }
         let more = !tasks.is_empty() && self.queues.get(&skill).is_some_and(|queue| queue.len() > 0);

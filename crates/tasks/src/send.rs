@@ -7,9 +7,10 @@ use core::time::Duration;
 use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::{CommandError, Node, NodeId, Peer};
 
+use crate::extras::Extras;
 use crate::outbox::{PAUSE, ReportKey, Sent};
 use crate::owner::NotGiven;
-use crate::task::Outcome;
+use crate::task::{Outcome, Record, TaskId};
 use crate::tasks::{PORT, Tasks};
 use crate::wire::{COPIES, Message, REPORTS, What, Writer};
 
@@ -63,8 +64,8 @@ impl Tasks {
         }
         self.send_copies(node);
         // Copies may have begun with greetings.
-        self.send_notes(node);
-        self.deadline = self.next_deadline();
+        self.send_notes(node).into_iter().for_each(|(to, sent, failure)| self.undelivered(to, sent, failure));
+        (self.deadline, self.flush_at) = (self.next_deadline(), None);
     }
 
     fn send_notes<P: Peer>(&mut self, node: &mut Node<P>) -> Vec<(NodeId, Sent, Failure)> {
@@ -114,7 +115,8 @@ impl Tasks {
                 let Some(report) = self.outbox.get_report(key).cloned() else { continue };
                 let before = writer.bytes.len();
                 writer.report(&report);
-                if writer.bytes.len() > self.datagram && !written.is_empty() {
+                if writer.bytes.len() > self.lanes.room(to) && !written.is_empty() {
+                    self.want_frames(to);
                     writer.bytes.truncate(before);
                     self.outbox.notes.push_back((to, writer.bytes, Sent::Reports(written)));
                     (writer, written) = (Writer::new(self.now), Vec::new());
@@ -158,28 +160,24 @@ impl Tasks {
     }
 
     fn send_copies_to<P: Peer>(&mut self, node: &mut Node<P>, to: NodeId) {
-        let (mut writer, mut ids) = (Writer::new(self.now), Vec::new());
+        let (mut writer, mut ids, room) = (Writer::new(self.now), Vec::new(), self.lanes.room(to));
         writer.bytes.push(COPIES);
-        for id in self.outbox.copies(to) {
+        let mut last = None;
+        while let Some(id) = self.outbox.next_copy(to, last) {
             let before = writer.bytes.len();
-            let Some(record) = self.store.local_mut(id) else {
-                ids.push(id);
-                continue;
-            };
-            record
-                .missing
-                .iter_mut()
-                .filter(|missing| missing.keeper == to)
-                .for_each(|missing| missing.is_refused = false);
-            writer.record(id, record);
-            if writer.bytes.len() > self.datagram && before > 1 {
+            if !self.write_copy(&mut writer, to, id) {
+                self.outbox.copied(to, &[id], false);
+            } else if writer.bytes.len() > room && !ids.is_empty() {
                 writer.bytes.truncate(before);
+                self.want_frames(to);
                 break;
+            } else {
+                ids.push(id);
             }
-            ids.push(id);
+            last = Some(id);
         }
-        if writer.bytes.len() == 1 {
-            return self.outbox.copied(to, &ids, false);
+        if ids.is_empty() {
+            return;
         }
         match node.send_to(self.now, to, PORT, &writer.bytes) {
             Ok(id) => {
@@ -187,6 +185,7 @@ impl Tasks {
                 self.outbox.sent_copies(self.now, id, ids);
             }
             Err(CommandError::TooManyPending { .. }) => self.outbox.retry = Some(self.now + PAUSE),
+            Err(CommandError::TooLarge { .. }) if room > self.lanes.datagram => self.lanes.doubt(self.now, to),
             Err(error) => {
                 self.outbox.copied(to, &ids, false);
                 if matches!(error, CommandError::TooLarge { .. }) {
@@ -194,6 +193,27 @@ impl Tasks {
                 }
             }
         }
+    }
+
+    /// Writes a record as its receiver can read it. Returns false if it gets none in this message.
+    fn write_copy(&mut self, writer: &mut Writer, to: NodeId, id: TaskId) -> bool {
+        let is_plain = self.store.get(id).is_none_or(|record| record.extras.as_bytes().is_empty());
+        let version = if is_plain { Some(1) } else { self.version(to) };
+        let Some(record) = self.store.local_mut(id) else { return false };
+        record.missing.iter_mut().filter(|it| it.keeper == to).for_each(|missing| missing.is_refused = false);
+        match version {
+            None => {
+                self.greetings.hold_copy(to, id);
+                return false;
+            }
+            Some(1) if record.extras.are_required() => {
+                self.acknowledge(to, id, false);
+                return false;
+            }
+            Some(1) if !is_plain => writer.record(id, &Record { extras: Extras::default(), ..record.clone() }),
+            Some(_) => writer.record(id, record),
+        }
+        true
     }
 
     /// Handles the outcome of a message. Returns false if another protocol sent it.
@@ -215,6 +235,7 @@ impl Tasks {
                 reports.into_iter().for_each(|(key, number)| self.outbox.reported(key, number));
             }
             (Ok(()), Sent::Hello) => self.greeted(id.to, true),
+            (Ok(()), Sent::Probe) => self.lanes.probe_arrived(id.to),
             (Ok(()), _) => (),
             (Err(reason), sent) => self.undelivered(id.to, sent, reason.into()),
         }
@@ -222,6 +243,16 @@ impl Tasks {
     }
 
     fn undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
+        if matches!(failure, Failure::Silent | Failure::TooLarge) {
+            self.lanes.doubt(self.now, to);
+        }
+        // Several items have shared a frame, and each may fit into a datagram.
+        let is_shared = match &sent {
+            Sent::Give(_, tasks) => tasks.len() > 1,
+            Sent::Reports(reports) => reports.len() > 1,
+            _ => false,
+        };
+        let failure = if failure == Failure::TooLarge && is_shared { Failure::Unsent } else { failure };
         match sent {
             Sent::Offer(skill) if !matches!(failure, Failure::Unsent | Failure::Gone) => {
                 self.queues.entry(skill).and_modify(|queue| queue.forget(to));
@@ -263,7 +294,7 @@ impl Tasks {
             Sent::Answer if failure == Failure::Silent => self.greet_back(to),
             Sent::Answer => self.owe_greeting(to),
             Sent::Want(id) => self.fetched(to, id),
-            Sent::Offer(_) | Sent::Copies(_) | Sent::Note => (),
+            Sent::Offer(_) | Sent::Copies(_) | Sent::Probe | Sent::Note => (),
         }
     }
 

@@ -65,6 +65,8 @@ pub(crate) struct Store {
     expiries: BTreeSet<(Instant, TaskId)>,
     /// When each ended task is forgotten.
     endings: BTreeSet<(Instant, TaskId)>,
+    /// Tasks by their origin and their idempotency key.
+    keys: BTreeMap<(NodeId, [u8; 16]), TaskId>,
     /// Tasks that changed since the application last saved them, if it does.
     pub(crate) unsaved: Option<BTreeSet<TaskId>>,
 }
@@ -78,12 +80,18 @@ impl Store {
             running: BTreeSet::new(),
             expiries: BTreeSet::new(),
             endings: BTreeSet::new(),
+            keys: BTreeMap::new(),
             unsaved: None,
         }
     }
 
     pub(crate) fn get(&self, id: TaskId) -> Option<&Record> {
         self.logs.get(&id.origin)?.records.get(&id.number)
+    }
+
+    /// The task that was submitted at this member with an idempotency key.
+    pub(crate) fn by_key(&self, origin: NodeId, key: [u8; 16]) -> Option<TaskId> {
+        self.keys.get(&(origin, key)).copied()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskId, &Record)> {
@@ -115,6 +123,7 @@ impl Store {
             }
         }
         let Some(log) = self.logs.get_mut(&id.origin) else { return false };
+        self.keys.extend(record.extras.idempotency_key().map(|key| ((id.origin.id, key), id)));
         log.records.insert(id.number, record);
         self.index(id, true);
         true
@@ -122,7 +131,11 @@ impl Store {
 
     pub(crate) fn remove(&mut self, id: TaskId) -> Option<Record> {
         self.index(id, false);
-        self.logs.get_mut(&id.origin)?.records.remove(&id.number)
+        let record = self.logs.get_mut(&id.origin)?.records.remove(&id.number)?;
+        if let Some(key) = record.extras.idempotency_key().filter(|key| self.by_key(id.origin.id, *key) == Some(id)) {
+            self.keys.remove(&(id.origin.id, key));
+        }
+        Some(record)
     }
 
     /// Changes a record. All changes go through here, because the indexes depend on its state.

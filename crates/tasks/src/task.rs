@@ -13,6 +13,7 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use crate::copies::Missing;
+use crate::extras::Extras;
 
 /// Maximum length of the text about a task's progress, in bytes.
 pub(crate) const MAX_PROGRESS: usize = 200;
@@ -158,6 +159,8 @@ pub enum State {
 pub struct Record {
     /// The task. Its payload is empty once it is done.
     pub task: Task,
+    /// Its further settings.
+    pub extras: Extras,
     /// Number of times that it has started, as far as this member knows.
     pub starts: u32,
     /// Its state.
@@ -200,6 +203,7 @@ impl Record {
         Self {
             expiry: task.expires.map(|time| now + time),
             task,
+            extras: Extras::default(),
             starts: 0,
             state: State::Waiting,
             copies: None,
@@ -253,7 +257,7 @@ impl Record {
     /// Memory that the record takes, in bytes.
     pub(crate) fn size(&self) -> usize {
         let result = if let State::Ended { result, .. } = &self.state { result.len() } else { 0 };
-        OVERHEAD + self.task.payload.len() + result
+        OVERHEAD + self.extras.as_bytes().len() + self.task.payload.len() + result
     }
 }
 

@@ -16,7 +16,9 @@ use crate::cluster::{Advert, Cluster};
 use crate::config::TasksConfig;
 use crate::counters::Counters;
 use crate::evidence::Evidence;
+use crate::extras::{Extras, MAX_EXTRAS};
 use crate::greeting::Greetings;
+use crate::lanes::Lanes;
 use crate::local_workers::LocalWorkers;
 use crate::news::{News, SubmitError, Why};
 use crate::outbox::Outbox;
@@ -64,8 +66,11 @@ pub struct Tasks {
     pub(crate) wanted: BTreeMap<TaskId, Vec<NodeId>>,
     pub(crate) news: VecDeque<News>,
     pub(crate) counters: Counters,
-    /// Length of the longest message that every member accepts.
-    pub(crate) datagram: usize,
+    pub(crate) lanes: Lanes,
+    /// Whether messages wait for the next timeout: see [`Self::flush_once_a_turn`].
+    defers: bool,
+    /// The time of the first change since the last flush.
+    pub(crate) flush_at: Option<Instant>,
     /// The next deadline, as of the last change.
     pub(crate) deadline: Option<Instant>,
     last: u64,
@@ -98,7 +103,9 @@ impl Tasks {
             wanted: BTreeMap::new(),
             news: VecDeque::new(),
             counters: Counters::default(),
-            datagram: node.directs().max_len(),
+            lanes: Lanes::new(node),
+            defers: false,
+            flush_at: None,
             deadline: None,
             last: 0,
             draws: 0,
@@ -108,11 +115,40 @@ impl Tasks {
         tasks
     }
 
+    /// From now on commands and events only make the layer's timeout due, and that matches tasks with workers and sends the
+    /// messages. So all changes of one turn of the driver share their messages.
+    pub fn flush_once_a_turn(&mut self) {
+        self.defers = true;
+    }
+
     /// Submits a task. [`News::Kept`] follows once its keepers have answered, [`News::Ended`] once it is over.
     ///
     /// # Errors
     /// See [`SubmitError`].
     pub fn submit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, task: Task) -> Result<TaskId, SubmitError> {
+        self.submit_with(node, now, task, Extras::default())
+    }
+
+    /// As [`Tasks::submit`], with further settings. If a task has the same idempotency key, this returns its id, and its news
+    /// are repeated.
+    ///
+    /// # Errors
+    /// See [`SubmitError`].
+    pub fn submit_with<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        task: Task,
+        extras: Extras,
+    ) -> Result<TaskId, SubmitError> {
+        if let Some(id) = self.duplicate_of(&extras) {
+            self.news.extend((!self.pending_submits.contains_key(&id)).then_some(News::Kept(id)));
+            self.news.extend(self.store.get(id).is_some_and(Record::has_ended).then_some(News::Ended(id)));
+            return Ok(id);
+        }
+        if extras.as_bytes().len() > MAX_EXTRAS {
+            return Err(SubmitError::TooLarge { max: MAX_EXTRAS });
+        }
         if task.payload.len() > self.config.max_payload {
             return Err(SubmitError::TooLarge { max: self.config.max_payload });
         }
@@ -122,7 +158,8 @@ impl Tasks {
         self.act(node, now, |tasks| {
             let id = TaskId { origin: tasks.me, number: tasks.last + 1 };
             tasks.open_own_log();
-            let (mut record, replica_set) = (Record::new(task, now), tasks.cluster.replica_set(tasks.me.id));
+            let mut record = Record { extras, ..Record::new(task, now) };
+            let replica_set = tasks.cluster.replica_set(tasks.me.id);
             replica_set
                 .iter()
                 .filter(|keeper| keeper.id != tasks.me.id)
@@ -138,6 +175,11 @@ impl Tasks {
             tasks.check_pending_submit(id);
             Ok(id)
         })
+    }
+
+    /// The task that was submitted at this member with the same idempotency key.
+    pub fn duplicate_of(&self, extras: &Extras) -> Option<TaskId> {
+        self.store.by_key(self.me.id, extras.idempotency_key()?)
     }
 
     /// Cancels a task, wherever it is. Nothing happens if it has ended.
@@ -287,7 +329,7 @@ impl Tasks {
 
     /// Whether no task runs here, and other members know everything that they should.
     pub fn is_settled(&self) -> bool {
-        self.local_workers.running.is_empty() && self.outbox.is_empty()
+        self.local_workers.running.is_empty() && self.outbox.is_empty() && !self.greetings.holds_copies()
     }
 
     /// The next news for the application.
@@ -322,10 +364,13 @@ impl Tasks {
     /// Reads the id of a task as [`TaskId`] is displayed. `None` if it is invalid, or its origin is not known.
     pub fn find<P: Peer>(&self, node: &Node<P>, text: &str) -> Option<TaskId> {
         let mut parts = text.splitn(3, '.');
-        let (_, generation, number) = (parts.next()?, parts.next()?.parse().ok()?, parts.next()?);
+        let (start, generation, number) = (parts.next()?, parts.next()?.parse().ok()?, parts.next()?);
         let number = number.strip_prefix('t')?.parse().ok()?;
+        let start = u32::from_str_radix(start, 16).ok()?.to_be_bytes();
         let members = node.members().iter().map(|member| Identity::new(member.id, generation));
         let origins = self.store.logs.keys().copied().chain(members);
+        let origins =
+            origins.filter(|origin| origin.generation == generation && origin.id.as_bytes().starts_with(&start));
         origins.map(|origin| TaskId { origin, number }).find(|id| id.to_string() == text)
     }
 
@@ -399,8 +444,12 @@ impl Tasks {
     pub(crate) fn act<P: Peer, R>(&mut self, node: &mut Node<P>, now: Instant, f: impl FnOnce(&mut Self) -> R) -> R {
         self.advance(node, now);
         let result = f(self);
-        self.flush(node);
+        self.flush_soon(node);
         result
+    }
+
+    pub(crate) fn flush_soon<P: Peer>(&mut self, node: &mut Node<P>) {
+        if self.defers { _ = self.flush_at.get_or_insert(self.now) } else { self.flush(node) }
     }
 
     /// Returns a number below `bound`, which is not zero.

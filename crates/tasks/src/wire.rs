@@ -8,6 +8,7 @@ use core::time::Duration;
 use gossip_collections::varint;
 use gossip_core::{Identity, Instant, NodeId};
 
+use crate::extras::Extras;
 use crate::task::{MAX_PROGRESS, Outcome, Record, Skill, State, Task, TaskId};
 
 /// A message between members.
@@ -33,6 +34,10 @@ pub(crate) enum Message {
     Hello { asks: bool },
     /// The sender would like to have a copy.
     Want(TaskId),
+    /// Returns a greeting, and names the sender's version of this protocol. Version 1 returns a `Hello`.
+    Version(u8),
+    /// Tests whether a message of this length arrives.
+    Probe,
 }
 
 /// A task that an owner gives to a worker.
@@ -42,6 +47,14 @@ pub(crate) struct Given {
     /// Number of this start, from 1.
     pub(crate) start: u32,
     pub(crate) task: Task,
+}
+
+/// Maximum length of [`Message::Give`] without its tasks.
+pub(crate) const GIVE_HEADER: usize = 35;
+
+/// Maximum length of a task in [`Message::Give`].
+pub(crate) fn given_len(task: &Task) -> usize {
+    70 + task.skill.len() + task.payload.len()
 }
 
 /// News of a task for its owner.
@@ -78,6 +91,8 @@ const FINAL: u8 = 0x80;
 /// Flags of a task.
 const CHOOSE_BEST: u8 = 1;
 const NEEDS_PERMIT: u8 = 2;
+/// Extras follow the payload. Since version 2.
+const HAS_EXTRAS: u8 = 4;
 
 const OFFER: u8 = 0;
 const TAKE: u8 = 1;
@@ -89,6 +104,8 @@ const CHECK: u8 = 6;
 const REFUSE: u8 = 7;
 const HELLO: u8 = 8;
 const WANT: u8 = 9;
+const VERSION: u8 = 10;
+pub(crate) const PROBE: u8 = 11;
 
 impl Message {
     pub(crate) fn encode(&self, now: Instant) -> Vec<u8> {
@@ -108,7 +125,7 @@ impl Message {
                 for given in tasks {
                     to.id(given.id);
                     to.varint(given.start.into());
-                    to.task(&given.task);
+                    to.task(&given.task, &[]);
                 }
             }
             Self::Copies(records) => {
@@ -139,6 +156,8 @@ impl Message {
                 to.bytes.push(WANT);
                 to.id(*id);
             }
+            Self::Version(version) => to.bytes.extend([VERSION, *version]),
+            Self::Probe => to.bytes.push(PROBE),
         }
         to.bytes
     }
@@ -157,6 +176,8 @@ impl Message {
             REFUSE => Self::Refuse(from.all(Reader::id)?),
             HELLO => Self::Hello { asks: from.flag()? },
             WANT => Self::Want(from.id()?),
+            VERSION => Self::Version(from.u8()?),
+            PROBE => return Some(Self::Probe),
             _ => return None,
         };
         from.rest.is_empty().then_some(message)
@@ -204,13 +225,16 @@ impl Writer {
         self.varint(time.map_or(0, |time| 1 + u64::try_from(time.as_millis()).unwrap_or(u64::MAX - 1)));
     }
 
-    fn task(&mut self, task: &Task) {
+    fn task(&mut self, task: &Task, extras: &[u8]) {
         self.blob(task.skill.as_bytes());
         let flags = if task.choose_best { CHOOSE_BEST } else { 0 } | if task.needs_permit { NEEDS_PERMIT } else { 0 };
-        self.bytes.extend([task.priority, task.retries, flags]);
+        self.bytes.extend([task.priority, task.retries, flags | if extras.is_empty() { 0 } else { HAS_EXTRAS }]);
         self.time(task.expires);
         self.time(task.timeout);
         self.blob(&task.payload);
+        if !extras.is_empty() {
+            self.blob(extras);
+        }
     }
 
     pub(crate) fn record(&mut self, id: TaskId, record: &Record) {
@@ -220,7 +244,7 @@ impl Writer {
         self.time(Some(self.now.since(record.since)));
         // The receiver has another clock, so it gets the time that is left.
         let expires = record.expiry.map(|at| at.since(self.now));
-        self.task(&Task { expires, ..record.task.clone() });
+        self.task(&Task { expires, ..record.task.clone() }, record.extras.as_bytes());
         match &record.state {
             State::Waiting => self.bytes.push(0),
             State::Running(worker) => {
@@ -347,10 +371,10 @@ impl<'a> Reader<'a> {
         Some(Instant::from_micros(self.now.as_micros().saturating_sub(age)))
     }
 
-    fn task(&mut self) -> Option<Task> {
+    fn task(&mut self) -> Option<(Task, Extras)> {
         let (skill, priority, retries) = (self.skill()?, self.u8()?, self.u8()?);
-        let flags = self.u8().filter(|flags| flags & !(CHOOSE_BEST | NEEDS_PERMIT) == 0)?;
-        Some(Task {
+        let flags = self.u8().filter(|flags| flags & !(CHOOSE_BEST | NEEDS_PERMIT | HAS_EXTRAS) == 0)?;
+        let task = Task {
             skill,
             priority,
             retries,
@@ -359,17 +383,18 @@ impl<'a> Reader<'a> {
             expires: self.time()?,
             timeout: self.time()?,
             payload: self.blob()?.into(),
-        })
+        };
+        Some((task, if flags & HAS_EXTRAS == 0 { Extras::default() } else { Extras::decode(self.blob()?)? }))
     }
 
     fn given(&mut self) -> Option<Given> {
-        Some(Given { id: self.id()?, start: self.u32()?, task: self.task()? })
+        Some(Given { id: self.id()?, start: self.u32()?, task: self.task()?.0 })
     }
 
     fn record(&mut self) -> Option<(TaskId, Record)> {
         let (id, starts) = (self.id()?, self.u32()?);
-        let (submitted, since, task) = (self.past()?, self.past()?, self.task()?);
-        let record = Record { starts, since, submitted, ..Record::new(task, self.now) };
+        let (submitted, since, (task, extras)) = (self.past()?, self.past()?, self.task()?);
+        let record = Record { extras, starts, since, submitted, ..Record::new(task, self.now) };
         let kind = self.u8()?;
         let outcome = match kind & !FINAL {
             0 if kind == 0 => return Some((id, record)),
@@ -432,12 +457,14 @@ mod tests {
         };
         let submitted = Instant::from_micros(4_000_000);
         let record = Record { starts: 2, submitted, since: submitted, ..Record::new(task, NOW) };
+        let mut extras = Extras::default();
+        extras.set_idempotency_key(b"key");
         let running = State::Running(identity(3));
         let ended = State::Ended { outcome: Outcome::Failed, by: identity(4).id, result: b"no ink"[..].into() };
         let id = |origin, number| TaskId { origin: identity(origin), number };
         vec![
             (id(1, 1), record.clone()),
-            (id(1, 300), Record { state: running, ..record.clone() }),
+            (id(1, 300), Record { state: running, extras, ..record.clone() }),
             (id(2, 300), Record { state: ended, is_final: true, ..record }),
         ]
     }
@@ -465,6 +492,7 @@ mod tests {
             Message::Refuse(vec![id, id]),
             Message::Hello { asks: true },
             Message::Want(id),
+            Message::Version(2),
         ]
     }
 
@@ -488,7 +516,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_bytes_make_the_reader_panic(
-            kind in 0..11_u8,
+            kind in 0..20_u8,
             bytes in proptest::collection::vec(any::<u8>(), 0..80),
         ) {
             let bytes: Vec<u8> = core::iter::once(kind).chain(bytes).collect();
