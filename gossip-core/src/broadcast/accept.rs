@@ -4,10 +4,10 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
-use super::gaps::report_gap;
+use super::log::gaps::report_gap;
 use super::log::{Accepted, Incoming, Keeping};
 use super::message::{Held, MessagePlace};
-use super::slots::{LinkSlot, Slots};
+use super::overlay::slots::{LinkSlot, Slots};
 use super::tree::MANY_MEMBERS;
 use super::{Broadcast, Intent, MessageId, timing};
 use crate::config::BroadcastMode;
@@ -20,10 +20,10 @@ use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 const MISSING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The source of a message: the sender's address, the link, and whether the message was pushed rather than pulled.
-pub(super) struct Arrival<'a, P> {
-    pub(super) from: &'a P,
-    pub(super) slot: Option<LinkSlot>,
-    pub(super) pushed: bool,
+pub(crate) struct Arrival<'a, P> {
+    pub(crate) from: &'a P,
+    pub(crate) slot: Option<LinkSlot>,
+    pub(crate) pushed: bool,
 }
 
 impl<P: Peer> Broadcast<P> {

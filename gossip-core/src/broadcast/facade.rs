@@ -3,12 +3,12 @@
 use bytes::Bytes;
 
 use super::Broadcast;
-use super::coverage::{Coverage, Survey};
 use super::error::BroadcastError;
-use super::history::History;
+use super::log::history::History;
 use super::message::{MessageId, SendOptions};
+use super::receipts::coverage::{Coverage, Survey};
+use super::receipts::sampling::Samples;
 use super::receipts::{Delivery, Receipts};
-use super::sampling::Samples;
 use super::send::max_len;
 use super::topics::Topics;
 use crate::config::Config;
@@ -31,7 +31,7 @@ pub struct Broadcasts<'a> {
 }
 
 impl<'a> Broadcasts<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         history: &'a History,
         receipts: &'a Receipts,
         samples: (&'a Samples, Instant, usize),

@@ -5,9 +5,9 @@ use core::time::Duration;
 
 use gossip_collections::VecDeque;
 
-use super::estimate::PathEstimate;
-use super::links::{Choice, Link};
-use super::slots::LinkSlot;
+use super::overlay::estimate::PathEstimate;
+use super::overlay::links::{Choice, Link};
+use super::overlay::slots::LinkSlot;
 use super::{Broadcast, Intent};
 use crate::config::Config;
 use crate::identity::{Identity, NodeId};

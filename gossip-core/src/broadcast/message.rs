@@ -31,7 +31,7 @@ impl MessageId {
         Identity::new(self.origin, self.generation)
     }
 
-    pub(super) fn new(origin: Identity, sequence: u64) -> Self {
+    pub(crate) fn new(origin: Identity, sequence: u64) -> Self {
         Self { origin: origin.id, generation: origin.generation, sequence }
     }
 }
@@ -91,7 +91,7 @@ impl PartialEq for Storage {
 impl Eq for Storage {}
 
 impl Message {
-    pub(super) fn new(id: MessageId, class: Class, content: &Content<'_>) -> Self {
+    pub(crate) fn new(id: MessageId, class: Class, content: &Content<'_>) -> Self {
         let Content { key, order, hops, in_parts, topic, payload, .. } = *content;
         let after = order.map_or(&[][..], |order| order.after);
         // The length of this iterator is known exactly, so `collect` allocates once.
@@ -152,7 +152,7 @@ impl Message {
     }
 
     /// Returns the messages to deliver before this one: the previous ordered one of its origin, and those it names.
-    pub(super) fn order(&self) -> Option<(Option<MessageId>, impl Iterator<Item = ShortId> + use<>)> {
+    pub(crate) fn order(&self) -> Option<(Option<MessageId>, impl Iterator<Item = ShortId> + use<>)> {
         let previous = self.previous?;
         let after: SmallVec<[ShortId; 1]> = Order { previous, after: self.parts().2 }.after().collect();
         let before = MessageId { sequence: self.id.sequence.saturating_sub(previous), ..self.id };
@@ -160,12 +160,12 @@ impl Message {
     }
 
     /// Length of topic, key, ids and payload in bytes.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.body.len()
     }
 
     /// Converts the message for the next hop. It expires in `expires` milliseconds, or never if that is 0.
-    pub(super) fn to_wire(&self, expires: u32) -> Content<'_> {
+    pub(crate) fn to_wire(&self, expires: u32) -> Content<'_> {
         let (topic, key, after, payload) = self.parts();
         let order = self.previous.map(|previous| Order { previous, after });
         let (hops, in_parts) = (self.hops.saturating_add(1), self.in_parts);
@@ -186,7 +186,7 @@ pub(crate) enum Held {
 
 impl Held {
     /// Creates the entry for a message that arrives now.
-    pub(super) fn new(now: Instant, id: MessageId, class: Class, body: &Body<'_>) -> Self {
+    pub(crate) fn new(now: Instant, id: MessageId, class: Class, body: &Body<'_>) -> Self {
         match body {
             Body::Content(content) => {
                 let dies = (content.expires > 0).then(|| now + Duration::from_millis(content.expires.into()));
@@ -197,18 +197,18 @@ impl Held {
         }
     }
 
-    pub(super) fn id(&self) -> MessageId {
+    pub(crate) fn id(&self) -> MessageId {
         match self {
             Self::Content(message, _) => message.id,
             Self::Withdrawn { id, .. } | Self::LeftOut { id, .. } => *id,
         }
     }
 
-    pub(super) fn is_left_out(&self) -> bool {
+    pub(crate) fn is_left_out(&self) -> bool {
         matches!(self, Self::LeftOut { .. })
     }
 
-    pub(super) fn class(&self) -> Class {
+    pub(crate) fn class(&self) -> Class {
         match self {
             Self::Content(message, _) => message.class,
             Self::Withdrawn { class, .. } | Self::LeftOut { class, .. } => *class,
@@ -216,7 +216,7 @@ impl Held {
     }
 
     /// Converts the entry for the next hop, with the life that is left. An expired message is sent as withdrawn.
-    pub(super) fn to_wire(&self, now: Instant) -> Body<'_> {
+    pub(crate) fn to_wire(&self, now: Instant) -> Body<'_> {
         match self {
             Self::Content(message, dies) => match dies.map_or(0, |dies| left(now, dies)) {
                 0 if dies.is_some() => Body::Withdrawn { back: 0 },
@@ -236,11 +236,11 @@ fn left(now: Instant, until: Instant) -> u32 {
 /// Options of a message: a [`Class`] alone, or a chain like `SendOptions::new().class(Class::Urgent).key(b"load")`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SendOptions<'a> {
-    pub(super) class: Class,
-    pub(super) expires: Option<Duration>,
-    pub(super) key: Option<&'a [u8]>,
-    pub(super) ordered: bool,
-    pub(super) after: &'a [MessageId],
+    pub(crate) class: Class,
+    pub(crate) expires: Option<Duration>,
+    pub(crate) key: Option<&'a [u8]>,
+    pub(crate) ordered: bool,
+    pub(crate) after: &'a [MessageId],
 }
 
 impl<'a> SendOptions<'a> {
@@ -282,14 +282,14 @@ impl<'a> SendOptions<'a> {
 
 impl SendOptions<'_> {
     /// Maximum number of bytes that the options add to a message.
-    pub(super) fn wire_len(&self) -> usize {
+    pub(crate) fn wire_len(&self) -> usize {
         // Order: a varint, a length and the short ids. Expiry: a varint below 2^32. Key: a length and the key.
         let order = if self.ordered { 10 + 1 + 4 * self.after.len() } else { 0 };
         self.expires.map_or(0, |_| 5) + self.key.map_or(0, |key| 1 + key.len()) + order
     }
 
     /// The expiry in milliseconds, as sent. 0: none.
-    pub(super) fn expires_ms(&self) -> u32 {
+    pub(crate) fn expires_ms(&self) -> u32 {
         self.expires.map_or(0, |life| u32::try_from(life.as_millis()).unwrap_or(u32::MAX).max(1))
     }
 }

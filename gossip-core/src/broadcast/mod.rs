@@ -3,77 +3,54 @@
 //! 2007). Probes carry a fingerprint of the kept messages, so that a member notices what it missed and pulls it (Demers
 //! et al., PODC 1987). `broadcast.mode` can choose a textbook algorithm in `modes` instead.
 //!
-//! `overlay` and `upkeep` maintain the neighbours, `tree` chooses the branches, `push` and `lazy` send along links,
-//! `pull` repairs, and `log` records what was received. `topics` and `fetch` bring content to the members that want it.
+//! `overlay` maintains the neighbours, `tree` chooses the branches, `push` sends along links, `pull` repairs, and `log`
+//! records what was received. `topics` brings content to the members that want it, `bulk` carries large payloads, and
+//! `receipts` finds out who has a message.
 
 mod accept;
 mod bulk;
-mod coverage;
 mod error;
-mod estimate;
 mod facade;
-mod fetch;
-mod flights;
-mod gaps;
-mod history;
-mod interests;
 #[cfg(test)]
 mod lab;
-mod lazy;
-mod links;
-mod load;
 mod log;
-mod message;
+pub(crate) mod message;
 mod modes;
-mod neighbour;
 mod order;
-mod origin;
-mod outbox;
-mod overlay;
-mod payloads;
-mod pressure;
+pub(crate) mod overlay;
 mod pull;
 mod push;
 mod receipts;
-mod repeats;
-mod sampling;
-mod schedule;
 mod send;
-mod slots;
-mod spacing;
 mod timing;
 mod topics;
 mod tree;
-mod tries;
-mod upkeep;
-mod uplink;
-mod window;
 
 use alloc::vec::Vec;
 
 use gossip_collections::SmallVec;
 
-pub use coverage::{Coverage, Survey};
 pub use error::BroadcastError;
-pub(crate) use estimate::Path;
 pub use facade::{Broadcasts, BroadcastsMut};
 pub use message::{Message, MessageId, SendOptions};
+pub(crate) use overlay::estimate::Path;
 pub use receipts::Delivery;
+pub use receipts::coverage::{Coverage, Survey};
 
 use self::bulk::Bulk;
-use self::fetch::Fetches;
-use self::flights::Flights;
-use self::lazy::Lazy;
-use self::links::Links;
 use self::log::Log;
 use self::message::MessagePlace;
 use self::modes::Gossip;
 use self::order::Order;
 use self::overlay::Overlay;
+use self::overlay::links::Links;
+use self::overlay::slots::LinkSlot;
+use self::push::flights::Flights;
+use self::push::lazy::Lazy;
 use self::receipts::Receipts;
-use self::sampling::Samples;
-use self::slots::LinkSlot;
+use self::receipts::sampling::Samples;
 use self::topics::Topics;
+use self::topics::fetch::Fetches;
 use self::tree::Tree;
 use crate::config::{BroadcastConfig, BroadcastMode, Config};
 use crate::congestion::pacing::Pacing;

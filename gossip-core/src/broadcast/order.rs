@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
 
-use super::gaps::report_gap;
+use super::log::gaps::report_gap;
 use super::message::MessagePlace;
 use super::{Broadcast, Message, MessageId};
 use crate::event::Event;
@@ -32,7 +32,7 @@ struct Waiting {
 
 /// Messages that wait for others.
 #[derive(Debug, Default)]
-pub(super) struct Order {
+pub(crate) struct Order {
     waiting: BTreeMap<MessageId, Waiting>,
     /// Pairs of an awaited message and one that waits for it.
     on: BTreeSet<(ShortId, MessageId)>,
@@ -42,11 +42,11 @@ pub(super) struct Order {
 }
 
 impl Order {
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.due.first().map(|(due, _)| *due)
     }
 
-    pub(super) fn fill(&self, limit: usize) -> Fill {
+    pub(crate) fn fill(&self, limit: usize) -> Fill {
         Fill { peak: self.peak, limit }
     }
 

@@ -5,12 +5,12 @@
 use gossip_collections::SmallVec;
 
 use super::accept::Arrival;
-use super::flights::Flight;
-use super::history::LeaveOut;
-use super::interests::Interests;
 use super::log::Keeping;
+use super::log::history::LeaveOut;
 use super::message::MessagePlace;
-use super::slots::LinkSlot;
+use super::overlay::slots::LinkSlot;
+use super::push::flights::Flight;
+use super::topics::interests::Interests;
 use super::{Broadcast, Intent, MessageId, timing};
 use crate::config::BroadcastMode;
 use crate::identity::Identity;
@@ -22,7 +22,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 /// Maximum number of origins in a request.
 const MAX_WANTED: usize = 32;
 /// Maximum number of messages in the answer to a request.
-pub(super) const MAX_PULLED: usize = 64;
+pub(crate) const MAX_PULLED: usize = 64;
 /// Maximum number of messages in a small answer, which goes in datagrams.
 const MANY_PULLED: usize = 16;
 /// Maximum number of times that the time between two comparisons doubles while nothing new comes.

@@ -19,7 +19,7 @@ const OVERHEAD: usize = 96;
 const PART_OVERHEAD: usize = 48;
 
 /// Maximum length of topic and payload together for a message in one piece.
-pub(super) fn max_len(mtu: usize) -> usize {
+pub(crate) fn max_len(mtu: usize) -> usize {
     mtu.saturating_sub(OVERHEAD)
 }
 

@@ -17,13 +17,13 @@ const MAX_REACH: Duration = Duration::from_secs(10);
 const MIN_RECENT: Duration = Duration::from_secs(4);
 
 /// Returns how long a message may be in transit. A member that still lacks it then has missed it.
-pub(super) fn reach<P: Peer>(table: &Table<P>) -> Duration {
+pub(crate) fn reach<P: Peer>(table: &Table<P>) -> Duration {
     (table.typical_round_trip() * REACH).clamp(MIN_REACH, MAX_REACH)
 }
 
 /// Returns the age from which members compare whether they have a message: `broadcast.announce_after`, doubled until
 /// messages have spread by then. Doubling gives most members the same age, though their measured round trips differ.
-pub(super) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(crate) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let needed = reach(cx.table) / 2;
     let mut after = cx.config.broadcast.announce_after;
     while after < needed {
@@ -33,17 +33,17 @@ pub(super) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
 }
 
 /// Returns how much sooner or later other members find a message old enough to compare, or too old.
-pub(super) fn skew(settled_after: Duration) -> Duration {
+pub(crate) fn skew(settled_after: Duration) -> Duration {
     settled_after * 3 / 8
 }
 
 /// Returns how long messages are kept: `broadcast.history`, or longer to leave time for repeats and one comparison.
-pub(super) fn kept_for<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(crate) fn kept_for<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     cx.config.broadcast.history.max(settled_after(cx) * 8)
 }
 
 /// Returns the period whose messages are listed by id, for a new neighbour and when fingerprints differ. It is longer
 /// than any message is in transit.
-pub(super) fn recent<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(crate) fn recent<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     (settled_after(cx) * 4).max(MIN_RECENT)
 }

@@ -14,11 +14,11 @@ mod bits;
 mod bodies;
 mod body;
 mod partners;
+mod payloads;
 mod pushed;
 mod room;
 mod telling;
 mod waits;
-mod window;
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -33,9 +33,9 @@ use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
 use self::room::{IDLE, MAX_FETCHING};
 use self::waits::{Jitter, Lenience, Slack};
-use self::window::Window;
-use super::estimate::Path;
 use super::message::{Message, MessageId};
+use super::overlay::estimate::Path;
+use crate::congestion::fetch_window::Window;
 #[cfg(feature = "kv")]
 use crate::identity::NodeId;
 use crate::lane::Lane;

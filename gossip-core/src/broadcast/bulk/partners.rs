@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use gossip_collections::{BTreeMap, VecDeque};
 
-use super::window::Window;
-use crate::broadcast::estimate::Path;
+use crate::broadcast::overlay::estimate::Path;
+use crate::congestion::fetch_window::Window;
 use crate::identity::Identity;
 use crate::membership::{MemberIndex, Table};
 use crate::path::RoundTrip;

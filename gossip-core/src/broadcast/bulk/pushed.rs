@@ -9,7 +9,7 @@ use super::Bulk;
 use super::bits::Bits;
 use super::body::Body;
 use super::partners::{Asked, MAX_SERVED, PartnerSlot};
-use crate::broadcast::estimate::Path;
+use crate::broadcast::overlay::estimate::Path;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::Cx;

@@ -2,10 +2,10 @@
 
 use gossip_collections::SmallVec;
 
-use crate::broadcast::interests::Interests;
 use crate::broadcast::log::Keeping;
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::pull::MAX_PULLED;
+use crate::broadcast::topics::interests::Interests;
 use crate::broadcast::{Broadcast, Intent, timing};
 use crate::config::BroadcastMode;
 use crate::peer::Peer;

@@ -1,0 +1,65 @@
+//! Connects messages with payloads that are too long for one, which `bulk` sends in parts.
+
+use super::Circumstances;
+use crate::broadcast::log::gaps::report_gap;
+use crate::broadcast::overlay::estimate::Path;
+use crate::broadcast::{Broadcast, Intent, MessageId};
+use crate::lane::Lane;
+use crate::membership::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Protocol as _, Source, Target};
+use crate::wire::bulk::Section;
+
+impl<P: Peer> Broadcast<P> {
+    /// Handles a section about payloads in parts.
+    pub(crate) fn handle_bulk(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_>) {
+        let row = from.row.filter(|row| cx.table.is_live_at(*row, from.addr));
+        if let Some(link) = row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot)) {
+            link.heard = cx.now;
+        }
+        self.bulk.handle(cx, from, section);
+        self.report_complete(cx);
+    }
+
+    /// Takes an intent about payloads in parts. The node sends them after the intents of all protocols, because large
+    /// payloads can always wait.
+    pub(crate) fn poll_patient(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
+        self.bulk.poll_intent(lane).map(|(to, intent)| (to, Intent::Bulk(intent)))
+    }
+
+    /// Fetches payloads whose manifest came, pushes parts after manifests, and drops payloads of withdrawn messages.
+    pub(in crate::broadcast) fn follow_manifests(&mut self, cx: &mut Cx<'_, P>) {
+        for head in core::mem::take(&mut self.manifests) {
+            // If messages go only to members that want the topic, the neighbours may have no part. The origin has all.
+            let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active());
+            let bearer = self.bearer(head.id).filter(|_| origin.is_none());
+            let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
+            let born = self.log.history.find(head.id).and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
+            // Anti-entropy repairs the messages of the key-value store.
+            let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
+            self.bulk.begin(cx, head, Circumstances { bearer, born, awaited }, near);
+        }
+        self.bulk.follow(cx, core::mem::take(&mut self.heralded), self.log.history.take_bodiless());
+        self.report_complete(cx);
+    }
+
+    /// Returns the neighbour that delivered a message, if it came over a link.
+    fn bearer(&mut self, id: MessageId) -> Option<(MemberIndex, Path)> {
+        let have = self.flights.get_mut(self.log.history.find(id)?)?.have;
+        let links = have.iter().filter_map(|slot| self.links.get(slot));
+        // A neighbour that is the origin counts as having its own message, so any other neighbour comes first.
+        links.min_by_key(|link| link.member.id == id.origin).map(|link| (link.row, Path::of(&link.way)))
+    }
+
+    /// Delivers messages whose payload is complete, and reports those whose payload is lost.
+    pub(in crate::broadcast) fn report_complete(&mut self, cx: &mut Cx<'_, P>) {
+        for message in core::mem::take(&mut self.bulk.complete) {
+            self.report(cx, message);
+        }
+        let mut lost = core::mem::take(&mut self.bulk.lost);
+        lost.sort_unstable();
+        for run in lost.chunk_by(|a, b| a.origin() == b.origin() && b.sequence - a.sequence <= 1) {
+            report_gap(cx, run[0].origin(), run[0].sequence, run[run.len() - 1].sequence);
+        }
+    }
+}

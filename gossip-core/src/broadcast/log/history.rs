@@ -1,0 +1,531 @@
+//! Messages kept for members that missed them, in order of arrival, limited in bytes and time. A message that expired,
+//! or was replaced, cancelled or left out, stays as a bare id, so that ranges have no holes and fingerprints agree.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::{HashTable, VecDeque};
+
+use super::schedule::Schedule;
+use crate::broadcast::message::{Held, Message, MessageId, MessagePlace};
+use crate::random::MapHasher;
+use crate::time::Instant;
+use crate::wire;
+use crate::wire::broadcast::{Body, Class, ShortId, TopicHash};
+
+/// Assumed size of a message while none is kept.
+const ASSUMED_SIZE: usize = 512;
+/// Approximate size of a message besides its body.
+const OVERHEAD: usize = 96;
+
+#[derive(Debug)]
+struct Kept {
+    held: Held,
+    /// Hash of the key or message that this one replaces, or 0. Older messages with the same hash are withdrawn.
+    displaces: u64,
+    /// Short name of the origin.
+    origin: u32,
+    at: Instant,
+    /// Approximate time at which the message was sent.
+    born: Instant,
+    /// Whether the message is part of the fingerprint.
+    summed: bool,
+    /// Number of neighbours and of random members that it was sent to, and number of members that acknowledged it.
+    pushed: u8,
+    strewn: u8,
+    acknowledged: u8,
+}
+
+impl Kept {
+    /// Converts the message for sending, without its content if the receiver does not want that.
+    fn to_wire<O>(&self, now: Instant, origin: O, leave_out: LeaveOut<'_>) -> wire::broadcast::Message<'_, O> {
+        let (sequence, class) = (self.held.id().sequence, self.held.class());
+        let topic = if let Held::Content(message, _) = &self.held { leave_out(message) } else { None };
+        let body = topic.map_or_else(|| self.held.to_wire(now), |topic| Body::LeftOut { topic });
+        wire::broadcast::Message { origin, sequence, class, age: age(now, self.born), body }
+    }
+
+    fn short(&self) -> ShortId {
+        ShortId::of(self.origin, self.held.id().sequence)
+    }
+}
+
+/// Returns the topic of a message if the receiver does not want its content.
+pub(crate) type LeaveOut<'a> = &'a dyn Fn(&Message) -> Option<TopicHash>;
+
+/// Result of adding a message to the history.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Placed {
+    pub(crate) place: MessagePlace,
+    /// Whether the message replaced or cancelled another one.
+    pub(crate) displaced: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct History {
+    kept: VecDeque<Kept>,
+    /// MessagePlace of the oldest message.
+    front: MessagePlace,
+    /// First place whose message is not old enough to be announced.
+    aged: MessagePlace,
+    by_id: HashTable<MessagePlace>,
+    by_short: HashTable<MessagePlace>,
+    /// XOR of the short ids of messages that are old enough to be everywhere, and young enough to be kept everywhere.
+    fingerprint: u32,
+    /// Messages in the fingerprint, by the time at which they were sent.
+    leaving: Schedule,
+    /// Messages that expire, by the time at which they do.
+    expiring: Schedule,
+    /// Newest message for each hash in `displaces`.
+    displacing: HashTable<(u64, MessagePlace)>,
+    /// Withdrawn messages whose payloads are sent in parts.
+    bodiless: Vec<ShortId>,
+    /// Number of messages whose content was left out.
+    left_out: usize,
+    hasher: MapHasher,
+    bytes: usize,
+    /// Highest value of `bytes`, measured after old messages were dropped.
+    peak: usize,
+}
+
+impl History {
+    pub(crate) fn new(hasher: MapHasher) -> Self {
+        Self {
+            kept: VecDeque::new(),
+            front: 0,
+            aged: 0,
+            by_id: HashTable::new(),
+            by_short: HashTable::new(),
+            fingerprint: 0,
+            leaving: Schedule::default(),
+            expiring: Schedule::default(),
+            displacing: HashTable::new(),
+            bodiless: Vec::new(),
+            left_out: 0,
+            hasher,
+            bytes: 0,
+            peak: 0,
+        }
+    }
+
+    /// Adds a message that is not kept yet.
+    pub(crate) fn push(&mut self, now: Instant, born: Instant, mut held: Held, origin: u32) -> Placed {
+        let place = self.front + self.kept.len() as u64;
+        let id = held.id();
+        let (displaces, late, displaced) = self.displace(place, &held);
+        if late {
+            held = Held::Withdrawn { id, class: held.class(), back: 0 };
+        }
+        if let Held::Content(_, Some(dies)) = &held {
+            self.expiring.push(*dies, place);
+        }
+        self.bytes += size(&held);
+        self.left_out += usize::from(held.is_left_out());
+        self.kept.push_back(Kept {
+            held,
+            displaces,
+            origin,
+            at: now,
+            born,
+            summed: false,
+            pushed: 0,
+            strewn: 0,
+            acknowledged: 0,
+        });
+        let (kept, front, hasher) = (&self.kept, self.front, &self.hasher);
+        let at = |place: &MessagePlace| &kept[(place - front) as usize];
+        self.by_id.insert_unique(hasher.hash(id), place, |place| hasher.hash(at(place).held.id()));
+        let short = at(&place).short();
+        self.by_short.insert_unique(hasher.spread(short.0), place, |place| hasher.spread(at(place).short().0));
+        Placed { place, displaced }
+    }
+
+    /// Returns the hash of what a message replaces, whether it is replaced itself, and whether it just replaced one.
+    fn displace(&mut self, place: MessagePlace, held: &Held) -> (u64, bool, bool) {
+        let id = held.id();
+        let (displaces, older) = match held {
+            Held::Content(message, _) => {
+                // A cancellation may arrive before the message that it cancels.
+                if !self.displacing.is_empty() && self.displacer(self.taken_back(id)).is_some() {
+                    return (0, true, false);
+                }
+                let Some(key) = message.key() else { return (0, false, false) };
+                let hash = self.hasher.hash((id.origin(), message.topic(), key)).max(1);
+                let last = self.displacer(hash);
+                let newer = |place| self.kept(place).is_some_and(|kept| kept.held.id().sequence > id.sequence);
+                if last.is_some_and(newer) {
+                    return (0, true, false);
+                }
+                (hash, last)
+            }
+            Held::LeftOut { .. } => {
+                let back = !self.displacing.is_empty() && self.displacer(self.taken_back(id)).is_some();
+                return (0, back, false);
+            }
+            Held::Withdrawn { back: 0, .. } => return (0, false, false),
+            Held::Withdrawn { back, .. } => {
+                let other = MessageId { sequence: id.sequence.saturating_sub(*back), ..id };
+                (self.taken_back(other), self.find(other))
+            }
+        };
+        match self.displacing.find_mut(displaces, |(hash, _)| *hash == displaces) {
+            Some(last) => last.1 = place,
+            None => _ = self.displacing.insert_unique(displaces, (displaces, place), |(hash, _)| *hash),
+        }
+        (displaces, false, older.is_some_and(|older| self.withdraw(older)))
+    }
+
+    /// Returns the hash in `displaces` of a message that cancels this one.
+    fn taken_back(&self, id: MessageId) -> u64 {
+        self.hasher.hash((id, ())).max(1)
+    }
+
+    fn displacer(&self, hash: u64) -> Option<MessagePlace> {
+        self.displacing.find(hash, |(of, _)| *of == hash).map(|(_, place)| *place)
+    }
+
+    /// Drops the content of a message and keeps its id. Returns whether there was content.
+    pub(crate) fn withdraw(&mut self, place: MessagePlace) -> bool {
+        let at = place.checked_sub(self.front).and_then(|at| usize::try_from(at).ok());
+        let Some(kept) = at.and_then(|at| self.kept.get_mut(at)) else { return false };
+        let content = match &kept.held {
+            Held::Withdrawn { .. } => return false,
+            Held::LeftOut { .. } => false,
+            Held::Content(..) => true,
+        };
+        self.bytes -= size(&kept.held);
+        self.left_out -= usize::from(kept.held.is_left_out());
+        if matches!(&kept.held, Held::Content(message, _) if message.is_in_parts()) {
+            self.bodiless.push(kept.short());
+        }
+        kept.held = Held::Withdrawn { id: kept.held.id(), class: kept.held.class(), back: 0 };
+        self.bytes += size(&kept.held);
+        content
+    }
+
+    /// Adds the content to a message that was left out. Returns whether it replaced another one.
+    pub(crate) fn fill(&mut self, place: MessagePlace, mut held: Held) -> bool {
+        let (displaces, late, displaced) = self.displace(place, &held);
+        if late {
+            held = Held::Withdrawn { id: held.id(), class: held.class(), back: 0 };
+        }
+        if let Held::Content(_, Some(dies)) = &held {
+            self.expiring.push(*dies, place);
+        }
+        let bytes = size(&held);
+        let Some(kept) = self.kept_mut(place) else { return displaced };
+        let before = core::mem::replace(&mut kept.held, held);
+        kept.displaces = displaces;
+        self.bytes = self.bytes + bytes - size(&before);
+        self.left_out -= usize::from(before.is_left_out());
+        displaced
+    }
+
+    /// Returns the topic of a message whose content was left out.
+    pub(crate) fn left_out(&self, place: MessagePlace) -> Option<TopicHash> {
+        if self.left_out == 0 {
+            return None;
+        }
+        match self.kept(place)?.held {
+            Held::LeftOut { topic, .. } => Some(topic),
+            _ => None,
+        }
+    }
+
+    /// Whether any message is kept whose content was left out.
+    pub(crate) fn has_left_out(&self) -> bool {
+        self.left_out > 0
+    }
+
+    /// Takes the messages that were withdrawn since the last call and whose payloads are sent in parts.
+    pub(crate) fn take_bodiless(&mut self) -> Vec<ShortId> {
+        core::mem::take(&mut self.bodiless)
+    }
+
+    /// Withdraws the messages that have expired, and returns their number.
+    pub(crate) fn expire(&mut self, now: Instant) -> u64 {
+        let mut expired = 0;
+        while let Some(place) = self.expiring.pop(now) {
+            expired += u64::from(self.withdraw(place));
+        }
+        expired
+    }
+
+    fn kept(&self, place: MessagePlace) -> Option<&Kept> {
+        self.kept.get(usize::try_from(place.checked_sub(self.front)?).ok()?)
+    }
+
+    /// Returns a message if its content is kept.
+    pub(crate) fn get(&self, place: MessagePlace) -> Option<&Message> {
+        match &self.kept(place)?.held {
+            Held::Content(message, _) => Some(message),
+            Held::Withdrawn { .. } | Held::LeftOut { .. } => None,
+        }
+    }
+
+    pub(crate) fn class(&self, place: MessagePlace) -> Option<Class> {
+        self.kept(place).map(|kept| kept.held.class())
+    }
+
+    /// Converts a message for a pull: the origin has its full id.
+    pub(crate) fn to_wire(
+        &self,
+        now: Instant,
+        place: MessagePlace,
+        leave_out: LeaveOut<'_>,
+    ) -> Option<wire::broadcast::Message<'_>> {
+        let kept = self.kept(place)?;
+        Some(kept.to_wire(now, kept.held.id().origin(), leave_out))
+    }
+
+    /// Converts a message for a push: the origin has its short name.
+    pub(crate) fn to_pushed(
+        &self,
+        now: Instant,
+        place: MessagePlace,
+        leave_out: LeaveOut<'_>,
+    ) -> Option<wire::broadcast::Pushed<'_>> {
+        let kept = self.kept(place)?;
+        Some(kept.to_wire(now, kept.origin, leave_out))
+    }
+
+    /// Returns the fingerprint without the messages that were sent more than `kept` ago.
+    pub(crate) fn fingerprint(&mut self, now: Instant, kept: Duration) -> u32 {
+        while let Some(place) = self.leaving.pop(now.saturating_sub(kept)) {
+            self.unsum(place);
+        }
+        self.fingerprint
+    }
+
+    /// Leaves messages out of the fingerprint.
+    pub(crate) fn leave_out(&mut self, ids: impl Iterator<Item = MessageId>) {
+        for id in ids {
+            if let Some(place) = self.find(id) {
+                self.unsum(place);
+            }
+        }
+    }
+
+    fn unsum(&mut self, place: MessagePlace) {
+        let at = place.checked_sub(self.front).and_then(|at| usize::try_from(at).ok());
+        let kept = at.and_then(|at| self.kept.get_mut(at)).filter(|kept| kept.summed);
+        if let Some(kept) = kept {
+            kept.summed = false;
+            self.fingerprint ^= kept.short().0;
+        }
+    }
+
+    /// Returns the short ids of the messages that arrived in this time.
+    pub(crate) fn arrived(&self, from: Instant, to: Instant) -> impl Iterator<Item = ShortId> + '_ {
+        let first = self.kept.partition_point(|kept| kept.at < from);
+        self.kept.range(first..).take_while(move |kept| kept.at <= to).map(Kept::short)
+    }
+
+    /// Returns the short id of a message.
+    pub(crate) fn short(&self, place: MessagePlace) -> Option<ShortId> {
+        self.kept(place).map(Kept::short)
+    }
+
+    /// Finds a message by its short id. If several messages share it, the newest is returned.
+    pub(crate) fn find_short(&self, short: ShortId) -> Option<MessagePlace> {
+        let named = self.by_short.iter_hash(self.hasher.spread(short.0)).copied();
+        named.filter(|place| self.short(*place) == Some(short)).max()
+    }
+
+    pub(crate) fn find(&self, id: MessageId) -> Option<MessagePlace> {
+        let found = self.by_id.find(self.hasher.hash(id), |place| self.kept(*place).is_some_and(|m| m.held.id() == id));
+        found.copied()
+    }
+
+    /// Removes the oldest message if it arrived before `before`, or if the history has more than `max` bytes.
+    pub(crate) fn pop_old(&mut self, before: Instant, max: usize) -> Option<MessageId> {
+        let oldest = self.kept.front()?;
+        if oldest.at >= before && self.bytes <= max {
+            self.peak = self.peak.max(self.bytes);
+            return None;
+        }
+        let (id, displaces, short) = (oldest.held.id(), oldest.displaces, oldest.short());
+        if let Ok(entry) = self.by_id.find_entry(self.hasher.hash(id), |place| *place == self.front) {
+            entry.remove();
+        }
+        if let Ok(entry) = self.by_short.find_entry(self.hasher.spread(short.0), |place| *place == self.front) {
+            entry.remove();
+        }
+        if displaces != 0 {
+            let entry = self.displacing.find_entry(displaces, |last| *last == (displaces, self.front));
+            entry.map(|entry| entry.remove()).ok();
+        }
+        self.unsum(self.front);
+        let oldest = self.kept.pop_front()?;
+        self.front += 1;
+        self.aged = self.aged.max(self.front);
+        self.bytes -= size(&oldest.held);
+        self.left_out -= usize::from(oldest.held.is_left_out());
+        // Messages that leave early for lack of room must not fill the schedules.
+        self.leaving.shed(self.front, self.kept.len());
+        self.expiring.shed(self.front, self.kept.len());
+        Some(id)
+    }
+
+    /// Returns the next message that arrived before `before` and can be announced, and adds it to the fingerprint.
+    pub(crate) fn next_aged(&mut self, before: Instant) -> Option<MessageId> {
+        let at = usize::try_from(self.aged - self.front).ok()?;
+        let kept = self.kept.get_mut(at).filter(|kept| kept.at < before)?;
+        kept.summed = true;
+        self.fingerprint ^= kept.short().0;
+        self.leaving.push(kept.born, self.aged);
+        self.aged += 1;
+        Some(kept.held.id())
+    }
+
+    fn kept_mut(&mut self, place: MessagePlace) -> Option<&mut Kept> {
+        self.kept.get_mut(usize::try_from(place.checked_sub(self.front)?).ok()?)
+    }
+
+    /// Counts a copy that is sent to a neighbour (`linked`) or to a random member.
+    pub(crate) fn push_one(&mut self, place: MessagePlace, linked: bool) {
+        if let Some(kept) = self.kept_mut(place) {
+            let count = if linked { &mut kept.pushed } else { &mut kept.strewn };
+            *count = count.saturating_add(1);
+        }
+    }
+
+    /// Counts one more member that has the message.
+    pub(crate) fn acknowledge(&mut self, place: MessagePlace) {
+        if let Some(kept) = self.kept_mut(place) {
+            kept.acknowledged = kept.acknowledged.saturating_add(1);
+        }
+    }
+
+    pub(crate) fn id(&self, place: MessagePlace) -> Option<MessageId> {
+        self.kept(place).map(|kept| kept.held.id())
+    }
+
+    /// Returns the id of a message, how many members acknowledged it, and whether it was sent to a neighbour.
+    pub(crate) fn pushed(&self, place: MessagePlace) -> Option<(MessageId, u8, bool)> {
+        self.kept(place).map(|kept| (kept.held.id(), kept.acknowledged, kept.pushed > 0))
+    }
+
+    /// Returns how many members a message was sent to, and how many are known to have it.
+    pub(crate) fn delivery(&self, place: MessagePlace) -> Option<(usize, usize)> {
+        let kept = self.kept(place)?;
+        Some((usize::from(kept.pushed) + usize::from(kept.strewn), kept.acknowledged.into()))
+    }
+
+    /// Approximate size of a message in bytes.
+    pub(crate) fn bytes_of(&self, place: MessagePlace) -> usize {
+        self.get(place).map_or(0, Message::len) + OVERHEAD
+    }
+
+    /// Approximate time at which a message was sent. Its age comes in tenths of a second, without the time on the wire.
+    pub(crate) fn born(&self, place: MessagePlace) -> Option<Instant> {
+        self.kept(place).map(|kept| kept.born)
+    }
+
+    /// Time at which a message arrived.
+    pub(crate) fn since(&self, place: MessagePlace) -> Option<Instant> {
+        self.kept(place).map(|kept| kept.at)
+    }
+
+    /// Highest size of the history in bytes.
+    pub(crate) fn peak(&self) -> usize {
+        self.peak
+    }
+
+    /// Average size of a kept message in bytes.
+    pub(crate) fn usual_bytes(&self) -> usize {
+        self.bytes.checked_div(self.len()).unwrap_or(ASSUMED_SIZE)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.kept.len()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+/// Returns the age in tenths of a second, or 0 for a message in transit.
+fn age(now: Instant, born: Instant) -> u16 {
+    let age = now.since(born);
+    if age < ON_ITS_WAY { 0 } else { u16::try_from(age.as_millis() / 100).unwrap_or(u16::MAX) }
+}
+
+/// A message younger than this is in transit and is sent without an age.
+const ON_ITS_WAY: Duration = Duration::from_millis(300);
+
+fn size(held: &Held) -> usize {
+    OVERHEAD + if let Held::Content(message, _) = held { message.len() } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::NodeId;
+    use crate::random::Rng;
+    use crate::wire::broadcast::Content;
+
+    #[test]
+    fn what_goes_for_want_of_room_leaves_nothing_behind() {
+        let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
+        for sequence in 1..=20_000 {
+            let id = MessageId { origin: NodeId::from_name("a"), generation: 1, sequence };
+            let now = Instant::from_micros(1000 * sequence);
+            let content = Content { topic: b"t", payload: b"x", ..Content::default() };
+            let dies = Some(now + Duration::from_secs(3600));
+            history.push(now, now, Held::Content(Message::new(id, Class::Normal, &content), dies), 7);
+            while history.next_aged(now).is_some() {}
+            while history.pop_old(Instant::ZERO, 64 << 10).is_some() {}
+        }
+        let held = history.len();
+        for schedule in [&history.leaving, &history.expiring] {
+            assert!(held < 1000 && schedule.len() <= 2 * held + 65, "{held}, {}", schedule.len());
+        }
+        let summed = history.kept.iter().filter(|kept| kept.summed).fold(0, |sum, kept| sum ^ kept.short().0);
+        assert_eq!(history.fingerprint(Instant::from_micros(20_000_000), Duration::from_secs(120)), summed);
+    }
+
+    fn id(sequence: u64) -> MessageId {
+        MessageId { origin: NodeId::from_name("a"), generation: 1, sequence }
+    }
+
+    fn keyed(history: &mut History, sequence: u64, key: &[u8]) -> Placed {
+        let content = Content { topic: b"t", payload: b"x", key, ..Content::default() };
+        let message = Message::new(id(sequence), Class::Normal, &content);
+        history.push(Instant::ZERO, Instant::ZERO, Held::Content(message, None), 7)
+    }
+
+    #[test]
+    fn what_comes_after_its_replacement_is_withdrawn() {
+        let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
+        let newer = keyed(&mut history, 5, b"k");
+        let older = keyed(&mut history, 4, b"k");
+        let other = keyed(&mut history, 3, b"l");
+        assert!(history.get(newer.place).is_some() && !older.displaced && history.get(older.place).is_none());
+        assert!(history.get(other.place).is_some());
+        let newest = keyed(&mut history, 6, b"k");
+        assert!(newest.displaced && history.get(newer.place).is_none());
+    }
+
+    #[test]
+    fn what_comes_after_it_was_taken_back_is_withdrawn() {
+        let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
+        let back = Held::Withdrawn { id: id(9), class: Class::Normal, back: 4 };
+        assert!(!history.push(Instant::ZERO, Instant::ZERO, back, 7).displaced);
+        let [four, five] = [4, 5].map(|sequence| keyed(&mut history, sequence, b"").place);
+        assert!(history.get(four).is_some() && history.get(five).is_none());
+    }
+
+    #[test]
+    fn what_displaces_is_forgotten_with_the_message() {
+        let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
+        for sequence in 1..=20_000 {
+            keyed(&mut history, 2 * sequence, &sequence.to_be_bytes());
+            let back = Held::Withdrawn { id: id(2 * sequence + 1), class: Class::Normal, back: 1 };
+            history.push(Instant::ZERO, Instant::ZERO, back, 7);
+            while history.pop_old(Instant::ZERO, 64 << 10).is_some() {}
+        }
+        assert!(history.displacing.len() <= history.len(), "{} of {}", history.displacing.len(), history.len());
+    }
+}

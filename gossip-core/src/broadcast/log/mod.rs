@@ -1,0 +1,313 @@
+//! Messages received from each origin, and the history of those that are kept.
+
+pub(super) mod gaps;
+pub(super) mod history;
+mod origin;
+mod schedule;
+
+use alloc::vec::Vec;
+use core::ops::Bound;
+use core::time::Duration;
+
+use gossip_collections::{BTreeMap, SmallVec};
+
+use self::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
+use self::history::{History, Placed};
+use self::origin::Origin;
+use super::message::{Held, MessageId};
+use super::timing;
+use crate::identity::{Identity, NodeId};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::random::{MapHasher, Rng};
+use crate::time::Instant;
+use crate::wire::broadcast::{Announcement, ShortId};
+use crate::wire::{Item as _, Writer};
+
+#[derive(Debug)]
+pub(crate) struct Log {
+    origins: BTreeMap<NodeId, Origin>,
+    pub(crate) history: History,
+    /// The last origin that was written into a digest.
+    announced: NodeId,
+    /// When to look for missing numbers next.
+    pub(crate) holes_at: Option<Instant>,
+    /// Numbers that were given up and are still to be reported: the first, the last and their count.
+    pub(crate) given_up: Vec<(Identity, (u64, u64, u64))>,
+}
+
+/// Limits of what is kept, and for how long.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Keeping {
+    history: Duration,
+    history_bytes: usize,
+    /// Age from which members compare whether they have a message.
+    settled_after: Duration,
+    max_origins: usize,
+}
+
+impl Keeping {
+    pub(crate) fn new<P: Peer>(cx: &Cx<'_, P>) -> Self {
+        let config = &cx.config.broadcast;
+        // In modes that only compare, messages spread in no other way, so even the youngest are compared.
+        let settled_after = if config.mode.compares() { Duration::ZERO } else { timing::settled_after(cx) };
+        let (history_bytes, max_origins) = (config.history_bytes, config.max_origins);
+        Self { history: timing::kept_for(cx), history_bytes, settled_after, max_origins }
+    }
+}
+
+/// Properties of an arriving message.
+pub(crate) struct Incoming {
+    /// Whether the origin is a member. Members always have room.
+    pub(crate) known: bool,
+    /// Short name of the origin.
+    pub(crate) origin: u32,
+    /// Age in tenths of a second.
+    pub(crate) age: u16,
+    /// Whether it comes late, and was sent while this node was a member.
+    pub(crate) late: bool,
+    /// Earlier messages that have been missing for longer than this are given up.
+    pub(crate) patience: Duration,
+}
+
+/// Result of taking in a message.
+pub(crate) struct Accepted {
+    pub(crate) placed: Placed,
+    /// Number of older messages of the origin that were given up, for lack of room or after too long a wait.
+    pub(crate) given_up: u64,
+    /// Range in which those messages lie. `None` if the origin was not heard of before.
+    pub(crate) gap: Option<(u64, u64)>,
+}
+
+impl Log {
+    pub(crate) fn new(rng: &mut Rng) -> Self {
+        let history = History::new(MapHasher::new(rng));
+        Self {
+            origins: BTreeMap::new(),
+            history,
+            announced: NodeId::from_bytes([0; 16]),
+            holes_at: None,
+            given_up: Vec::new(),
+        }
+    }
+
+    /// Returns the number of origins.
+    pub(crate) fn origins(&self) -> usize {
+        self.origins.len()
+    }
+
+    /// Whether a message was received or given up, or belongs to an earlier generation of its origin.
+    pub(crate) fn knows(&self, id: MessageId) -> bool {
+        self.origins.get(&id.origin).is_some_and(|origin| {
+            origin.generation > id.generation || origin.generation == id.generation && origin.contains(id.sequence)
+        })
+    }
+
+    /// Takes in a message. Returns `None` if it is known already, or if there is no room for its origin.
+    pub(crate) fn accept(
+        &mut self,
+        now: Instant,
+        keeping: &Keeping,
+        coming: &Incoming,
+        held: Held,
+    ) -> Option<Accepted> {
+        let Incoming { known, origin: origin_short, age, late, patience } = *coming;
+        let MessageId { origin: id, generation, sequence } = held.id();
+        let origin = self.origin(now, keeping, known, Identity::new(id, generation))?;
+        if origin.contains(sequence) {
+            return None;
+        }
+        let first = origin.from.max(origin.floor().saturating_add(1));
+        let heard = origin.from > 0;
+        origin.begin(sequence);
+        let starts_late = origin.note_arrival(now, sequence, late);
+        let skips = sequence > origin.top.saturating_add(1).max(origin.from);
+        // Messages from before the origin was first heard of do not count as missed.
+        let given_up = origin.insert(sequence);
+        let mut given_up = if heard { given_up.min(origin.floor().saturating_add(1).saturating_sub(first)) } else { 0 };
+        let mut gap = (heard && given_up > 0 && first <= origin.floor()).then(|| (first, origin.floor()));
+        if let Some((first, last, count)) = origin.look_for_holes(now, sequence, patience) {
+            given_up += count;
+            gap = gap.map(|(from, _)| (from, last)).or(Some((first, last)));
+        }
+        origin.heard = now;
+        origin.held += 1;
+        origin.first_held = origin.first_held.min(sequence);
+        if skips || starts_late {
+            self.holes_at.get_or_insert(now + CHECK_INTERVAL);
+        }
+        let born = now.saturating_sub(Duration::from_millis(100) * u32::from(age));
+        let placed = self.history.push(now, born, held, origin_short);
+        self.forget_old(now, keeping);
+        Some(Accepted { placed, given_up, gap })
+    }
+
+    /// Gives up numbers that their origin has dropped, or that have been missing for longer than messages are kept.
+    /// Returns origins whose digests would show whether they still hold missing messages.
+    pub(crate) fn check_holes(&mut self, now: Instant, keeping: &Keeping) -> Vec<Identity> {
+        let mut to_ask = Vec::new();
+        let overflows = self.history.bytes() >= keeping.history_bytes / 4 * 3;
+        self.holes_at = None;
+        for (id, origin) in self.origins.iter_mut().filter(|(_, origin)| origin.has_holes()) {
+            let life = Identity::new(*id, origin.generation);
+            let dropped = origin.give_up_dropped(now, DROPPED_PATIENCE.max(keeping.settled_after * 25), overflows);
+            let old = origin.look_for_holes(now, origin.top, keeping.history);
+            self.given_up.extend(dropped.into_iter().chain(old).map(|numbers| (life, numbers)));
+            self.holes_at = Some(now + CHECK_INTERVAL);
+            to_ask.extend(origin.needs_digest(now.saturating_sub(CHECK_INTERVAL)).then_some(life));
+        }
+        to_ask
+    }
+
+    /// Whether an ordered message lies in the last gap that was reported for its origin.
+    pub(crate) fn is_in_ordered_gap(&self, id: MessageId) -> bool {
+        self.origins
+            .get(&id.origin)
+            .is_some_and(|origin| (origin.ordered_gap.0..=origin.ordered_gap.1).contains(&id.sequence))
+    }
+
+    /// Whether an ordered message comes too late, because a later one of its origin was delivered.
+    pub(crate) fn is_after_its_successor(&self, id: MessageId) -> bool {
+        let origin = self.origins.get(&id.origin).filter(|origin| origin.generation == id.generation);
+        origin.is_some_and(|origin| origin.last_ordered > id.sequence)
+    }
+
+    /// Returns the missing numbers below this one and above the last ordered message that was delivered.
+    pub(crate) fn missing_before(&self, id: MessageId) -> impl Iterator<Item = u64> + '_ {
+        let origin = self.origins.get(&id.origin).filter(|origin| origin.generation == id.generation);
+        origin.into_iter().flat_map(move |origin| {
+            let first = origin.from.max(origin.last_ordered.saturating_add(1));
+            origin.missing(first, id.sequence.saturating_sub(1))
+        })
+    }
+
+    /// Notes that an ordered message is delivered.
+    pub(crate) fn note_ordered(&mut self, id: MessageId) {
+        if let Some(origin) = self.origins.get_mut(&id.origin).filter(|origin| origin.generation == id.generation) {
+            origin.last_ordered = origin.last_ordered.max(id.sequence);
+        }
+    }
+
+    /// Returns the last number before the gap, if `previous` is missing. Messages from before the origin was first
+    /// heard of are no gap.
+    pub(crate) fn ordered_gap(&mut self, id: MessageId, previous: MessageId) -> Option<u64> {
+        let is_known = self.knows(previous);
+        let origin = self.origins.get_mut(&id.origin).filter(|origin| origin.generation == id.generation)?;
+        let last = origin.last_ordered.max(origin.from.saturating_sub(1));
+        (previous.sequence > last && !is_known).then(|| {
+            origin.ordered_gap = (last + 1, previous.sequence);
+            last
+        })
+    }
+
+    /// Returns the record of one generation of an origin, unless that is over or there is no room for the origin.
+    pub(crate) fn origin(&mut self, now: Instant, keeping: &Keeping, known: bool, of: Identity) -> Option<&mut Origin> {
+        if self.origins.len() >= keeping.max_origins && !self.origins.contains_key(&of.id) {
+            // Members always have room, or their messages would end here. The member table bounds their number.
+            let made_room = self.forget_origin();
+            made_room.or(known.then_some(()))?;
+        }
+        let origin = self.origins.entry(of.id).or_insert_with(|| Origin::new(of.generation, now));
+        if origin.generation < of.generation {
+            // Nobody can ask for the messages of its former generation any more, so members may differ in them.
+            let life = Identity::new(of.id, origin.generation);
+            let held = (origin.first_held..=u64::MAX).take(2 * origin.held);
+            self.history.leave_out(held.map(|at| MessageId::new(life, at)));
+            self.given_up.extend(origin.give_up(origin.top).map(|numbers| (life, numbers)));
+            *origin = Origin::new(of.generation, now);
+        }
+        (origin.generation == of.generation).then_some(origin)
+    }
+
+    /// Makes room for another origin. Forgets the one silent longest, out of a few that have nothing in the history.
+    fn forget_origin(&mut self) -> Option<()> {
+        let after = self.origins.range(self.announced..).chain(self.origins.iter()).take(32);
+        let silent = after.filter(|(_, origin)| origin.held == 0).min_by_key(|(_, origin)| origin.heard);
+        let id = *silent?.0;
+        self.origins.remove(&id).map(|_| ())
+    }
+
+    pub(crate) fn forget_old(&mut self, now: Instant, keeping: &Keeping) {
+        while let Some(id) = self.history.pop_old(now.saturating_sub(keeping.history), keeping.history_bytes) {
+            // Messages of an earlier generation are not counted.
+            if let Some(origin) = self.origins.get_mut(&id.origin).filter(|o| o.generation == id.generation) {
+                // An origin that was forgotten meanwhile counts from 0 again.
+                origin.held = origin.held.saturating_sub(1);
+                let next = origin.first_held.max(id.sequence.saturating_add(1));
+                origin.first_held = if origin.held == 0 { u64::MAX } else { next };
+            }
+        }
+    }
+
+    /// Notes which messages have become old enough to be announced.
+    pub(crate) fn age(&mut self, now: Instant, keeping: &Keeping) {
+        let after = keeping.settled_after;
+        let young = now.saturating_sub(after) + Duration::from_micros(u64::from(after.is_zero()));
+        while let Some(id) = self.history.next_aged(young) {
+            match self.origins.get_mut(&id.origin) {
+                Some(origin) if origin.generation == id.generation => {
+                    origin.last_aged = origin.last_aged.max(id.sequence);
+                }
+                _ => self.history.leave_out([id].into_iter()),
+            }
+        }
+    }
+
+    /// Returns the fingerprint of the kept messages. Members whose fingerprints stay equal hold the same messages.
+    pub(crate) fn fingerprint(&mut self, now: Instant, keeping: &Keeping) -> u32 {
+        self.forget_old(now, keeping);
+        self.age(now, keeping);
+        // Other members may have dropped the oldest fifth already.
+        self.history.fingerprint(now, keeping.history * 4 / 5)
+    }
+
+    /// Whether a member with this fingerprint seems to keep the same messages. A message enters and leaves the
+    /// fingerprint by age, and members receive it at different times. Differences that messages near either age limit
+    /// explain are ignored.
+    pub(crate) fn agrees(&mut self, now: Instant, keeping: &Keeping, fingerprint: u32) -> bool {
+        let difference = self.fingerprint(now, keeping) ^ fingerprint;
+        let skew = timing::skew(keeping.settled_after);
+        let changes = [keeping.settled_after, keeping.history * 4 / 5].into_iter().flat_map(|age| {
+            self.history.arrived(now.saturating_sub(age + skew), now.saturating_sub(age.saturating_sub(skew)))
+        });
+        difference == 0 || is_sum(difference, changes)
+    }
+
+    /// Writes the ranges held of each origin, as many as fit. Begins after the last origin of the previous digest.
+    pub(crate) fn write_digest(&mut self, tag: u8, packet: &mut Writer<'_>) {
+        let last = self.announced;
+        let circle = self.origins.range((Bound::Excluded(last), Bound::Unbounded)).chain(self.origins.range(..=last));
+        let mut held = circle.filter(|(_, origin)| origin.held > 0 && origin.first_held <= origin.last_aged);
+        let announced = &mut self.announced;
+        let written = packet.list(tag, |w| {
+            let Some((id, origin)) = held.next() else { return Ok(false) };
+            let identity = Identity::new(*id, origin.generation);
+            Announcement { origin: identity, first: origin.first_held, last: origin.last_aged }.write(w)?;
+            *announced = *id;
+            Ok(true)
+        });
+        if written == 0 {
+            // An empty digest is sent too: a member without messages has the most to ask for.
+            _ = packet.section(tag, |_| Ok(()));
+        }
+    }
+}
+
+/// Maximum number of messages that may explain a difference. Any 32 of them explain almost every difference.
+const MAX_CHANGES: usize = 12;
+
+/// Whether a difference is the XOR of some of these ids. Each is reduced by those before it (Gaussian elimination).
+fn is_sum(difference: u32, ids: impl Iterator<Item = ShortId>) -> bool {
+    let reduce = |id: u32, basis: &[u32]| basis.iter().fold(id, |id, one| id.min(id ^ one));
+    let mut basis: SmallVec<[u32; MAX_CHANGES]> = SmallVec::new();
+    for (count, id) in ids.enumerate() {
+        if count == MAX_CHANGES {
+            return false;
+        }
+        let id = reduce(id.0, &basis);
+        if id != 0 {
+            basis.push(id);
+        }
+    }
+    reduce(difference, &basis) == 0
+}

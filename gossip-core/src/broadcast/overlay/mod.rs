@@ -1,0 +1,414 @@
+//! The overlay of neighbours: links to a few near members and a random one. The structure is that of HyParView (Leitão
+//! et al., DSN 2007), with X-BOT's preference for short paths (SRDS 2009).
+
+pub(super) mod estimate;
+pub(super) mod links;
+pub(crate) mod slots;
+pub(super) mod spacing;
+pub(super) mod tries;
+pub(super) mod upkeep;
+
+use core::time::Duration;
+
+use gossip_collections::SmallVec;
+
+use self::estimate::PathEstimate;
+use self::links::{Choice, Link};
+use self::slots::{LinkSlot, MAX_LINKS};
+use self::tries::Tries;
+use super::{Broadcast, Intent};
+use crate::identity::Identity;
+use crate::lane::Lane;
+use crate::membership::{MemberIndex, Table};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+use crate::wire::overlay::{LinkKind, LinkSection};
+
+/// Number of nearest measured members that are remembered.
+const MAX_CANDIDATES: usize = 16;
+/// Maximum number of open questions.
+pub(crate) const MAX_QUESTIONS: usize = 16;
+/// Time for which packets count as being lost after a repeated check was answered, and extra tries of checks then.
+const LOSSY: Duration = Duration::from_secs(5);
+const MORE_TRIES: u32 = 3;
+
+/// A measured member that may become a neighbour.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Candidate {
+    pub(crate) row: MemberIndex,
+    pub(crate) member: Identity,
+    pub(crate) rtt: Duration,
+    /// Earliest time of a request to this member.
+    pub(crate) after: Instant,
+}
+
+/// An open question to a member that is no neighbour.
+#[derive(Clone, Debug)]
+pub(crate) struct Question {
+    pub(crate) row: MemberIndex,
+    pub(crate) member: Identity,
+    /// Reason to ask for a link, or `None` if the question only measures the path.
+    pub(crate) wanted: Option<Choice>,
+    tries: Tries,
+}
+
+/// Returns how long to wait for an answer from a member that is no neighbour. The member may never have been measured,
+/// and too short an estimate would make all its answers come too late.
+fn patience<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
+    table.patience(row).max(table.typical_patience())
+}
+
+/// Candidates for new links, and open questions.
+#[derive(Debug)]
+pub(crate) struct Overlay {
+    /// Nearest first.
+    pub(crate) candidates: SmallVec<[Candidate; 0]>,
+    pub(crate) questions: SmallVec<[Question; 0]>,
+    /// Number of members measured so far.
+    pub(crate) measured: usize,
+    pub(crate) next_upkeep: Instant,
+    pub(crate) next_measure: Instant,
+    /// Number of unanswered membership pings at the last look.
+    pub(crate) misses: u64,
+    /// When a link was last lost.
+    pub(crate) lost_link: Option<Instant>,
+    /// When a check was last answered that had to be repeated: packets are lost, not only members.
+    late_answer: Option<Instant>,
+    /// Number of tries in a row that were not answered.
+    unanswered: u32,
+    /// Number of requests refused since one was accepted or a link was lost.
+    refused: u32,
+}
+
+impl Overlay {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            candidates: SmallVec::new(),
+            questions: SmallVec::new(),
+            measured: 0,
+            next_upkeep: now,
+            next_measure: now,
+            misses: 0,
+            lost_link: None,
+            late_answer: None,
+            unanswered: 0,
+            refused: 0,
+        }
+    }
+
+    /// Adds a measured member to the candidates.
+    fn measure(&mut self, row: MemberIndex, member: Identity, rtt: Duration) {
+        self.candidates.retain(|candidate| candidate.row != row);
+        let at = self.candidates.partition_point(|candidate| candidate.rtt <= rtt);
+        self.candidates.insert(at, Candidate { row, member, rtt, after: Instant::ZERO });
+        self.candidates.truncate(MAX_CANDIDATES);
+    }
+
+    /// Takes out the question that a member has answered, and returns it with its round trip.
+    fn answered(&mut self, now: Instant, token: u16, row: MemberIndex) -> Option<(Question, Duration)> {
+        let mut asked = self.questions.iter().enumerate().filter(|(_, question)| question.row == row);
+        let (at, rtt) = asked.find_map(|(at, question)| Some((at, question.tries.round_trip(now, token)?)))?;
+        Some((self.questions.swap_remove(at), rtt))
+    }
+
+    /// Returns the factor by which questions are delayed. It doubles with every 8 unanswered tries, up to 32.
+    pub(crate) fn restraint(&self) -> u32 {
+        1 << (self.unanswered / 8).min(5)
+    }
+
+    /// Returns the factor by which requests for links are delayed. It doubles with every 8 refusals, up to 256.
+    pub(crate) fn reluctance(&self) -> u32 {
+        1 << (self.refused / 8).min(8)
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Instant {
+        self.questions
+            .iter()
+            .map(|question| question.tries.due)
+            .min()
+            .map_or(self.next_upkeep, |due| due.min(self.next_upkeep))
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    pub(super) fn tell_link(&mut self, cx: &mut Cx<'_, P>, to: Target<P>, kind: LinkKind, token: u16) {
+        self.link_intents.push(cx.stats, to, Intent::Link(LinkSection { kind, token }));
+    }
+
+    /// Takes a question or an answer about a link. It must not wait in this node, or the link would seem long or lost.
+    pub(crate) fn poll_urgent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
+        self.link_intents.pop(lane)
+    }
+
+    /// Asks a member for a link, or measures the path to it if `wanted` is `None`.
+    pub(super) fn ask_member(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, wanted: Option<Choice>) {
+        let token = cx.rng.u32() as u16;
+        let member = cx.table.row(row).member;
+        let tries = Tries::new(cx.now, token, patience(cx.table, row));
+        self.overlay.questions.push(Question { row, member, wanted, tries });
+        self.send_question(cx, row, token, wanted);
+    }
+
+    fn send_question(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, token: u16, wanted: Option<Choice>) {
+        let kind = match wanted {
+            None => LinkKind::Probe,
+            Some(_) if self.links.len() == 0 => LinkKind::Plea,
+            Some(_) => LinkKind::Request,
+        };
+        let to = Target::member(cx.table, row);
+        self.tell_link(cx, to, kind, token);
+    }
+
+    /// Repeats requests for links that were not answered, up to three tries. Other questions are not repeated.
+    pub(super) fn repeat_questions(&mut self, cx: &mut Cx<'_, P>) {
+        let mut at = 0;
+        while let Some(question) = self.overlay.questions.get_mut(at) {
+            if question.tries.due > cx.now {
+                at += 1;
+                continue;
+            }
+            let (row, wanted) = (question.row, question.wanted);
+            self.overlay.unanswered = self.overlay.unanswered.saturating_add(1);
+            // A node without neighbours asks other members instead.
+            let tries = if self.links.len() == 0 { 1 } else { 3 };
+            let stays = cx.table.is_member(row, question.member) && question.tries.count < tries;
+            if stays && wanted.is_some() {
+                let token = question.tries.repeat(cx.now, patience(cx.table, row) * (2 << question.tries.count));
+                self.send_question(cx, row, token, wanted);
+                at += 1;
+            } else {
+                self.overlay.questions.swap_remove(at);
+                self.overlay.candidates.retain(|candidate| candidate.row != row);
+                if wanted.is_some() && self.overlay.restraint() == 1 {
+                    self.overlay.next_upkeep = cx.now;
+                }
+            }
+        }
+    }
+
+    pub(super) fn handle_link(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: LinkSection) {
+        let LinkSection { kind, token } = section;
+        let known = |row: &MemberIndex| cx.table.is_live_at(*row, from.addr) && cx.table.is_member(*row, from.sender);
+        let Some(row) = from.row.filter(known) else {
+            cx.stats.broadcast_strangers += 1;
+            return;
+        };
+        let slot = self.links.find(row);
+        let to = Target { row: Some(row), ..Target::answer(from) };
+        if let Some(link) = slot.and_then(|slot| self.links.get_mut(slot)).filter(|_| kind == LinkKind::Check) {
+            // The sender of a check has the link.
+            link.heard = cx.now;
+        }
+        let answer = match kind {
+            LinkKind::Probe => Some(LinkKind::Echo),
+            // A member that was asked for a link may have accepted already.
+            LinkKind::Check if slot.is_some() || self.awaits(row) => Some(LinkKind::Echo),
+            LinkKind::Check => Some(LinkKind::Drop),
+            LinkKind::Request | LinkKind::Plea => {
+                let room = if kind == LinkKind::Plea { MAX_LINKS } else { cx.config.broadcast.max_neighbours };
+                self.accept(cx, from, to, token, room);
+                return;
+            }
+            LinkKind::Echo | LinkKind::Accept | LinkKind::Refuse => self.handle_answer(cx, from, row, section),
+            LinkKind::Release => self.release(slot),
+            LinkKind::Drop => {
+                self.drop_link(cx, slot);
+                None
+            }
+        };
+        if let Some(answer) = answer {
+            self.tell_link(cx, to, answer, token);
+        }
+    }
+
+    /// Whether a member was asked for a link and has not answered. An acceptance may still be on its way.
+    pub(super) fn awaits(&self, row: MemberIndex) -> bool {
+        self.overlay.questions.iter().any(|question| question.row == row && question.wanted.is_some())
+    }
+
+    /// Handles a request for a link. The answer goes out first: until then the member takes nothing from this node.
+    fn accept(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, to: Target<P>, token: u16, room: usize) {
+        let Some(row) = to.row else { return };
+        if let Some(link) = self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
+            link.theirs = true;
+            self.tell_link(cx, to, LinkKind::Accept, token);
+            return;
+        }
+        if self.links.len() >= room {
+            self.tell_link(cx, to, LinkKind::Refuse, token);
+            return;
+        }
+        self.tell_link(cx, to, LinkKind::Accept, token);
+        // Until the path is measured it counts as a long one, so that the tree does not use it.
+        let way = PathEstimate::guess(patience(cx.table, row));
+        if let Some(slot) = self.connect(cx, row, from.sender, None, way) {
+            self.check(cx, slot);
+        }
+    }
+
+    fn handle_answer(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        row: MemberIndex,
+        LinkSection { kind, token }: LinkSection,
+    ) -> Option<LinkKind> {
+        let slot = self.links.find(row);
+        if let Some(link) = slot.and_then(|slot| self.links.get_mut(slot)) {
+            link.heard = cx.now;
+            if let Some((check, rtt)) = link.check.and_then(|check| Some((check, check.round_trip(cx.now, token)?))) {
+                link.check = None;
+                cx.table.has_answered(row);
+                if check.count > 1 {
+                    self.overlay.late_answer = Some(cx.now);
+                }
+                if check.count == 1 || link.way.is_guessed() {
+                    link.way.sample(rtt);
+                    link.measured = cx.now;
+                    self.tree.dirty = true;
+                }
+            }
+        }
+        let Some((question, rtt)) = self.overlay.answered(cx.now, token, row) else {
+            // The question was given up before this late answer, so an accepted link is no longer wanted.
+            return (kind == LinkKind::Accept && slot.is_none()).then_some(LinkKind::Drop);
+        };
+        cx.table.has_answered(row);
+        self.overlay.unanswered = 0;
+        if question.tries.count == 1 && slot.is_none() {
+            self.overlay.measured += 1;
+            self.overlay.measure(row, from.sender, rtt);
+        }
+        match (kind, question.wanted) {
+            (LinkKind::Accept, Some(choice)) => self.linked(cx, from, row, choice, rtt),
+            (LinkKind::Refuse, Some(_)) => {
+                for candidate in self.overlay.candidates.iter_mut().filter(|candidate| candidate.row == row) {
+                    candidate.after = cx.now + Duration::from_secs(60);
+                }
+                self.overlay.refused = self.overlay.refused.saturating_add(1);
+                if self.overlay.reluctance() == 1 {
+                    self.overlay.next_upkeep = cx.now;
+                }
+            }
+            _ => (),
+        }
+        None
+    }
+
+    /// Handles the acceptance of a request for a link.
+    fn linked(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, row: MemberIndex, choice: Choice, rtt: Duration) {
+        self.overlay.candidates.retain(|candidate| candidate.row != row);
+        match self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
+            Some(link) => link.mine = Some(choice),
+            None => _ = self.connect(cx, row, from.sender, Some(choice), PathEstimate::new(rtt)),
+        }
+        self.overlay.refused = 0;
+        self.overlay.next_upkeep = self.overlay.next_upkeep.min(cx.now + patience(cx.table, row));
+    }
+
+    fn connect(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        row: MemberIndex,
+        member: Identity,
+        mine: Option<Choice>,
+        way: PathEstimate,
+    ) -> Option<LinkSlot> {
+        let link = Link::new(cx.now, row, member, cx.table.row(row).addr.clone(), way);
+        let slot = self.links.insert(Link { mine, theirs: mine.is_none(), ..link })?;
+        self.tree.dirty = true;
+        self.announce_recent(cx, slot);
+        Some(slot)
+    }
+
+    fn release(&mut self, slot: Option<LinkSlot>) -> Option<LinkKind> {
+        let Some(slot) = slot else { return Some(LinkKind::Drop) };
+        let link = self.links.get_mut(slot)?;
+        link.theirs = false;
+        if link.mine.is_some() {
+            return None;
+        }
+        self.remove_link(slot);
+        Some(LinkKind::Drop)
+    }
+
+    /// Handles a drop: the neighbour gave up the link.
+    fn drop_link(&mut self, cx: &Cx<'_, P>, slot: Option<LinkSlot>) {
+        let Some(slot) = slot else { return };
+        if self.links.get(slot).is_some_and(|link| link.mine.is_some()) {
+            self.overlay.next_upkeep = cx.now;
+        }
+        self.remove_link(slot);
+    }
+
+    pub(super) fn remove_link(&mut self, slot: LinkSlot) {
+        self.links.remove(slot);
+        self.flights.forget_link(slot);
+        self.lazy.forget_link(slot);
+        self.fetches.forget_link(slot);
+        self.tree.forget_link(slot);
+    }
+
+    /// Asks a neighbour whether the link still exists, unless that question is open.
+    pub(super) fn check(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
+        let Some(link) = self.links.get_mut(slot).filter(|link| link.check.is_none()) else { return };
+        let token = cx.rng.u32() as u16;
+        link.check = Some(Tries::new(cx.now, token, link.way.timeout()));
+        let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
+        self.tell_link(cx, to, LinkKind::Check, token);
+    }
+
+    /// Checks every link that was silent for longer than its timeout, because something is wrong with the network.
+    pub(super) fn check_all(&mut self, cx: &mut Cx<'_, P>) {
+        self.check_silent(cx, Duration::ZERO);
+    }
+
+    /// Checks every link that was silent for longer than its timeout and than `time`.
+    pub(super) fn check_silent(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
+        for slot in self.links.all().iter() {
+            if self.links.get(slot).is_some_and(|link| cx.now.since(link.heard) > link.way.timeout().max(time)) {
+                self.check(cx, slot);
+            }
+        }
+    }
+
+    /// Repeats checks, and gives up links that do not answer.
+    pub(super) fn repeat_checks(&mut self, cx: &mut Cx<'_, P>) {
+        let lossy = self.overlay.late_answer.is_some_and(|at| cx.now < at + LOSSY);
+        let enough = cx.table.loss.unlikely() + if lossy { MORE_TRIES } else { 0 };
+        // Answers may wait behind parts in the uplinks. A new link would only add copies to these queues.
+        let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
+        for slot in self.links.all().iter() {
+            let Some(link) = self.links.get_mut(slot) else { continue };
+            let timeout = link.way.timeout();
+            let Some(check) = link.check.as_mut().filter(|check| check.due <= cx.now) else { continue };
+            if link.heard > check.last && !link.way.is_guessed() {
+                link.check = None;
+                continue;
+            }
+            if u32::from(check.count) >= enough {
+                self.lose_link(cx, slot);
+                continue;
+            }
+            let is_last = u32::from(check.count) + 1 >= enough;
+            let token = check.repeat(cx.now, if is_last { timeout + queue } else { timeout });
+            let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
+            self.tell_link(cx, to, LinkKind::Check, token);
+        }
+    }
+
+    /// Gives up a silent neighbour, sends it a drop in case it lives, and checks the others, which may be gone too.
+    pub(super) fn lose_link(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
+        cx.stats.broadcast_links_lost += 1;
+        self.overlay.lost_link = Some(cx.now);
+        self.overlay.refused = 0;
+        if let Some(link) = self.links.get(slot) {
+            let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
+            self.tell_link(cx, to, LinkKind::Drop, 0);
+        }
+        self.remove_link(slot);
+        self.check_all(cx);
+        self.overlay.next_upkeep = cx.now;
+    }
+}

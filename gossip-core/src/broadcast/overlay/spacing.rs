@@ -1,0 +1,81 @@
+//! The minimum time between two messages of one kind to one receiver. It doubles with each message and shrinks with
+//! time, like Trickle's interval (RFC 6206 §4.2). So no input can make a node send more than a few messages at once and
+//! then one every [`SUSTAINED`].
+
+use core::time::Duration;
+
+use crate::time::Instant;
+
+/// Interval between messages when changes never end.
+const SUSTAINED: Duration = Duration::from_secs(2);
+
+/// Timer for the next message.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Spacing {
+    next: Instant,
+    /// Each message moves this time on by [`SUSTAINED`], so its distance from now counts the recent messages.
+    settled: Instant,
+}
+
+impl Spacing {
+    /// Returns when the next message may go, or `None` if it may go now.
+    pub(crate) fn wait(&self, now: Instant) -> Option<Instant> {
+        (self.next > now).then_some(self.next)
+    }
+
+    /// Notes that a message was sent. The next one waits for at least `first`, so that it does not overtake this one.
+    /// `counts` is false for messages of a kind that cannot come without end.
+    pub(crate) fn sent(&mut self, now: Instant, first: Duration, counts: bool) {
+        if !counts {
+            self.next = now + first;
+            return;
+        }
+        let recent = self.settled.since(now).as_micros().div_ceil(SUSTAINED.as_micros());
+        let doubled = first.saturating_mul(1 << recent.min(16));
+        self.next = now + doubled.min(SUSTAINED.max(first));
+        self.settled = self.settled.max(now) + SUSTAINED;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    /// Returns when messages go within a minute if there is always one to send, in milliseconds.
+    fn busy(first: Duration) -> Vec<u64> {
+        let (mut spacing, mut sent) = (Spacing::default(), Vec::new());
+        for ms in 0..60_000 {
+            let now = Instant::from_micros((ms + 1) * 1000);
+            if spacing.wait(now).is_none() {
+                spacing.sent(now, first, true);
+                sent.push(ms);
+            }
+        }
+        sent
+    }
+
+    #[test]
+    fn endless_changes_are_told_more_and_more_slowly() {
+        let sent = busy(Duration::from_millis(50));
+        assert_eq!(sent[..5], [0, 50, 150, 350, 750]);
+        assert!(sent.len() <= 6 + 30, "{}", sent.len());
+    }
+
+    #[test]
+    fn on_a_long_way_a_message_never_overtakes_the_one_before_it() {
+        assert_eq!(busy(Duration::from_secs(5)).len(), 12);
+    }
+
+    #[test]
+    fn after_a_quiet_while_messages_go_at_once_again() {
+        let mut spacing = Spacing::default();
+        let start = Instant::from_micros(1);
+        (0..9).for_each(|_| spacing.sent(start, Duration::from_millis(10), true));
+        let later = start + SUSTAINED * 9;
+        assert_eq!(spacing.wait(later), None);
+        spacing.sent(later, Duration::from_millis(10), true);
+        assert_eq!(spacing.wait(later), Some(later + Duration::from_millis(10)));
+    }
+}

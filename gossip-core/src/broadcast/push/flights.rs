@@ -1,0 +1,357 @@
+//! Recent messages: which neighbours have them, and which neighbours they wait for.
+
+use core::cmp::Reverse;
+use core::time::Duration;
+
+use alloc::collections::BinaryHeap;
+
+use gossip_collections::VecDeque;
+
+use super::outbox::Passage;
+use super::repeats::Repeats;
+use crate::broadcast::message::MessagePlace;
+use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
+use crate::congestion::send_window::{Measured, Window};
+use crate::stats::Fill;
+use crate::time::{Instant, earliest};
+use crate::wire::broadcast::ShortId;
+
+/// Maximum number of recent messages. Acknowledgements of older ones are no longer awaited.
+const MAX_FLIGHTS: usize = 8192;
+/// Acknowledgements are collected while at least this many messages arrive within this time.
+const BUSY: usize = 4;
+const BUSY_FOR: Duration = Duration::from_millis(20);
+
+/// A message that was received or sent recently.
+#[derive(Debug)]
+pub(crate) struct Flight {
+    pub(crate) short: ShortId,
+    pub(crate) since: Instant,
+    /// Neighbours that are known to have the message.
+    pub(crate) have: Slots,
+    /// Neighbours that it was pushed to and that have not acknowledged it.
+    pub(crate) pending: Slots,
+    /// Neighbours for which it is queued.
+    pub(crate) queued: Slots,
+    /// Size in bytes, and the neighbours in whose windows it counts.
+    weight: u32,
+    on_way: Slots,
+    /// Neighbours for which it had to wait in the queue.
+    pub(crate) late: Slots,
+    /// Neighbours whose acknowledgement was due while it was still queued.
+    pub(crate) overdue: Slots,
+    /// Whether it has yet to be announced.
+    pub(crate) announces: bool,
+    /// Whether it had time to reach all members before it was pulled.
+    pub(crate) settled: bool,
+    pub(crate) tries: [u8; MAX_LINKS],
+    /// Number of times that each neighbour grafted it.
+    pub(crate) grafts: [u8; MAX_LINKS],
+    /// Milliseconds from `since` to the first copy for each neighbour, plus one. 0: no copy.
+    written: [u16; MAX_LINKS],
+}
+
+impl Flight {
+    /// Returns the time since the first copy was written for a neighbour.
+    pub(crate) fn took(&self, now: Instant, slot: LinkSlot) -> Option<Duration> {
+        let written = self.written[usize::from(slot)].checked_sub(1)?;
+        Some(now.since(self.since + Duration::from_millis(u64::from(written))))
+    }
+
+    /// Whether it is still queued for a neighbour.
+    pub(crate) fn is_queued(&self) -> bool {
+        self.queued != Slots::default()
+    }
+}
+
+/// The timer for an acknowledgement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Due {
+    pub(crate) at: Instant,
+    pub(crate) place: MessagePlace,
+    pub(crate) slot: LinkSlot,
+    /// Number of bytes that had to leave before the message. Their time is added when the timer expires, because
+    /// answers may tell the speed of the uplink until then.
+    pub(crate) behind: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Flights {
+    /// In the order of their places, without gaps.
+    flights: VecDeque<Flight>,
+    first: MessagePlace,
+    /// Links for which acknowledgements are collected, and when these are sent.
+    pub(crate) collecting: Slots,
+    pub(crate) collected_at: Option<Instant>,
+    pub(crate) due: BinaryHeap<Reverse<Due>>,
+    pub(crate) window: Window,
+    pub(crate) repeats: Repeats,
+    /// Time for which a message counts as recent, and its acknowledgements are awaited.
+    pub(crate) lasting: Duration,
+    /// Highest number of recent messages.
+    peak: usize,
+}
+
+impl Flights {
+    pub(crate) fn new() -> Self {
+        Self {
+            flights: VecDeque::new(),
+            first: 0,
+            collecting: Slots::default(),
+            collected_at: None,
+            due: BinaryHeap::new(),
+            window: Window::new(),
+            repeats: Repeats::new(),
+            lasting: Duration::MAX,
+            peak: 0,
+        }
+    }
+
+    pub(crate) fn get_mut(&mut self, place: MessagePlace) -> Option<&mut Flight> {
+        self.flights.get_mut(usize::try_from(place.checked_sub(self.first)?).ok()?)
+    }
+
+    pub(crate) fn begin(&mut self, now: Instant, place: MessagePlace, short: ShortId, weight: usize, have: Slots) {
+        while self.flights.front().is_some_and(|f| now > f.since + self.lasting) || self.flights.len() >= MAX_FLIGHTS {
+            if let Some(old) = self.flights.pop_front() {
+                old.on_way.iter().for_each(|slot| self.window.gave_up(self.first, slot, old.weight));
+            }
+            self.first += 1;
+        }
+        if self.flights.is_empty() {
+            self.first = place;
+        }
+        debug_assert_eq!(place, self.first + self.flights.len() as u64, "places follow each other");
+        self.flights.push_back(Flight {
+            short,
+            since: now,
+            have,
+            pending: Slots::default(),
+            queued: Slots::default(),
+            weight: weight as u32,
+            on_way: Slots::default(),
+            late: Slots::default(),
+            overdue: Slots::default(),
+            announces: true,
+            settled: false,
+            tries: [0; MAX_LINKS],
+            grafts: [0; MAX_LINKS],
+            written: [0; MAX_LINKS],
+        });
+        self.peak = self.peak.max(self.flights.len());
+    }
+
+    pub(crate) fn fill(&self) -> Fill {
+        Fill { peak: self.peak, limit: MAX_FLIGHTS }
+    }
+
+    /// Whether messages arrive so fast that acknowledgements should be collected.
+    pub(crate) fn is_busy(&self, now: Instant) -> bool {
+        let before = self.flights.len().checked_sub(BUSY);
+        before.and_then(|at| self.flights.get(at)).is_some_and(|flight| now < flight.since + BUSY_FOR)
+    }
+
+    /// Returns the messages that are younger than `age`, newest first.
+    pub(crate) fn recent(&self, now: Instant, age: Duration) -> impl Iterator<Item = (MessagePlace, &Flight)> {
+        let newest = (self.first..self.first + self.flights.len() as u64).rev().zip(self.flights.iter().rev());
+        newest.take_while(move |(_, flight)| now < flight.since + age)
+    }
+
+    /// Returns when the last message came.
+    pub(crate) fn last(&self) -> Option<Instant> {
+        self.flights.back().map(|flight| flight.since)
+    }
+
+    pub(crate) fn oldest(&self) -> Option<&Flight> {
+        self.flights.front()
+    }
+
+    /// Returns the passage to a neighbour, behind `queued` bytes that have not left this node. Acknowledgements of the
+    /// messages that go through it are due at `due`.
+    pub(crate) fn passage(&mut self, now: Instant, slot: LinkSlot, due: Instant, queued: u64) -> ToLink<'_> {
+        ToLink { flights: self, now, slot, due, queued }
+    }
+
+    /// Takes an acknowledged message out of the window. Returns its round trip, if that was measured.
+    pub(crate) fn handle_ack(
+        &mut self,
+        now: Instant,
+        place: MessagePlace,
+        slot: LinkSlot,
+        times: (Duration, Duration),
+    ) -> Option<Measured> {
+        let flight = self.flights.get_mut(usize::try_from(place.checked_sub(self.first)?).ok()?)?;
+        if !flight.on_way.contains(slot) {
+            return None;
+        }
+        flight.on_way.remove(slot);
+        self.window.acknowledged(now, place, slot, flight.weight, times)
+    }
+
+    /// Starts the timer for an acknowledgement.
+    pub(crate) fn expect(&mut self, at: Instant, place: MessagePlace, slot: LinkSlot) {
+        self.due.push(Reverse(Due { at, place, slot, behind: 0 }));
+    }
+
+    /// Stops waiting for an acknowledgement.
+    pub(crate) fn give_up(&mut self, place: MessagePlace, slot: LinkSlot) {
+        let Some(flight) = self.get_mut(place).filter(|flight| flight.on_way.contains(slot)) else { return };
+        flight.on_way.remove(slot);
+        let weight = flight.weight;
+        self.window.gave_up(place, slot, weight);
+    }
+
+    /// Collects acknowledgements for a neighbour until `at`.
+    pub(crate) fn collect(&mut self, slot: LinkSlot, at: Instant) {
+        self.collecting.insert(slot);
+        self.collected_at = Some(self.collected_at.map_or(at, |due| due.min(at)));
+    }
+
+    /// Returns all recent messages, newest first.
+    pub(crate) fn newest_mut(&mut self) -> impl Iterator<Item = (MessagePlace, &mut Flight)> {
+        (self.first..self.first + self.flights.len() as u64).rev().zip(self.flights.iter_mut().rev())
+    }
+
+    /// Forgets a link, because its slot is used again.
+    pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
+        for (place, flight) in (self.first..).zip(&mut self.flights) {
+            if flight.on_way.contains(slot) {
+                self.window.gave_up(place, slot, flight.weight);
+            }
+            for slots in [
+                &mut flight.have,
+                &mut flight.pending,
+                &mut flight.queued,
+                &mut flight.overdue,
+                &mut flight.on_way,
+                &mut flight.late,
+            ] {
+                slots.remove(slot);
+            }
+            flight.tries[usize::from(slot)] = 0;
+            flight.grafts[usize::from(slot)] = 0;
+            flight.written[usize::from(slot)] = 0;
+        }
+        self.window.forget(slot);
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        earliest([self.due.peek().map(|Reverse(due)| due.at), self.collected_at])
+    }
+}
+
+/// The passage of messages to a neighbour.
+pub(crate) struct ToLink<'a> {
+    flights: &'a mut Flights,
+    now: Instant,
+    slot: LinkSlot,
+    due: Instant,
+    /// Number of bytes that wait in this node.
+    queued: u64,
+}
+
+impl Passage for ToLink<'_> {
+    fn has_room(&mut self) -> bool {
+        self.flights.window.has_room(self.slot)
+    }
+
+    fn is_needed(&mut self, place: MessagePlace) -> bool {
+        let slot = self.slot;
+        let Some(flight) = self.flights.get_mut(place) else { return true };
+        let needed = !flight.have.contains(slot);
+        if !needed {
+            flight.pending.remove(slot);
+            flight.queued.remove(slot);
+            flight.overdue.remove(slot);
+            self.flights.give_up(place, slot);
+        }
+        needed
+    }
+
+    fn written(&mut self, place: MessagePlace) {
+        let (now, slot) = (self.now, self.slot);
+        let Some(flight) = self.flights.get_mut(place) else { return };
+        flight.queued.remove(slot);
+        let written = &mut flight.written[usize::from(slot)];
+        let is_first = *written == 0;
+        if is_first {
+            *written = u16::try_from(now.since(flight.since).as_millis() + 1).unwrap_or(0);
+        }
+        if now > flight.since {
+            flight.late.insert(slot);
+        }
+        let overdue = flight.overdue.contains(slot);
+        flight.overdue.remove(slot);
+        let (weight, counted) = (flight.weight, flight.on_way.contains(slot));
+        flight.on_way.insert(slot);
+        if !counted {
+            self.flights.window.wrote(slot, weight);
+            // The answer to an earlier copy would give a round trip near zero (Karn and Partridge, SIGCOMM 1987).
+            if is_first {
+                self.flights.window.time(now, place, slot, self.queued + u64::from(weight));
+            }
+        }
+        if overdue {
+            self.flights.expect(self.due, place, slot);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Instant = Instant::from_micros(1_000_000);
+    const WAY: Duration = Duration::from_millis(20);
+
+    fn flying(count: u64) -> Flights {
+        let mut flights = Flights::new();
+        for place in 0..count {
+            flights.begin(NOW, place, ShortId(place as u32), 1000, Slots::default());
+        }
+        flights
+    }
+
+    #[test]
+    fn what_a_neighbour_has_from_another_is_not_sent_to_it() {
+        let mut flights = flying(1);
+        flights.get_mut(0).expect("a flight").have.insert(2);
+        assert!(!flights.passage(NOW, 2, NOW, 0).is_needed(0));
+        assert!(flights.passage(NOW, 3, NOW, 0).is_needed(0));
+    }
+
+    #[test]
+    fn only_the_first_copy_measures_a_round_trip() {
+        let mut flights = flying(1);
+        flights.passage(NOW, 1, NOW, 0).written(0);
+        flights.passage(NOW, 2, NOW, 0).written(0);
+        flights.give_up(0, 2);
+        flights.passage(NOW + WAY, 2, NOW, 0).written(0);
+        let took = [1, 2].map(|slot| flights.handle_ack(NOW + WAY, 0, slot, (WAY, Duration::ZERO)).map(|one| one.took));
+        assert_eq!(took, [Some(WAY), None]);
+    }
+
+    #[test]
+    fn what_is_acknowledged_given_up_or_on_a_link_that_is_gone_makes_room() {
+        let mut flights = flying(1000);
+        let fill = |flights: &mut Flights| {
+            let mut passage = flights.passage(NOW, 1, NOW, 0);
+            (0..1000)
+                .take_while(|place| {
+                    passage.has_room() && {
+                        passage.written(*place);
+                        true
+                    }
+                })
+                .count() as u64
+        };
+        let most = fill(&mut flights);
+        assert!((1..1000).contains(&most));
+        flights.handle_ack(NOW + WAY, 0, 1, (WAY, Duration::ZERO));
+        assert!(flights.window.has_room(1));
+        (1..most).for_each(|place| flights.give_up(place, 1));
+        assert!(fill(&mut flights) >= most);
+        flights.forget_link(1);
+        assert!(fill(&mut flights) >= most);
+    }
+}

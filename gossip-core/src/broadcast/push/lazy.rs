@@ -1,0 +1,367 @@
+//! Lazy push: messages are announced by their short ids to neighbours that they are not pushed to. A delay makes sure
+//! that mostly only one end of a link announces. A neighbour that lacks the message grafts it, after a wait that is
+//! learnt from how long after its announcement a message usually comes (Plumtree §3.3).
+
+use core::time::Duration;
+
+use gossip_collections::{BTreeMap, SmallVec, VecDeque};
+
+use super::GRAFTS;
+use crate::broadcast::message::MessagePlace;
+use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
+use crate::broadcast::{Broadcast, timing};
+use crate::membership::Table;
+use crate::path::RoundTrip;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::stats::Fill;
+use crate::time::{Instant, earliest};
+use crate::wire::broadcast::ShortId;
+use crate::wire::{List, tag};
+
+/// Minimum delay of announcements under load, when messages wait in queues for longer than they travel.
+const LOADED_DELAY: Duration = Duration::from_secs(3);
+/// Maximum number of recent messages that a new neighbour is asked about, and the same under load.
+const MAX_RECENT: usize = 64;
+const MAX_RECENT_LOADED: usize = 512;
+/// Minimum time that a message may be in transit under load.
+const LOADED_WAY: Duration = Duration::from_secs(1);
+/// Maximum number of announced messages that are awaited, in total and by first announcer.
+pub(crate) const MAX_MISSING: usize = 1024;
+const MAX_MISSING_EACH: usize = 256;
+/// Maximum number of grafted messages that are remembered, to notice that a graft was too early.
+const MAX_ANSWERED: usize = 32;
+
+/// An announced message that has not arrived.
+#[derive(Debug)]
+struct Missing {
+    since: Instant,
+    due: Instant,
+    announcers: SmallVec<[LinkSlot; 4]>,
+    /// Index of the announcer to ask next, modulo their number.
+    next: usize,
+    grafts: u8,
+}
+
+#[derive(Debug)]
+pub(crate) struct Lazy {
+    announce_at: Option<Instant>,
+    missing: BTreeMap<ShortId, Missing>,
+    each: [u16; MAX_LINKS],
+    /// Time from the first announcement of a message until the tree brings it.
+    lag: RoundTrip,
+    /// Messages that came after one graft, and when they were announced.
+    answered: VecDeque<(ShortId, Instant)>,
+    next_graft: Option<Instant>,
+    /// Highest number of missing messages.
+    peak: usize,
+}
+
+impl Lazy {
+    pub(crate) fn new() -> Self {
+        Self {
+            announce_at: None,
+            missing: BTreeMap::new(),
+            each: [0; MAX_LINKS],
+            lag: RoundTrip::default(),
+            answered: VecDeque::new(),
+            next_graft: None,
+            peak: 0,
+        }
+    }
+
+    pub(crate) fn fill(&self) -> Fill {
+        Fill { peak: self.peak, limit: MAX_MISSING }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        earliest([self.announce_at, self.next_graft])
+    }
+
+    /// Brings the next announcements forward after a loss, because other neighbours may lack the message as well.
+    pub(crate) fn hasten<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+        let soon = cx.now + at_random(cx, timing::reach(cx.table) * 2 / 5);
+        self.announce_at = self.announce_at.map(|at| at.min(soon));
+    }
+
+    fn forget(&mut self, id: ShortId) -> Option<Missing> {
+        let missing = self.missing.remove(&id)?;
+        if let Some(first) = missing.announcers.first() {
+            self.each[usize::from(*first)] -= 1;
+        }
+        Some(missing)
+    }
+
+    pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
+        self.missing.retain(|_, missing| {
+            missing.announcers.retain(|of| *of != slot);
+            !missing.announcers.is_empty()
+        });
+        self.each = [0; MAX_LINKS];
+        for missing in self.missing.values() {
+            self.each[usize::from(missing.announcers[0])] += 1;
+        }
+    }
+
+    /// Notes that a message has arrived. The tree brought it, unless it came from a neighbour that was asked for it.
+    pub(crate) fn came(&mut self, now: Instant, id: ShortId, slot: Option<LinkSlot>) {
+        if self.missing.is_empty() {
+            return;
+        }
+        let Some(missing) = self.forget(id) else { return };
+        if !missing.was_asked(slot) {
+            self.lag.sample(now.since(missing.since));
+        } else if missing.grafts == 1 {
+            self.answered.truncate(MAX_ANSWERED - 1);
+            self.answered.push_front((id, missing.since));
+        }
+    }
+
+    /// Notes another copy of a message. If a graft brought the first one, the graft was too early.
+    pub(crate) fn came_again(&mut self, now: Instant, id: ShortId) {
+        let at = self.answered.iter().position(|(of, _)| *of == id);
+        if let Some((_, since)) = at.and_then(|at| self.answered.remove(at)) {
+            self.lag.sample(now.since(since));
+        }
+    }
+
+    /// Returns how long to wait for an announced message before it is grafted.
+    fn wait<P: Peer>(&self, table: &Table<P>) -> Duration {
+        if self.lag.is_measured() { self.lag.timeout() } else { table.typical_patience() * 2 }
+    }
+}
+
+impl Missing {
+    /// Whether a neighbour was asked for the message.
+    fn was_asked(&self, slot: Option<LinkSlot>) -> bool {
+        slot.is_some_and(|slot| self.announcers.iter().take(self.next).any(|of| *of == slot))
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Makes sure that a new message will be announced.
+    pub(in crate::broadcast) fn announce_later(&mut self, cx: &mut Cx<'_, P>) {
+        if self.lazy.announce_at.is_none() {
+            // One end of a link should announce well before the other, but under high loss the first must be early.
+            let reach = timing::reach(cx.table);
+            let wait = at_random(cx, if cx.table.loss.is_high() { reach * 2 / 5 } else { reach });
+            self.lazy.announce_at = Some(cx.now + self.announced_after(cx) + wait);
+        }
+    }
+
+    /// Returns the minimum age of announced messages. Under load messages wait at the nodes that relay them, and a
+    /// message that comes anyway should not be grafted.
+    fn announced_after(&self, cx: &Cx<'_, P>) -> Duration {
+        if self.tree.load.is_high() {
+            LOADED_DELAY.max(timing::reach(cx.table))
+        } else {
+            cx.table.typical_round_trip() / 2
+        }
+    }
+
+    /// Announces messages that are old enough to neighbours that are not known to have them.
+    pub(in crate::broadcast) fn announce(&mut self, cx: &mut Cx<'_, P>) {
+        if self.lazy.announce_at.is_none_or(|at| at > cx.now) {
+            return;
+        }
+        self.lazy.announce_at = None;
+        let mut left = false;
+        let delay = self.announced_after(cx);
+        let mut notes: SmallVec<[(LinkSlot, ShortId); 16]> = SmallVec::new();
+        let all = self.links.all();
+        let branches = self.tree.branches(&self.links);
+        for (place, flight) in self.flights.newest_mut() {
+            if !flight.announces {
+                // Older messages have been announced.
+                break;
+            }
+            if cx.now < flight.since + delay {
+                left = true;
+                continue;
+            }
+            flight.announces = false;
+            if self.log.history.get(place).is_none() {
+                // The id of a message without content is not urgent.
+                continue;
+            }
+            notes.extend(
+                all.without(branches.and(flight.have).and(flight.pending)).iter().map(|slot| (slot, flight.short)),
+            );
+        }
+        // Oldest first.
+        for (slot, short) in notes.into_iter().rev() {
+            self.note(cx, slot, tag::IHAVE, short);
+        }
+        if left {
+            self.announce_later(cx);
+        }
+    }
+
+    /// Asks a new neighbour whether it has the recent messages. It may have had no other links.
+    pub(in crate::broadcast) fn announce_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
+        self.note_recent(cx, slot, timing::recent(cx), tag::ASK);
+    }
+
+    /// Asks a new child about messages in transit, which it may have missed here and at its former parent.
+    pub(in crate::broadcast) fn ask_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
+        let age = timing::reach(cx.table).max(if self.tree.load.is_high() { LOADED_WAY } else { Duration::ZERO });
+        self.note_recent(cx, slot, age, tag::ASK);
+    }
+
+    /// Asks the neighbours in the tree whether they have a message. Those that lack it request it at once.
+    pub(in crate::broadcast) fn offer(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, have: Slots) {
+        let Some(short) = self.log.history.short(place) else { return };
+        for slot in self.tree.branches(&self.links).without(have).iter() {
+            self.note(cx, slot, tag::ASK, short);
+        }
+    }
+
+    fn note_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, age: Duration, tag: u8) {
+        let most = if self.tree.load.is_high() { MAX_RECENT_LOADED } else { MAX_RECENT };
+        let recent = self.flights.recent(cx.now, age).take(most);
+        let lacking = recent.map(|(_, flight)| flight).filter(|flight| !flight.have.and(flight.pending).contains(slot));
+        let lacking: SmallVec<[ShortId; 16]> = lacking.map(|flight| flight.short).collect();
+        for short in lacking.into_iter().rev() {
+            self.note(cx, slot, tag, short);
+        }
+    }
+
+    /// Handles messages that a neighbour has announced. If `asks` is set, the neighbour waits for an answer.
+    pub(in crate::broadcast) fn handle_announced(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        slot: LinkSlot,
+        ids: List<'_, ShortId>,
+        asks: bool,
+    ) {
+        ids.iter().for_each(|id| self.note_announced(cx, slot, id, asks));
+        // One call for all ids, because it looks at everything that is missing.
+        self.graft(cx);
+    }
+
+    fn note_announced(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId, asks: bool) {
+        if let Some(place) = self.log.history.find_short(id) {
+            if let Some(flight) = self.flights.get_mut(place) {
+                if !flight.have.contains(slot) {
+                    self.log.history.acknowledge(place);
+                }
+                flight.have.insert(slot);
+            }
+            if asks {
+                self.note(cx, slot, tag::PUSH_ACK, id);
+            }
+            return;
+        }
+        let wait = if asks { Duration::ZERO } else { self.lazy.wait(cx.table) };
+        let lazy = &mut self.lazy;
+        if let Some(missing) = lazy.missing.get_mut(&id) {
+            if !missing.announcers.contains(&slot) && missing.announcers.len() < 4 {
+                missing.announcers.push(slot);
+            }
+            if asks && missing.grafts == 0 {
+                missing.due = cx.now;
+            }
+        } else if lazy.missing.len() < MAX_MISSING && usize::from(lazy.each[usize::from(slot)]) < MAX_MISSING_EACH {
+            lazy.each[usize::from(slot)] += 1;
+            let announcers = SmallVec::from_slice(&[slot]);
+            lazy.missing.insert(id, Missing { since: cx.now, due: cx.now + wait, announcers, next: 0, grafts: 0 });
+            lazy.peak = lazy.peak.max(lazy.missing.len());
+        } else {
+            cx.stats.broadcast_announcements_ignored += 1;
+            return;
+        }
+        let due = self.lazy.missing[&id].due;
+        self.lazy.next_graft = Some(self.lazy.next_graft.map_or(due, |next| next.min(due)));
+    }
+
+    /// Asks neighbours for overdue messages that they announced, one neighbour after the other.
+    pub(in crate::broadcast) fn graft(&mut self, cx: &mut Cx<'_, P>) {
+        if self.lazy.next_graft.is_none_or(|next| next > cx.now) {
+            return;
+        }
+        let mut next: Option<Instant> = None;
+        let mut asked: SmallVec<[(LinkSlot, ShortId); 16]> = SmallVec::new();
+        let mut given_up: SmallVec<[ShortId; 16]> = SmallVec::new();
+        for (id, missing) in &mut self.lazy.missing {
+            if missing.due <= cx.now {
+                if missing.grafts >= GRAFTS {
+                    given_up.push(*id);
+                    continue;
+                }
+                // After a request without an answer, two neighbours are asked at a time.
+                let count = if missing.grafts == 0 { 1 } else { missing.announcers.len().min(2) };
+                let mut wait = Duration::ZERO;
+                for _ in 0..count {
+                    let slot = missing.announcers[missing.next % missing.announcers.len()];
+                    missing.next += 1;
+                    wait = wait.max(self.links.get(slot).map_or(wait, |link| link.way.timeout()));
+                    asked.push((slot, *id));
+                }
+                missing.due = cx.now + wait * (1 << missing.grafts);
+                missing.grafts += 1;
+            }
+            next = Some(next.map_or(missing.due, |next| next.min(missing.due)));
+        }
+        self.lazy.next_graft = next;
+        for id in given_up {
+            self.lazy.forget(id);
+            cx.stats.broadcast_promises_broken += 1;
+        }
+        for (slot, id) in asked {
+            cx.stats.broadcast_grafts += 1;
+            self.note(cx, slot, tag::GRAFT, id);
+        }
+    }
+}
+
+/// Returns a random time up to `most`.
+fn at_random<P>(cx: &mut Cx<'_, P>, most: Duration) -> Duration {
+    Duration::from_micros(cx.rng.below(most.as_micros() as usize) as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broadcast::lab::Lab;
+
+    #[test]
+    fn what_one_announcer_does_not_send_is_asked_of_two_at_a_time() {
+        let mut lab = Lab::new(4);
+        (1..4).for_each(|other| lab.link(0, other, Duration::from_millis(20)));
+        let grafts = |lab: &mut Lab| {
+            lab.now = lab.now + Duration::from_secs(10);
+            let (broadcast, mut cx) = lab.parts(0);
+            broadcast.graft(&mut cx);
+            cx.stats.broadcast_grafts
+        };
+        let (broadcast, mut cx) = lab.parts(0);
+        broadcast.links.all().iter().for_each(|slot| broadcast.note_announced(&mut cx, slot, ShortId(7), false));
+        assert_eq!([(); 3].map(|()| grafts(&mut lab)), [1, 3, 5]);
+    }
+
+    #[test]
+    fn where_a_message_is_not_acknowledged_announcements_come_sooner() {
+        let mut lab = Lab::new(2);
+        let (broadcast, mut cx) = lab.parts(0);
+        broadcast.lazy.announce_at = Some(cx.now + Duration::from_secs(60));
+        broadcast.lazy.hasten(&mut cx);
+        assert!(broadcast.lazy.announce_at.is_some_and(|at| at < cx.now + timing::reach(cx.table)));
+    }
+
+    #[test]
+    fn a_graft_waits_for_as_long_as_the_tree_takes_even_if_grafts_always_come_first() {
+        let mut lab = Lab::new(2);
+        let table = lab.parts(0).1.table;
+        let (tree, graft) = (Duration::from_secs(3), Duration::from_secs(1));
+        let mut lazy = Lazy::new();
+        for id in (0..20).map(ShortId) {
+            let now = Instant::from_micros(1_000_000);
+            let announcers = SmallVec::from_slice(&[5]);
+            lazy.each[5] += 1;
+            lazy.missing.insert(id, Missing { since: now, due: now, announcers, next: 1, grafts: 1 });
+            lazy.came(now + graft, id, Some(5));
+            lazy.came_again(now + tree, id);
+        }
+        assert!((tree..tree * 2).contains(&lazy.wait(table)), "{:?}", lazy.wait(table));
+    }
+}

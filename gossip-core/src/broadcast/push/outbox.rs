@@ -1,0 +1,286 @@
+//! The queue of a link. Everything queued is sent together, so that packets to a neighbour are few and full.
+
+use alloc::vec::Vec;
+
+use gossip_collections::VecDeque;
+
+use crate::broadcast::Broadcast;
+use crate::broadcast::log::history::{History, LeaveOut};
+use crate::broadcast::message::{Message, MessagePlace};
+use crate::broadcast::overlay::slots::LinkSlot;
+use crate::broadcast::topics::interests::Interests;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::stats::Stats;
+use crate::time::Instant;
+use crate::wire::broadcast::{Class, ShortId};
+use crate::wire::{Item as _, Writer, tag};
+
+/// Maximum number of messages of each class, and of short ids of each kind, queued for a link.
+pub(crate) const MAX_WAITING: usize = 4096;
+
+/// Sections of short ids that are written before messages, in this order.
+const LISTS: [u8; 5] = [tag::PUSH_ACK, tag::PRUNE, tag::GRAFT, tag::GRAFT_NAMED, tag::ASK];
+
+/// Decides which messages go to a neighbour, and when.
+pub(crate) trait Passage {
+    /// Whether another message may go now.
+    fn has_room(&mut self) -> bool;
+    /// Whether the neighbour still lacks the message, as far as is known. If not, the message is not written.
+    fn is_needed(&mut self, place: MessagePlace) -> bool;
+    /// Notes that a message was written, or that nothing of it was left to write.
+    fn written(&mut self, place: MessagePlace);
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Outbox {
+    /// Places and sizes of the queued messages, by class.
+    messages: [VecDeque<(MessagePlace, u32)>; Class::ALL.len()],
+    /// Number of packets for which several classes waited, modulo 8.
+    turn: u8,
+    /// Size of the queued messages in bytes.
+    weight: usize,
+    lists: [Vec<ShortId>; LISTS.len()],
+    announced: Vec<ShortId>,
+    /// Whether an intent for this link is queued already.
+    pub(crate) queued: bool,
+}
+
+impl Outbox {
+    /// Queues a message of this size. Returns false if too many wait.
+    pub(crate) fn push(&mut self, class: Class, place: MessagePlace, bytes: usize) -> bool {
+        let queue = &mut self.messages[class as usize];
+        let room = queue.len() < MAX_WAITING;
+        if room {
+            queue.push_back((place, bytes as u32));
+            self.weight += bytes;
+        }
+        room
+    }
+
+    /// Takes out all queued messages of a class.
+    pub(crate) fn call_back(&mut self, class: Class) -> impl Iterator<Item = MessagePlace> + use<> {
+        let waiting = core::mem::take(&mut self.messages[class as usize]);
+        self.weight -= waiting.iter().map(|(_, bytes)| *bytes as usize).sum::<usize>();
+        waiting.into_iter().map(|(place, _)| place)
+    }
+
+    /// Number of queued messages of a class.
+    pub(crate) fn waiting(&self, class: Class) -> usize {
+        self.messages[class as usize].len()
+    }
+
+    /// Size of the queued messages in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        self.weight
+    }
+
+    /// Returns the message of a class that has waited longest.
+    pub(crate) fn first(&self, class: Class) -> Option<MessagePlace> {
+        self.messages[class as usize].front().map(|(place, _)| *place)
+    }
+
+    /// Queues a short id for the section with this tag. Returns false if too many wait.
+    pub(crate) fn note(&mut self, tag: u8, id: ShortId) -> bool {
+        let list = match LISTS.iter().position(|of| *of == tag) {
+            Some(at) => &mut self.lists[at],
+            None => &mut self.announced,
+        };
+        let room = list.len() < MAX_WAITING;
+        if room {
+            list.push(id);
+        }
+        room
+    }
+
+    pub(crate) fn has_messages(&self) -> bool {
+        self.messages.iter().any(|waiting| !waiting.is_empty())
+    }
+
+    /// Whether short ids are queued.
+    pub(crate) fn has_notes(&self) -> bool {
+        self.lists.iter().any(|ids| !ids.is_empty()) || !self.announced.is_empty()
+    }
+
+    /// Returns the order of the classes in the next packet. The most urgent class mostly goes first. Out of eight
+    /// packets, one begins with normal and one with bulk messages, so that none starves.
+    fn order(&mut self) -> [Class; Class::ALL.len()] {
+        let [urgent, normal, bulk] = Class::ALL;
+        if self.messages.iter().filter(|waiting| !waiting.is_empty()).count() > 1 {
+            self.turn = (self.turn + 1) % 8;
+        }
+        match self.turn {
+            4 => [normal, urgent, bulk],
+            7 => [bulk, urgent, normal],
+            _ => [urgent, normal, bulk],
+        }
+    }
+
+    /// Writes what fits into an empty packet. A message that does not fit even then is dropped, so that it does not
+    /// hold up the others. `leave_out` says which content the neighbour does not want.
+    pub(crate) fn write(
+        &mut self,
+        now: Instant,
+        history: &History,
+        packet: &mut Writer<'_>,
+        stats: &mut Stats,
+        leave_out: LeaveOut<'_>,
+        passage: &mut impl Passage,
+    ) {
+        let before = packet.len();
+        for (tag, list) in LISTS.iter().zip(&mut self.lists) {
+            write_ids(packet, *tag, list);
+        }
+        let mut order = self.order().into_iter();
+        let mut class = order.next();
+        packet.list(tag::PUSH, |w| {
+            while let Some(of) = class {
+                let waiting = &mut self.messages[of as usize];
+                let Some((place, bytes)) = waiting.front().copied() else {
+                    class = order.next();
+                    continue;
+                };
+                let needed = passage.is_needed(place);
+                if needed && !passage.has_room() {
+                    class = None;
+                    break;
+                }
+                let message = if needed { history.to_pushed(now, place, leave_out) } else { None };
+                match &message {
+                    Some(message) => message.write(w)?,
+                    None => stats.broadcast_outdated += u64::from(needed),
+                }
+                waiting.pop_front();
+                self.weight -= bytes as usize;
+                if needed {
+                    passage.written(place);
+                }
+                if message.is_some() {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        });
+        write_ids(packet, tag::IHAVE, &mut self.announced);
+        let unfit = class.filter(|_| packet.len() == before);
+        if let Some((place, bytes)) = unfit.and_then(|of| self.messages[of as usize].pop_front()) {
+            self.weight -= bytes as usize;
+            passage.written(place);
+            stats.broadcast_unfit += 1;
+        }
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Writes the queued messages and short ids of a neighbour.
+    pub(in crate::broadcast) fn write_outbox(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        slot: LinkSlot,
+        packet: &mut Writer<'_>,
+    ) {
+        let Some(link) = self.links.get_mut(slot).filter(|link| link.addr == to.addr) else { return };
+        link.outbox.queued = false;
+        if link.advert.is_none() {
+            // The link is new, so the neighbour does not know this node's interests and may push soon.
+            link.write_wanted(packet);
+        }
+        let (due, flights) = (cx.now + link.way.timeout(), &mut self.flights);
+        let (key, wanted) = (cx.hashes, &link.wanted);
+        let unwanted = |message: &Message| Some(key.topic(message.topic())).filter(|topic| !wanted.contains(*topic));
+        let leave_out = |message: &Message| if *wanted == Interests::All { None } else { unwanted(message) };
+        let mut passage = flights.passage(cx.now, slot, due, cx.uplink.backlog.bytes(cx.now));
+        let before = packet.len();
+        link.outbox.write(cx.now, &self.log.history, packet, cx.stats, &leave_out, &mut passage);
+        // If not even one id fits into the caller's buffer, the next packet would have no more room.
+        let goes_on = if link.outbox.has_notes() { packet.len() > before } else { link.outbox.has_messages() };
+        if goes_on {
+            self.flush(cx, slot);
+        }
+    }
+}
+
+fn write_ids(packet: &mut Writer<'_>, tag: u8, ids: &mut Vec<ShortId>) {
+    if ids.is_empty() {
+        return;
+    }
+    let mut left = ids.iter();
+    let written = packet.list(tag, |w| left.next().map_or(Ok(false), |id| id.write(w).map(|()| true)));
+    ids.drain(..written);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broadcast::message::{Held, Message, MessageId};
+    use crate::identity::{Identity, NodeId};
+    use crate::random::{MapHasher, Rng};
+    use crate::wire::ClusterKey;
+    use crate::wire::broadcast::Content;
+
+    /// A passage with room for this many messages, all of which the neighbour lacks.
+    struct Room(usize);
+
+    impl Passage for Room {
+        fn has_room(&mut self) -> bool {
+            self.0 > 0
+        }
+
+        fn is_needed(&mut self, _: MessagePlace) -> bool {
+            true
+        }
+
+        fn written(&mut self, _: MessagePlace) {
+            self.0 -= 1;
+        }
+    }
+
+    #[test]
+    fn no_class_starves_while_more_urgent_ones_fill_every_packet() {
+        let now = Instant::ZERO;
+        let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
+        let mut outbox = Outbox::default();
+        let me = Identity::new(NodeId::from_name("a"), 1);
+        for sequence in 1..=60 {
+            let class = Class::ALL[sequence as usize % 3];
+            let id = MessageId { origin: me.id, generation: 1, sequence };
+            let held = Held::Content(
+                Message::new(id, class, &Content { topic: b"t", payload: &[0; 400], ..Content::default() }),
+                None,
+            );
+            assert!(outbox.push(class, history.push(now, now, held, 7).place, 400));
+        }
+        for _ in 0..8 {
+            let (mut buf, mut ids) = ([0; 600], Vec::new());
+            let mut packet = Writer::new(&mut buf, &mut ids, &ClusterKey::new(""), me, true).unwrap();
+            outbox.write(now, &history, &mut packet, &mut Stats::default(), &|_| None, &mut Room(100));
+        }
+        assert_eq!(Class::ALL.map(|class| 20 - outbox.waiting(class)), [6, 1, 1]);
+    }
+
+    #[test]
+    fn a_message_that_fits_no_packet_does_not_hold_up_the_next() {
+        let now = Instant::ZERO;
+        let mut history = History::new(MapHasher::new(&mut Rng::new([1; 32])));
+        let mut outbox = Outbox::default();
+        let me = Identity::new(NodeId::from_name("a"), 1);
+        for (sequence, payload) in [(1, [0; 900].as_slice()), (2, b"short")] {
+            let id = MessageId { origin: me.id, generation: 1, sequence };
+            let content = Content { topic: b"t", payload, ..Content::default() };
+            let held = Held::Content(Message::new(id, Class::Normal, &content), None);
+            assert!(outbox.push(Class::Normal, history.push(now, now, held, 7).place, payload.len()));
+        }
+        let mut write = || {
+            let (mut buf, mut ids) = ([0; 600], Vec::new());
+            let mut packet = Writer::new(&mut buf, &mut ids, &ClusterKey::new(""), me, true).unwrap();
+            let header = packet.len();
+            let mut stats = Stats::default();
+            outbox.write(now, &history, &mut packet, &mut stats, &|_| None, &mut Room(100));
+            (stats.broadcast_unfit, packet.len() > header, !outbox.has_messages())
+        };
+        assert_eq!(write(), (1, false, false));
+        assert_eq!(write(), (0, true, true));
+        assert_eq!(outbox.weight(), 0);
+    }
+}

@@ -1,0 +1,51 @@
+//! Back-pressure: while too much is queued, the application has to wait, before any message of its own is lost.
+
+use core::time::Duration;
+
+use super::outbox::MAX_WAITING;
+use crate::broadcast::{Broadcast, MAX_INTENTS};
+use crate::config::Config;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::stats::{BroadcastQueues, Fill};
+use crate::wire::broadcast::Class;
+
+/// Minimum and maximum time after which the application is asked to try again.
+const MIN_RETRY_AFTER: Duration = Duration::from_millis(10);
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(1);
+
+impl<P: Peer> Broadcast<P> {
+    /// Returns how long the application should wait, if at all: as long as the oldest queued message has waited.
+    pub(in crate::broadcast) fn is_busy(&self, cx: &Cx<'_, P>, class: Class) -> Option<Duration> {
+        let config = &cx.config.broadcast;
+        let max = config.max_unsent_bytes.min(config.history_bytes / 2);
+        if self.intents.waiting() > MAX_INTENTS / 2 {
+            return Some(MIN_RETRY_AFTER);
+        }
+        if self.links.len() == 0 {
+            // Without neighbours each queued intent takes packets of its own.
+            let packets = max / cx.config.transport.datagram_mtu;
+            return (self.intents.waiting() > packets).then_some(MIN_RETRY_AFTER);
+        }
+        let full = self.links.iter().map(|(_, link)| &link.outbox);
+        let full = full.filter(|outbox| outbox.weight() > max || outbox.waiting(class) > MAX_WAITING / 2);
+        let firsts = full.map(|outbox| Class::ALL.iter().filter_map(|class| outbox.first(*class)).min());
+        let waited = firsts.map(|first| {
+            let since = first.and_then(|place| self.log.history.since(place));
+            since.map_or(MIN_RETRY_AFTER, |since| cx.now.since(since))
+        });
+        waited.max().map(|waited| waited.clamp(MIN_RETRY_AFTER, MAX_RETRY_AFTER))
+    }
+
+    pub(crate) fn queues(&self, config: &Config) -> BroadcastQueues {
+        BroadcastQueues {
+            outbox: Fill { peak: self.outbox_peak, limit: MAX_WAITING },
+            intents: self.intents.fill(),
+            flights: self.flights.fill(),
+            announced: self.lazy.fill(),
+            fetched: self.fetches.fill(),
+            ordered_bytes: self.order.fill(config.broadcast.ordered_bytes),
+            history_bytes: Fill { peak: self.log.history.peak(), limit: config.broadcast.history_bytes },
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Repeated messages: a budget for them, and the round trips of those that were repeated too early.
+
+use core::time::Duration;
+
+use gossip_collections::VecDeque;
+
+use crate::broadcast::message::MessagePlace;
+use crate::broadcast::overlay::estimate::PathEstimate;
+use crate::broadcast::overlay::slots::LinkSlot;
+use crate::time::Instant;
+
+/// Maximum of the budget. Each acknowledged message adds one, and each repeat takes one. So in the long run a message
+/// is sent at most twice on average, whatever the network and the neighbours do.
+const BUDGET: u16 = 256;
+/// Maximum number of repeats that are remembered, to learn from needless ones.
+const MAX_REMEMBERED: usize = 64;
+/// Each acknowledged message takes this part off the extra wait.
+const WAIT_DECAY: u32 = 32;
+
+/// The last two attempts to bring a message to a neighbour.
+#[derive(Debug)]
+struct Repeat {
+    place: MessagePlace,
+    slot: LinkSlot,
+    tries: [Instant; 2],
+    /// When the first acknowledgement came, if it may belong to either attempt.
+    answered: Option<Instant>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Repeats {
+    budget: u16,
+    /// Newest first.
+    last: VecDeque<Repeat>,
+    /// How much later than expected answers to needless repeats came lately. Behind a slow link that holds for all
+    /// neighbours, so that not each of them has to show it.
+    lateness: Duration,
+    /// Whether any answer came yet.
+    pub(crate) is_measured: bool,
+}
+
+impl Repeats {
+    pub(crate) fn new() -> Self {
+        Self { budget: BUDGET, last: VecDeque::new(), lateness: Duration::ZERO, is_measured: false }
+    }
+
+    /// Takes one repeat from the budget. Returns false if nothing is left.
+    pub(crate) fn spend(&mut self) -> bool {
+        let left = self.budget.checked_sub(1);
+        self.budget = left.unwrap_or(0);
+        left.is_some()
+    }
+
+    /// Adds one repeat to the budget, for an acknowledged message.
+    pub(crate) fn earn(&mut self) {
+        self.budget = (self.budget + 1).min(BUDGET);
+        self.lateness -= self.lateness / WAIT_DECAY;
+        self.is_measured = true;
+    }
+
+    /// Returns how long to wait for an answer that a path gives within `timeout`.
+    pub(crate) fn patience(&self, timeout: Duration) -> Duration {
+        timeout + self.lateness
+    }
+
+    /// Notes that an answer took this long instead of `timeout`, and that the message was repeated needlessly.
+    pub(crate) fn was_hasty(&mut self, took: Duration, timeout: Duration) {
+        self.lateness = self.lateness.max(took.min(timeout * 4).saturating_sub(timeout));
+    }
+
+    /// Notes that a message is sent again or asked for. `first` is when it was first sent, if this is the second try.
+    pub(crate) fn note(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, first: Option<Instant>) {
+        if let Some(first) = first {
+            self.last.truncate(MAX_REMEMBERED - 1);
+            self.last.push_front(Repeat { place, slot, tries: [first, now], answered: None });
+        } else if let Some(repeat) = self.last.iter_mut().find(|repeat| (repeat.place, repeat.slot) == (place, slot)) {
+            (repeat.tries, repeat.answered) = ([repeat.tries[1], now], None);
+        }
+    }
+
+    /// Returns the least time that an acknowledgement can have taken, if it shows that the timeout was too short. An
+    /// answer that comes sooner than the path allows belongs to the attempt before (the Eifel algorithm, RFC 3522, has
+    /// timestamps for that). An answer that comes late after the last attempt has waited in a queue.
+    pub(crate) fn answered(
+        &mut self,
+        now: Instant,
+        place: MessagePlace,
+        slot: LinkSlot,
+        way: &PathEstimate,
+    ) -> Option<Duration> {
+        let at = self.last.iter().position(|repeat| (repeat.place, repeat.slot) == (place, slot))?;
+        let [before, last] = self.last[at].tries;
+        let took = if now < last + way.shortest { now.since(before) } else { now.since(last) };
+        if now < last + way.shortest || took > way.timeout() {
+            self.last.remove(at);
+            return Some(took);
+        }
+        self.last[at].answered = Some(now);
+        None
+    }
+
+    /// Handles another acknowledgement of the same message. It shows that both copies arrived, as a duplicate SACK does
+    /// (RFC 3708). So the first one was answered later than expected. Returns the least time that this took.
+    pub(crate) fn answered_again(&mut self, place: MessagePlace, slot: LinkSlot) -> Option<Duration> {
+        let is_this = |repeat: &Repeat| (repeat.place, repeat.slot) == (place, slot) && repeat.answered.is_some();
+        let repeat = self.last.iter().position(is_this).and_then(|at| self.last.remove(at))?;
+        repeat.answered.map(|answered| answered.since(repeat.tries[0]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_that_are_later_than_expected_are_told_from_repeats_that_were_needed() {
+        let way = PathEstimate::new(Duration::from_millis(20));
+        let (shortest, first) = (way.shortest, Instant::from_micros(1_000_000));
+        let again = first + way.timeout();
+        let took = |after: Duration| {
+            let mut repeats = Repeats::new();
+            repeats.note(again, 1, 3, Some(first));
+            assert_eq!(repeats.answered(again + after, 2, 3, &way), None);
+            repeats.answered(again + after, 1, 3, &way)
+        };
+        assert_eq!(took(shortest / 2), Some(way.timeout() + shortest / 2), "it answers the first one");
+        assert_eq!(took(shortest), None, "it answers the repeat");
+        assert_eq!(took(way.timeout() * 3), Some(way.timeout() * 3), "it waited in a queue");
+    }
+
+    #[test]
+    fn a_second_answer_shows_that_the_repeat_was_needless() {
+        let way = PathEstimate::new(Duration::from_millis(20));
+        let first = Instant::from_micros(1_000_000);
+        let (again, answered) = (first + way.timeout(), first + way.timeout() + way.shortest);
+        let mut repeats = Repeats::new();
+        repeats.note(again, 1, 3, Some(first));
+        assert_eq!(repeats.answered_again(1, 3), None, "no answer yet");
+        assert_eq!(repeats.answered(answered, 1, 3, &way), None);
+        assert_eq!(repeats.answered_again(1, 3), Some(way.timeout() + way.shortest));
+        assert_eq!(repeats.answered_again(1, 3), None);
+    }
+
+    #[test]
+    fn in_the_long_run_a_message_is_repeated_once() {
+        let mut repeats = Repeats::new();
+        let spent = (0..10_000).filter(|at| {
+            if at % 4 == 0 {
+                repeats.earn();
+            }
+            repeats.spend()
+        });
+        assert!((2500..2500 + usize::from(BUDGET) + 1).contains(&spent.count()));
+    }
+
+    #[test]
+    fn a_needless_repeat_lengthens_the_wait_for_all_neighbours_until_answers_come_in_time() {
+        let (mut repeats, timeout) = (Repeats::new(), Duration::from_millis(20));
+        assert_eq!(repeats.patience(timeout), timeout);
+        repeats.was_hasty(timeout * 2, timeout);
+        assert_eq!(repeats.patience(timeout), timeout * 2);
+        repeats.was_hasty(timeout * 100, timeout);
+        assert_eq!(repeats.patience(timeout), timeout * 4);
+        (0..300).for_each(|_| repeats.earn());
+        assert!(repeats.patience(timeout) < timeout * 11 / 10);
+    }
+}

@@ -1,0 +1,273 @@
+//! Delivery of messages sent here: whether anybody acknowledged them, and surveys of how many members have them.
+
+pub(super) mod coverage;
+pub(super) mod sampling;
+
+use alloc::collections::BinaryHeap;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::time::Duration;
+
+use gossip_collections::SmallVec;
+
+use self::coverage::{Coverage, Survey};
+use super::message::MessagePlace;
+use super::{Broadcast, BroadcastError, Intent, MessageId, timing};
+use crate::event::Event;
+use crate::identity::Identity;
+use crate::membership::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::{Instant, earliest};
+use crate::wire::broadcast::{MAX_RECEIPT, Receipt, ShortId};
+
+/// Maximum number of surveys, and of members asked by all of them together.
+const MAX_SURVEYS: usize = 64;
+const MAX_ASKED: usize = 4096;
+/// Maximum number of members that a survey asks at once, and the time until it asks the next ones.
+const AT_ONCE: usize = 64;
+const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
+/// Receipt requests for a message that was sent without a neighbour, before it is reported as unacknowledged.
+const MAX_RECEIPT_REQUESTS: u8 = 3;
+
+/// Spread of a message that this node keeps, from [`super::Broadcasts::delivery`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// Number of neighbours it was pushed to, or of random members if there are none. Some copies may be queued.
+    pub pushed: usize,
+    /// Number of members known to have the message.
+    pub acknowledged: usize,
+    /// Result of the last [`super::BroadcastsMut::survey`] of the message.
+    pub coverage: Option<Coverage>,
+}
+
+/// A member of a survey's sample.
+#[derive(Debug)]
+struct Asked {
+    row: MemberIndex,
+    member: Identity,
+    due: Instant,
+    times: u8,
+    has: bool,
+}
+
+#[derive(Debug)]
+struct Running {
+    id: MessageId,
+    short: ShortId,
+    token: u16,
+    share_ppm: u32,
+    ends: Instant,
+    next: Instant,
+    asked: Vec<Asked>,
+    done: bool,
+    coverage: Coverage,
+}
+
+/// Surveys, and own messages that wait for an acknowledgement.
+#[derive(Debug, Default)]
+pub(crate) struct Receipts {
+    /// Oldest first.
+    surveys: Vec<Running>,
+    /// Own messages that nobody has acknowledged: when to look again, the place, and how often members were asked.
+    watched: BinaryHeap<Reverse<(Instant, MessagePlace, u8)>>,
+    /// Messages that members were last asked about. The first question had the number `token`, the next one more.
+    orphans: Vec<MessagePlace>,
+    token: u16,
+}
+
+impl Receipts {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let surveys = self.surveys.iter().filter(|survey| !survey.done).map(|survey| survey.next).min();
+        earliest([surveys, self.watched.peek().map(|Reverse((due, ..))| *due)])
+    }
+
+    /// Returns the result of the newest survey of a message.
+    pub(crate) fn coverage(&self, id: MessageId) -> Option<Coverage> {
+        self.surveys.iter().rev().find(|survey| survey.id == id).map(|survey| survey.coverage)
+    }
+
+    /// Drops finished surveys, the oldest first, until `count` more members can be asked. Returns false if they cannot.
+    fn make_room(&mut self, count: usize) -> bool {
+        let asked = |surveys: &[Running]| surveys.iter().map(|survey| survey.asked.len()).sum::<usize>();
+        while self.surveys.len() >= MAX_SURVEYS || asked(&self.surveys) + count > MAX_ASKED {
+            let Some(oldest) = self.surveys.iter().position(|survey| survey.done) else { return false };
+            self.surveys.remove(oldest);
+        }
+        true
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Watches whether anybody acknowledges a message that this node sent.
+    pub(super) fn watch(&mut self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
+        if cx.table.live().len() <= 1 {
+            self.tell_unacknowledged(cx, id, place);
+            return;
+        }
+        let patience = self.links.iter().map(|(_, link)| link.way.timeout()).max();
+        // One timeout for the message, and one for its retransmission.
+        let wait = patience.unwrap_or(cx.table.typical_patience()) * 2;
+        self.receipts.watched.push(Reverse((cx.now + wait, place, 0)));
+    }
+
+    pub(super) fn tend_receipts(&mut self, cx: &mut Cx<'_, P>) {
+        self.look_after_watched(cx);
+        let mut at = 0;
+        while let Some(survey) = self.receipts.surveys.get_mut(at) {
+            if !survey.done && survey.next <= cx.now {
+                let asked = survey.ask(cx);
+                let done = survey.done.then(|| Event::Coverage(survey.id, survey.coverage));
+                let intent = Intent::Question(survey.token, SmallVec::from_slice(&[survey.short]));
+                for row in asked {
+                    self.intents.push(cx.stats, to_row(cx, row), intent.clone());
+                }
+                done.into_iter().for_each(|event| cx.events.push(event));
+            }
+            at += 1;
+        }
+    }
+
+    /// Reports a message to the application, unless it belongs to an internal protocol.
+    fn tell_unacknowledged(&self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
+        if self.log.history.get(place).is_none_or(|message| message.topic().first() != Some(&0)) {
+            cx.events.push(Event::Unacknowledged(id));
+        }
+    }
+
+    fn look_after_watched(&mut self, cx: &mut Cx<'_, P>) {
+        let mut orphans = Vec::new();
+        while let Some(Reverse((due, place, asked))) = self.receipts.watched.peek().copied() {
+            if due > cx.now {
+                break;
+            }
+            self.receipts.watched.pop();
+            let Some((id, acknowledged, linked)) = self.log.history.pushed(place) else { continue };
+            if acknowledged > 0 {
+                continue;
+            }
+            if self.flights.get_mut(place).is_some_and(|flight| flight.is_queued()) {
+                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_patience(), place, asked)));
+            } else if linked || asked >= MAX_RECEIPT_REQUESTS {
+                self.tell_unacknowledged(cx, id, place);
+            } else {
+                orphans.push(place);
+                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_patience(), place, asked + 1)));
+            }
+        }
+        if !orphans.is_empty() {
+            self.ask_for_orphans(cx, orphans);
+        }
+    }
+
+    /// Asks a few members about messages that were sent to random members and that nobody has acknowledged.
+    fn ask_for_orphans(&mut self, cx: &mut Cx<'_, P>, orphans: Vec<MessagePlace>) {
+        let rows = cx.table.pick(cx.rng, cx.config.broadcast.fanout, |_| true);
+        self.receipts.token =
+            self.receipts.token.wrapping_add(self.receipts.orphans.len().div_ceil(MAX_RECEIPT) as u16);
+        for (at, chunk) in orphans.chunks(MAX_RECEIPT).enumerate() {
+            let token = self.receipts.token.wrapping_add(at as u16);
+            // A message that has left the history keeps its position in the question.
+            let short = |place: &MessagePlace| self.log.history.short(*place).unwrap_or(ShortId(0));
+            let ids: SmallVec<[ShortId; 1]> = chunk.iter().map(short).collect();
+            for row in &rows {
+                self.intents.push(cx.stats, to_row(cx, *row), Intent::Question(token, ids.clone()));
+            }
+        }
+        self.receipts.orphans = orphans;
+    }
+
+    pub(super) fn survey(&mut self, cx: &mut Cx<'_, P>, id: MessageId, survey: Survey) -> Result<(), BroadcastError> {
+        let short = self.log.history.find(id).and_then(|place| self.log.history.short(place));
+        let short = short.ok_or(BroadcastError::Gone)?;
+        let others = cx.table.live().len().saturating_sub(1);
+        if !self.receipts.make_room(survey.sample.min(others)) {
+            return Err(BroadcastError::Busy { retry_after: timing::reach(cx.table) });
+        }
+        let next = cx.now + cx.table.typical_round_trip() * 2;
+        let sample = cx.table.sample(cx.rng, survey.sample, |_| true).into_iter();
+        let asked = sample.map(|row| {
+            let member = cx.table.row(row).member;
+            Asked { row, member, due: next, times: 0, has: false }
+        });
+        let asked: Vec<Asked> = asked.collect();
+        let coverage = Coverage { have: 0, asked: asked.len(), members: others };
+        let (token, ends, share_ppm) = (cx.rng.u32() as u16, cx.now + survey.within, survey.share_ppm);
+        let next = if asked.is_empty() { cx.now } else { next };
+        let running = Running { id, short, token, share_ppm, ends, next, asked, done: false, coverage };
+        self.receipts.surveys.push(running);
+        Ok(())
+    }
+
+    pub(super) fn handle_receipt(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, receipt: Receipt<'_>) {
+        if from.row.is_none_or(|row| !cx.table.is_live_at(row, from.addr)) {
+            cx.stats.broadcast_strangers += 1;
+            return;
+        }
+        match receipt {
+            Receipt::Question { token, ids } => {
+                // Content that was left out is missing only if this node wants the topic.
+                let wants = |place| self.log.history.left_out(place).is_some_and(|topic| self.topics.may_want(topic));
+                let has = |id| self.log.history.find_short(id).is_some_and(|place| !wants(place));
+                let bits = ids.iter().enumerate().fold(0, |bits, (at, id)| bits | u64::from(has(id)) << at);
+                let answer = Intent::Receipt { token, count: ids.iter().count() as u8, has: bits };
+                self.intents.push(cx.stats, Target::answer(from), answer);
+            }
+            Receipt::Answer { token, bits } => self.handle_receipts(cx, from, token, bits),
+        }
+    }
+
+    fn handle_receipts(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, token: u16, bits: &[u8]) {
+        self.samples.handle(cx.now, token, bits[0] & 1 == 1);
+        let of = |survey: &&mut Running| survey.token == token && !survey.done;
+        for survey in self.receipts.surveys.iter_mut().filter(of) {
+            let mut asked = survey.asked.iter_mut().filter(|_| bits[0] & 1 == 1);
+            if let Some(asked) = asked.find(|asked| asked.member == from.sender) {
+                asked.has = true;
+                // The share may be reached now, so look at the survey at once.
+                survey.next = cx.now;
+            }
+        }
+        let chunk = usize::from(token.wrapping_sub(self.receipts.token));
+        for (at, place) in self.receipts.orphans.chunks(MAX_RECEIPT).nth(chunk).into_iter().flatten().enumerate() {
+            if bits.get(at / 8).is_some_and(|byte| byte >> (at % 8) & 1 == 1) {
+                self.log.history.acknowledge(*place);
+            }
+        }
+    }
+}
+
+impl Running {
+    /// Updates the coverage and returns the next few members to ask. Sets when to continue.
+    fn ask<P: Peer>(&mut self, cx: &Cx<'_, P>) -> SmallVec<[MemberIndex; AT_ONCE]> {
+        self.asked.retain(|asked| asked.has || cx.table.is_member(asked.row, asked.member));
+        let have = self.asked.iter().filter(|asked| asked.has).count();
+        let members = cx.table.live().len().saturating_sub(1);
+        self.coverage = Coverage { have, asked: self.asked.len(), members };
+        let all = have == self.asked.len();
+        self.done = all || cx.now >= self.ends || self.coverage.at_least_ppm() >= self.share_ppm;
+        let mut now = SmallVec::new();
+        self.next = self.ends;
+        if self.done {
+            return now;
+        }
+        for asked in self.asked.iter_mut().filter(|asked| !asked.has) {
+            if asked.due <= cx.now {
+                if now.len() == AT_ONCE {
+                    self.next = cx.now + REQUEST_INTERVAL;
+                    break;
+                }
+                now.push(asked.row);
+                asked.due = cx.now + cx.table.patience(asked.row) * (2 << asked.times.min(2));
+                asked.times = asked.times.saturating_add(1);
+            }
+            self.next = self.next.min(asked.due);
+        }
+        now
+    }
+}
+
+pub(crate) fn to_row<P: Peer>(cx: &Cx<'_, P>, row: MemberIndex) -> Target<P> {
+    Target::member(cx.table, row)
+}

@@ -1,0 +1,92 @@
+//! Samples how many members have the messages of the last seconds. While messages are sent, this node asks a random member
+//! about one now and then.
+
+use core::time::Duration;
+
+use gossip_collections::{SmallVec, VecDeque};
+
+use super::coverage::Coverage;
+use super::to_row;
+use crate::broadcast::{Broadcast, Intent, timing};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+
+/// Time between two questions. With their answers they take about 3 bytes a second.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
+/// Number of answers that count, and the time after which they do not any more.
+const MAX_SAMPLES: usize = 32;
+const SAMPLE_LIFETIME: Duration = Duration::from_secs(300);
+
+/// The last answers.
+#[derive(Debug, Default)]
+pub(crate) struct Samples {
+    token: u16,
+    asked: Option<Instant>,
+    /// When a member answered, and whether it had the message.
+    answers: VecDeque<(Instant, bool)>,
+}
+
+impl Samples {
+    pub(crate) fn coverage(&self, now: Instant, members: usize) -> Option<Coverage> {
+        let recent = self.answers.iter().filter(|(at, _)| now < *at + SAMPLE_LIFETIME);
+        let (have, asked) = recent.fold((0, 0), |(have, asked), (_, has)| (have + usize::from(*has), asked + 1));
+        (asked > 0).then_some(Coverage { have, asked, members })
+    }
+
+    pub(crate) fn handle(&mut self, now: Instant, token: u16, has: bool) {
+        if token == self.token && self.asked.is_some() {
+            // Each question has one answer.
+            self.token = self.token.wrapping_add(1);
+            if self.answers.len() == MAX_SAMPLES {
+                self.answers.pop_front();
+            }
+            self.answers.push_back((now, has));
+        }
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Asks a member, if it is time for that. The question is about the oldest recent message, which all members had time to
+    /// get.
+    pub(in crate::broadcast) fn sample(&mut self, cx: &mut Cx<'_, P>) {
+        if self.samples.asked.is_some_and(|asked| cx.now < asked + SAMPLE_INTERVAL) {
+            return;
+        }
+        let Some(flight) = self.flights.oldest() else { return };
+        let age = cx.now.since(flight.since);
+        if !(timing::settled_after(cx) * 2..timing::recent(cx) * 2).contains(&age) {
+            return;
+        }
+        if let Some(row) = cx.table.sample(cx.rng, 1, |_| true).first() {
+            self.samples.asked = Some(cx.now);
+            let question = Intent::Question(self.samples.token, SmallVec::from_slice(&[flight.short]));
+            self.intents.push(cx.stats, to_row(cx, *row), question);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_answers_count_once_each_and_for_a_while() {
+        let mut samples = Samples::default();
+        let start = Instant::ZERO;
+        samples.handle(start, 0, true);
+        assert_eq!(samples.coverage(start, 9), None, "nobody was asked");
+        for number in 0..MAX_SAMPLES as u16 + 8 {
+            samples.asked = Some(start);
+            samples.handle(start, samples.token.wrapping_sub(1), false);
+            // The first eight lack the message.
+            samples.handle(start, samples.token, number >= 8);
+            samples.handle(start, samples.token.wrapping_sub(1), false);
+            if number == 15 {
+                assert_eq!(samples.coverage(start, 9), Some(Coverage { have: 8, asked: 16, members: 9 }));
+            }
+        }
+        assert_eq!(samples.coverage(start, 9), Some(Coverage { have: MAX_SAMPLES, asked: MAX_SAMPLES, members: 9 }));
+        assert_eq!(samples.coverage(start + SAMPLE_LIFETIME, 9), None);
+    }
+}

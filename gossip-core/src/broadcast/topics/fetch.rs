@@ -1,0 +1,255 @@
+//! Fetches content that was left out on the way, but is wanted here: from the neighbour that left it out, which may not
+//! know that it is wanted, then from the origin, which keeps its own messages, or from neighbours that want the topic.
+
+use gossip_collections::{BTreeMap, SmallVec};
+
+use crate::broadcast::accept::Arrival;
+use crate::broadcast::log::gaps::report_gap;
+use crate::broadcast::message::{Held, MessagePlace};
+use crate::broadcast::overlay::slots::LinkSlot;
+use crate::broadcast::{Broadcast, Intent, MessageId};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::stats::Fill;
+use crate::time::Instant;
+use crate::wire::broadcast::{Body, Message as WireMessage, TopicHash, Wanted};
+use crate::wire::tag;
+
+/// Maximum number of messages fetched at a time.
+const MAX_FETCHES: usize = 1024;
+/// Maximum number of requests for each message.
+const TRIES: u8 = 12;
+#[derive(Debug)]
+struct Fetch {
+    place: MessagePlace,
+    topic: TopicHash,
+    /// The neighbour that left out the content.
+    slot: Option<LinkSlot>,
+    tries: u8,
+    due: Instant,
+}
+
+/// Messages whose content is being fetched.
+#[derive(Debug, Default)]
+pub(crate) struct Fetches {
+    open: BTreeMap<MessageId, Fetch>,
+    next: Option<Instant>,
+    peak: usize,
+}
+
+impl Fetches {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.next
+    }
+
+    pub(crate) fn fill(&self) -> Fill {
+        Fill { peak: self.peak, limit: MAX_FETCHES }
+    }
+
+    pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
+        self.open.values_mut().for_each(|fetch| _ = fetch.slot.take_if(|of| *of == slot));
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Fetches the content of a new message, if it was left out and is wanted here. If the message was pushed, it is
+    /// enough that a neighbour behind this node wants it.
+    pub(in crate::broadcast) fn fetch_if_wanted(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        place: MessagePlace,
+        came: &Arrival<'_, P>,
+    ) {
+        let Some(topic) = self.log.history.left_out(place) else { return };
+        cx.stats.broadcast_left_out += 1;
+        let wanted = self.topics.may_want(topic) || came.pushed && self.is_wanted(topic, came.slot);
+        let Some(id) = self.log.history.id(place).filter(|_| wanted) else { return };
+        let slot = came.slot.filter(|_| came.pushed);
+        slot.into_iter().for_each(|slot| self.tell_wanted_again(slot));
+        if self.fetches.open.len() >= MAX_FETCHES {
+            return self.tell_gap(cx, id, topic);
+        }
+        self.fetches.open.insert(id, Fetch { place, topic, slot, tries: 0, due: cx.now });
+        self.fetches.peak = self.fetches.peak.max(self.fetches.open.len());
+        self.fetches.next = Some(cx.now);
+    }
+
+    pub(in crate::broadcast) fn is_fetched(&self, place: MessagePlace) -> bool {
+        self.log.history.id(place).is_some_and(|id| self.fetches.open.contains_key(&id))
+    }
+
+    /// Sends the requests that are due.
+    pub(in crate::broadcast) fn fetch(&mut self, cx: &mut Cx<'_, P>) {
+        if self.fetches.next.is_none_or(|next| next > cx.now) {
+            return;
+        }
+        let is_due = |(id, fetch): (&MessageId, &Fetch)| (fetch.due <= cx.now).then_some(*id);
+        let due: SmallVec<[MessageId; 16]> = self.fetches.open.iter().filter_map(is_due).collect();
+        let mut pull: Option<(Target<P>, Wanted)> = None;
+        for id in due {
+            let Some((to, one)) = self.fetch_one(cx, id) else { continue };
+            // Requests to the same member go together.
+            let joins = pull.as_mut().is_some_and(|(of, wanted)| of.addr == to.addr && add(wanted, &one));
+            if !joins {
+                let before = pull.replace((to, one));
+                self.send_fetch(cx, before);
+            }
+        }
+        self.send_fetch(cx, pull);
+        self.fetches.next = self.fetches.open.values().map(|fetch| fetch.due).min();
+    }
+
+    fn send_fetch(&mut self, cx: &mut Cx<'_, P>, pull: Option<(Target<P>, Wanted)>) {
+        if let Some((to, wanted)) = pull {
+            self.intents.push(cx.stats, to, Intent::Fetch(SmallVec::from_slice(&[wanted])));
+        }
+    }
+
+    /// Asks for one message. Returns receiver and request, unless it grafts from the neighbour that left out the
+    /// content.
+    fn fetch_one(&mut self, cx: &mut Cx<'_, P>, id: MessageId) -> Option<(Target<P>, Wanted)> {
+        let Fetch { place, topic, slot, tries, .. } = *self.fetches.open.get(&id)?;
+        let gone = self.log.history.id(place) != Some(id);
+        if tries >= TRIES || gone || self.log.history.left_out(place).is_none() {
+            self.fetches.open.remove(&id);
+            self.stop_fetching(cx, id, topic, (!gone).then_some(place));
+            return None;
+        }
+        if !self.catch_up.allows(cx.now) {
+            cx.stats.broadcast_catch_up_waits += 1;
+            self.fetches.open.get_mut(&id)?.due = self.catch_up.poll_timeout(true).unwrap_or(cx.now);
+            return None;
+        }
+        self.catch_up.spend(self.log.history.usual_bytes());
+        cx.stats.broadcast_fetches += 1;
+        let fetch = self.fetches.open.get_mut(&id)?;
+        fetch.tries += 1;
+        fetch.due = cx.now + cx.table.typical_patience() * (1 << (tries / 3));
+        let first = slot.filter(|_| tries == 0);
+        if let Some((slot, short)) = first.zip(self.log.history.short(place)) {
+            self.note(cx, slot, tag::GRAFT_NAMED, short);
+            return None;
+        }
+        let to = self.whom_to_ask(cx, id, topic, tries)?;
+        Some((to, Wanted { origin: id.origin(), first: id.sequence, more: 0 }))
+    }
+
+    /// Chooses the member to ask: the origin, or by turns a neighbour on whose side the topic is wanted, or any member.
+    fn whom_to_ask(&self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, tries: u8) -> Option<Target<P>> {
+        let origin = cx.table.find(id.origin).filter(|row| cx.table.is_member(*row, id.origin()));
+        let origin = origin.map(|row| cx.table.row(row).addr.clone());
+        if let Some(origin) = origin.filter(|_| tries <= 1 || tries % 2 == 1) {
+            return Some(Target::to(origin));
+        }
+        let wanting = self.links.iter().filter(|(_, link)| link.wanted.contains(topic)).map(|(_, link)| &link.addr);
+        let wanting: SmallVec<[&P; 12]> = wanting.collect();
+        if wanting.is_empty() || tries % 4 == 0 {
+            let row = cx.table.pick(cx.rng, 1, |_| true).first().copied()?;
+            return Some(Target::member(cx.table, row));
+        }
+        Some(Target::to(wanting[cx.rng.below(wanting.len())].clone()))
+    }
+
+    /// Ends a fetch: the message was withdrawn or has left the history, or nobody has its content.
+    fn stop_fetching(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash, place: Option<MessagePlace>) {
+        let withdrawn = place.is_some_and(|place| self.log.history.left_out(place).is_none());
+        if !withdrawn {
+            self.tell_gap(cx, id, topic);
+        }
+        let Some(place) = place else { return };
+        if let Some(short) = self.log.history.short(place) {
+            self.settle(cx, short);
+        }
+        self.push_again(cx, place);
+    }
+
+    /// Pushes a message to the neighbours that waited for it, with or without content.
+    fn push_again(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace) {
+        let Some(flight) = self.flights.get_mut(place) else { return };
+        let have = flight.have.and(flight.pending);
+        if let Some(class) = self.log.history.class(place) {
+            self.push(cx, class, place, have);
+        }
+    }
+
+    fn tell_gap(&mut self, cx: &mut Cx<'_, P>, id: MessageId, topic: TopicHash) {
+        if !self.topics.may_want(topic) {
+            return;
+        }
+        cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(1);
+        report_gap(cx, id.origin(), id.sequence, id.sequence);
+    }
+
+    /// Handles another copy of a message whose content was left out here. Returns false if nothing in it is wanted.
+    pub(in crate::broadcast) fn fill<O>(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        place: MessagePlace,
+        wire: &WireMessage<'_, O>,
+        slot: Option<LinkSlot>,
+    ) -> bool {
+        let Some(id) = self.log.history.id(place).filter(|_| self.log.history.left_out(place).is_some()) else {
+            return false;
+        };
+        let wanted = match wire.body {
+            Body::Content(content) => self.is_wanted(cx.hashes.topic(content.topic), slot),
+            Body::Withdrawn { back: 0 } => true,
+            _ => false,
+        };
+        if !wanted {
+            return false;
+        }
+        let held = Held::new(cx.now, id, wire.class, &wire.body);
+        cx.stats.broadcast_displaced += u64::from(self.log.history.fill(place, held));
+        self.fetches.open.remove(&id);
+        if let Some((flight, slot)) = self.flights.get_mut(place).zip(slot) {
+            flight.have.insert(slot);
+        }
+        self.push_again(cx, place);
+        self.tell_application(cx, place, false);
+        true
+    }
+
+    /// Returns the awaited messages of the same generation of an origin before this one.
+    pub(in crate::broadcast) fn awaited_before(&self, id: MessageId) -> impl Iterator<Item = MessageId> + '_ {
+        let below = self.fetches.open.range(MessageId { sequence: 0, ..id }..id).map(|(id, _)| *id);
+        below.filter(|id| self.awaits_content(*id))
+    }
+
+    /// Returns the place of a message if its content was left out.
+    pub(in crate::broadcast) fn find_left_out(&self, id: MessageId) -> Option<MessagePlace> {
+        if !self.log.history.has_left_out() {
+            return None;
+        }
+        self.log.history.find(id).filter(|place| self.log.history.left_out(*place).is_some())
+    }
+
+    /// Whether the application waits for the content of a message.
+    pub(in crate::broadcast) fn awaits_content(&self, id: MessageId) -> bool {
+        self.fetches.open.get(&id).is_some_and(|fetch| self.topics.may_want(fetch.topic))
+    }
+}
+
+/// Adds a message to a request for the same origin, if its number is near enough.
+fn add(wanted: &mut Wanted, one: &Wanted) -> bool {
+    let above = one.first.checked_sub(wanted.first).and_then(|above| above.checked_sub(1)).filter(|above| *above < 64);
+    let Some(above) = above.filter(|_| one.origin == wanted.origin) else { return false };
+    wanted.more |= 1 << above;
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::{Identity, NodeId};
+
+    #[test]
+    fn requests_with_near_numbers_join_up_to_the_highest_number() {
+        let wanted = |first| Wanted { origin: Identity::new(NodeId::from_name("a"), 1), first, more: 0 };
+        let mut request = wanted(u64::MAX - 1);
+        assert!(add(&mut request, &wanted(u64::MAX)));
+        assert!(request.sequences().eq([u64::MAX - 1, u64::MAX]));
+        assert!(!add(&mut wanted(u64::MAX), &wanted(1)));
+        assert!(!add(&mut wanted(1), &wanted(66)));
+    }
+}

@@ -1,0 +1,245 @@
+//! Content goes only where its topic is wanted. Along the tree, each node announces which topics are wanted on its side
+//! of a link. The content of a message takes only the branches where somebody wants it. The others get the bare id, so
+//! that all members hold the same numbers (like Siena, Carzaniga, Rosenblum, Wolf, TOCS 2001).
+
+pub(super) mod fetch;
+pub(super) mod interests;
+
+use alloc::boxed::Box;
+use core::time::Duration;
+
+use gossip_collections::{BTreeSet, SmallVec};
+
+use self::interests::Interests;
+use super::message::MessagePlace;
+use super::overlay::links::Link;
+use super::overlay::slots::{LinkSlot, Slots};
+use super::{Broadcast, Intent, Message};
+use crate::membership::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+use crate::wire::broadcast::{Class, Interests as Advert, TopicHash};
+use crate::wire::{Writer, tag};
+
+/// Time for which the id of a message waits for others to the same neighbour.
+const ID_BATCH_DELAY: Duration = Duration::from_millis(20);
+
+/// Topics that are wanted by this node and around it.
+#[derive(Debug)]
+pub(crate) struct Topics {
+    /// Topics that the application wants. `None`: all.
+    names: Option<BTreeSet<Box<[u8]>>>,
+    /// The same, as announced to other members, with the topics of internal protocols.
+    own: Interests,
+    /// Whether this node or a neighbour has ever wanted less than all topics. Before that nothing is announced.
+    pub(crate) active: bool,
+    /// Whether the announced topics may have changed, and the branches from which they were last collected.
+    pub(crate) changed: bool,
+    branches: Slots,
+    /// Topics that the sender of the current packet wants in the answer.
+    asker: Option<(Instant, Option<MemberIndex>, Interests)>,
+}
+
+impl Topics {
+    pub(crate) fn new() -> Self {
+        let (names, own, branches) = (None, Interests::All, Slots::default());
+        Self { names, own, active: false, changed: false, branches, asker: None }
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.active
+    }
+
+    pub(crate) fn names(&self) -> Option<&BTreeSet<Box<[u8]>>> {
+        self.names.as_ref()
+    }
+
+    /// Whether the application wants messages of this topic, or of another one with the same hash.
+    pub(crate) fn may_want(&self, topic: TopicHash) -> bool {
+        self.own.contains(topic)
+    }
+
+    /// Whether the application wants a message.
+    pub(crate) fn wants(&self, message: &Message) -> bool {
+        // Messages of internal protocols are always wanted.
+        let reserved = message.topic().first() == Some(&0);
+        self.names.as_ref().is_none_or(|names| reserved || names.contains(message.topic()))
+    }
+
+    /// Returns the topics that the sender of this packet wants in the answer: all, unless the packet names some.
+    pub(crate) fn asked(&mut self, now: Instant, by: Option<MemberIndex>) -> Interests {
+        let asker = self.asker.take().filter(|(at, of, _)| (*at, *of) == (now, by));
+        asker.map_or(Interests::All, |(.., wanted)| wanted)
+    }
+}
+
+impl<P> Link<P> {
+    pub(crate) fn write_wanted(&self, packet: &mut Writer<'_>) {
+        if let Some(wanted) = &self.told_wanted {
+            _ = packet.section(tag::INTERESTS, |w| Advert::tell(false, wanted.topics(), w));
+        }
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    pub(crate) fn restrict_as_configured(&mut self, cx: &mut Cx<'_, P>) {
+        let topics = &cx.config.broadcast.topics;
+        if !topics.is_empty() {
+            let names = topics.iter().map(|topic| topic.as_bytes().into()).collect();
+            self.restrict(cx, Some(names));
+        }
+    }
+
+    /// Restricts the application to these topics. `None`: all.
+    pub(super) fn restrict(&mut self, cx: &mut Cx<'_, P>, names: Option<BTreeSet<Box<[u8]>>>) {
+        let mut own = if names.is_some() { Interests::none() } else { Interests::All };
+        for name in names.iter().flatten() {
+            own.add(&Interests::Some(alloc::vec![cx.hashes.topic(name)]));
+        }
+        #[cfg(feature = "kv")]
+        if cx.config.kv.enabled {
+            own.add(&Interests::Some(alloc::vec![cx.hashes.topic(crate::kv::TOPIC)]));
+        }
+        self.topics.active |= names.is_some();
+        self.topics.changed = true;
+        (self.topics.names, self.topics.own) = (names, own);
+        self.tend_links(cx);
+    }
+
+    pub(super) fn handle_interests(&mut self, cx: &Cx<'_, P>, slot: LinkSlot, told: &Advert<'_>) {
+        let Some(link) = self.links.get_mut(slot) else { return };
+        link.heard = cx.now;
+        if link.wanted.hear(told.topics) {
+            self.topics.active = true;
+            self.topics.changed = true;
+        }
+    }
+
+    /// Notes which topics the sender of a packet wants in the answer.
+    pub(super) fn note_asker(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>, told: &Advert<'_>) {
+        self.topics.asker = Some((cx.now, from.row, Interests::heard(told.topics)));
+    }
+
+    /// Returns the links behind which members depend on this node for messages. A node without a path to the root
+    /// pushes over all links, but only its children depend on it.
+    fn behind(&self) -> Slots {
+        if self.tree.is_attached() {
+            return self.tree.branches(&self.links);
+        }
+        self.links.iter().filter(|(_, link)| link.child).map(|(slot, _)| slot).collect()
+    }
+
+    /// Returns the topics that are wanted on this side of a link.
+    fn wanted_here(&self, but: LinkSlot) -> Interests {
+        let mut wanted = self.topics.own.clone();
+        for slot in self.behind().iter().filter(|slot| *slot != but) {
+            if wanted == Interests::All {
+                break;
+            }
+            // Nothing is known yet of a new neighbour.
+            let link = self.links.get(slot).filter(|link| link.advert.is_some());
+            link.into_iter().for_each(|link| wanted.add(&link.wanted));
+        }
+        wanted
+    }
+
+    /// Whether the content of a message is wanted here, or by neighbours that get it from this node.
+    pub(super) fn is_wanted(&self, topic: TopicHash, from: Option<LinkSlot>) -> bool {
+        let wants = |link: &Link<P>| link.advert.is_some() && link.wanted.contains(topic);
+        let behind = |slot| self.links.get(slot).is_some_and(wants);
+        self.topics.may_want(topic) || self.behind().iter().any(|slot| Some(slot) != from && behind(slot))
+    }
+
+    /// Collects the topics that are wanted on this side of each link. Returns whether neighbours need an advert.
+    pub(super) fn sum_up(&mut self) -> bool {
+        let branches = self.behind();
+        let moved = core::mem::replace(&mut self.topics.branches, branches) != branches;
+        if !core::mem::take(&mut self.topics.changed) && !moved {
+            return false;
+        }
+        for slot in self.links.all().iter() {
+            let wanted = self.wanted_here(slot);
+            let Some(link) = self.links.get_mut(slot) else { continue };
+            if link.told_wanted.as_ref().unwrap_or(&Interests::All) != &wanted {
+                link.told_wanted = Some(wanted);
+                // The topics go with an advert, and again with the advert of each round.
+                link.told = None;
+                self.tree.dirty = true;
+            }
+        }
+        self.tree.dirty
+    }
+
+    /// Announces the wanted topics to a neighbour again, because it left out wanted content.
+    pub(super) fn tell_wanted_again(&mut self, slot: LinkSlot) {
+        if self.links.get(slot).is_none_or(|link| link.told.is_none()) {
+            // The next advert is due already.
+            return;
+        }
+        let wanted = self.wanted_here(slot);
+        if let Some(link) = self.links.get_mut(slot) {
+            link.told_wanted = Some(wanted);
+            link.told = None;
+            self.tree.dirty = true;
+        }
+    }
+
+    /// Writes the topics wanted on this side of a link, before an advert. Nothing is written if all topics always were.
+    pub(super) fn write_wanted(&self, to: &Target<P>, packet: &mut Writer<'_>) {
+        let link = to.row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get(slot));
+        link.into_iter().for_each(|link| link.write_wanted(packet));
+    }
+
+    /// Writes the topics wanted in the answer to a request, unless all are.
+    pub(super) fn write_asked(&self, packet: &mut Writer<'_>) {
+        if self.topics.own != Interests::All {
+            _ = packet.section(tag::INTERESTS, |w| Advert::tell(true, self.topics.own.topics(), w));
+        }
+    }
+
+    /// Returns the topic of a message, or `None` if topics make no difference.
+    pub(super) fn topic_of(&self, cx: &Cx<'_, P>, place: MessagePlace) -> Option<TopicHash> {
+        let left_out = self.log.history.left_out(place);
+        let content = || self.log.history.get(place).map(|message| cx.hashes.topic(message.topic()));
+        left_out.or_else(|| if self.topics.active { content() } else { None })
+    }
+
+    /// Pushes a message without its content along the tree, to a neighbour that does not want the topic.
+    pub(super) fn push_named(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) {
+        let own = self.log.history.id(place).is_some_and(|id| id.origin == cx.me.id);
+        if self.enqueue(cx, slot, class, place) {
+            // The first acknowledgement of an own message should come soon.
+            if own {
+                self.flush(cx, slot);
+            } else {
+                self.flights.collect(slot, cx.now + ID_BATCH_DELAY);
+            }
+        }
+    }
+
+    /// Sends messages to a member, without the content of those that it does not want.
+    pub(super) fn send_places(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: Target<P>,
+        mut places: SmallVec<[MessagePlace; 4]>,
+        wanted: &Interests,
+    ) {
+        let mut names: SmallVec<[MessagePlace; 4]> = SmallVec::new();
+        if *wanted != Interests::All {
+            places.retain(|place| {
+                let message = self.log.history.get(*place);
+                let keep = message.is_none_or(|message| wanted.contains(cx.hashes.topic(message.topic())));
+                names.extend((!keep).then_some(*place));
+                keep
+            });
+        }
+        if !names.is_empty() {
+            self.intents.push(cx.stats, to.clone(), Intent::Names(names));
+        }
+        if !places.is_empty() {
+            self.intents.push(cx.stats, to, Intent::Messages(places));
+        }
+    }
+}

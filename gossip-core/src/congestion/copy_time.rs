@@ -1,0 +1,91 @@
+//! Estimates how long the uplink takes for one copy of a message. If copies leave together, the later ones wait for the
+//! earlier ones, and so do their acknowledgements. The order alternates from message to message, so that long paths and
+//! jitter, which do not depend on the order, do not look like a slow uplink.
+
+use core::time::Duration;
+
+use crate::time::Instant;
+
+/// Number of samples that an estimate averages over. Jitter of tens of milliseconds cancels out.
+const AVERAGED_SAMPLES: i64 = 256;
+/// Period over which messages are counted.
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Estimate of the uplink.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Uplink {
+    /// Sums of a regression of delay (in microseconds) on position in the order (in half steps from the middle).
+    late: i64,
+    places: i64,
+    /// Start of the current count of messages, the count, and the one before it.
+    since: Instant,
+    count: u32,
+    before: u32,
+}
+
+impl Uplink {
+    /// Takes in the acknowledgement of copy `place` out of `copies`, which came `late` microseconds later than usual.
+    pub(crate) fn sample(&mut self, place: usize, copies: usize, late: i64) {
+        let from_middle = 2 * place as i64 + 1 - copies as i64;
+        // A message that waited for something else says little, and must not outweigh all others.
+        let late = late.clamp(-1_000_000, 1_000_000);
+        self.late += late * from_middle - self.late / AVERAGED_SAMPLES;
+        self.places += from_middle * from_middle - self.places / AVERAGED_SAMPLES;
+    }
+
+    /// Returns how long one copy takes.
+    pub(crate) fn copy(&self) -> Duration {
+        // The estimate stays low until there are enough samples.
+        let places = self.places.max(AVERAGED_SAMPLES);
+        Duration::from_micros((2 * self.late / places).max(0).unsigned_abs())
+    }
+
+    /// Counts a message that is passed on.
+    pub(crate) fn count(&mut self, now: Instant) {
+        if now >= self.since + COUNT_INTERVAL {
+            self.before = if now < self.since + COUNT_INTERVAL * 2 { self.count } else { 0 };
+            (self.since, self.count) = (now, 0);
+        }
+        self.count += 1;
+    }
+
+    /// Whether the uplink would be busy for more than half of the time if it sent `copies` of each message.
+    pub(crate) fn is_tight(&self, copies: usize) -> bool {
+        let messages = self.count.max(self.before);
+        self.copy() * messages * copies as u32 > COUNT_INTERVAL / 2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::random::Rng;
+
+    /// Simulates ten messages a second to eight neighbours, where a copy takes `copy` microseconds, and adds jitter.
+    fn learn(copy: i64, jitter: usize) -> Uplink {
+        let (mut uplink, mut rng) = (Uplink::default(), Rng::new([3; 32]));
+        for message in 0..200_u64 {
+            uplink.count(Instant::from_micros(1_000_000 + message * 100_000));
+            for place in 0..8 {
+                // The estimate of the usual time already includes the middle of the order.
+                let late = (2 * place as i64 - 7) * copy / 2 + rng.below(jitter + 1) as i64 - jitter as i64 / 2;
+                uplink.sample(place, 8, late);
+            }
+        }
+        uplink
+    }
+
+    #[test]
+    fn the_time_of_a_copy_is_learnt_from_its_place_in_the_order() {
+        let uplink = learn(9_000, 0);
+        assert!((8_500..9_500).contains(&uplink.copy().as_micros()), "{uplink:?}");
+        assert!(uplink.is_tight(8) && !uplink.is_tight(4));
+    }
+
+    #[test]
+    fn jitter_does_not_look_like_a_slow_uplink() {
+        let uplink = learn(0, 100_000);
+        assert!(uplink.copy() < Duration::from_millis(4), "{uplink:?}");
+        assert!(!uplink.is_tight(12));
+    }
+}
