@@ -24,9 +24,6 @@ pub(crate) fn read(args: &AgentArgs) -> Result<Option<(KeyPair, Roster)>, Failur
             None => Ok(None),
         };
     };
-    if args.keyring.is_none() {
-        return Err(Failure::input("--identity needs --keyring FILE").hint("`gossip keygen FILE` creates a keyring"));
-    }
     let key = read_key_pair(path).map_err(failure)?;
     let roster = args.members.as_deref().map(read_roster).transpose()?.unwrap_or_default();
     if roster.takes_unsigned() {

@@ -8,6 +8,7 @@ mod args;
 mod client;
 mod config;
 mod identity;
+mod invite;
 mod keyring;
 mod mesh_error;
 mod profile;
@@ -65,6 +66,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Config(ConfigCommand::Check { file }) => block_on(client::check(file, cli.socket, cli.json)),
         Command::Keygen { identity: true, file } => identity::generate(&file, cli.json),
         Command::Keygen { identity: false, file } => keyring::generate(&file, cli.json),
+        Command::Invite(args) => block_on(invite::run(args, cli.socket, cli.json)),
         Command::Admit { cluster, file, id } => identity::admit(&file, &cluster, id, cli.json),
         Command::Demo(demo) => block_on(gossip_demo::run(demo, cli.json)),
         Command::Sim(command) => sim::run(command, cli.json),

@@ -24,6 +24,7 @@ mod help;
 mod http;
 mod identities;
 mod interface;
+mod invites;
 mod keys_and_messages;
 mod library;
 mod limits;

@@ -35,6 +35,7 @@ struct Wishes {
     tags: BTreeMap<String, String>,
     plan: Plan,
     cluster: Option<String>,
+    is_bound: bool,
     has_stream_lane: bool,
     #[cfg(feature = "encryption")]
     secrets: Secrets,
@@ -59,6 +60,7 @@ impl<T: Transport> Builder<T> {
             contacts: Vec::new(),
             config: Config::lan(),
             data_dir: None,
+            binds_like_contact: false,
         };
         let wishes = Wishes {
             name: name.into(),
@@ -66,6 +68,7 @@ impl<T: Transport> Builder<T> {
             tags: BTreeMap::new(),
             plan,
             cluster: None,
+            is_bound: false,
             has_stream_lane: true,
             #[cfg(feature = "encryption")]
             secrets: Secrets::default(),
@@ -84,7 +87,7 @@ impl<T: Transport> Builder<T> {
     /// Sets the address to listen on, as `IP` or `IP:PORT`. Port 0 picks a free one. Default `127.0.0.1:7946`.
     #[allow(clippy::needless_pass_by_value, reason = "takes texts and addresses")]
     pub fn bind(mut self, addr: impl ToString) -> Self {
-        self.wishes.plan.bind = addr.to_string();
+        (self.wishes.plan.bind, self.wishes.is_bound) = (addr.to_string(), true);
         self
     }
 
@@ -150,6 +153,20 @@ impl<T: Transport> Builder<T> {
         self
     }
 
+    /// Joins by an invite, which gives contacts, the cluster's label and its keyring. A label or keyring that is set by
+    /// itself counts instead. Without [`Builder::bind`] the member listens on all addresses, or on the loopback device if
+    /// the first contact is there. It takes that contact's port, or a free one if that is in use.
+    #[cfg(feature = "encryption")]
+    pub fn invite(mut self, invite: crate::Invite) -> Self {
+        let Wishes { plan, cluster, secrets, .. } = &mut self.wishes;
+        plan.contacts.retain(|contact| !invite.contacts.contains(contact));
+        plan.contacts.splice(..0, invite.contacts);
+        plan.binds_like_contact = true;
+        cluster.get_or_insert(invite.cluster);
+        secrets.keyring.get_or_insert(Ok(invite.keyring));
+        self
+    }
+
     /// Signs by a key pair, and accepts the members of the roster. Needs a keyring. [`crate::secrets`] reads the key.
     #[cfg(feature = "encryption")]
     pub fn identity(mut self, key: KeyPair, roster: Roster) -> Self {
@@ -178,6 +195,7 @@ impl<T: Transport> Builder<T> {
 impl Wishes {
     /// Checks the settings, and opens the data directory.
     async fn prepare(mut self, runtime: Arc<dyn Runtime>) -> Result<Start> {
+        self.plan.binds_like_contact &= !self.is_bound;
         let config = &mut self.plan.config;
         config.cluster = self.cluster.take().unwrap_or_else(|| config.cluster.clone());
         config.transport.stream =

@@ -12,6 +12,8 @@ mod disk;
 mod error;
 mod events;
 pub mod health;
+#[cfg(feature = "encryption")]
+mod invite;
 pub mod keys;
 #[cfg(feature = "libp2p")]
 #[path = "transport/libp2p.rs"]
@@ -39,6 +41,8 @@ pub use futures_lite::Stream;
 /// The node's own types, for [`Config`], [`Mesh::handle`] and [`Mesh::write`].
 pub use gossip_core as node;
 pub use gossip_core::{Config, NodeId};
+#[cfg(feature = "encryption")]
+pub use invite::Invite;
 pub use mesh::Mesh;
 pub use subscription::Subscription;
 

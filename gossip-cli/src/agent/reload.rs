@@ -74,7 +74,7 @@ impl Reloader {
     /// Returns the changes that took effect, and those that need a restart.
     async fn try_reload(&mut self) -> Result<(Vec<Change>, Vec<Change>), Failure> {
         let mut new = Settings::read(&self.args)?;
-        let keyring = read_keyring(&self.args)?;
+        let keyring = read_keyring(&self.args, &new)?;
         let signing = identity::read(&self.args)?;
         let both = config::changes(&self.current.in_effect().config, &new.in_effect().config);
         let (mut changed, left): (Vec<_>, Vec<_>) = both.into_iter().partition(Change::is_reloadable);

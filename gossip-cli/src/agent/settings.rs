@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use gossip_api::Configuration;
 
+use gossip_mesh::Invite;
 use gossip_mesh::transport::Contact;
 
 use super::api::{HttpSettings, Port, Token};
@@ -25,6 +26,8 @@ pub(super) struct Settings {
     pub(super) hooks: Hooks,
     /// Addresses of the HTTP ports, and the token.
     pub(super) http: HttpSettings,
+    /// Its contacts and label are in `file`, too.
+    pub(super) invite: Option<Invite>,
 }
 
 impl Settings {
@@ -35,7 +38,16 @@ impl Settings {
             None => File::default(),
         };
         let command_line = overlay(&mut file, args)?;
-        let mut settings = Self::checked(file, command_line)?;
+        let invite = args.invite_file.as_deref().map_or_else(Invite::from_env, |path| Invite::read(path).map(Some));
+        let invite = invite.map_err(failure)?;
+        if let Some(invite) = &invite {
+            file.agent.join.retain(|contact| !invite.contacts.contains(contact));
+            file.agent.join.extend(invite.contacts.iter().cloned());
+            if args.cluster.is_none() && file.node.cluster.is_empty() {
+                file.node.cluster.clone_from(&invite.cluster);
+            }
+        }
+        let mut settings = Self { invite, ..Self::checked(file, command_line)? };
         let token = &settings.file.agent.http_token_file;
         settings.http.token = (!token.is_empty()).then(|| Token::read(token.as_ref())).transpose()?;
         // The name may still come from the data directory. The tags, and a name given here, must be valid in any case.
@@ -57,7 +69,7 @@ impl Settings {
         for text in &file.agent.join {
             Contact::parse(text).map_err(|error| failure(error).prefixed(&format!("{flag} ")))?;
         }
-        Ok(Self { file, command_line, hooks, http })
+        Ok(Self { file, command_line, hooks, http, invite: None })
     }
 
     /// Checks that `name` and the tags fit the member's metadata.

@@ -12,13 +12,16 @@ use crate::{identity, profile};
 
 /// Checks addresses and key files, before anything is opened.
 pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, Failure> {
-    let (file, bind) = (&settings.file, parse_address(&args.bind, "--bind", DEFAULT_PORT)?);
+    let file = &settings.file;
+    let bind = args.bind.as_ref().map(|text| parse_address(text, "--bind", DEFAULT_PORT)).transpose()?;
     let mut builder = Mesh::builder(args.name.clone().unwrap_or_else(generated_name))
-        .bind(bind)
+        .cluster(&file.node.cluster)
         .join(&file.agent.join)
         .config(file.node.clone())
         .stream_lane(file.node.transport.stream.is_some())
         .task_limits(file.tasks.with_weights(file.agent.task_weights));
+    builder = bind.iter().fold(builder, Builder::bind);
+    builder = settings.invite.iter().cloned().fold(builder, Builder::invite);
     builder = file.agent.tags.iter().fold(builder, |builder, (key, value)| builder.tag(key, value));
     if let Some(text) = &args.advertise {
         if parse_address(text, "--advertise", 0)?.ip().is_unspecified() {
@@ -28,11 +31,11 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
             .hint("write the address at which other members reach this one"));
         }
         builder = builder.advertise(text);
-    } else if bind.ip().is_unspecified() && file.agent.join.is_empty() {
+    } else if let Some(bind) = bind.filter(|bind| bind.ip().is_unspecified() && file.agent.join.is_empty()) {
         return Err(Failure::input(format!("--bind {bind}: other members cannot reach an unspecified address"))
             .hint("add --advertise IP[:PORT], or --join CONTACT to use the local address of the route to it"));
     }
-    if let Some(keyring) = read_keyring(args)? {
+    if let Some(keyring) = read_keyring(args, settings)? {
         builder = builder.keyring(keyring);
     }
     if let Some((key, roster)) = identity::read(args)? {
@@ -55,14 +58,20 @@ pub(super) fn refused(error: Error) -> Failure {
     }
 }
 
-/// Reads the keyring that the command line names.
-pub(super) fn read_keyring(args: &AgentArgs) -> Result<Option<Keyring>, Failure> {
+/// Reads the keyring that the command line names, or else takes that of the invite.
+pub(super) fn read_keyring(args: &AgentArgs, settings: &Settings) -> Result<Option<Keyring>, Failure> {
     let keyring = args.keyring.as_deref().map(secrets::read_keyring).transpose().map_err(failure)?;
+    let keyring = keyring.or_else(|| settings.invite.as_ref().map(|invite| invite.keyring.clone()));
+    if keyring.is_none() && args.identity.is_some() {
+        return Err(Failure::input("--identity needs --keyring FILE").hint("`gossip keygen FILE` creates a keyring"));
+    }
     let open = keyring.as_ref().is_none_or(Keyring::takes_unsealed);
     if open && args.sealed_only {
         return Err(match &args.keyring {
             Some(file) => Failure::input(format!("--sealed-only: {} has the line `unsealed`", file.display()))
                 .hint("remove that line once `gossip keyring` shows no member that needs it"),
+            None if keyring.is_some() => Failure::input("--sealed-only: the invite has the line `unsealed`")
+                .hint("get a new invite once the keyrings of the members no longer have that line"),
             None => Failure::input("--sealed-only needs --keyring FILE").hint("`gossip keygen FILE` creates a keyring"),
         });
     }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 const EXAMPLES: &str = "\
 Examples:
   gossip agent                                          a member on this machine, at 127.0.0.1:7946
+  gossip agent --invite-file mesh.invite                a member of an encrypted cluster; see `gossip invite`
   gossip agent --bind 0.0.0.0 --join seed.example.net   a member in a network; the default port is 7946
   gossip agent --name web-1 --tag role=web --data-dir /var/lib/gossip --join 10.0.0.5:7946
   gossip agent --config gossip.toml --cluster staging --json
@@ -26,9 +27,14 @@ a handler is killed after 30 seconds. `gossip info` counts the results and the d
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct AgentArgs {
-    /// Address to listen on, IP or IP:PORT; port 0 picks a free port
-    #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7946")]
-    pub(crate) bind: String,
+    /// Address to listen on, IP or IP:PORT; port 0 picks a free port. Default: 127.0.0.1:7946; with an invite all
+    /// addresses, at the port of its first contact or else a free one
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) bind: Option<String>,
+    /// File with an invite of `gossip invite`, which gives contacts, label and keyring. Default: the invite in the
+    /// variable GOSSIP_INVITE. --cluster and --keyring count instead. SIGHUP reads the file again
+    #[arg(long, value_name = "FILE")]
+    pub(crate) invite_file: Option<PathBuf>,
     /// Address at which other members reach this one, IP or IP:PORT. Default: the bound address, or if that is
     /// unspecified (0.0.0.0, [::]) the local address of the route to the first contact
     #[arg(long, value_name = "ADDR")]

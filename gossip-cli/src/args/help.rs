@@ -15,7 +15,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("Tasks", "submit work tasks task workers card"),
     ("Locks and consensus", "committee lock locks elect propose vote decisions"),
     ("Operating", "join leave force-leave config info rtt reachability"),
-    ("Security", "keygen keyring admit"),
+    ("Security", "invite keygen keyring admit"),
     ("Simulation", "demo sim tune maelstrom"),
     ("Tools", "mcp completions man help"),
 ];

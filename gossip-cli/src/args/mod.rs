@@ -5,6 +5,7 @@ mod client;
 mod committee;
 mod direct;
 pub(crate) mod help;
+mod invite;
 mod keys;
 mod reference;
 mod status;
@@ -27,6 +28,7 @@ pub(crate) use client::{
 };
 pub(crate) use committee::{Ballot, CommitteeArgs, ElectArgs, HoldArgs, LockArgs, ProposeArgs, Share, VoteArgs};
 pub(crate) use direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
+pub(crate) use invite::InviteArgs;
 pub(crate) use keys::{
     DeleteArgs, DiffArgs, ElementsArgs, ExportArgs, GetArgs, HowArgs, ImportArgs, IncrArgs, ListArgs, ResolveArgs,
     SetArgs, SetType, SiblingsArgs, WatchArgs,
@@ -87,6 +89,8 @@ pub(crate) enum Command {
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
+    /// Print the secret string with which a new member joins
+    Invite(InviteArgs),
     /// Sign a certificate that lets a member join
     #[command(after_help = ADMIT_EXAMPLES)]
     Admit {

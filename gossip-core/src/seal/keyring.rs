@@ -89,7 +89,7 @@ impl Keyring {
     /// # Errors
     /// The error names the line and the mistake. It never contains a key.
     pub fn parse(text: &str) -> Result<Self, KeyringError> {
-        let mut lines: Vec<Line> = Vec::with_capacity(MAX_LINES);
+        let mut keyring = Self { lines: Vec::with_capacity(MAX_LINES) };
         for (number, line) in (1..).zip(text.lines()) {
             let line = line.split('#').next().unwrap_or_default();
             let mut words = line.split_whitespace();
@@ -103,15 +103,36 @@ impl Keyring {
                 },
                 _ => return wrong(Mistake::Unknown),
             };
-            if lines.iter().any(|other| other.mark() == line.mark()) {
-                return wrong(Mistake::Repeated);
-            }
-            if lines.len() == MAX_LINES {
-                return wrong(Mistake::TooMany);
-            }
-            lines.push(line);
+            keyring.push(number, line)?;
         }
-        if lines.is_empty() { Err(KeyringError { line: 0, mistake: Mistake::Empty }) } else { Ok(Self { lines }) }
+        keyring.finish()
+    }
+
+    /// Creates a keyring from secret keys, the preferred one first. `None` stands for the line `unsealed`.
+    ///
+    /// # Errors
+    /// As [`Keyring::parse`].
+    pub fn from_keys<'a>(keys: impl IntoIterator<Item = Option<&'a [u8; 32]>>) -> Result<Self, KeyringError> {
+        let mut keyring = Self { lines: Vec::with_capacity(MAX_LINES) };
+        for (number, key) in (1..).zip(keys) {
+            keyring.push(number, key.map_or(Line::Unsealed, |key| Line::Key(Key::new(key))))?;
+        }
+        keyring.finish()
+    }
+
+    fn push(&mut self, number: usize, line: Line) -> Result<(), KeyringError> {
+        if self.find(line.mark()).is_some() {
+            return Err(KeyringError { line: number, mistake: Mistake::Repeated });
+        }
+        if self.lines.len() == MAX_LINES {
+            return Err(KeyringError { line: number, mistake: Mistake::TooMany });
+        }
+        self.lines.push(line);
+        Ok(())
+    }
+
+    fn finish(self) -> Result<Self, KeyringError> {
+        if self.lines.is_empty() { Err(KeyringError { line: 0, mistake: Mistake::Empty }) } else { Ok(self) }
     }
 
     /// The line of a keyring file for a key of 32 random bytes.
@@ -123,6 +144,15 @@ impl Keyring {
     pub fn ids(&self) -> impl Iterator<Item = Option<KeyId>> + '_ {
         self.lines.iter().map(|line| match line {
             Line::Key(key) => Some(key.id()),
+            Line::Unsealed => None,
+        })
+    }
+
+    /// The secret keys, in the order of [`Keyring::ids`].
+    #[cfg(feature = "identities")]
+    pub fn expose(&self) -> impl Iterator<Item = Option<&[u8; 32]>> {
+        self.lines.iter().map(|line| match line {
+            Line::Key(key) => Some(key.secret()),
             Line::Unsealed => None,
         })
     }

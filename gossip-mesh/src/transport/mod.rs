@@ -66,4 +66,6 @@ pub struct Plan {
     pub config: Config,
     /// The data directory.
     pub data_dir: Option<PathBuf>,
+    /// The member has an invite and was given no address, so it listens as its first contact does.
+    pub(crate) binds_like_contact: bool,
 }

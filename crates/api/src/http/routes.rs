@@ -95,6 +95,7 @@ routes! {
     PUT "/v1/aggregates" as "contribute": Contribute => Contributed, JSON;
     DELETE "/v1/aggregates" as "withdraw": Withdraw => Contributed, JSON;
     GET "/v1/keyring" as "keyring": GetKeyring => Keyring, JSON;
+    GET "/v1/invite" as "invite": GetInvite => Invite, JSON;
     POST "/v1/join" as "join": Join => Joined, JSON;
     POST "/v1/leave" as "leave": Leave => Left, JSON;
     POST "/v1/force-leave" as "force_leave": ForceLeave => MarkedLeft, JSON;

@@ -39,6 +39,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         GetStatus(_) => health::show(state),
         GetConfig(_) => state.config(),
         GetKeyring(_) => keyring::show(state)?,
+        GetInvite(request) => keyring::invite(state, request.contact)?,
         ListMembers(request) => list::members(state, &request)?,
         GetRtt(request) => rtt::show(state, &request)?,
         Join(request) => join::join(state, request).await?,

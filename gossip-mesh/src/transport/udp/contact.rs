@@ -1,7 +1,7 @@
 //! Contacts as users write them. They are checked at once, and resolved whenever they are needed.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
 use super::address::{self, DEFAULT_PORT};
 use crate::error::{Error, Result};
@@ -63,6 +63,17 @@ impl Contact {
     /// Whether the contact is an address, which needs no look-up.
     pub(crate) fn is_address(&self) -> bool {
         matches!(self.host, Host::Address(_))
+    }
+
+    /// The address to listen on for a member that reaches this contact, or is this contact.
+    pub(super) fn bind_like(&self) -> SocketAddr {
+        let ip = match &self.host {
+            Host::Address(ip) if ip.is_loopback() => *ip,
+            Host::Address(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+            Host::Name(name) if name == "localhost" => Ipv4Addr::LOCALHOST.into(),
+            _ => Ipv4Addr::UNSPECIFIED.into(),
+        };
+        SocketAddr::new(ip, self.port)
     }
 
     /// Resolves the contact to all its addresses that a socket bound to `bind` can send to.

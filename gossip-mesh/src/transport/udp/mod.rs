@@ -63,6 +63,8 @@ fn launch(start: Start) -> Work<Result<Mesh>> {
         let bind = parse_address(&plan.bind, DEFAULT_PORT).map_err(|error| error.prefixed("cannot bind "))?;
         let contacts = plan.contacts.iter().map(|text| Contact::parse(text)).collect::<Result<Vec<_>>>();
         let contacts = contacts.map_err(|error| error.prefixed("cannot join through "))?;
+        let like = contacts.first().filter(|_| plan.binds_like_contact).map(Contact::bind_like);
+        let bind = like.unwrap_or(bind);
         let advertised = advertise::choose(&*runtime, bind, plan.advertise.as_deref(), &contacts).await?;
         if !start.is_encrypted() && !bind.ip().is_loopback() {
             tracing::warn!(
@@ -73,7 +75,10 @@ fn launch(start: Start) -> Work<Result<Mesh>> {
         // The sockets need no identity. `Options::new` turns the stream lane on.
         let mut options = Options::new(Identity::new(NodeId::from_bytes([0; 16]), 1), plan.config.clone());
         (options.config.transport, options.advertise) = (plan.config.transport.clone(), advertised.addr);
-        let bound = adapter()?.1(bind, &options).map_err(|error| unbound(&error))?;
+        let open = adapter()?.1;
+        let bound = open(bind, &options)
+            .or_else(|error| if like.is_some() { open(SocketAddr::new(bind.ip(), 0), &options) } else { Err(error) })
+            .map_err(|error| unbound(&error))?;
         let (node, layers) = start.open(bound.advertised(), None, options.seed, bound.now())?;
         let (udp, ready) = bound.start(node, |handle| layers.attach(handle));
         let (bound, is_guessed) = (udp.local_addr(), AtomicBool::new(advertised.is_guessed));

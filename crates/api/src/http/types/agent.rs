@@ -256,6 +256,15 @@ answers! {
         pub next: String,
     }
 
+    pub struct Invite {
+        /// The secret string for GOSSIP_INVITE or --invite-file.
+        pub invite: String,
+        /// The members that it names.
+        pub contacts: Vec<String>,
+        /// Whether a new member also needs a key pair of its own.
+        pub needs_key_pair: bool,
+    }
+
     pub struct KeyringLine {
         /// Id of the key, or `unsealed`.
         pub key: String,

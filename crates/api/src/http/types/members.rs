@@ -27,6 +27,12 @@ parameters! {
         pub why: Option<String>,
     }
 
+    /// Show the secret string with which a new member joins. Only the Unix socket serves this route.
+    pub struct GetInvite {
+        /// A member to join through, HOST or HOST:PORT. Repeatable. Default: this agent and two others.
+        pub contact: Vec<String>,
+    }
+
     /// Show round-trip times between members, the shortest first.
     pub struct GetRtt {
         /// Name or id of a member. Default: this agent.

@@ -22,6 +22,8 @@ use crate::agent::api::error::ApiError;
 
 /// Path of the inbox. Reading it takes messages out, so browsers never may.
 const INBOX: &str = "/v1/inbox";
+/// Path of the invite. It has the cluster's key, so no port serves it.
+const INVITE: &str = "/v1/invite";
 /// Path of the agent card, which is meant to be published.
 pub(crate) const CARD: &str = "/.well-known/agent-card.json";
 /// The paths of the read-only port. They change nothing, and show no keys, messages or tasks. All others are closed.
@@ -146,7 +148,12 @@ impl Guard {
         self.refusal(head, token.as_ref()).map_or(Ok(()), |refusal| {
             access.add(refusal);
             Err(refusal.error())
-        })
+        })?;
+        if self != Self::Owner && head.uri.path() == INVITE {
+            let refused = ApiError::input("an invite has the cluster's key, so no HTTP port serves it");
+            return Err(refused.with_status(StatusCode::FORBIDDEN).hint("use the agent's socket"));
+        }
+        Ok(())
     }
 
     /// Maximum number of connections. Further ones are closed at once.

@@ -1,6 +1,6 @@
-//! Shows which members use which line of the keyring.
+//! Shows which members use which line of the keyring, and passes the keyring on as an invite.
 
-use gossip_api::{Keyring, KeyringLine as Line};
+use gossip_api::{Invite, Keyring, KeyringLine as Line};
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::name_of;
@@ -23,6 +23,15 @@ pub(crate) fn show(state: &State) -> Result<Keyring, ApiError> {
             .hint("`gossip keygen FILE` creates a keyring, and `gossip agent --keyring FILE` uses it")
     })?;
     Ok(Keyring { next: next_step(&lines), lines })
+}
+
+pub(crate) fn invite(state: &State, contacts: Vec<String>) -> Result<Invite, ApiError> {
+    let mut invite = state.mesh.invite().map_err(crate::mesh_error::failure)?;
+    if !contacts.is_empty() {
+        invite.contacts = contacts;
+    }
+    let needs_key_pair = state.handle.with(|node, _| node.takes_unsigned() == Some(false));
+    Ok(Invite { needs_key_pair, ..crate::invite::exposed(invite)? })
 }
 
 /// The next step towards a keyring with one key, which all members hold.

@@ -1,0 +1,75 @@
+//! `gossip invite`: prints the secret string with which a member joins.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use gossip_api::GetInvite;
+use gossip_core::Keyring;
+use gossip_mesh::Invite;
+use gossip_mesh::transport::Contact;
+use rustix::fs::{FileType, Mode, fchmod, fstat};
+use zeroize::Zeroizing;
+
+use crate::args::InviteArgs;
+use crate::client::Client;
+use crate::exit::Failure;
+use crate::mesh_error::failure;
+use crate::{output, socket};
+
+pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
+    let invite = if args.new {
+        exposed(Invite::new(keyring([Some(&*new_key(&Keyring::default())?)].into_iter())?, args.contacts))?
+    } else {
+        let given = Client::new(socket::find(socket)?).call(&GetInvite { contact: args.contacts }).await?;
+        let mut invite = Invite::parse(&given.invite).map_err(failure)?;
+        let added = args.add_key.then(|| new_key(&invite.keyring)).transpose()?;
+        let kept = if args.first_key { 1 } else { usize::MAX };
+        invite.keyring = keyring(added.as_deref().map(Some).into_iter().chain(invite.keyring.expose().take(kept)))?;
+        gossip_api::Invite { needs_key_pair: given.needs_key_pair, ..exposed(invite)? }
+    };
+    if invite.contacts.iter().all(|it| it.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_loopback())) {
+        output::note("this invite works on this machine only, because its contacts are on the loopback device");
+    }
+    if invite.needs_key_pair {
+        output::note("a new member needs a key pair, too: `gossip keygen --identity FILE`, and `--identity FILE`");
+    }
+    close_output_to_others()?;
+    if json { output::json(&invite) } else { output::line(&invite.invite) }
+}
+
+/// Checks the contacts, and writes the invite as its string.
+pub(crate) fn exposed(invite: Invite) -> Result<gossip_api::Invite, Failure> {
+    invite.contacts.iter().try_for_each(|contact| Contact::parse(contact).map(drop)).map_err(failure)?;
+    let text = invite.expose().map_err(failure)?;
+    Ok(gossip_api::Invite { invite: text.to_string(), contacts: invite.contacts, needs_key_pair: false })
+}
+
+/// Draws a key that packets can tell from those of a keyring.
+fn new_key(beside: &Keyring) -> Result<Zeroizing<[u8; 32]>, Failure> {
+    let mut key = Zeroizing::new([0; 32]);
+    loop {
+        getrandom::fill(&mut *key).map_err(|error| Failure::failed(format!("cannot create a key: {error}")))?;
+        if beside.expose().all(|other| Keyring::from_keys([Some(&*key), other]).is_ok()) {
+            return Ok(key);
+        }
+    }
+}
+
+fn keyring<'a>(keys: impl Iterator<Item = Option<&'a [u8; 32]>>) -> Result<Keyring, Failure> {
+    Keyring::from_keys(keys).map_err(|error| Failure::failed(format!("cannot make the invite's keyring: {error}")))
+}
+
+/// The shell creates the file of `gossip invite > FILE` for all users to read.
+fn close_output_to_others() -> Result<(), Failure> {
+    let output = std::io::stdout();
+    match fstat(&output) {
+        Ok(file) if FileType::from_raw_mode(file.st_mode).is_file() && file.st_mode & 0o077 != 0 => {
+            fchmod(&output, Mode::RUSR | Mode::WUSR).map_err(|error| {
+                Failure::failed(format!(
+                    "other users may read the output file, and its mode cannot be changed: {error}"
+                ))
+            })
+        }
+        _ => Ok(()),
+    }
+}

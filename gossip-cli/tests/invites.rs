@@ -1,0 +1,97 @@
+//! Agents form an encrypted cluster with an invite and no other option.
+
+use std::fs::File;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
+
+use crate::support::{Agent, Site, gossip};
+
+fn program() -> Command {
+    Command::new(env!("CARGO_BIN_EXE_gossip"))
+}
+
+/// An agent with only its name and its socket.
+fn agent(site: &Site, name: &str) -> Command {
+    let mut command = program();
+    command.args(["--json", "--socket", &site.arg(&format!("{name}.sock")), "agent", "--name", name]);
+    command
+}
+
+#[test]
+fn three_commands_make_an_encrypted_cluster_whose_members_invite_others() {
+    let site = Site::new();
+    // No other test uses this address, so the default port is free there.
+    let file = File::create(site.path("invite")).unwrap();
+    assert!(program().args(["invite", "--new", "127.0.42.1"]).stdout(file).status().unwrap().success());
+    assert_eq!(site.path("invite").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    let [a, b] = ["a", "b"].map(|name| {
+        let mut command = agent(&site, name);
+        command.args(["--invite-file", &site.arg("invite")]);
+        Agent::launch(&site, name, command)
+    });
+    assert_eq!(a.addr(), "127.0.42.1:7946");
+    b.wait_for_alive(&["a", "b"]);
+    assert_eq!(a.ask(&["keyring"])["lines"][0]["members"][0], "b");
+
+    let invite = b.ask(&["invite"]);
+    assert_eq!(invite["contacts"], serde_json::json!([b.addr(), a.addr()]));
+    a.kill();
+    let mut command = agent(&site, "c");
+    command.env("GOSSIP_INVITE", invite["invite"].as_str().unwrap());
+    let c = Agent::launch(&site, "c", command);
+    b.wait("c is alive", |b| b.status_of("c").filter(|status| status == "alive"));
+    assert!(!format!("{}{}", c.log(), c.ask(&["info"])).contains(&invite["invite"].as_str().unwrap()[60..90]));
+}
+
+#[test]
+fn an_invite_carries_the_label_and_is_refused_as_an_argument_and_on_http_ports() {
+    let site = Site::new();
+    gossip(&["keygen", &site.arg("ring")]).ok();
+    let a = site.start("a", &["--keyring", &site.arg("ring"), "--http", "127.0.0.1:0"]);
+    let invite = a.run(&["invite"]).ok().stdout;
+    let mut command = agent(&site, "b");
+    command.env("GOSSIP_INVITE", &invite);
+    Agent::launch(&site, "b", command).wait_for_alive(&["a", "b"]);
+
+    let invite = invite.trim();
+    for args in [&["--invite", invite][..], &["--invite-file", invite], &["--join", invite], &[invite]] {
+        let ended = site.agent_that_fails("c", args);
+        assert!(ended.code == 2 && !ended.stderr.contains(&invite[invite.len() - 30..]), "{ended:?}");
+    }
+    assert_eq!((a.http_get("/v1/invite").status, a.http_get("/v1/keyring").status), (403, 200));
+    site.start("open", &[]).run(&["invite"]).refused(2, &["no key"]);
+    gossip(&["invite", "--new", "7946"]).refused(2, &["port without a host"]);
+}
+
+#[test]
+fn after_a_key_change_by_invites_only_the_new_invite_works() {
+    let site = Site::new();
+    let keep = |invite: &str| {
+        site.file("invite", invite);
+        std::fs::set_permissions(site.path("invite"), std::fs::Permissions::from_mode(0o600)).unwrap();
+    };
+    let start = |name| {
+        let mut command = agent(&site, name);
+        command.args(["--invite-file", &site.arg("invite")]);
+        Agent::launch(&site, name, command)
+    };
+    let leaked = gossip(&["invite", "--new", "127.0.42.2"]).ok().stdout;
+    keep(&leaked);
+    let [a, b] = ["a", "b"].map(start);
+    b.wait_for_alive(&["a", "b"]);
+    for (step, done) in [("--add-key", "remove the lines below"), ("--first-key", "nothing to do")] {
+        keep(&a.run(&["invite", step]).ok().stdout);
+        for agent in [&a, &b] {
+            agent.signal(rustix::process::Signal::HUP);
+        }
+        for agent in [&a, &b] {
+            agent.poll(done, |agent| agent.run(&["keyring"]).stdout.contains(done).then_some(()));
+        }
+    }
+    let c = start("c");
+    c.wait_for_alive(&["a", "b", "c"]);
+    keep(&leaked);
+    let _thief = start("thief");
+    a.poll("a refuses the old key", |a| a.log().contains("seals its packets by a key").then_some(()));
+    assert!(a.sees("thief").is_none());
+}

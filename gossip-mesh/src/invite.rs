@@ -1,0 +1,153 @@
+//! Invites: one secret string with the contacts, the label and the keyring of a cluster.
+//!
+//! The string is `gossip1:` and hexadecimal digits. They stand for fields, and then for 4 bytes of FNV-1a over those.
+//! A field is its kind, its length and its bytes. A reader skips kinds that it does not know.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use gossip_core::{Keyring, Status};
+use zeroize::Zeroizing;
+
+use crate::error::{Error, Result};
+use crate::mesh::Mesh;
+use crate::transport::Address;
+
+const PREFIX: &str = "gossip1:";
+/// A line of the keyring: a key, or no bytes for `unsealed`.
+const KEY: u8 = 1;
+const CLUSTER: u8 = 2;
+const CONTACT: u8 = 3;
+/// Number of members that [`Mesh::invite`] names.
+const CONTACTS: usize = 3;
+const HINT: &str = "`gossip invite` prints one";
+
+/// Everything that a new member needs. It is as secret as the keyring, and works until the cluster's key changes.
+///
+/// `Debug` shows no key.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Invite {
+    /// Members to join through.
+    pub contacts: Vec<String>,
+    /// The label of the cluster.
+    pub cluster: String,
+    /// The keys of the cluster.
+    pub keyring: Keyring,
+}
+
+impl Invite {
+    /// The environment variable that [`Invite::from_env`] reads.
+    pub const VARIABLE: &'static str = "GOSSIP_INVITE";
+
+    /// Creates an invite to a cluster without a label.
+    pub fn new(keyring: Keyring, contacts: impl IntoIterator<Item: ToString>) -> Self {
+        Self { contacts: contacts.into_iter().map(|it| it.to_string()).collect(), cluster: String::new(), keyring }
+    }
+
+    /// Reads the variable `GOSSIP_INVITE`. `None` if it is unset or empty.
+    ///
+    /// # Errors
+    /// As [`Invite::parse`].
+    pub fn from_env() -> Result<Option<Self>> {
+        let value = std::env::var_os(Self::VARIABLE).filter(|value| !value.is_empty());
+        let parse = |value: std::ffi::OsString| Self::parse(&Zeroizing::new(value.to_string_lossy().into_owned()));
+        value.map(parse).transpose().map_err(|error| error.prefixed("GOSSIP_INVITE: "))
+    }
+
+    /// Reads a file with an invite.
+    ///
+    /// # Errors
+    /// If the file is missing or invalid, or every user of the machine may read it.
+    pub fn read(path: &Path) -> Result<Self> {
+        let text = crate::secrets::read_secret(path, "invite", HINT)?;
+        Self::parse(&text).map_err(|error| error.prefixed(&format!("{}: ", path.display())))
+    }
+
+    /// Reads an invite. Quotes around it, white space and line breaks do not count.
+    ///
+    /// # Errors
+    /// If the text is no invite, or a part of it is missing or changed. The error never quotes it.
+    pub fn parse(text: &str) -> Result<Self> {
+        let text = text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\"'`".contains(c));
+        let Some(digits) = text.strip_prefix(PREFIX) else {
+            return Err(Error::invalid(format!("this is no invite: it does not begin with `{PREFIX}`")).hint(HINT));
+        };
+        let damaged = || Error::invalid("the invite is incomplete or changed").hint("copy the whole line again");
+        let bytes = decode(digits).ok_or_else(damaged)?;
+        let (fields, sum) = bytes.split_last_chunk().ok_or_else(damaged)?;
+        Self::of_fields(fields).filter(|_| checksum(fields) == *sum).ok_or_else(damaged)
+    }
+
+    fn of_fields(mut rest: &[u8]) -> Option<Self> {
+        let (mut contacts, mut cluster, mut keys) = (Vec::new(), String::new(), Vec::new());
+        while !rest.is_empty() {
+            let ([kind, len], tail) = rest.split_first_chunk()?;
+            let (field, tail) = tail.split_at_checked(usize::from(*len))?;
+            match *kind {
+                KEY if field.is_empty() => keys.push(None),
+                KEY => keys.push(Some(field.try_into().ok()?)),
+                CLUSTER => cluster = String::from_utf8(field.to_vec()).ok()?,
+                CONTACT => contacts.push(String::from_utf8(field.to_vec()).ok()?),
+                _ => {}
+            }
+            rest = tail;
+        }
+        Some(Self { contacts, cluster, keyring: Keyring::from_keys(keys).ok()? })
+    }
+
+    /// Returns the secret string.
+    ///
+    /// # Errors
+    /// If a contact or the label is longer than 255 bytes.
+    pub fn expose(&self) -> Result<Zeroizing<String>> {
+        let contacts = self.contacts.iter().map(|contact| (CONTACT, contact.as_bytes()));
+        let cluster = (!self.cluster.is_empty()).then_some((CLUSTER, self.cluster.as_bytes()));
+        let keys = self.keyring.expose().map(|key| (KEY, key.map_or(&[][..], |key| key)));
+        let fields = contacts.chain(cluster).chain(keys).collect::<Vec<_>>();
+        // One allocation each: a shorter one would stay behind in memory.
+        let len = fields.iter().map(|(_, field)| 2 + field.len()).sum::<usize>() + 4;
+        let mut bytes = Zeroizing::new(Vec::with_capacity(len));
+        for (kind, field) in fields {
+            let too_long = |_| Error::invalid("a contact or label in an invite cannot be longer than 255 bytes");
+            bytes.extend([kind, u8::try_from(field.len()).map_err(too_long)?]);
+            bytes.extend(field);
+        }
+        let mut text = Zeroizing::new(String::with_capacity(PREFIX.len() + 2 * len));
+        text.push_str(PREFIX);
+        bytes.iter().chain(&checksum(&bytes)).for_each(|byte| _ = write!(text, "{byte:02x}"));
+        Ok(text)
+    }
+}
+
+fn decode(text: &str) -> Option<Zeroizing<Vec<u8>>> {
+    let mut digits = text.chars().filter(|c| !c.is_whitespace()).map(|c| c.to_digit(16));
+    let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() / 2));
+    while let Some(high) = digits.next() {
+        bytes.push((high? << 4 | digits.next()??) as u8);
+    }
+    Some(bytes)
+}
+
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    bytes.iter().fold(0x811c_9dc5_u32, |sum, byte| (sum ^ u32::from(*byte)).wrapping_mul(0x0100_0193)).to_be_bytes()
+}
+
+impl<P: Address> Mesh<P> {
+    /// Returns an invite to this cluster. Its contacts are this member and two others.
+    ///
+    /// # Errors
+    /// If the member has no keyring with a key.
+    pub fn invite(&self) -> Result<Invite> {
+        self.handle().with(|node, _| {
+            let keyring = node.keyring().filter(|keyring| keyring.ids().any(|id| id.is_some())).ok_or_else(|| {
+                Error::invalid("this member has no key, so it cannot invite others")
+                    .hint("`gossip invite --new HOST` begins a cluster with a key; `--join` enters one without")
+            })?;
+            let (members, me) = (node.members(), node.identity().id);
+            let others = members.iter().filter(|member| member.id != me && member.status == Status::Alive);
+            let contacts = members.get(me).into_iter().chain(others).take(CONTACTS).map(|member| member.addr);
+            Ok(Invite { cluster: node.config().cluster.clone(), ..Invite::new(keyring.clone(), contacts) })
+        })
+    }
+}
