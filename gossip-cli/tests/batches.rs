@@ -6,8 +6,9 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use crate::support::schema::fits;
 use crate::support::{Agent, Site, gossip_without_reader};
 
 const BATCH: [&str; 4] = ["submit", "--can", "echo", "--each-line"];
@@ -177,4 +178,63 @@ fn an_agent_that_stops_names_the_tasks_that_are_not_safe_yet() {
     agent.signal(Signal::TERM);
     assert_eq!(batch.ended(&agent).code(), Some(4), "{}", batch.read("err"));
     assert_eq!(batch.read("out").lines().map(String::from).collect::<BTreeSet<_>>(), ids);
+}
+
+#[test]
+fn lines_whose_answer_is_lost_with_the_agent_make_no_second_task() {
+    let site = Site::new();
+    site.file("gossip.toml", "preset = \"local\"\n[membership.suspicion]\npatience = \"60s\"\n");
+    let other = site.start("b", &[]);
+    let start = || site.start("a", &["--data-dir", &site.arg("data"), "--join", other.addr()]);
+    let agent = start();
+    agent.wait_for_alive(&["a", "b"]);
+    // The answers wait for the copies.
+    other.signal(Signal::STOP);
+    let mut batch = Background::batch(&site, "1\n2\n", &["--wait", "-k"]);
+    wait_for_tasks(&agent, 2);
+    agent.kill();
+    other.signal(Signal::CONT);
+    let agent = start();
+    let _worker = other.stream(&["work", "--can", "echo", "--", "cat"]);
+    assert!(batch.ended(&agent).success(), "{}", batch.read("err"));
+    assert_eq!((batch.read("out").as_str(), ids(&agent).len()), ("1\n2\n", 2));
+}
+
+#[test]
+fn one_request_submits_many_tasks_and_one_ends_them() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let document = agent.http_get("/openapi.json").json();
+    let submit = |body: Value| -> Vec<Value> {
+        let answer = agent.http_json("POST", "/v1/tasks/batch", &body);
+        let lines = answer.body.lines().filter(|line| line.starts_with('{'));
+        let lines: Vec<Value> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
+        lines.iter().for_each(|line| fits(&document, "post", "/v1/tasks/batch", "application/x-ndjson", line));
+        lines
+    };
+    let (keyed, plain) =
+        (json!({ "can": "echo", "data": "a\"", "idempotency_key": "k" }), json!({ "can": "echo", "data_hex": "ff" }));
+    let mut first = submit(json!({ "tasks": [keyed, plain, keyed, { "can": "two words" }, plain] }));
+    first.sort_by_key(|line| line["index"].as_u64());
+    let events: Vec<&str> = first.iter().map(|line| line["event"].as_str().unwrap()).collect();
+    assert_eq!(events, ["accepted", "accepted", "accepted", "refused", "refused"]);
+    assert!(first[0]["task"] == first[2]["task"] && ids(&agent).len() == 2, "{first:?}");
+    assert_eq!([&first[3]["exit"], &first[4]["exit"]], [2, 1]);
+
+    let _worker = agent.stream(&["work", "--can", "echo", "--slots", "2", "--", "sleep", "100"]);
+    agent.poll("the runs", |agent| (agent.ask(&["info"])["tasks"]["running"] == 2).then_some(()));
+    let end = |line: &Value| json!({ "task": line["task"], "result": "b\"" });
+    let ends = agent
+        .http_json("POST", "/v1/tasks/ends", &json!({ "tasks": first[..3].iter().map(end).collect::<Vec<_>>() }))
+        .json();
+    assert_eq!([0, 1, 2].map(|at| ends["tasks"][at]["done"] == true), [true, true, false]);
+    assert!(ends["tasks"][2]["error"].as_str().unwrap().contains("does not run here"));
+
+    let again = submit(json!({ "tasks": [keyed], "wait": true, "details": true }));
+    assert_eq!([&again[0]["event"], &again[1]["event"], &again[1]["result"]], ["accepted", "ended", "b\""]);
+    assert_eq!(again[1]["details"]["task"], first[0]["task"]);
+    assert_eq!(
+        agent.run(&["submit", "--can", "echo", "--text", "x", "--idempotency-key", "k", "--wait"]).ok().stdout,
+        "b\""
+    );
 }

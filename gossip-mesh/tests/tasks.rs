@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_mesh::tasks::Task;
+use gossip_mesh::tasks::{Extras, Task};
 use gossip_mesh::testing::Network;
 use gossip_mesh::{Bytes, ErrorKind};
 
@@ -69,6 +69,22 @@ fn a_lone_member_has_its_keys_and_tasks_after_a_restart() {
         assert_eq!(a.map::<u8>("").get("key")?, Some(7));
         a.work("upper", 1, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
         assert_eq!(a.task(&id)?.result().await?, "X");
+        Ok(())
+    });
+}
+
+#[test]
+fn tasks_of_one_turn_share_their_messages() {
+    Network::run(4, async |net| {
+        let [a, b, _c] = net.start(["a", "b", "c"]).await?;
+        b.work("echo", 64, |job| async move { Ok(job.input) })?;
+        let input = |number: u16| number.to_be_bytes();
+        let tasks = (0..800).map(|number| (Task::new("echo".parse().unwrap(), &input(number)), Extras::default()));
+        for (number, task) in (0..).zip(a.submit_all(tasks).await) {
+            assert_eq!(task?.result().await?, input(number)[..]);
+        }
+        let sent = [a, b].map(|member| member.handle().with(|node, _| node.stats().direct_sent));
+        assert!(sent[0] < 300 && sent[1] < 300, "{sent:?} messages");
         Ok(())
     });
 }

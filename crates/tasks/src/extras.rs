@@ -25,6 +25,14 @@ impl Extras {
         self.set(IDEMPOTENCY_KEY, &SipHasher24::new().hash(key).as_bytes());
     }
 
+    /// The same settings for another task.
+    #[must_use]
+    pub fn without_idempotency_key(&self) -> Self {
+        let mut extras = Self::default();
+        self.entries().filter(|(tag, _)| *tag != IDEMPOTENCY_KEY).for_each(|(tag, value)| extras.set(tag, value));
+        extras
+    }
+
     pub(crate) fn idempotency_key(&self) -> Option<[u8; 16]> {
         self.get(IDEMPOTENCY_KEY)?.try_into().ok()
     }

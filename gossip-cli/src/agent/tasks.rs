@@ -6,14 +6,13 @@ use gossip_api::{Task, TaskCounts, TaskState, Worker, millis};
 use gossip_core::{Instant, Node, NodeId};
 use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Why};
 
-use crate::digits;
 use crate::profile::Profile;
 
 /// Maximum length of the reason for a failure in a list. The result of the task has all of it.
 const MAX_COMPLAINT: usize = 200;
 
-/// One task, as far as this agent knows it. `result` adds the output of the task, or the reason why it failed.
-pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: TaskId, result: bool) -> Option<Task> {
+/// One task, as far as this agent knows it. It lacks the result.
+pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: TaskId) -> Option<Task> {
     let members = node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = tasks.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
@@ -25,10 +24,6 @@ pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: 
         State::Waiting => None,
         State::Running(worker) => Some(worker.id),
         State::Ended { by, .. } => Some(*by),
-    };
-    let (result, result_hex) = match &record.state {
-        State::Ended { result: bytes, .. } if result => digits::split(bytes),
-        _ => (None, None),
     };
     Some(Task {
         task: id.to_string(),
@@ -47,17 +42,17 @@ pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: 
         state_ms: millis(now.since(record.since)),
         progress: record.progress.clone(),
         why: why.map(|why| reason(why, &record.task.skill, tasks, name)).or(pause).or_else(|| complaint(record)),
-        result,
-        result_hex,
+        result: None,
+        result_hex: None,
     })
 }
 
-fn shortage(Copies { held, promised }: Copies) -> String {
+pub(super) fn shortage(Copies { held, promised }: Copies) -> String {
     let risk = if held == 0 { "only this agent has it" } else { "too few members can keep it" };
     format!("the task has {held} of {promised} promised copies: {risk}")
 }
 
-fn state(record: &Record) -> TaskState {
+pub(super) fn state(record: &Record) -> TaskState {
     match (&record.state, record.outcome()) {
         (State::Running(_), _) => TaskState::Running,
         (_, None) => TaskState::Waiting,

@@ -129,6 +129,9 @@ pub(crate) struct SubmitArgs {
     /// Give the task up if it has to wait longer than this
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,
+    /// Make no second task if one was submitted at this agent with the same key, so that the command can be repeated
+    #[arg(long, value_name = "KEY", conflicts_with = "each_line")]
+    pub(crate) idempotency_key: Option<String>,
 }
 
 #[derive(Args, Debug)]

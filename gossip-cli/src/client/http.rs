@@ -37,14 +37,19 @@ impl Client {
 
     /// Requests an answer that arrives line by line.
     pub(super) async fn start(&self, request: Encoded) -> Result<Lines, Failure> {
+        self.try_start(request).await?
+    }
+
+    /// Like [`Self::start`]. The inner failure is the agent's refusal; the outer one means that no answer came.
+    pub(super) async fn try_start(&self, request: Encoded) -> Result<Result<Lines, Failure>, Failure> {
         let stream = self.connect().await?;
         let connection = (request.method == "POST").then(|| stream.as_fd().try_clone_to_owned().ok()).flatten();
         let response = self.send(stream, request).await?;
         if response.status() != StatusCode::OK {
             let status = response.status();
-            return Err(refusal(status, &collect(response.into_body()).await?));
+            return Ok(Err(refusal(status, &collect(response.into_body()).await?)));
         }
-        Ok(Lines { body: response.into_body(), buffer: Vec::new(), read: 0, connection })
+        Ok(Ok(Lines { body: response.into_body(), buffer: Vec::new(), read: 0, connection }))
     }
 
     /// Sends a request. The inner failure is the agent's refusal; the outer one means that no answer came.
@@ -173,6 +178,11 @@ fn refusal(status: StatusCode, bytes: &[u8]) -> Failure {
     let is_old = error.starts_with("unknown parameter") || error.starts_with("the body is invalid: unknown field");
     let hint = hint.or_else(|| is_old.then(|| "the agent is too old for this option: upgrade it".into()));
     Failure { code: Code::from_number(exit.into()), message: error, hint }
+}
+
+/// Whether the agent is too old to have the route.
+pub(super) fn is_unknown_request(failure: &Failure) -> bool {
+    failure.message.starts_with("unknown request")
 }
 
 pub(super) fn unreadable(what: &str) -> Failure {

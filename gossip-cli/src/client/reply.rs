@@ -117,6 +117,16 @@ impl Client {
         Ok(Stream { lines: self.start(request.encode()).await?, line: PhantomData })
     }
 
+    /// Like [`Self::stream`]. The inner failure is the agent's refusal; the outer one means that no answer came.
+    pub(super) async fn try_stream<T>(
+        &self,
+        request: &impl Request<Answer = api::Lines<T>>,
+    ) -> Result<Result<Stream<T>, Failure>, Failure> {
+        let mut lines = self.with_timeout(self.try_start(request.encode())).await?;
+        lines.iter_mut().for_each(|lines| lines.connection = None);
+        Ok(lines.map(|lines| Stream { lines, line: PhantomData }))
+    }
+
     /// Requests a list of keys, which may be larger than the memory.
     pub(super) async fn list(&self, request: &api::ListKeys) -> Result<Entries, Failure> {
         Ok(Entries { lines: self.with_timeout(self.start(request.encode())).await?, waiting: None })

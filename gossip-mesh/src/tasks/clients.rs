@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node};
-use gossip_tasks::{News, Skill, SubmitError, Task, TaskId, Tasks};
-use tokio::sync::{mpsc, oneshot, watch};
+use gossip_tasks::{News, Skill, Task, TaskId, Tasks};
+use tokio::sync::{mpsc, watch};
 
-use crate::error::{Error, ErrorKind, Result};
+use super::batch::{Follower, Update};
+use crate::error::{Error, ErrorKind};
 use crate::lock;
 use crate::mesh::Shared;
-use crate::transport::{Address, Work};
+use crate::transport::Address;
 
 /// Maximum time for an answer of a task's owner.
 const FETCH: Duration = Duration::from_secs(6);
@@ -39,11 +40,11 @@ pub enum Order {
 pub(crate) struct Clients {
     /// Workers, by the number of their seat.
     seats: BTreeMap<u64, mpsc::UnboundedSender<Order>>,
-    /// Submitters whose task is not safe yet.
-    submitters: BTreeMap<TaskId, oneshot::Sender<Result<()>>>,
+    /// The batches that have each task.
+    pub(super) followers: BTreeMap<TaskId, Vec<Arc<Follower>>>,
     /// Notified when the task has changed.
     watched: BTreeMap<TaskId, watch::Sender<()>>,
-    is_closed: bool,
+    pub(super) is_closed: bool,
 }
 
 impl Clients {
@@ -54,8 +55,11 @@ impl Clients {
                 _ = self.seats.get(&seat).map(|to| to.send(Order::Run { id, start, task }));
             }
             News::Stop { seat, id } => _ = self.seats.get(&seat).map(|to| to.send(Order::Stop(id))),
-            News::Kept(id) => _ = self.submitters.remove(&id).map(|to| to.send(Ok(()))),
+            News::Kept(id) => self.update(id, |update| update.safe = Some(Ok(()))),
             News::Changed(id) | News::Progress(id) | News::Ended(id) | News::Fetched(id) => {
+                if matches!(news, News::Progress(_) | News::Ended(_)) {
+                    self.update(id, |update| update.has_ended |= matches!(news, News::Ended(_)));
+                }
                 self.watched.get(&id).inspect(|to| to.send_replace(()));
             }
             // The member obtains permits by itself.
@@ -63,12 +67,16 @@ impl Clients {
         }
     }
 
+    fn update(&self, id: TaskId, change: impl Fn(&mut Update)) {
+        self.followers.get(&id).into_iter().flatten().for_each(|follower| follower.update(id, &change));
+    }
+
     /// Tells a submitter that its task is not on this member's disk.
-    pub(crate) fn refuse(&mut self, id: TaskId, reason: &str) {
+    pub(crate) fn refuse(&self, id: TaskId, reason: &str) {
         let error =
             Error::new(ErrorKind::Disk, format!("the task {id} is in the cluster but not on this disk: {reason}"))
                 .hint("make room or repair the data directory: the member keeps trying to write it");
-        _ = self.submitters.remove(&id).map(|to| to.send(Err(error)));
+        self.update(id, |update| update.safe = Some(Err(error.clone())));
     }
 
     pub(crate) fn dismiss_workers(&mut self) {
@@ -78,7 +86,7 @@ impl Clients {
     /// Takes no more tasks and workers, and answers the submitters that still wait.
     pub(crate) fn close(&mut self) {
         self.is_closed = true;
-        self.submitters.clear();
+        self.followers.values().flatten().for_each(|follower| follower.wake());
     }
 }
 
@@ -91,25 +99,6 @@ impl<P: Address> Queue<P> {
     /// Locks the tasks and the node. `f` must not call this member.
     pub fn with<R>(&self, f: impl FnOnce(&mut Tasks, &mut Node<P>, Instant) -> R) -> R {
         self.0.services.with(|services, node, now| f(services.tasks(), node, now))
-    }
-
-    /// Submits a task. The future ends when the task is on disk and has its copies, or with the reason why not.
-    /// `None` means that the member is leaving.
-    ///
-    /// # Errors
-    /// See [`SubmitError`].
-    #[allow(clippy::type_complexity)]
-    pub fn submit(&self, task: Task) -> Result<Option<(TaskId, Work<Result<()>>)>, SubmitError> {
-        let mut clients = lock(&self.0.tasks);
-        if clients.is_closed {
-            return Ok(None);
-        }
-        let id = self.with(|tasks, node, now| tasks.submit(node, now, task))?;
-        let (to, safe) = oneshot::channel();
-        clients.submitters.insert(id, to);
-        let stopped =
-            move |_| Error::new(ErrorKind::Stopped, format!("the member stopped before the task {id} had all copies"));
-        Ok(Some((id, Box::pin(async move { safe.await.map_err(stopped)? }))))
     }
 
     /// Adds a worker that runs as many tasks at a time as it has slots. Returns the number of its seat, and its orders.

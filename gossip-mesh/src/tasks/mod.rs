@@ -1,6 +1,7 @@
 //! Tasks that find a worker. Three members keep each task, so it survives the failure of its submitter and of its worker.
 //! A task runs at least once.
 
+mod batch;
 mod clients;
 mod worker;
 
@@ -9,12 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-pub use gossip_tasks::{Outcome, Skill, Task, TaskId, TasksConfig};
+pub use gossip_tasks::{Extras, Outcome, Skill, Task, TaskId, TasksConfig};
 use gossip_tasks::{State, SubmitError};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
+pub use batch::{Batch, Update};
 pub(crate) use clients::Clients;
 pub use clients::{Order, Queue, Watch};
 pub use worker::{Job, Worker};
@@ -44,20 +46,31 @@ impl<P: Address> Mesh<P> {
     /// # Errors
     /// As [`Mesh::submit`]. A task that needs a permit also needs a committee.
     pub async fn submit_task(&self, task: Task) -> Result<Submitted<P>> {
-        if task.needs_permit {
-            #[cfg(feature = "committee")]
-            self.committee().exists().await?;
-            #[cfg(not(feature = "committee"))]
-            return Err(Error::invalid("a task that needs a permit needs the feature `committee` of gossip-mesh"));
+        self.submit_all([(task, Extras::default())]).await.pop().unwrap_or_else(|| Err(Error::stopped()))
+    }
+
+    /// Submits many tasks, each with further settings such as an idempotency key. They share their messages and their write
+    /// to the disk. Returns an outcome for each, as [`Mesh::submit_task`]. The tasks behind a refused one get its error.
+    pub async fn submit_all(&self, tasks: impl IntoIterator<Item = (Task, Extras)>) -> Vec<Result<Submitted<P>>> {
+        let tasks: Vec<_> = tasks.into_iter().collect();
+        let count = tasks.len();
+        if tasks.iter().any(|(task, _)| task.needs_permit)
+            && let Err(error) = self.can_permit().await
+        {
+            return vec![Err(error); count];
         }
-        let submitted = self.task_queue().submit(task).map_err(|error| match error {
-            SubmitError::TooLarge { .. } => {
-                Error::invalid(error).hint("store the data elsewhere, and submit its location")
-            }
-            _ => Error::new(ErrorKind::Busy, error).hint("nothing was submitted: try again when some tasks have ended"),
-        })?;
-        let (id, safe) = submitted.ok_or_else(Error::stopped)?;
-        safe.await.map(|()| Submitted { mesh: self.clone(), id })
+        let Some(batch) = self.task_queue().submit_all(tasks) else { return vec![Err(Error::stopped()); count] };
+        let refusals = batch.refusal().map(refused).into_iter().cycle().map(Err);
+        let ids = batch.safe().await.into_iter().chain(refusals).take(count);
+        ids.map(|id| id.map(|id| Submitted { mesh: self.clone(), id })).collect()
+    }
+
+    #[cfg_attr(not(feature = "committee"), allow(clippy::unused_async))]
+    async fn can_permit(&self) -> Result<()> {
+        #[cfg(feature = "committee")]
+        return self.committee().exists().await.map(drop);
+        #[cfg(not(feature = "committee"))]
+        Err(Error::invalid("a task that needs a permit needs the feature `committee` of gossip-mesh"))
     }
 
     /// Finds a task by the text of its id, for example after a restart or on another member.
@@ -106,6 +119,13 @@ impl<P: Address> Submitted<P> {
     /// Cancels the task, and stops its worker. Nothing happens if it has ended.
     pub fn cancel(&self) {
         self.mesh.task_queue().with(|tasks, node, now| tasks.cancel(node, now, self.id));
+    }
+}
+
+fn refused(error: SubmitError) -> Error {
+    match error {
+        SubmitError::TooLarge { .. } => Error::invalid(error).hint("store the data elsewhere, and submit its location"),
+        _ => Error::new(ErrorKind::Busy, error).hint("nothing was submitted: try again when some tasks have ended"),
     }
 }
 

@@ -132,6 +132,7 @@ routes! {
     GET "/v1/events" as "events": WatchEvents => Lines<Event>, LINES;
     GET "/v1/tasks" as "listTasks": ListTasks => Tasks, JSON;
     POST "/v1/tasks" as "submitTask": SubmitTask => Task, JSON;
+    POST "/v1/tasks/batch" as "submitTasks": SubmitTasks => Lines<BatchEvent>, LINES;
     GET "/v1/tasks/show" as "showTask": ShowTask => Task, JSON;
     GET "/v1/tasks/watch" as "watchTask": WatchTask => Lines<Task>, LINES;
     POST "/v1/tasks/cancel" as "cancelTask": CancelTask => Task, JSON;
@@ -142,6 +143,7 @@ routes! {
     POST "/v1/tasks/accept" as "acceptTask": AcceptTask => Accepted, JSON;
     POST "/v1/tasks/progress" as "reportProgress": ReportProgress => Progress, JSON;
     POST "/v1/tasks/end" as "endTask": EndTask => Ended, JSON;
+    POST "/v1/tasks/ends" as "endTasks": EndTasks => Ends, JSON;
     GET "/v1/tasks/workers" as "listWorkers": ListWorkers => Workers, JSON;
     GET "/.well-known/agent-card.json" as "agentCard": GetCard => Object, JSON;
     GET "/metrics" as "metrics": GetMetrics => Text, PROMETHEUS;

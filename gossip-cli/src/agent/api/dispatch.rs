@@ -12,7 +12,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, page};
-use super::tasks;
+use super::{task_batches, tasks};
 use crate::config::File;
 
 /// Reads the request, and passes it to its handler.
@@ -81,6 +81,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         ListAgreed(request) => agreed::list(state, request).await?,
         ListTasks(request) => tasks::list(state, &request)?,
         SubmitTask(request) => tasks::submit(state, request).await?,
+        SubmitTasks(request) => task_batches::submit(state, request).await?,
         ShowTask(request) => tasks::show(state, &request.task).await?,
         WatchTask(request) => tasks::watch(state, &request.task).await?,
         CancelTask(request) => tasks::cancel(state, request.task).await?,
@@ -91,6 +92,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         SetSlots(request) => tasks::set_slots(state, &request)?,
         ReportProgress(request) => tasks::progress(state, request)?,
         EndTask(request) => tasks::end(state, request)?,
+        EndTasks(request) => task_batches::end(state, request)?,
         ListWorkers(_) => tasks::workers(state),
     })
 }

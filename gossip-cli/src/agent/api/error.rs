@@ -45,6 +45,10 @@ impl ApiError {
         Self { failure: self.failure.prefixed(prefix), ..self }
     }
 
+    pub(super) fn into_failure(self) -> Failure {
+        self.failure
+    }
+
     pub(super) fn body(&self) -> Value {
         let Failure { code, message, hint } = self.failure.clone();
         Error { error: message, hint, exit: code.number() }.to_json()

@@ -12,6 +12,7 @@ mod messages;
 mod names;
 mod state;
 mod status;
+mod task_batches;
 mod tasks;
 
 pub(super) use http::guard::Port;

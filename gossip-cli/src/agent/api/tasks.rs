@@ -1,18 +1,22 @@
 //! Tasks: submitting, watching and running them.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::{
     self as api, Accepted, EndTask, Ended, ListTasks, Progress, ReportProgress, Run, SetSlots, Slots, SubmitTask,
 };
-use gossip_api::{Tasks, Work, Workers, millis};
+use gossip_api::{Json as _, Tasks, Work, Workers, millis};
+use gossip_core::{Instant, Node};
 use gossip_mesh::tasks::{Order, Queue};
-use gossip_tasks::{InvalidSkill, Skill, SubmitError, Task, TaskId};
+use gossip_tasks::{Extras, InvalidSkill, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
 
 use super::error::{ApiError, of_key};
+use super::http::answer::{Answer, Reply};
 use super::http::request::bytes;
-use super::http::stream::{self, Stream};
+use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
 use super::state::State;
 use crate::agent::tasks::{row, worker};
@@ -20,7 +24,16 @@ use crate::exit::Failure;
 use crate::{digits, task};
 
 /// Maximum time until a new task is safe. A failed member is noticed sooner.
-const SAFE: Duration = Duration::from_secs(20);
+pub(super) const SAFE: Duration = Duration::from_secs(20);
+/// Reasons why a task is not safe.
+pub(super) const LATE: &str = "not all copies were made in time";
+pub(super) const STOPPED: &str = "the agent stopped before all copies were made";
+/// Time after the start of an agent in which other members give it its tasks back.
+const RETURN_TIME: Duration = Duration::from_secs(6);
+/// Maximum length of an idempotency key, in bytes.
+const MAX_KEY: usize = 128;
+/// Results up to this length are shown in one piece.
+const SHORT: usize = 64 << 10;
 /// Interval at which a client that watches a task of another member gets its state.
 const REFRESH: Duration = Duration::from_secs(1);
 /// Default for the maximum number of tasks in a list.
@@ -28,6 +41,16 @@ const LIMIT: u64 = 1000;
 
 /// Submits a task, and answers once it is safe.
 pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task, ApiError> {
+    let is_repeated = body.repeated;
+    let (task, extras) = task_of(state, body)?;
+    if is_repeated {
+        await_original(state, &extras).await;
+    }
+    submit_task(state, task, extras).await
+}
+
+/// Reads and checks a submission.
+pub(super) fn task_of(state: &State, body: SubmitTask) -> Result<(Task, Extras), ApiError> {
     let mut task = Task::new(skill(&body.can)?, &bytes("data", body.data, body.data_hex)?);
     task.choose_best = body.best;
     task.priority = body.priority;
@@ -42,24 +65,53 @@ pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task,
     }
     task.expires = body.expires_ms.map(Duration::from_millis);
     task.timeout = body.timeout_ms.map(Duration::from_millis);
-    submit_task(state, task).await
+    let mut extras = Extras::default();
+    match body.idempotency_key {
+        Some(key) if (1..=MAX_KEY).contains(&key.len()) => extras.set_idempotency_key(key.as_bytes()),
+        Some(_) => return Err(ApiError::input(format!("`idempotency_key` must have 1 to {MAX_KEY} bytes"))),
+        None => {}
+    }
+    Ok((task, extras))
 }
 
-async fn submit_task(state: &State, task: Task) -> Result<api::Task, ApiError> {
-    let submitted = state.tasks.submit(task).map_err(refused)?;
-    let (id, safe) = submitted.ok_or_else(|| busy("the agent is stopping", "try again after its restart"))?;
-    let problem = match tokio::time::timeout(SAFE, safe).await {
-        Ok(Ok(())) => return show_task(&state.tasks, id, false),
-        Ok(Err(error)) if error.kind == gossip_mesh::ErrorKind::Disk => format!("not saved here: {}", error.message),
-        Ok(Err(_)) => "the agent stopped before all copies were made".into(),
-        Err(_) => "not all copies were made in time".into(),
+/// Waits until an agent that has just started knows the task with this idempotency key, or would know it.
+pub(super) async fn await_original(state: &State, extras: &Extras) {
+    while state.started.elapsed() < RETURN_TIME && state.tasks.with(|tasks, _, _| tasks.duplicate_of(extras).is_none())
+    {
+        tokio::time::sleep(REFRESH / 20).await;
+    }
+}
+
+async fn submit_task(state: &State, task: Task, extras: Extras) -> Result<api::Task, ApiError> {
+    let batch = state.tasks.submit_all([(task, extras)]).ok_or_else(stopping)?;
+    let Some(&id) = batch.ids().first() else { return Err(batch.refusal().map_or_else(stopping, refused)) };
+    let problem = match tokio::time::timeout(SAFE, batch.safe()).await.as_deref() {
+        Ok([Err(error)]) => not_safe(error),
+        Ok(_) => return show_task(&state.tasks, id),
+        Err(_) => LATE.into(),
     };
-    // Batches read the id from this text.
-    let failure = Failure::unacknowledged(format!("submitted as {id}, but {problem}"));
-    Err(failure.hint("the task runs all the same: `gossip tasks --json` shows its copies").into())
+    Err(unsafe_task(id, &problem).into())
 }
 
-fn refused(error: SubmitError) -> ApiError {
+pub(super) fn not_safe(error: &gossip_mesh::Error) -> String {
+    if error.kind == gossip_mesh::ErrorKind::Disk {
+        format!("not saved here: {}", error.message)
+    } else {
+        STOPPED.into()
+    }
+}
+
+pub(super) fn unsafe_task(id: TaskId, problem: &str) -> Failure {
+    // Commands read the id from this text.
+    Failure::unacknowledged(format!("submitted as {id}, but {problem}"))
+        .hint("the task runs all the same: `gossip tasks --json` shows its copies")
+}
+
+pub(super) fn stopping() -> ApiError {
+    busy("the agent is stopping", "try again after its restart")
+}
+
+pub(super) fn refused(error: SubmitError) -> ApiError {
     match error {
         SubmitError::TooLarge { .. } => ApiError::input(error)
             .with_status(StatusCode::PAYLOAD_TOO_LARGE)
@@ -98,16 +150,35 @@ pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError
         ids.sort_unstable();
         let count = ids.len();
         let shown = ids.into_iter().take(usize::try_from(limit).unwrap_or(usize::MAX));
-        let rows: Vec<_> = shown.filter_map(|(_, _, id)| row(tasks, node, now, id, false)).collect();
+        let rows: Vec<_> = shown.filter_map(|(_, _, id)| row(tasks, node, now, id)).collect();
         Tasks { more: count - rows.len(), tasks: rows }
     }))
 }
 
+/// A task with its result.
+pub(super) struct Shown(Answer);
+
+impl Reply<api::Task> for Shown {
+    fn into_answer(self) -> Answer {
+        self.0
+    }
+}
+
 /// Shows one task with its result, wherever it is.
-pub(super) async fn show(state: &State, text: &str) -> Result<api::Task, ApiError> {
+pub(super) async fn show(state: &State, text: &str) -> Result<Shown, ApiError> {
     let id = find(&state.tasks, text)?;
     state.tasks.fetch(id).await;
-    show_task(&state.tasks, id, true)
+    let (mut task, result) = current(&state.tasks, id).ok_or_else(|| unknown(text))?;
+    if let Some(result) = result.clone().filter(|result| result.len() > SHORT) {
+        let (mut to, line) = stream::writer();
+        task::spawn(async move {
+            to.write(&task, Some(("result", &result))).await;
+            to.flush().await;
+        });
+        return Ok(Shown(line.into_pieces()));
+    }
+    (task.result, task.result_hex) = result.map(|result| digits::split(&result)).unwrap_or_default();
+    Ok(Shown(Answer::Json(task.to_json())))
 }
 
 /// Streams the states of a task until it has ended.
@@ -116,11 +187,15 @@ pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>
     let id = find(&queue, text)?;
     let mut changes = queue.watch(id);
     let mut is_elsewhere = queue.fetch(id).await;
-    let mut last = current(&queue, id, true).ok_or_else(|| unknown(text))?;
-    let (to, lines) = stream::channel(1);
+    let (mut last, mut result) = current(&queue, id).ok_or_else(|| unknown(text))?;
+    let (mut to, lines) = stream::writer();
     task::spawn(async move {
-        while to.send(&last).await && !last.state.has_ended() {
-            last = loop {
+        loop {
+            to.write(&last, result.as_deref().map(|result| ("result", result))).await;
+            if !to.flush().await || last.state.has_ended() {
+                return;
+            }
+            (last, result) = loop {
                 tokio::select! {
                     // Only the origin of a task has news of it. An agent that has taken the task over has none.
                     () = tokio::time::sleep(REFRESH), if is_elsewhere || id.origin.id != me => (),
@@ -128,11 +203,11 @@ pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>
                     () = to.closed() => return,
                 }
                 is_elsewhere = queue.fetch(id).await;
-                let Some(now) = current(&queue, id, true) else { return };
+                let Some((now, result)) = current(&queue, id) else { return };
                 if (now.state, &now.worker, now.attempt, &now.progress)
                     != (last.state, &last.worker, last.attempt, &last.progress)
                 {
-                    break now;
+                    break (now, result);
                 }
             };
         }
@@ -153,20 +228,22 @@ pub(super) async fn cancel(state: &State, task: String) -> Result<api::Task, Api
         }
         tokio::time::sleep(REFRESH / 10).await;
     }
-    show_task(&state.tasks, id, false)
+    show_task(&state.tasks, id)
 }
 
 /// Submits a task again that was not done. The new task belongs to this agent.
 pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
     let id = known(&state.tasks, &task).await?;
-    let again = state.tasks.with(|tasks, _, _| tasks.get(id).map(|record| (record.outcome(), record.task.clone())));
+    let again = state.tasks.with(|tasks, _, _| {
+        tasks.get(id).map(|record| (record.outcome(), (record.task.clone(), record.extras.without_idempotency_key())))
+    });
     match again {
         None => Err(unknown(&task)),
         Some((None, _)) => Err(ApiError::failed(format!("{task} has not ended yet"))),
         Some((Some(gossip_tasks::Outcome::Done), _)) => {
             Err(ApiError::failed(format!("{task} is done")).hint("its input is no longer kept: submit it again"))
         }
-        Some((Some(_), task)) => submit_task(state, task).await,
+        Some((Some(_), (task, extras))) => submit_task(state, task, extras).await,
     }
 }
 
@@ -179,15 +256,37 @@ pub(super) fn progress(state: &State, ReportProgress { task, text }: ReportProgr
 
 /// Ends a task that runs here.
 pub(super) fn end(state: &State, request: EndTask) -> Result<Ended, ApiError> {
-    let EndTask { task, result, result_hex, error } = request;
-    let id = running(&state.tasks, &task)?;
-    let output = bytes("result", result, result_hex)?;
-    let ended = error.as_ref().map_or(Ok(output.as_slice()), |error| Err(error.as_bytes()));
-    let done = state.tasks.with(|tasks, node, now| {
-        tasks.end(node, now, id, ended);
-        error.is_none() && output.len() <= tasks.max_payload()
-    });
-    Ok(Ended { task, done })
+    let end = End::read(request)?;
+    let done = state.tasks.with(|tasks, node, now| end.apply(tasks, node, now))?;
+    Ok(Ended { task: end.task, done, error: None })
+}
+
+/// The end of a run.
+pub(super) struct End {
+    pub(super) task: String,
+    result: Result<Vec<u8>, String>,
+}
+
+impl End {
+    pub(super) fn read(EndTask { task, result, result_hex, error }: EndTask) -> Result<Self, ApiError> {
+        Ok(Self { task, result: error.map_or(Ok(bytes("result", result, result_hex)?), Err) })
+    }
+
+    /// Returns whether the task is done.
+    pub(super) fn apply(
+        &self,
+        tasks: &mut gossip_tasks::Tasks,
+        node: &mut Node<SocketAddr>,
+        now: Instant,
+    ) -> Result<bool, ApiError> {
+        let id = tasks.find(node, &self.task).ok_or_else(|| unknown(&self.task))?;
+        if !tasks.is_running(id) {
+            return Err(not_running(&self.task));
+        }
+        let done = self.result.as_ref().is_ok_and(|output| output.len() <= tasks.max_payload());
+        tasks.end(node, now, id, self.result.as_deref().map_err(String::as_bytes));
+        Ok(done)
+    }
 }
 
 /// Streams tasks to a program that runs them, as long as it reads.
@@ -214,31 +313,34 @@ fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Stream<ap
         return Err(ApiError::input("a worker needs 1 to 16 skills, and at least one slot"));
     }
     let (seat, mut orders) = state.tasks.work(&skills, slots).map_err(|error| of_key("work", error))?;
-    let (queue, (to, lines)) = (state.tasks.clone(), stream::channel(1));
+    let (queue, (mut to, lines)) = (state.tasks.clone(), stream::writer());
     task::spawn(async move {
         let max_result = slots.is_none().then(|| queue.with(|tasks, _, _| tasks.max_payload()));
-        let mut next = api::Order::Start { seat, max_result };
-        while to.send(&next).await {
+        to.write(&api::Order::Start { seat, max_result }, None).await;
+        while to.flush().await {
             let order = tokio::select! {
                 order = orders.recv() => order,
                 () = to.closed() => None,
             };
             let Some(order) = order else { break };
-            next = in_words(&order);
+            write_order(&mut to, order).await;
+            while let Ok(order) = orders.try_recv() {
+                write_order(&mut to, order).await;
+            }
         }
         queue.stop_work(seat);
     });
     Ok(lines)
 }
 
-fn in_words(order: &Order) -> api::Order {
+async fn write_order(to: &mut Writer<api::Order>, order: Order) {
     match order {
         Order::Run { id, start, task } => {
-            let ((data, data_hex), timeout_ms) = (digits::split(&task.payload), task.timeout.map(millis));
-            let can = task.skill.to_string();
-            api::Order::Run(Run { task: id.to_string(), can, attempt: *start, timeout_ms, data, data_hex })
+            let (can, timeout_ms) = (task.skill.to_string(), task.timeout.map(millis));
+            let run = Run { task: id.to_string(), can, attempt: start, timeout_ms, ..Run::default() };
+            to.write(&api::Order::Run(run), Some(("data", &task.payload))).await;
         }
-        Order::Stop(id) => api::Order::Stop { task: id.to_string() },
+        Order::Stop(id) => to.write(&api::Order::Stop { task: id.to_string() }, None).await,
     }
 }
 
@@ -274,8 +376,11 @@ async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
 fn running(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
     let id = find(queue, text)?;
     let is_running = queue.with(|tasks, _, _| tasks.is_running(id));
-    let error = || ApiError::not_found(format!("the task {text} does not run here")).hint("perhaps it was stopped");
-    if is_running { Ok(id) } else { Err(error()) }
+    if is_running { Ok(id) } else { Err(not_running(text)) }
+}
+
+fn not_running(text: &str) -> ApiError {
+    ApiError::not_found(format!("the task {text} does not run here")).hint("perhaps it was stopped")
 }
 
 fn unknown(text: &str) -> ApiError {
@@ -284,10 +389,17 @@ fn unknown(text: &str) -> ApiError {
     )
 }
 
-fn current(queue: &Queue, id: TaskId, result: bool) -> Option<api::Task> {
-    queue.with(|tasks, node, now| row(tasks, node, now, id, result))
+/// A task, and its result if it has ended.
+fn current(queue: &Queue, id: TaskId) -> Option<(api::Task, Option<Arc<[u8]>>)> {
+    queue.with(|tasks, node, now| {
+        let result = match &tasks.get(id)?.state {
+            gossip_tasks::State::Ended { result, .. } => Some(Arc::clone(result)),
+            _ => None,
+        };
+        Some((row(tasks, node, now, id)?, result))
+    })
 }
 
-fn show_task(queue: &Queue, id: TaskId, result: bool) -> Result<api::Task, ApiError> {
-    current(queue, id, result).ok_or_else(|| unknown(&id.to_string()))
+fn show_task(queue: &Queue, id: TaskId) -> Result<api::Task, ApiError> {
+    current(queue, id).map(|(task, _)| task).ok_or_else(|| unknown(&id.to_string()))
 }

@@ -1,20 +1,21 @@
 //! Command `submit --each-line`. However a batch ends, the user learns which lines are tasks, and their ids.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::sync::atomic::Ordering::Relaxed;
 
-use gossip_api::{SubmitTask, Task, TaskState};
+use gossip_api::{Task, TaskState};
 use indicatif::ProgressBar;
 use serde_json::json;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::interrupt::Interrupt;
 use super::ledger::Ledger;
 use super::link::Link;
 use super::result::{failure, warn_of_copies};
+use super::sender::{Sender, Sent, Step};
 use super::submit::{request, style};
 use crate::args::SubmitArgs;
 use crate::client::http::Client;
@@ -23,43 +24,25 @@ use crate::client::reply::Reply;
 use crate::exit::{Code, Failure};
 use crate::input::Input;
 use crate::lines::Lines;
-use crate::output;
+use crate::{output, task};
 
-/// Time between two attempts to submit a line to an agent without room.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Minimum time between two notes about that.
-const NOTE_INTERVAL: Duration = Duration::from_secs(60);
+/// No further line is added to a request of this many bytes.
+const FULL: usize = 256 << 10;
 
 type Line = Result<(u64, Vec<u8>), Failure>;
-
-/// The outcome of a submission.
-enum Sent {
-    Task(Box<Reply<Task>>),
-    /// The task exists with this id, but the agent could not make it safe.
-    Unsafe(String, Failure),
-    /// The line is no task. There is no failure if the batch was already ending.
-    Refused(Option<Failure>),
-    /// The agent did not answer, so the line may be a task.
-    Unanswered(Failure),
-}
-
-/// Submits lines. All lines share it.
-struct Sender {
-    link: Link,
-    /// Whether lines wait for the restart of the agent.
-    reconnects: bool,
-    /// Whether a line without an answer is submitted again. Its task may run more than once in any case.
-    repeats: bool,
-    /// Held by the first line that waits for room, so that the others queue behind it. The time of the last note.
-    room: Mutex<Option<Instant>>,
-    is_ending: AtomicBool,
-}
 
 struct Batch<'a> {
     args: &'a SubmitArgs,
     json: bool,
     sender: Arc<Sender>,
     ledger: Ledger,
+    /// Number of lines that were read.
+    count: u64,
+    steps: mpsc::UnboundedSender<(u64, Step)>,
+    /// Lines in shared requests: without an answer, and with a task whose result is awaited.
+    unanswered: BTreeSet<u64>,
+    followed: BTreeSet<u64>,
+    /// Lines with a request of their own, because the shared one has failed.
     sending: JoinSet<(u64, Sent)>,
     watching: JoinSet<(u64, String, Result<Reply<Task>, Failure>)>,
     /// The first reason to read no further lines.
@@ -79,37 +62,33 @@ pub(in crate::client) async fn batch(client: Client, args: &SubmitArgs, json: bo
     let mut lines = read(&client, &args.file).await?;
     let bar = if args.wait { ProgressBar::new(0) } else { ProgressBar::hidden() };
     let bar = bar.with_style(style("{bar:30} {pos}/{len} {elapsed} {msg}"));
-    let sender = Sender {
-        link: Link::new(client, args.wait_options.reconnect, bar.clone()),
-        reconnects: args.wait,
-        repeats: args.wait && !args.once && args.retries > 0,
-        room: Mutex::new(None),
-        is_ending: AtomicBool::new(false),
-    };
-    let mut batch = Batch::new(args, json, sender);
-    let (mut interrupt, mut count, mut is_read) = (Interrupt::catch()?, 0, false);
+    let sender = Sender::new(Link::new(client, args.wait_options.reconnect, bar.clone()), args);
+    let (to_steps, mut steps) = mpsc::unbounded_channel();
+    let mut batch = Batch::new(args, json, sender, to_steps);
+    let (mut interrupt, mut is_read) = (Interrupt::catch()?, false);
     loop {
         let reads = !is_read && batch.stop.is_none();
-        if !reads && batch.sending.is_empty() && batch.watching.is_empty() {
+        let is_idle = batch.sending.is_empty() && batch.watching.is_empty();
+        if !reads && is_idle && batch.unanswered.is_empty() && batch.followed.is_empty() {
             break;
         }
         tokio::select! {
             line = lines.recv(), if reads && batch.ledger.has_room() => match line {
-                Some(Ok((line, input))) => {
-                    count += 1;
-                    bar.set_length(count);
-                    batch.send(line, input);
-                }
-                // The lines before it are still submitted.
-                Some(Err(failure)) => batch.stop_reading(failure),
+                Some(line) => batch.send_all(line, &mut lines),
                 None => is_read = true,
             },
-            Some(Ok((line, sent))) = batch.sending.join_next() => bar.suspend(|| batch.handle_sent(line, sent)),
+            Some((line, step)) = steps.recv() => {
+                batch.handle_step(line, step);
+                std::iter::from_fn(|| steps.try_recv().ok()).for_each(|(line, step)| batch.handle_step(line, step));
+            }
+            Some(Ok((line, sent))) = batch.sending.join_next() => {
+                bar.suspend(|| batch.handle_sent(line, sent)).into_iter().for_each(|id| batch.watch(line, id));
+            }
             Some(Ok((line, id, ended))) = batch.watching.join_next() => batch.handle_ended(line, &id, ended),
             (signal, is_over) = interrupt.next() => {
                 // The ids of the lines in flight are awaited for the grace time.
                 if is_over {
-                    batch.sending = JoinSet::new();
+                    (batch.sending, batch.unanswered) = (JoinSet::new(), BTreeSet::new());
                 }
                 batch.stop_waiting(signal);
             }
@@ -117,7 +96,7 @@ pub(in crate::client) async fn batch(client: Client, args: &SubmitArgs, json: bo
         batch.print();
     }
     bar.finish_and_clear();
-    interrupt.finish(batch.end(count, is_read), json)
+    interrupt.finish(batch.end(is_read), json)
 }
 
 /// Reads lines in a thread of its own, so that results are printed while the input is silent.
@@ -130,7 +109,7 @@ async fn read(client: &Client, file: &Path) -> Result<mpsc::Receiver<Line>, Fail
             Lines::new(Input::file(file)?, max, what).and_then(|mut lines| lines.try_for_each(|line| line.map(drop)));
         checked.map_err(|failure| failure.suffixed("; nothing was submitted").hint(&hint))?;
     }
-    let (to, lines) = mpsc::channel(64);
+    let (to, lines) = mpsc::channel(256);
     std::thread::spawn(move || match Lines::new(input, max, what) {
         Ok(mut lines) => _ = lines.try_for_each(|line| to.blocking_send(line.map_err(|failure| failure.hint(&hint)))),
         Err(failure) => _ = to.blocking_send(Err(failure)),
@@ -139,12 +118,16 @@ async fn read(client: &Client, file: &Path) -> Result<mpsc::Receiver<Line>, Fail
 }
 
 impl<'a> Batch<'a> {
-    fn new(args: &'a SubmitArgs, json: bool, sender: Sender) -> Self {
+    fn new(args: &'a SubmitArgs, json: bool, sender: Sender, steps: mpsc::UnboundedSender<(u64, Step)>) -> Self {
         Self {
             args,
             json,
             sender: Arc::new(sender),
             ledger: Ledger::new(args.keep_order || !args.wait),
+            count: 0,
+            steps,
+            unanswered: BTreeSet::new(),
+            followed: BTreeSet::new(),
             sending: JoinSet::new(),
             watching: JoinSet::new(),
             stop: None,
@@ -156,10 +139,56 @@ impl<'a> Batch<'a> {
         }
     }
 
-    fn send(&mut self, line: u64, input: Vec<u8>) {
-        self.ledger.read(line);
-        let (sender, body) = (Arc::clone(&self.sender), request(self.args, input));
-        self.sending.spawn(async move { (line, sender.send(line, &body).await) });
+    /// Submits a line, and the further ones that are ready, in one request.
+    fn send_all(&mut self, first: Line, more: &mut mpsc::Receiver<Line>) {
+        let (mut next, mut lines, mut tasks, mut bytes) = (Some(first), Vec::new(), Vec::new(), 0);
+        while let Some(line) = next.take() {
+            match line {
+                Ok((line, input)) => {
+                    self.ledger.read(line);
+                    bytes += input.len();
+                    lines.push(line);
+                    tasks.push(request(self.args, input));
+                    next = (bytes < FULL && self.ledger.has_room()).then(|| more.try_recv().ok()).flatten();
+                }
+                // The lines before it are still submitted.
+                Err(failure) => self.stop_reading(failure),
+            }
+        }
+        self.count += lines.len() as u64;
+        self.sender.link.bar.set_length(self.count);
+        self.unanswered.extend(&lines);
+        let (sender, steps, json) = (Arc::clone(&self.sender), self.steps.clone(), self.json);
+        if !lines.is_empty() {
+            task::spawn(
+                async move { sender.send_all(tasks, json, |at, step| _ = steps.send((lines[at], step))).await },
+            );
+        }
+    }
+
+    fn handle_step(&mut self, line: u64, step: Step) {
+        let sender = Arc::clone(&self.sender);
+        match step {
+            Step::Sent(sent) if self.unanswered.remove(&line) => {
+                if sender.link.bar.suspend(|| self.handle_sent(line, sent)).is_some() {
+                    self.followed.insert(line);
+                }
+            }
+            Step::Again(body) if self.unanswered.remove(&line) => {
+                self.sending.spawn(async move { (line, sender.send(&format!("line {line}"), *body).await) });
+            }
+            Step::Ended(task) if self.followed.remove(&line) => self.handle_ended(line, "", Ok(*task)),
+            Step::Watch(id) if self.followed.remove(&line) => self.watch(line, id),
+            _ => {}
+        }
+    }
+
+    fn watch(&mut self, line: u64, id: String) {
+        let sender = Arc::clone(&self.sender);
+        self.watching.spawn(async move {
+            let ended = sender.link.watch(&id, |_| ()).await;
+            (line, id, ended)
+        });
     }
 
     fn stop_reading(&mut self, failure: Failure) {
@@ -176,10 +205,11 @@ impl<'a> Batch<'a> {
 
     fn stop_waiting(&mut self, failure: Failure) {
         self.stop_sending(failure);
-        (self.waits, self.watching) = (false, JoinSet::new());
+        (self.waits, self.watching, self.followed) = (false, JoinSet::new(), BTreeSet::new());
     }
 
-    fn handle_sent(&mut self, line: u64, sent: Sent) {
+    /// Returns the id of a task whose result is awaited.
+    fn handle_sent(&mut self, line: u64, sent: Sent) -> Option<String> {
         let place = format!("line {line}: ");
         let task = match sent {
             Sent::Task(task) => *task,
@@ -191,25 +221,24 @@ impl<'a> Batch<'a> {
             }
             Sent::Refused(failure) => {
                 self.ledger.refused(line);
-                return failure.into_iter().for_each(|failure| self.stop_sending(failure.prefixed(&place)));
+                self.stop_sending(failure?.prefixed(&place));
+                return None;
             }
             // The line stays open, and is named at the end.
-            Sent::Unanswered(failure) => return self.stop_sending(failure.prefixed(&place)),
+            Sent::Unanswered(failure) => {
+                self.stop_sending(failure.prefixed(&place));
+                return None;
+            }
         };
         if task.warning.is_some() && !std::mem::replace(&mut self.has_warned, true) {
             warn_of_copies(&task, &format!("line {line}, and maybe later ones: "));
         }
         let id = task.task.clone();
         self.ledger.submitted(line, id.clone());
-        if self.waits {
-            let sender = Arc::clone(&self.sender);
-            self.watching.spawn(async move {
-                let ended = sender.link.watch(&id, |_| ()).await;
-                (line, id, ended)
-            });
-        } else if !self.args.wait {
+        if !self.args.wait {
             self.ledger.finished(line, task);
         }
+        self.waits.then_some(id)
     }
 
     fn handle_ended(&mut self, line: u64, id: &str, ended: Result<Reply<Task>, Failure>) {
@@ -245,8 +274,8 @@ impl<'a> Batch<'a> {
     }
 
     /// Accounts for all lines without output, and returns the outcome of the batch.
-    fn end(mut self, count: u64, is_read: bool) -> Result<(), Failure> {
-        let open = self.ledger.open();
+    fn end(mut self, is_read: bool) -> Result<(), Failure> {
+        let (count, open) = (self.count, self.ledger.open());
         for (line, id) in &open {
             self.ledger.abandoned(*line);
             match id {
@@ -276,65 +305,6 @@ impl<'a> Batch<'a> {
             None => failure,
         })
     }
-}
-
-impl Sender {
-    async fn send(&self, line: u64, body: &SubmitTask) -> Sent {
-        drop(self.room.lock().await);
-        let (mut since, mut turn, mut unanswered) = (None, None, None);
-        let ended = loop {
-            if self.is_ending.load(Relaxed) {
-                break None;
-            }
-            let failure = match self.link.client.try_call(body).await {
-                Ok(Ok(task)) => {
-                    self.link.note_answer();
-                    if unanswered.is_some() {
-                        let why = "the agent did not answer the first time, so a second task may exist";
-                        self.link.note(&format!("warning: line {line} was submitted again: {why}"));
-                    }
-                    return Sent::Task(Box::new(task));
-                }
-                Ok(Err(failure)) if failure.code == Code::Busy => {
-                    match &mut turn {
-                        None => turn = Some(self.room.lock().await),
-                        Some(noted) => self.wait_for_room(noted, line, &failure).await,
-                    }
-                    since = None;
-                    continue;
-                }
-                Ok(Err(failure)) => match submitted_id(&failure) {
-                    Some(id) => return Sent::Unsafe(id, failure),
-                    None => break Some(failure),
-                },
-                Err(failure) if failure.code == Code::NoAgent && self.reconnects => failure,
-                Err(failure) if failure.code == Code::NoAgent => break Some(failure),
-                Err(failure) if self.repeats => unanswered.insert(failure).clone(),
-                Err(failure) => return Sent::Unanswered(failure),
-            };
-            turn = None;
-            if let Err(failure) = self.link.pause(&mut since, failure).await {
-                break Some(failure);
-            }
-        };
-        match unanswered {
-            Some(first) => Sent::Unanswered(ended.unwrap_or(first)),
-            None => Sent::Refused(ended),
-        }
-    }
-
-    async fn wait_for_room(&self, noted: &mut Option<Instant>, line: u64, why: &Failure) {
-        if noted.is_none_or(|at| at.elapsed() >= NOTE_INTERVAL) {
-            *noted = Some(Instant::now());
-            self.link.note(&format!("line {line} waits for room: {}", why.message));
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// Returns the id in the agent's error for a task that exists. Released agents name it in this text alone.
-fn submitted_id(failure: &Failure) -> Option<String> {
-    Some(failure.message.strip_prefix("submitted as ")?.split_once(',')?.0.to_owned())
 }
 
 /// Prints the id of a task, or its result.

@@ -2,11 +2,13 @@
 
 mod batch;
 mod card;
+mod ends;
 mod interrupt;
 mod job;
 mod ledger;
 mod link;
 mod result;
+mod sender;
 mod submit;
 mod work;
 

@@ -8,18 +8,24 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::interrupt::Interrupt;
 use super::link::Link;
 use super::result::{show_result, warn_of_copies};
+use super::sender::{Sender, Sent};
 use crate::args::{Choice, SubmitArgs};
 use crate::client::http::Client;
 use crate::client::input::{Kind, file_or_stdin, text_or_hex};
 use crate::exit::Failure;
-use crate::output;
+use crate::{digits, output};
 
 pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: bool) -> Result<(), Failure> {
     let input = match &args.text {
         Some(text) => text.clone().into_bytes(),
         None => file_or_stdin(&client, &args.file, Kind::Task).await?,
     };
-    let task = client.call(&request(args, input)).await?;
+    let sender = Sender::new(Link::new(client.clone(), args.wait_options.reconnect, ProgressBar::hidden()), args);
+    let task = match sender.send("the task", request(args, input)).await {
+        Sent::Task(task) => task,
+        Sent::Unsafe(_, failure) | Sent::Unanswered(failure) => return Err(failure),
+        Sent::Refused(failure) => return failure.map_or(Ok(()), Err),
+    };
     warn_of_copies(&task, "");
     if !args.wait {
         return task.show(json, |task| output::line(&task.task));
@@ -63,7 +69,14 @@ pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> SubmitTask {
         once: args.once,
         expires_ms: args.expires.map(millis),
         timeout_ms: args.timeout.map(millis),
+        idempotency_key: args.idempotency_key.clone().or_else(|| args.wait.then(random_key)?),
+        repeated: args.idempotency_key.is_some(),
     }
+}
+
+fn random_key() -> Option<String> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).ok().map(|()| digits::write(&bytes))
 }
 
 pub(super) fn style(template: &str) -> ProgressStyle {

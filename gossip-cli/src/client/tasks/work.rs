@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::{self as api, EndTask, GetConfig, Order, SetSlots, Work, millis};
@@ -9,6 +10,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::ends::Ends;
 use super::job;
 use super::result::seconds;
 use crate::args::WorkArgs;
@@ -107,6 +109,7 @@ struct Session<'a> {
     runs: JoinSet<(api::Run, Ended)>,
     /// Requests run beside the session, so that an agent that hangs cannot delay a signal.
     requests: JoinSet<()>,
+    ends: Arc<Ends>,
     /// Tasks that ended with a shell's exit code for a missing command, as long as all did.
     not_found: Option<BTreeSet<String>>,
 }
@@ -140,6 +143,7 @@ impl<'a> Session<'a> {
             running: HashMap::new(),
             runs: JoinSet::new(),
             requests: JoinSet::new(),
+            ends: Arc::new(Ends::new(Client::new(socket.into()))),
             not_found: Some(BTreeSet::new()),
         }
     }
@@ -282,16 +286,15 @@ impl<'a> Session<'a> {
         }
         // The agent fills a free slot at once.
         let close = (self.phase != Phase::Working).then(|| self.close_slots());
-        let (client, json) = (Client::new(self.socket.into()), self.json);
+        let (ends, json, error) = (Arc::clone(&self.ends), self.json, end.error.clone());
         self.requests.spawn(async move {
             if let Some(close) = close {
                 close.await;
             }
-            // The task may have been cancelled meanwhile, or the agent has stopped.
-            let is_known = client.call(&end).await.is_ok();
-            let how = end.error.as_deref().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
+            let is_known = ends.report(end).await;
+            let how = error.as_deref().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
             let line = match json {
-                true => json!({ "task": task, "took_ms": took_ms, "error": end.error, "counts": is_known }).to_string(),
+                true => json!({ "task": task, "took_ms": took_ms, "error": error, "counts": is_known }).to_string(),
                 false => format!("{task} {how} ({})", seconds(took_ms)),
             };
             STDOUT.line(&line);

@@ -65,6 +65,30 @@ bodies! {
         #[serde(default, deserialize_with = "whole")]
         #[schemars(range(min = 1))]
         pub timeout_ms: Option<u64>,
+        /// While this agent remembers a task with the same key, the answer is that task, and no second one is made.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schemars(length(min = 1, max = 128))]
+        pub idempotency_key: Option<String>,
+        /// The answer to an earlier submission with this key was lost. An agent that has just started first waits for its
+        /// tasks to come back from other members, for 6 s at most.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub repeated: bool,
+    }
+
+    /// Submit many tasks, and stream their ids and results: one JSON object per line.
+    ///
+    /// Each task gets the event `accepted` once it is safe, or `refused`. All tasks behind a refused one are refused, too.
+    /// The answer ends after the last event. A client that goes away cancels nothing.
+    pub struct SubmitTasks {
+        /// The tasks, as for POST /v1/tasks.
+        #[schemars(length(min = 1, max = 1024))]
+        pub tasks: Vec<SubmitTask>,
+        /// Also send the event `ended` for each task that was accepted.
+        #[serde(default)]
+        pub wait: bool,
+        /// Add all that is known of a task to its events.
+        #[serde(default)]
+        pub details: bool,
     }
 
     /// Cancel a task, wherever it is.
@@ -141,6 +165,13 @@ bodies! {
         /// The reason why the run has failed, instead of an output.
         pub error: Option<String>,
     }
+
+    /// End many tasks that run at this agent.
+    pub struct EndTasks {
+        /// The ends, as for /v1/tasks/end.
+        #[schemars(length(min = 1, max = 1024))]
+        pub tasks: Vec<EndTask>,
+    }
 }
 
 words! {
@@ -183,9 +214,69 @@ variants! {
         #[schemars(skip)]
         Unknown,
     }
+
+    /// One line about a task of a batch.
+    #[serde(tag = "event", rename_all = "lowercase")]
+    pub enum BatchEvent {
+        Accepted(TaskAccepted),
+        Refused(TaskRefused),
+        Ended(TaskEnded),
+        /// A line of a newer version.
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
 }
 
 answers! {
+    #[schemars(inline)]
+    pub struct TaskAccepted {
+        /// Place of the task in the request, from 0.
+        pub index: usize,
+        /// Id of the task.
+        pub task: String,
+        /// Set if the task has fewer copies than promised.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub warning: Option<String>,
+        /// Set if the task could not be made safe. It runs all the same.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub error: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub details: Option<Box<Task>>,
+    }
+
+    #[schemars(inline)]
+    pub struct TaskRefused {
+        /// Place of the task in the request, from 0.
+        pub index: usize,
+        pub error: String,
+        pub hint: Option<String>,
+        /// Exit code of a command. With 6 there is no room now, and the task may be submitted again later.
+        pub exit: u8,
+    }
+
+    #[schemars(inline)]
+    pub struct TaskEnded {
+        /// Place of the task in the request, from 0.
+        pub index: usize,
+        /// Id of the task.
+        pub task: String,
+        pub state: TaskState,
+        /// The worker, or the member that ended the task.
+        pub worker: String,
+        /// Number of starts.
+        #[serde(rename = "try")]
+        pub attempt: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub details: Option<Box<Task>>,
+        /// Output, or the reason why there is none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub result: Option<String>,
+        /// The same as hexadecimal digits, if it is not text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub result_hex: Option<String>,
+    }
+
     #[schemars(inline)]
     pub struct Run {
         /// Id of the task, the same for each start.
@@ -268,6 +359,14 @@ answers! {
     pub struct Ended {
         pub task: String,
         pub done: bool,
+        /// The reason why the end does not count. Only /v1/tasks/ends sends it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub error: Option<String>,
+    }
+
+    pub struct Ends {
+        /// In the order of the request.
+        pub tasks: Vec<Ended>,
     }
 
     pub struct Workers {

@@ -5,13 +5,17 @@ use std::marker::PhantomData;
 
 use gossip_api::{Json, Lines};
 use hyper::body::Bytes;
+use serde::Serialize;
 use tokio::sync::mpsc;
 
 use super::answer::{Answer, Reply};
-use crate::task;
+use crate::{digits, task};
 
 /// Maximum number of lines queued for a reader. If the reader is slower, the source counts the lines that it misses.
 const WAITING: usize = 64;
+
+/// Length in bytes at which a [`Writer`] passes its chunk on.
+const CHUNK: usize = 32 << 10;
 
 /// A source of lines, in bounded batches.
 pub(crate) trait Source: Send + 'static {
@@ -52,6 +56,71 @@ impl<T: Json> Sender<T> {
     /// Waits until the reader has gone away.
     pub(crate) async fn closed(&self) {
         self.0.closed().await;
+    }
+}
+
+/// The writing end of a [`Stream`] whose lines share chunks, and may be too long to be held as a whole.
+pub(crate) struct Writer<T> {
+    to: mpsc::Sender<Bytes>,
+    chunk: Vec<u8>,
+    line: PhantomData<T>,
+}
+
+/// Starts an answer for a [`Writer`].
+pub(crate) fn writer<T>() -> (Writer<T>, Stream<T>) {
+    let (to, lines) = mpsc::channel(2);
+    (Writer { to, chunk: Vec::new(), line: PhantomData }, Stream(lines, PhantomData))
+}
+
+impl<T: Serialize> Writer<T> {
+    /// Adds a line, which is an object with fields. `bytes` become one more field: `NAME` if they are text, else `NAME_hex`.
+    pub(crate) async fn write(&mut self, line: &T, bytes: Option<(&str, &[u8])>) {
+        // Writing to memory does not fail.
+        _ = serde_json::to_writer(&mut self.chunk, line);
+        if let Some((name, bytes)) = bytes {
+            let text = str::from_utf8(bytes).ok();
+            self.chunk.pop();
+            [",\"", name, if text.is_some() { "\":\"" } else { "_hex\":\"" }]
+                .iter()
+                .for_each(|it| self.chunk.extend(it.as_bytes()));
+            let mut start = 0;
+            while start < bytes.len() && (self.chunk.len() < CHUNK || self.flush().await) {
+                let mut end = bytes.len().min(start + CHUNK);
+                if let Some(text) = text {
+                    while !text.is_char_boundary(end) {
+                        end += 1;
+                    }
+                    let quoted = serde_json::to_vec(&text[start..end]).unwrap_or_default();
+                    self.chunk.extend(quoted.get(1..quoted.len().saturating_sub(1)).unwrap_or_default());
+                } else {
+                    self.chunk.extend(digits::write(&bytes[start..end]).as_bytes());
+                }
+                start = end;
+            }
+            self.chunk.extend(b"\"}");
+        }
+        self.chunk.push(b'\n');
+        if self.chunk.len() >= CHUNK {
+            self.flush().await;
+        }
+    }
+
+    /// Waits for room, and queues the lines so far. Returns false if the reader has gone away.
+    pub(crate) async fn flush(&mut self) -> bool {
+        self.chunk.is_empty() && !self.to.is_closed()
+            || self.to.send(std::mem::take(&mut self.chunk).into()).await.is_ok()
+    }
+
+    /// Waits until the reader has gone away.
+    pub(crate) async fn closed(&self) {
+        self.to.closed().await;
+    }
+}
+
+impl<T> Stream<T> {
+    /// Makes a JSON answer of a stream with one line.
+    pub(crate) fn into_pieces(self) -> Answer {
+        Answer::Pieces("application/json", self.0)
     }
 }
 

@@ -1,0 +1,182 @@
+//! Many tasks in one request: their submission with their results, and their ends.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use gossip_api::{BatchEvent, EndTasks, Ended, Ends, SubmitTasks, TaskAccepted, TaskEnded, TaskRefused};
+use gossip_core::{Instant, Node};
+use gossip_mesh::tasks::{Batch, Queue, Update};
+use gossip_tasks::{Copies, TaskId, Tasks};
+
+use super::error::ApiError;
+use super::http::stream::{self, Stream, Writer};
+use super::names::name_of;
+use super::state::State;
+use super::tasks::{self, SAFE};
+use crate::agent::tasks::{row, shortage, state};
+use crate::exit::{Code, Failure};
+use crate::task;
+
+/// Maximum number of tasks in one request.
+const MAX_TASKS: usize = 1024;
+
+/// A line of the answer, and its bytes with the name of their field.
+type Line = (BatchEvent, Option<(&'static str, Arc<[u8]>)>);
+
+/// The state of one task in the answer.
+#[derive(Default)]
+struct Open {
+    is_accepted: bool,
+    has_ended: bool,
+}
+
+/// The tasks of a request whose last line is still to come.
+struct Answer {
+    /// By id and place in the request. Two places have the same id if they have the same idempotency key.
+    open: BTreeMap<(TaskId, usize), Open>,
+    waits: bool,
+    has_details: bool,
+}
+
+/// Submits tasks, and streams their ids once they are safe, and their results on request.
+pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
+    let count = checked_count(request.tasks.len())?;
+    let (mut all, mut invalid) = (Vec::with_capacity(count), None);
+    for body in request.tasks {
+        let is_repeated = body.repeated;
+        match tasks::task_of(state, body) {
+            Ok((task, extras)) => {
+                if is_repeated {
+                    tasks::await_original(state, &extras).await;
+                }
+                all.push((task, extras));
+            }
+            Err(error) => {
+                invalid = Some(error);
+                break;
+            }
+        }
+    }
+    let batch = state.tasks.submit_all(all).ok_or_else(tasks::stopping)?;
+    let refusal = batch.refusal().map(tasks::refused).or(invalid).map(ApiError::into_failure);
+    let refusals =
+        refusal.iter().flat_map(|first| (batch.ids().len()..count).enumerate().map(move |it| refused(first, it)));
+    let lines = refusals.map(|line| (line, None)).collect();
+    let open = batch.ids().iter().enumerate().map(|(index, id)| ((*id, index), Open::default())).collect();
+    let (to, stream) = stream::writer();
+    let answer = Answer { open, waits: request.wait, has_details: request.details };
+    task::spawn(answer.write(state.tasks.clone(), batch, lines, to));
+    Ok(stream)
+}
+
+fn checked_count(count: usize) -> Result<usize, ApiError> {
+    let error = || ApiError::input(format!("`tasks` must have 1 to {MAX_TASKS} items, not {count}"));
+    (1..=MAX_TASKS).contains(&count).then_some(count).ok_or_else(error)
+}
+
+/// The line for a task that was refused, or that comes `after` places behind the one that was.
+fn refused(first: &Failure, (after, index): (usize, usize)) -> BatchEvent {
+    let Failure { code, message, hint } = match after > 0 && first.code != Code::Busy {
+        true => Failure::failed("an earlier task of the request was refused"),
+        false => first.clone(),
+    };
+    BatchEvent::Refused(TaskRefused { index, error: message, hint, exit: code.number() })
+}
+
+impl Answer {
+    async fn write(mut self, queue: Queue, mut batch: Batch, mut lines: Vec<Line>, mut to: Writer<BatchEvent>) {
+        let (mut late, mut is_late) = (std::pin::pin!(tokio::time::sleep(SAFE)), false);
+        loop {
+            for (line, bytes) in lines.drain(..) {
+                to.write(&line, bytes.as_ref().map(|(name, bytes)| (*name, &**bytes))).await;
+            }
+            if !to.flush().await || self.open.is_empty() {
+                return;
+            }
+            let (updates, problem) = tokio::select! {
+                updates = batch.next() => {
+                    let problem = updates.is_none().then_some(tasks::STOPPED);
+                    (updates.unwrap_or_default(), problem)
+                }
+                () = &mut late, if !is_late => (BTreeMap::new(), Some(tasks::LATE)),
+                () = to.closed() => return,
+            };
+            is_late |= problem.is_some();
+            queue.with(|tasks, node, now| {
+                let mut cx = Cx { tasks, node, now, lines: &mut lines };
+                updates.into_iter().for_each(|(id, update)| self.update(&mut cx, id, &update));
+                for (id, index) in problem.iter().flat_map(|_| self.open.keys().copied()).collect::<Vec<_>>() {
+                    self.advance(&mut cx, (id, index), problem.map(|problem| Err(problem.into())));
+                }
+            });
+            if problem == Some(tasks::STOPPED) {
+                self.open.clear();
+            }
+        }
+    }
+
+    fn update(&mut self, cx: &mut Cx<'_>, id: TaskId, update: &Update) {
+        let mut next = 0;
+        while let Some((place, open)) = self.open.range_mut((id, next)..=(id, usize::MAX)).next() {
+            open.has_ended |= update.has_ended;
+            let (place, safe) =
+                (*place, update.safe.as_ref().map(|safe| safe.as_ref().copied().map_err(tasks::not_safe)));
+            self.advance(cx, place, safe);
+            next = place.1 + 1;
+        }
+    }
+
+    /// Adds the lines of one task that are due.
+    fn advance(&mut self, cx: &mut Cx<'_>, (id, index): (TaskId, usize), safe: Option<Result<(), String>>) {
+        let Some(open) = self.open.get_mut(&(id, index)) else { return };
+        let mut details = || self.has_details.then(|| row(cx.tasks, cx.node, cx.now, id).map(Box::new)).flatten();
+        let accepted = safe.filter(|_| !open.is_accepted).map(|safe| (safe, details()));
+        open.is_accepted |= accepted.is_some();
+        let ends = self.waits && open.is_accepted && open.has_ended;
+        let details = ends.then(details).flatten();
+        if let Some((safe, details)) = accepted {
+            let warning = cx.tasks.copies(cx.node, id).filter(Copies::is_short).map(shortage);
+            let error = safe.err().map(|problem| tasks::unsafe_task(id, &problem).message);
+            let line = TaskAccepted { index, task: id.to_string(), warning, error, details };
+            cx.lines.push((BatchEvent::Accepted(line), None));
+        }
+        // A task whose result is already forgotten gets no last line.
+        if let Some(record) = cx.tasks.get(id).filter(|_| ends)
+            && let gossip_tasks::State::Ended { by, result, .. } = &record.state
+        {
+            let (task, worker) = (id.to_string(), name_of(&cx.node.members(), *by));
+            let (state, attempt) = (state(record), record.starts);
+            let line = TaskEnded { index, task, state, worker, attempt, details, result: None, result_hex: None };
+            cx.lines.push((BatchEvent::Ended(line), Some(("result", Arc::clone(result)))));
+        }
+        if ends || open.is_accepted && !self.waits {
+            self.open.remove(&(id, index));
+        }
+    }
+}
+
+/// The locked tasks, and the lines that are written once they are free again.
+struct Cx<'a> {
+    tasks: &'a mut Tasks,
+    node: &'a Node<SocketAddr>,
+    now: Instant,
+    lines: &'a mut Vec<Line>,
+}
+
+/// Ends tasks that run here.
+pub(super) fn end(state: &State, request: EndTasks) -> Result<Ends, ApiError> {
+    checked_count(request.tasks.len())?;
+    let ends = request.tasks.into_iter().map(tasks::End::read).collect::<Result<Vec<_>, _>>()?;
+    Ok(state.tasks.with(|tasks, node, now| {
+        let ended = ends.into_iter().map(|end| {
+            let (done, task) = (end.apply(tasks, node, now), end.task);
+            Ended {
+                task,
+                done: done.as_ref().is_ok_and(|done| *done),
+                error: done.err().map(|it| it.into_failure().message),
+            }
+        });
+        Ends { tasks: ended.collect() }
+    }))
+}

@@ -1,0 +1,118 @@
+//! Tasks that were submitted together, and their news.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use gossip_tasks::{Extras, SubmitError, Task, TaskId};
+use tokio::sync::Notify;
+
+use super::Queue;
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock;
+use crate::transport::Address;
+
+/// News of one task of a [`Batch`]. Without any field set, its worker has reported progress or a part of the result.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Update {
+    /// The task is on disk and has its copies, or this is the reason why not.
+    pub safe: Option<Result<()>>,
+    /// The task has ended.
+    pub has_ended: bool,
+}
+
+/// Collects the news for one batch. It has one entry for each task at most.
+#[derive(Debug, Default)]
+pub(super) struct Follower {
+    updates: Mutex<BTreeMap<TaskId, Update>>,
+    notify: Notify,
+}
+
+impl Follower {
+    pub(super) fn update(&self, id: TaskId, change: impl FnOnce(&mut Update)) {
+        change(lock(&self.updates).entry(id).or_default());
+        self.wake();
+    }
+
+    pub(super) fn wake(&self) {
+        self.notify.notify_one();
+    }
+}
+
+/// The tasks of [`Queue::submit_all`]. Dropping this does not cancel them.
+pub struct Batch<P: Address = SocketAddr> {
+    queue: Queue<P>,
+    ids: Vec<TaskId>,
+    refusal: Option<SubmitError>,
+    follower: Arc<Follower>,
+}
+
+impl<P: Address> Queue<P> {
+    /// Submits tasks in their order, up to the first one that is refused. They share their messages and their write to the
+    /// disk. `None` means that the member is leaving.
+    pub fn submit_all(&self, all: impl IntoIterator<Item = (Task, Extras)>) -> Option<Batch<P>> {
+        let (mut ids, follower) = (Vec::new(), Arc::default());
+        let mut clients = lock(&self.0.tasks);
+        if clients.is_closed {
+            return None;
+        }
+        let submitted = self.with(|tasks, node, now| {
+            all.into_iter()
+                .try_for_each(|(task, extras)| tasks.submit_with(node, now, task, extras).map(|id| ids.push(id)))
+        });
+        ids.iter().for_each(|id| clients.followers.entry(*id).or_default().push(Arc::clone(&follower)));
+        Some(Batch { queue: self.clone(), ids, refusal: submitted.err(), follower })
+    }
+}
+
+impl<P: Address> Batch<P> {
+    /// The ids of the tasks that were accepted, in their order.
+    pub fn ids(&self) -> &[TaskId] {
+        &self.ids
+    }
+
+    /// The reason why the task after those was refused.
+    pub fn refusal(&self) -> Option<SubmitError> {
+        self.refusal
+    }
+
+    /// Waits for news, and returns all since the last call. `None` means that the member has stopped. Cancel safe.
+    pub async fn next(&mut self) -> Option<BTreeMap<TaskId, Update>> {
+        loop {
+            let is_closed = lock(&self.queue.0.tasks).is_closed;
+            let updates = std::mem::take(&mut *lock(&self.follower.updates));
+            if is_closed || !updates.is_empty() {
+                return Some(updates).filter(|updates| !updates.is_empty());
+            }
+            self.follower.notify.notified().await;
+        }
+    }
+
+    /// Waits until each task is on disk and has its copies. Returns the outcomes in the order of [`Self::ids`].
+    pub async fn safe(mut self) -> Vec<Result<TaskId>> {
+        let (mut outcomes, mut open) = (BTreeMap::new(), self.ids.clone());
+        while !open.is_empty()
+            && let Some(updates) = self.next().await
+        {
+            outcomes.extend(updates.into_iter().filter_map(|(id, update)| Some((id, update.safe?))));
+            open.retain(|id| !outcomes.contains_key(id));
+        }
+        let stopped =
+            |id| Error::new(ErrorKind::Stopped, format!("the member stopped before the task {id} had all copies"));
+        self.ids.iter().map(|id| outcomes.get(id).cloned().unwrap_or_else(|| Err(stopped(id))).map(|()| *id)).collect()
+    }
+}
+
+impl<P: Address> Drop for Batch<P> {
+    fn drop(&mut self) {
+        let mut clients = lock(&self.queue.0.tasks);
+        for id in &self.ids {
+            let Some(followers) = clients.followers.get_mut(id) else { continue };
+            followers.retain(|other| !Arc::ptr_eq(other, &self.follower));
+            if followers.is_empty() {
+                clients.followers.remove(id);
+            }
+        }
+    }
+}
