@@ -7,6 +7,7 @@ mod agent;
 mod args;
 mod client;
 mod config;
+mod demo;
 mod identity;
 mod invite;
 mod keyring;
@@ -68,7 +69,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Keygen { identity: false, file } => keyring::generate(&file, cli.json),
         Command::Invite(args) => block_on(invite::run(args, cli.socket, cli.json)),
         Command::Admit { cluster, file, id } => identity::admit(&file, &cluster, id, cli.json),
-        Command::Demo(demo) => block_on(gossip_demo::run(demo, cli.json)),
+        Command::Demo(demo) => block_on(demo::run(demo, cli.socket, cli.json)),
         Command::Sim(command) => sim::run(command, cli.json),
         Command::Top(args) => block_on(top::run(args, cli.socket, cli.json)),
         Command::Tune(args) => tune::run(&args, cli.json),

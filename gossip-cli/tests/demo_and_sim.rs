@@ -11,6 +11,8 @@ fn a_small_demonstration_reaches_its_end_and_reports_every_phase() {
     assert_eq!((&report["ok"], &report["nodes"]), (&true.into(), &8.into()));
     let phases: Vec<&str> = report["phases"].as_array().unwrap().iter().map(|p| p["phase"].as_str().unwrap()).collect();
     assert_eq!(phases, ["join", "import", "broadcast", "delete", "crash", "return"]);
+    let work: Vec<_> = report["work_phases"].as_array().unwrap().iter().map(|p| p["phase"].as_str().unwrap()).collect();
+    assert_eq!(work, ["tasks", "failover", "lock", "vote"]);
     for phase in report["phases"].as_array().unwrap() {
         assert!(phase["seconds"].is_number() && phase["bytes"].as_u64().unwrap() > 0, "{phase}");
     }

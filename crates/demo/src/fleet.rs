@@ -1,22 +1,21 @@
 //! Members of the demonstration, and the messages that they have delivered.
 
 use std::collections::HashSet;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
-
-use gossip_adapter_tokio_udp::{Options, UdpNode};
-use gossip_core::broadcast::MessageId;
-use gossip_core::{Config, Event, Identity, NodeId};
-use gossip_handle::Handle;
-use tokio::sync::watch;
 
 use gossip_cli_common::exit::Failure;
 use gossip_cli_common::task;
+use gossip_core::broadcast::MessageId;
+use gossip_core::{Config, Event, Identity, NodeId};
+use gossip_handle::Handle;
+use gossip_mesh::Mesh;
+use tokio::sync::watch;
 
 /// All members, running or not.
 pub(crate) struct Fleet {
     pub(crate) members: Vec<Member>,
-    config: Config,
+    pub(crate) config: Config,
     /// Incremented with every event of any member, so that phases can wait for changes.
     pub(crate) changed: watch::Receiver<u64>,
     change: watch::Sender<u64>,
@@ -25,18 +24,12 @@ pub(crate) struct Fleet {
     past_bytes: u64,
 }
 
-/// Member of the demonstration. Without a node it is stopped.
+/// Member of the demonstration.
 pub(crate) struct Member {
     pub(crate) name: String,
     pub(crate) identity: Identity,
-    node: Option<UdpNode>,
-}
-
-impl Member {
-    /// Returns the handle of the member's node if it runs.
-    pub(crate) fn handle(&self) -> Option<&Handle<SocketAddr>> {
-        self.node.as_ref().map(UdpNode::handle)
-    }
+    /// `None` while it is stopped.
+    mesh: Option<Mesh>,
 }
 
 impl Fleet {
@@ -48,7 +41,7 @@ impl Fleet {
         let width = count.saturating_sub(1).to_string().len();
         let members = (0..count).map(|index| {
             let name = format!("node-{index:0width$}");
-            Member { identity: Identity::new(NodeId::from_name(&name), 1), name, node: None }
+            Member { identity: Identity::new(NodeId::from_name(&name), 0), name, mesh: None }
         });
         let members = members.collect();
         let mut fleet = Self { members, config, changed, change, delivered: Arc::default(), past_bytes: 0 };
@@ -58,68 +51,65 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// Kills a member: its socket closes, and other members are not informed.
-    pub(crate) async fn kill(&mut self, index: usize) {
-        if let Some(node) = self.members[index].node.take() {
-            self.past_bytes += node.handle().stats().bytes_sent;
-            node.abort().await;
-        }
+    /// Returns a running member.
+    pub(crate) fn mesh(&self, index: usize) -> Result<&Mesh, Failure> {
+        let Member { name, mesh, .. } = &self.members[index];
+        mesh.as_ref().ok_or_else(|| Failure::failed(format!("{name} is not running")))
     }
 
-    /// Restarts a killed member with empty state and under its next generation.
+    /// Kills a member: its sockets close, and other members are not informed.
+    pub(crate) fn kill(&mut self, index: usize) {
+        self.past_bytes += self.members[index].mesh.take().map_or(0, |mesh| mesh.handle().stats().bytes_sent);
+    }
+
+    /// Restarts a killed member with empty state, and makes it join.
     pub(crate) async fn revive(&mut self, index: usize) -> Result<(), Failure> {
-        self.members[index].identity.generation += 1;
-        self.launch(index).await
+        self.launch(index).await?;
+        self.join(index)
     }
 
-    /// Makes a member join through another one.
-    pub(crate) fn join(&self, index: usize, through: usize) -> Result<(), Failure> {
-        let contact = self.members[through].node.as_ref().map(UdpNode::local_addr);
-        let (Some(contact), Some(handle)) = (contact, self.members[index].handle()) else {
-            return Err(Failure::failed(format!("{} is not running", self.members[index].name)));
-        };
-        let name = &self.members[index].name;
-        handle
-            .with(|node, now| node.join(now, contact))
-            .map_err(|error| Failure::failed(format!("{name} cannot join: {error}")))
+    /// Makes a member join through the first one.
+    pub(crate) fn join(&self, index: usize) -> Result<(), Failure> {
+        let (contact, mesh) = (self.mesh(0)?.local_addr(), self.mesh(index)?);
+        let joined = mesh.handle().with(|node, now| node.join(now, contact));
+        joined.map_err(|error| Failure::failed(format!("{} cannot join: {error}", mesh.name())))
     }
 
     /// Returns the running members with their indexes.
     pub(crate) fn running(&self) -> impl Iterator<Item = (usize, &Member, &Handle<SocketAddr>)> {
-        self.members.iter().enumerate().filter_map(|(index, member)| Some((index, member, member.handle()?)))
+        let members = self.members.iter().enumerate();
+        members.filter_map(|(index, member)| Some((index, member, member.mesh.as_ref()?.handle())))
     }
 
     pub(crate) fn has_delivered(&self, index: usize, message: MessageId) -> bool {
         self.delivered.lock().unwrap_or_else(PoisonError::into_inner).contains(&(index, message))
     }
 
-    /// Returns the UDP payload that all members have sent so far, in bytes.
+    /// Returns the bytes of all packets that members have sent so far.
     pub(crate) fn bytes_sent(&self) -> u64 {
         self.past_bytes + self.running().map(|(_, _, handle)| handle.stats().bytes_sent).sum::<u64>()
     }
 
     async fn launch(&mut self, index: usize) -> Result<(), Failure> {
         let member = &mut self.members[index];
-        let metadata = member.name.clone().into_bytes();
-        let options = Options::new(member.identity, self.config.clone());
-        let failed = |error: &dyn std::fmt::Display| Failure::failed(format!("cannot start {}: {error}", member.name));
-        let node = gossip_adapter_tokio_udp::bind((Ipv4Addr::LOCALHOST, 0).into(), options)
-            .await
-            .map_err(|error| failed(&error).hint("use fewer --nodes, or allow more open files with `ulimit -n`"))?;
-        node.handle().with(|node, now| node.set_metadata(now, &metadata)).map_err(|error| failed(&error))?;
-        task::spawn(listen(index, node.handle().clone(), self.change.clone(), Arc::clone(&self.delivered)));
-        member.node = Some(node);
+        let started = Mesh::builder(&member.name).bind("127.0.0.1:0").config(self.config.clone()).start().await;
+        let mesh = started.map_err(|error| {
+            Failure::failed(format!("cannot start {}: {error}", member.name))
+                .hint("use fewer --nodes, or allow more open files with `ulimit -n`")
+        })?;
+        task::spawn(listen(index, mesh.handle().events(), self.change.clone(), Arc::clone(&self.delivered)));
+        member.identity = mesh.handle().with(|node, _| node.identity());
+        member.mesh = Some(mesh);
         Ok(())
     }
 }
 
 async fn listen(
     index: usize,
-    handle: Handle<SocketAddr>,
+    mut events: gossip_handle::Events<SocketAddr>,
     change: watch::Sender<u64>,
     delivered: Arc<Mutex<HashSet<(usize, MessageId)>>>,
 ) {
-    let mut events = handle.events();
     while let Some(event) = events.recv().await {
         if let Event::Broadcast(message) = &event {
             delivered.lock().unwrap_or_else(PoisonError::into_inner).insert((index, message.id));

@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Parser;
+use gossip_cli_common::exit::Failure;
+use gossip_cli_common::output;
 use gossip_cli_common::task::block_on;
 use gossip_demo::DemoArgs;
 
@@ -16,7 +18,14 @@ struct Cli {
     demo: DemoArgs,
 }
 
+async fn run(demo: DemoArgs, json: bool) -> Result<(), Failure> {
+    let Some(kept) = gossip_demo::run(demo, json).await? else { return Ok(()) };
+    let agent = format!("gossip agent --join {} --cluster {} --http 127.0.0.1", kept.contact, kept.cluster);
+    output::note(&format!("the cluster works until Ctrl-C; `{agent}` joins it and serves its page"));
+    kept.work().await.map(drop)
+}
+
 fn main() -> ExitCode {
     let Cli { json, demo } = Cli::parse();
-    block_on(gossip_demo::run(demo, json)).map_or_else(|failure| failure.report(json), |()| ExitCode::SUCCESS)
+    block_on(run(demo, json)).map_or_else(|failure| failure.report(json), |()| ExitCode::SUCCESS)
 }

@@ -1,4 +1,4 @@
-//! Phases of the demonstration. Each one waits until all members agree, up to a time limit.
+//! The phases that show members, keys and messages. Each one waits until all members agree, up to a time limit.
 
 use std::time::Duration;
 
@@ -22,18 +22,24 @@ const SETTLE: Duration = Duration::from_millis(10);
 const REFERENCE_NODES: usize = 32;
 
 pub(crate) struct Demo {
-    fleet: Fleet,
+    pub(crate) fleet: Fleet,
     catalogue: Vec<Entry>,
-    show: Show,
+    pub(crate) show: Show,
     pub(crate) report: Report,
 }
 
 /// Phase that has begun.
-struct Begun {
+pub(crate) struct Begun {
     name: &'static str,
     since: Instant,
     bytes_before: u64,
     limit: Duration,
+}
+
+impl Begun {
+    pub(crate) fn deadline(&self) -> Instant {
+        self.since + self.limit
+    }
 }
 
 impl Demo {
@@ -43,20 +49,21 @@ impl Demo {
         Ok(Self { fleet: Fleet::start(nodes).await?, catalogue, show, report })
     }
 
-    /// Runs all phases. Their time limits for 32 members add up to 60 seconds.
+    /// Runs all phases.
     pub(crate) async fn run(&mut self) -> Result<(), Failure> {
         self.join().await?;
         self.import().await?;
         self.broadcast().await?;
         self.delete().await?;
         let victims = self.kill().await?;
-        self.revive(&victims).await
+        self.revive(&victims).await?;
+        self.work().await
     }
 
     async fn join(&mut self) -> Result<(), Failure> {
         let begun = self.begin("join", 10);
         for index in 1..self.fleet.members.len() {
-            self.fleet.join(index, 0)?;
+            self.fleet.join(index)?;
         }
         self.wait(begun, checks::all_alive).await
     }
@@ -74,7 +81,7 @@ impl Demo {
     async fn broadcast(&mut self) -> Result<(), Failure> {
         let begun = self.begin("broadcast", 5);
         let sender = self.fleet.members.len() - 1;
-        let handle = self.fleet.members[sender].handle().ok_or_else(|| Failure::failed("the sender is not running"))?;
+        let handle = self.fleet.mesh(sender)?.handle();
         let message = handle
             .publish(b"demo", "hello, everybody".as_bytes())
             .map_err(|error| Failure::failed(format!("cannot broadcast: {error}")))?;
@@ -99,7 +106,7 @@ impl Demo {
         let nodes = self.fleet.members.len();
         let victims: Vec<usize> = (1..=KILLED).map(|which| which * (nodes - 1) / (KILLED + 1) + 1).collect();
         for victim in &victims {
-            self.fleet.kill(*victim).await;
+            self.fleet.kill(*victim);
         }
         let killed = victims.clone();
         self.wait(begun, move |fleet| checks::all_down(fleet, &killed)).await?;
@@ -110,7 +117,6 @@ impl Demo {
         let begun = self.begin("return", 10);
         for victim in victims {
             self.fleet.revive(*victim).await?;
-            self.fleet.join(*victim, 0)?;
         }
         let (entries, mut holdings) = (self.catalogue.clone(), Holdings::default());
         let check = move |fleet: &Fleet| checks::all_alive(fleet).and(holdings.all_held(fleet, &entries));
@@ -123,12 +129,11 @@ impl Demo {
         write: impl FnOnce(&gossip_handle::Handle<std::net::SocketAddr>) -> Result<(), gossip_core::kv::KvError>,
         key: &str,
     ) -> Result<(), Failure> {
-        let member = &self.fleet.members[index];
-        let handle = member.handle().ok_or_else(|| Failure::failed(format!("{} is not running", member.name)))?;
-        write(handle).map_err(|error| Failure::input(format!("{}: the key {key:?}: {error}", member.name)))
+        let mesh = self.fleet.mesh(index)?;
+        write(mesh.handle()).map_err(|error| Failure::input(format!("{}: the key {key:?}: {error}", mesh.name())))
     }
 
-    fn begin(&mut self, name: &'static str, seconds: u64) -> Begun {
+    pub(crate) fn begin(&mut self, name: &'static str, seconds: u64) -> Begun {
         let scale = self.fleet.members.len().div_ceil(REFERENCE_NODES).max(1);
         let limit = Duration::from_secs(seconds) * u32::try_from(scale).unwrap_or(1);
         self.show.begin(name);
@@ -137,7 +142,7 @@ impl Demo {
 
     /// Waits until all conditions of the phase hold or its time is over. Checks again after every event of a member.
     async fn wait(&mut self, begun: Begun, mut check: impl FnMut(&Fleet) -> Progress) -> Result<(), Failure> {
-        let deadline = begun.since + begun.limit;
+        let deadline = begun.deadline();
         loop {
             self.fleet.changed.mark_unchanged();
             let progress = check(&self.fleet);
@@ -158,7 +163,7 @@ impl Demo {
         }
     }
 
-    fn end(&mut self, begun: &Begun, progress: &Progress) -> Result<(), Failure> {
+    pub(crate) fn end(&mut self, begun: &Begun, progress: &Progress) -> Result<(), Failure> {
         let phase = PhaseReport {
             name: begun.name,
             seconds: begun.since.elapsed().as_secs_f64(),

@@ -27,7 +27,9 @@ pub(crate) struct PhaseReport {
 }
 
 /// Number of phases in a complete run.
-const PHASES: usize = 6;
+const PHASES: usize = 10;
+/// Number of phases about members, keys and messages. JSON has the others in a list of their own.
+const NODE_PHASES: usize = 6;
 
 impl Report {
     pub(crate) fn new(nodes: usize, entries: usize, entry_bytes: usize) -> Self {
@@ -53,7 +55,8 @@ impl Report {
     }
 
     fn to_json(&self) -> Value {
-        let phases: Vec<Value> = self.phases.iter().map(|phase| phase.to_json(self.nodes)).collect();
+        let mut phases: Vec<Value> = self.phases.iter().map(|phase| phase.to_json(self.nodes)).collect();
+        let work_phases = phases.split_off(NODE_PHASES.min(phases.len()));
         json!({
             "ok": self.complete(),
             "nodes": self.nodes,
@@ -61,6 +64,7 @@ impl Report {
             "entry_bytes": self.entry_bytes,
             "seconds": rounded(self.seconds()),
             "phases": phases,
+            "work_phases": work_phases,
         })
     }
 

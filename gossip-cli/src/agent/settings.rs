@@ -38,8 +38,11 @@ impl Settings {
             None => File::default(),
         };
         let command_line = overlay(&mut file, args)?;
-        let invite = args.invite_file.as_deref().map_or_else(Invite::from_env, |path| Invite::read(path).map(Some));
-        let invite = invite.map_err(failure)?;
+        let invite = match &args.invite_file {
+            _ if args.ignores_invite => None,
+            Some(path) => Some(Invite::read(path).map_err(failure)?),
+            None => Invite::from_env().map_err(failure)?,
+        };
         if let Some(invite) = &invite {
             file.agent.join.retain(|contact| !invite.contacts.contains(contact));
             file.agent.join.extend(invite.contacts.iter().cloned());

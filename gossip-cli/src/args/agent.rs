@@ -35,6 +35,8 @@ pub(crate) struct AgentArgs {
     /// variable GOSSIP_INVITE. --cluster and --keyring count instead. SIGHUP reads the file again
     #[arg(long, value_name = "FILE")]
     pub(crate) invite_file: Option<PathBuf>,
+    #[arg(skip)]
+    pub(crate) ignores_invite: bool,
     /// Address at which other members reach this one, IP or IP:PORT. Default: the bound address, or if that is
     /// unspecified (0.0.0.0, [::]) the local address of the route to the first contact
     #[arg(long, value_name = "ADDR")]

@@ -104,7 +104,7 @@ pub(crate) enum Command {
         #[arg(value_name = "ID")]
         id: NodeId,
     },
-    /// Run a whole cluster in one process: join, share a catalogue, broadcast, crash, return
+    /// Run a whole cluster in one process: keys, messages, crashes, tasks, a lock and a vote
     Demo(DemoArgs),
     /// Run scenarios on simulated networks
     #[command(subcommand)]

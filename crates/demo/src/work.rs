@@ -1,0 +1,135 @@
+//! The phases that show tasks and the committee. Each one waits for its calls, up to a time limit.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use gossip_cli_common::exit::Failure;
+use gossip_mesh::{BoxError, Mesh};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout_at};
+
+use crate::checks::Progress;
+use crate::phases::{Begun, Demo};
+
+/// Number of members that have a seat, take the lock and vote. The first ones do.
+pub(crate) const SEATS: usize = 5;
+/// The skill of the workers.
+pub const SKILL: &str = "shout";
+const WORKERS: usize = 4;
+const TASKS: usize = 100;
+/// Time that a task takes, and for which a lock is held.
+const BUSY: Duration = Duration::from_millis(20);
+
+/// Calls that run side by side.
+type Calls = JoinSet<Result<(), BoxError>>;
+
+impl Demo {
+    pub(crate) async fn work(&mut self) -> Result<(), Failure> {
+        self.hand_out_tasks().await?;
+        self.kill_a_worker().await?;
+        self.pass_a_lock_on().await?;
+        self.take_a_vote().await
+    }
+
+    async fn hand_out_tasks(&mut self) -> Result<(), Failure> {
+        let begun = self.begin("tasks", 15);
+        (1..=WORKERS).try_for_each(|index| start_worker(self.fleet.mesh(index)?, SKILL))?;
+        let submitter = self.fleet.mesh(0)?;
+        let calls = (0..TASKS).map(|number| run_task(submitter.clone(), SKILL, number)).collect();
+        self.finish(&begun, calls, "tasks").await
+    }
+
+    /// Kills a worker in the middle of its tasks. Another worker finishes them.
+    async fn kill_a_worker(&mut self) -> Result<(), Failure> {
+        let begun = self.begin("failover", 30);
+        let (victim, started) = (self.fleet.members.len() - 1, Arc::new(Notify::new()));
+        let starts = Arc::clone(&started);
+        let never_ends = move |_| {
+            starts.notify_one();
+            std::future::pending::<Result<String, BoxError>>()
+        };
+        self.fleet.mesh(victim)?.work("slow", 4, never_ends).map_err(Failure::failed)?;
+        let submitter = self.fleet.mesh(0)?;
+        let calls = (0..8).map(|number| run_task(submitter.clone(), "slow", number)).collect();
+        if timeout_at(begun.deadline(), started.notified()).await.is_ok() {
+            self.fleet.kill(victim);
+            start_worker(self.fleet.mesh(1)?, "slow")?;
+        }
+        self.finish(&begun, calls, "tasks").await?;
+        self.fleet.revive(victim).await
+    }
+
+    /// Founds a committee. Its members take one lock in turn, each with a higher token than the one before.
+    async fn pass_a_lock_on(&mut self) -> Result<(), Failure> {
+        let begun = self.begin("lock", 30);
+        let (seats, last_token) = (self.seats()?, Arc::new(AtomicU64::new(0)));
+        let names: Vec<String> = seats.iter().map(|mesh| mesh.name().into()).collect();
+        let hold = |(index, mesh): (usize, Mesh)| {
+            let (names, last_token) = (names.clone(), Arc::clone(&last_token));
+            async move {
+                if index == 0 {
+                    mesh.found_committee(names).await?;
+                }
+                let lock = mesh.lock("deploy").await?;
+                let is_higher = last_token.swap(lock.token(), SeqCst) < lock.token();
+                sleep(BUSY).await;
+                let is_alone = last_token.load(SeqCst) == lock.token();
+                if is_higher && is_alone { Ok(()) } else { Err("two members held the lock at once".into()) }
+            }
+        };
+        self.finish(&begun, seats.into_iter().enumerate().map(hold).collect(), "holders").await
+    }
+
+    /// Four of five members agree to a proposal, and all five read the outcome.
+    async fn take_a_vote(&mut self) -> Result<(), Failure> {
+        let (begun, seats) = (self.begin("vote", 15), self.seats()?);
+        let opened = async {
+            let id = seats[0].committee().propose("Release on Friday", 75, Duration::from_secs(60)).await?;
+            seats[0].committee().vote(id, false, "not on a Friday").await.map(|()| id)
+        };
+        let id =
+            timeout_at(begun.deadline(), opened).await.map_err(|_| Failure::failed("the proposal was not decided"))?;
+        let id = id.map_err(Failure::failed)?;
+        let vote = |(index, mesh): (usize, Mesh)| async move {
+            if index > 0 {
+                mesh.committee().vote(id, true, "the tests pass").await?;
+            }
+            let count = mesh.committee().decision(id).await?.count();
+            if count == (4, 1) { Ok(()) } else { Err(format!("{} counts {count:?}", mesh.name()).into()) }
+        };
+        self.finish(&begun, seats.into_iter().enumerate().map(vote).collect(), "voters").await
+    }
+
+    pub(crate) fn seats(&self) -> Result<Vec<Mesh>, Failure> {
+        (0..SEATS).map(|index| self.fleet.mesh(index).cloned()).collect()
+    }
+
+    /// Waits until all calls have ended, or the time of the phase is over.
+    async fn finish(&mut self, begun: &Begun, mut calls: Calls, what: &str) -> Result<(), Failure> {
+        let mut progress = Progress { total: calls.len(), ..Progress::default() };
+        while let Ok(Some(ended)) = timeout_at(begun.deadline(), calls.join_next()).await {
+            match ended.unwrap_or_else(|panic| Err(panic.into())) {
+                Ok(()) => progress.done += 1,
+                Err(error) => progress.missing.push(error.to_string()),
+            }
+            self.show.progress(&progress);
+        }
+        progress.missing.extend((!calls.is_empty()).then(|| format!("{} {what} have not finished", calls.len())));
+        self.end(begun, &progress)
+    }
+}
+
+fn start_worker(mesh: &Mesh, skill: &str) -> Result<(), Failure> {
+    let shout = |job: gossip_mesh::tasks::Job| async move {
+        sleep(BUSY).await;
+        Ok(job.input.to_ascii_uppercase())
+    };
+    mesh.work(skill, 4, shout).map(drop).map_err(Failure::failed)
+}
+
+async fn run_task(mesh: Mesh, skill: &str, number: usize) -> Result<(), BoxError> {
+    let result = mesh.submit(skill, format!("task {number}")).await?.result().await?;
+    if result == format!("TASK {number}") { Ok(()) } else { Err(format!("task {number} has a wrong result").into()) }
+}
