@@ -22,6 +22,25 @@ fn without_a_terminal_it_prints_one_look() {
 }
 
 #[test]
+fn it_shows_tasks_workers_locks_and_open_votes() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    agent.run(&["committee", "a"]).ok();
+    agent.run(&["propose", "paint it \u{1b}[31mred"]).ok();
+    agent.run(&["submit", "--can", "fly", "--text", "x"]).ok();
+    let _worker = agent.stream_of_text(&["work", "--can", "swim", "--", "cat"]);
+    let _holder = agent.stream_of_text(&["lock", "door", "--", "tail", "-f", "/dev/null"]);
+    let text = agent.poll("all tables", |agent| {
+        Some(agent.run(&["top"]).ok().stdout).filter(|text| text.contains("\ndoor  a ") && text.contains(" swim "))
+    });
+    assert!(
+        text.contains(r"paint it \u{1b}[31mred") && text.contains(" fly    waiting") && text.contains(" 0.50"),
+        "{text}"
+    );
+    assert_eq!(agent.ask(&["top"])["open_votes"][0]["needed"], 1);
+}
+
+#[test]
 fn a_missing_agent_and_a_wrong_interval_are_refused() {
     let site = Site::new();
     gossip(&["top", "--socket", &site.arg("none")]).refused(3, &["no agent"]);

@@ -118,6 +118,18 @@ fn is_shown(c: char) -> bool {
     std::str::from_utf8(&text[..=len]).is_ok_and(|text| text.escape_debug().count() == 2)
 }
 
+/// Writes a number with three digits and a prefix, such as `12.3k`.
+pub fn short(value: f64) -> String {
+    let (scaled, prefix) = match value {
+        _ if value >= 1e9 => (value / 1e9, "G"),
+        _ if value >= 1e6 => (value / 1e6, "M"),
+        _ if value >= 1e3 => (value / 1e3, "k"),
+        _ => (value, ""),
+    };
+    let digits = if scaled >= 100.0 || scaled == 0.0 { 0 } else { 1 };
+    format!("{scaled:.digits$}{prefix}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

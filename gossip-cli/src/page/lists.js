@@ -13,6 +13,17 @@ function lackOf(member) {
 }
 
 /**
+ * Describes how this agent reaches a member.
+ * @param {Member} member
+ */
+function routeOf({ route, relay, local, status }) {
+  if (!route) return local || status === "down" || status === "left" ? "" : "directly";
+  if (route.unreachable) return "not at all";
+  const way = route.via ? `via ${shown(relay ?? route.via, 40)}` : local ? "" : "directly";
+  return [way, route.tcp_only ? "TCP only" : route.behind_nat && "behind NAT"].filter(Boolean).join(", ");
+}
+
+/**
  * Lists the members, those with problems first.
  * @param {Member[]} members
  * @param {string} find
@@ -58,6 +69,7 @@ function memberRow(member, origin, choose) {
     make("td", "", status),
     make("td", "number", member.local ? "" : milliseconds(live(member) ? member.rtt : undefined)),
     make("td", member.lag ? "lacking" : "", lackOf(member)),
+    make("td", member.route ? "relayed" : "soft", routeOf(member)),
     make("td", "wide", ...zone, ...labels),
     make("td", "wide", shown(member.addr)),
   );

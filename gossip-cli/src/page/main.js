@@ -38,9 +38,11 @@ async function sample() {
   const { members } = await ask("/v1/rtt", { from: state.origin });
   const times = new Map(members.map((/** @type {any} */ row) => [row.id, row.rtt_ms ?? undefined]));
   const lags = new Map(state.status.convergence.lagging.map((/** @type {any} */ row) => [row.name, row]));
+  const names = new Map(state.members.map(({ id, name }) => [id, name]));
   for (const member of state.members) {
     member.rtt = times.get(member.id);
     member.lag = lags.get(member.name);
+    member.relay = names.get(member.route?.via);
   }
 }
 
@@ -167,3 +169,5 @@ state.answered = Date.now();
 follow("/v1/events", take).then(() => addEvent("read-only", "This port shows no events."));
 repeat(sample, SAMPLE);
 repeat(compareNext, COMPARE);
+repeat(sampleTasks, SAMPLE);
+repeat(sampleCommittee, SAMPLE);

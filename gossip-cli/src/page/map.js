@@ -6,7 +6,7 @@
  * @typedef {{
  *   id: string, name: string, status: string, addr: string, zone: string, local: boolean, neighbour?: boolean,
  *   tags: Record<string, string>, rtt?: number, lag?: {status: string, writes: number, lag_ms: number},
- *   keys?: {key: string, here: string[], there: string[]}[]
+ *   route?: any, relay?: string, keys?: {key: string, here: string[], there: string[]}[]
  * }} Member
  */
 
@@ -40,7 +40,10 @@ function drawMap(members, origin, choose) {
     return { member, angle, x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
   });
   for (const { member, x, y } of places) {
-    if (around.length > NAMED && !member.neighbour && live(member)) continue;
+    // Only this agent's own routes are known.
+    const relay = centre?.local && places.find((place) => place.member.id === member.route?.via);
+    if (relay) back.append(draw("line", { class: "link relayed", x1: relay.x, y1: relay.y, x2: x, y2: y }));
+    if (relay || around.length > NAMED && !member.neighbour && live(member)) continue;
     const kind = !live(member) ? "link down" : member.neighbour && centre?.local ? "link neighbour" : "link";
     back.append(draw("line", { class: kind, x1: 0, y1: 0, x2: x, y2: y }));
   }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use gossip_api::{Distance, GetInfo, GetRtt, GetStatus, Health, Info, ListMembers, Member, Problem, Status};
 
+use super::work::Work;
 use crate::client::{Client, Reply};
 use crate::exit::Failure;
 use crate::output::printable;
@@ -29,6 +30,7 @@ pub(super) struct Cluster {
     pub(super) status: Reply<Health>,
     /// All members, those with problems first.
     pub(super) rows: Vec<Row>,
+    pub(super) work: Work,
 }
 
 impl Row {
@@ -66,7 +68,9 @@ impl Cluster {
         let info = client.call(&GetInfo).await?.typed;
         let status = client.call(&GetStatus).await?;
         let members = client.call(&ListMembers { all: true, ..ListMembers::default() }).await?.typed.members;
-        Ok(Self::new(info, status, members, &client.call(&GetRtt::default()).await?.members))
+        let cluster = Self::new(info, status, members, &client.call(&GetRtt::default()).await?.members);
+        // An agent of the first release has no tasks and no committee.
+        Ok(Self { work: Work::look(client).await.unwrap_or_default(), ..cluster })
     }
 
     fn new(info: Info, status: Reply<Health>, members: Vec<Member>, times: &[Distance]) -> Self {
@@ -78,7 +82,7 @@ impl Cluster {
         };
         let mut rows: Vec<Row> = members.into_iter().map(row).collect();
         rows.sort_by(|a, b| (a.rank(), &a.name, &a.id).cmp(&(b.rank(), &b.name, &b.id)));
-        Self { info, status, rows }
+        Self { info, status, rows, work: Work::default() }
     }
 
     /// Describes the state in one line.

@@ -4,6 +4,7 @@ mod cluster;
 mod once;
 mod rates;
 mod screen;
+mod work;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -127,6 +128,7 @@ impl View {
         match key.code {
             KeyCode::Char('q') | KeyCode::Esc => return false,
             KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => return false,
+            KeyCode::Tab | KeyCode::BackTab => (self.shows_work, self.scroll) = (!self.shows_work, 0),
             KeyCode::Char('p') => self.is_held = !self.is_held,
             KeyCode::Down | KeyCode::Char('j') => self.scroll += 1,
             KeyCode::Up | KeyCode::Char('k') => self.scroll = self.scroll.saturating_sub(1),

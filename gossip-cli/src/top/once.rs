@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 use serde_json::{Map, Value, json};
 
 use super::cluster::{Cluster, Row};
-use super::rates::{NAMES, Rates, short};
+use super::rates::{NAMES, Rates};
+use super::work::Work;
 use crate::client::Client;
 use crate::exit::Failure;
-use crate::output;
+use crate::output::{self, short};
 
 /// Time over which the rates are measured.
 const SPAN: Duration = Duration::from_millis(500);
@@ -32,7 +33,11 @@ fn object(cluster: &Cluster, rates: &Rates) -> Value {
         })
     };
     let members: Vec<Value> = cluster.rows.iter().map(member).collect();
-    json!({ "name": cluster.info.name, "status": cluster.status.json, "rates": rates, "members": members })
+    let Work { tasks, workers, locks, votes } = &cluster.work;
+    json!({
+        "name": cluster.info.name, "status": cluster.status.json, "rates": rates, "members": members,
+        "tasks": tasks, "workers": workers, "locks": locks, "open_votes": votes,
+    })
 }
 
 fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {
@@ -43,5 +48,10 @@ fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {
         "out {sent}B/s {packets_sent} packets/s, in {received}B/s {packets_received} packets/s, {writes} writes/s\n"
     ))?;
     let rows: Vec<Vec<String>> = cluster.rows.iter().map(|row| row.cells().to_vec()).collect();
-    output::table(&Row::HEADER, &["RTT"], &rows)
+    output::table(&Row::HEADER, &["RTT"], &rows)?;
+    cluster
+        .work
+        .tables()
+        .iter()
+        .try_for_each(|(header, rows)| output::line("").and_then(|()| output::table(header, &[], rows)))
 }

@@ -51,24 +51,13 @@ impl Rates {
     }
 }
 
-/// Writes a number with three digits and a prefix, such as `12.3k`.
-pub(super) fn short(value: f64) -> String {
-    let (scaled, prefix) = match value {
-        _ if value >= 1e9 => (value / 1e9, "G"),
-        _ if value >= 1e6 => (value / 1e6, "M"),
-        _ if value >= 1e3 => (value / 1e3, "k"),
-        _ => (value, ""),
-    };
-    let digits = if scaled >= 100.0 || scaled == 0.0 { 0 } else { 1 };
-    format!("{scaled:.digits$}{prefix}")
-}
-
 #[cfg(test)]
 mod tests {
     use gossip_api::Json as _;
     use serde_json::json;
 
     use super::*;
+    use crate::output::short;
 
     #[test]
     fn a_rate_is_a_difference_over_time_and_a_restart_begins_anew() {

@@ -10,8 +10,8 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Cell, Paragraph, Row as TableRow, Sparkline, Table};
 
 use super::cluster::{Cluster, Row};
-use super::rates::{Rates, short};
-use crate::output::printable;
+use super::rates::Rates;
+use crate::output::{printable, short};
 
 /// Events, the newest first.
 pub(super) type Events = VecDeque<String>;
@@ -24,7 +24,9 @@ pub(super) struct View {
     pub(super) events: Events,
     /// The reason why the last look failed.
     pub(super) error: Option<String>,
-    /// Index of the first member shown.
+    /// Whether the work is shown in place of the members.
+    pub(super) shows_work: bool,
+    /// Index of the first member or line shown.
     pub(super) scroll: usize,
     /// Whether new events are ignored.
     pub(super) is_held: bool,
@@ -32,6 +34,7 @@ pub(super) struct View {
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 const DIM: Style = Style::new().add_modifier(Modifier::DIM);
+const HEADING: Style = DIM.add_modifier(Modifier::REVERSED);
 const BAD: Style = Style::new().fg(Color::Red).add_modifier(Modifier::BOLD);
 const UNSURE: Style = Style::new().fg(Color::Yellow);
 const GOOD: Style = Style::new().fg(Color::Green);
@@ -60,11 +63,12 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
     frame.render_widget(Line::from(vec![Span::styled(name, BOLD), Span::styled(state, colour)]), title);
     frame.render_widget(Paragraph::new(problems.into_iter().map(Line::from).collect::<Vec<_>>()), trouble);
     draw_rates(frame, &view.rates, traffic);
-    draw_members(frame, view, members);
+    (if view.shows_work { draw_work } else { draw_members })(frame, view, members);
     let lines: Vec<Line<'_>> = view.events.iter().map(|event| Line::from(event.as_str())).collect();
     frame.render_widget(Paragraph::new(lines), events);
     let held = if view.is_held { "p go on with events" } else { "p hold events" };
-    frame.render_widget(Line::styled(format!("q quit   arrows scroll   {held}"), DIM), help);
+    let other = if view.shows_work { "members" } else { "tasks, workers, locks, votes" };
+    frame.render_widget(Line::styled(format!("q quit   arrows scroll   {held}   tab {other}"), DIM), help);
 }
 
 /// Draws each rate with its last minutes as a curve below.
@@ -80,6 +84,27 @@ fn draw_rates(frame: &mut Frame<'_>, rates: &Rates, area: Rect) {
         let samples = rates.past.iter().skip(shown).map(|rates| (rates[at] * 10.0) as u64);
         frame.render_widget(Sparkline::default().data(samples).style(DIM), curve);
     }
+}
+
+fn draw_work(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
+    let mut lines = Vec::new();
+    for (header, rows) in view.cluster.work.tables() {
+        let rows = rows.iter().map(|row| row.iter().map(|cell| printable(cell)).collect());
+        let rows: Vec<Vec<String>> =
+            [header.iter().map(ToString::to_string).collect()].into_iter().chain(rows).collect();
+        let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+        let widths: Vec<usize> = (0..header.len()).map(width).collect();
+        for (at, row) in rows.iter().enumerate() {
+            let cells = row.iter().zip(&widths).map(|(cell, width)| Span::from(format!("{cell:width$}  ")));
+            lines.push(cells.collect::<Line<'_>>().style(if at == 0 { HEADING } else { Style::new() }));
+        }
+        lines.push(Line::default());
+    }
+    if lines.is_empty() {
+        lines.push(Line::from("no tasks, workers, locks or open votes"));
+    }
+    view.scroll = view.scroll.min(lines.len().saturating_sub(area.height.into()));
+    frame.render_widget(Paragraph::new(lines.split_off(view.scroll)), area);
 }
 
 fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
@@ -108,7 +133,7 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
         Constraint::Fill(3),
     ];
     let table = Table::new(rows.iter().skip(view.scroll).take(fitting).map(cells), widths)
-        .header(TableRow::new(Row::HEADER).style(DIM.add_modifier(Modifier::REVERSED)));
+        .header(TableRow::new(Row::HEADER).style(HEADING));
     frame.render_widget(table, area);
 }
 

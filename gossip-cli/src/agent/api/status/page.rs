@@ -11,12 +11,13 @@ use crate::agent::api::http::answer::Answer;
 const DOCUMENT: &str = include_str!("../../../page/page.html");
 const STYLE: &str = include_str!("../../../page/page.css");
 /// The script, in parts that share one scope.
-const SCRIPT: [&str; 6] = [
+const SCRIPT: [&str; 7] = [
     include_str!("../../../page/text.js"),
     include_str!("../../../page/agent.js"),
     include_str!("../../../page/map.js"),
     include_str!("../../../page/rates.js"),
     include_str!("../../../page/lists.js"),
+    include_str!("../../../page/work.js"),
     include_str!("../../../page/main.js"),
 ];
 
