@@ -43,6 +43,7 @@ mod processes;
 mod queries;
 mod reachability;
 mod reload;
+mod report;
 mod sealed;
 mod secrets;
 mod siblings;

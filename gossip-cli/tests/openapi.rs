@@ -61,6 +61,7 @@ fn every_answer_fits_its_schema() {
         ("delete", "/v1/aggregates", "?name=load", Value::Null),
         ("get", "/v1/keyring", "", Value::Null),
         ("get", "/v1/info", "", Value::Null),
+        ("get", "/v1/report", "", Value::Null),
         ("get", "/v1/config", "", Value::Null),
         ("get", "/openapi.json", "", Value::Null),
         ("put", "/v1/committee", "", json!({ "members": ["a"] })),

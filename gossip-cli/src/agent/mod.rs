@@ -16,6 +16,7 @@ mod query;
 mod questions;
 mod reload;
 mod repeats;
+mod report;
 mod settings;
 mod setup;
 mod tasks;
@@ -61,6 +62,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     mesh.change_log().set_max(settings.file.agent.watch_history);
     let on_history = settings.file.agent.on_event_history;
     let state = Arc::new(State::new(&mesh, socket, args.data_dir.clone()));
+    task::spawn(state.recorder.clone().run());
     task::spawn(committee::report(mesh.committee(), state.feed.clone()));
     let mut reloader = Reloader::start(args, Arc::clone(&state), settings, log, http);
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
@@ -126,6 +128,7 @@ fn announce(state: &State, json: bool) -> Result<(), Failure> {
 
 /// Leaves the cluster, and ends handlers and requests. Only the last writes have no time limit.
 async fn stop(server: api::Server, reloader: Reloader, handlers: JoinHandle<()>, state: &State) {
+    state.recorder.save();
     state.mesh.leave().await;
     // The task of the handlers ends soon after the node, at the latest at their time limit.
     if let Err(error) = handlers.await {

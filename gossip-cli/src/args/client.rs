@@ -44,6 +44,12 @@ Examples:
 
 For each line of this agent's keyring it shows the members that packets go to by that line, and what to do
 next. While the line `unsealed` is there, the exit code is 1.";
+const REPORT_EXAMPLES: &str = "\
+Examples:
+  gossip report
+  gossip report --json | jq '.hours[].counts.tasks_done'
+
+An agent with --data-dir remembers the hours before its last start.";
 const INFO_EXAMPLES: &str = "Examples:\n  gossip info\n  gossip info --json";
 const JOIN_EXAMPLES: &str =
     "Examples:\n  gossip join 10.0.0.5:7946\n  gossip join seed-1.example.net seed-2.example.net";
@@ -120,6 +126,9 @@ pub(crate) enum ClientCommand {
     /// Show whether everything is all right, and what to do if not
     #[command(after_help = STATUS_EXAMPLES)]
     Status,
+    /// Sum up the last 24 hours of the agent
+    #[command(after_help = REPORT_EXAMPLES)]
+    Report,
     /// List the members of the cluster
     Members(MembersArgs),
     /// Show round-trip times between members

@@ -13,6 +13,7 @@ mod members;
 mod messages;
 mod reachability;
 mod reply;
+mod report;
 mod status;
 mod stream;
 mod tasks;
@@ -40,6 +41,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
     match command {
         ClientCommand::Members(args) => members::list(&client, args, json).await,
         ClientCommand::Status => status::show(&client, json).await,
+        ClientCommand::Report => report::show(&client, json).await,
         ClientCommand::Aggregate(args) => aggregate::show(&client, &args, json).await,
         ClientCommand::Contribute(args) => aggregate::contribute(&client, args, json).await,
         ClientCommand::Rtt(args) => members::rtt(&client, args, json).await,

@@ -88,6 +88,7 @@ routes! {
     GET "/" as "page": GetPage => Text, HTML;
     GET "/v1/info" as "info": GetInfo => Info, JSON;
     GET "/v1/status" as "status": GetStatus => Health, JSON;
+    GET "/v1/report" as "report": GetReport => Report, JSON;
     GET "/v1/config" as "config": GetConfig => Configuration, JSON;
     GET "/v1/members" as "members": ListMembers => Members, JSON;
     GET "/v1/rtt" as "rtt": GetRtt => Distances, JSON;

@@ -37,6 +37,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         GetCard(_) => Object(card::show(state)?),
         GetInfo(_) => info::show(state),
         GetStatus(_) => health::show(state),
+        GetReport(_) => state.recorder.report(),
         GetConfig(_) => state.config(),
         GetKeyring(_) => keyring::show(state)?,
         GetInvite(request) => keyring::invite(state, request.contact)?,

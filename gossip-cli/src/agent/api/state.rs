@@ -20,6 +20,7 @@ use crate::agent::feed::Feed;
 use crate::agent::hooks;
 use crate::agent::mail::Mail;
 use crate::agent::questions::Questions;
+use crate::agent::report::Recorder;
 
 /// The state that requests read and change.
 pub(in crate::agent) struct State {
@@ -48,6 +49,7 @@ pub(in crate::agent) struct State {
     pub(in crate::agent) queries: Arc<hooks::Counts>,
     pub(super) questions: Questions,
     pub(in crate::agent) tasks: Queue,
+    pub(in crate::agent) recorder: Recorder,
     pub(super) leave: Notify,
 }
 
@@ -58,6 +60,7 @@ impl State {
             handle: mesh.handle().clone(),
             bound: mesh.local_addr(),
             mail: Mail::new(mesh.handle(), data_dir.as_deref()),
+            recorder: Recorder::new(mesh, data_dir.as_deref()),
             name: mesh.name().into(),
             socket,
             data_dir,

@@ -7,6 +7,7 @@ mod events;
 mod keys;
 mod members;
 mod messages;
+mod report;
 mod tasks;
 mod values;
 
@@ -17,5 +18,6 @@ pub use events::*;
 pub use keys::*;
 pub use members::*;
 pub use messages::*;
+pub use report::*;
 pub use tasks::*;
 pub use values::*;

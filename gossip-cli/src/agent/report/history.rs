@@ -1,0 +1,149 @@
+//! Sums samples of the agent up by the hour. It has no I/O and no clock.
+
+use gossip_api::{Counters, PastProblem, Period, Report};
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+/// Maximum number of problems that are kept. The counter `problems` has all.
+const MAX_PROBLEMS: usize = 100;
+
+/// One look at the agent.
+pub(super) struct Sample {
+    pub(super) unix_ms: u64,
+    /// Time since the start, by a clock that never jumps.
+    pub(super) uptime_ms: u64,
+    pub(super) alive: usize,
+    /// Counters that only grow while the agent runs.
+    pub(super) counters: Vec<(&'static str, u64)>,
+    /// The present problems, with their beginning.
+    pub(super) problems: Vec<PastProblem>,
+}
+
+pub(super) struct History {
+    hours: Vec<Period>,
+    problems: Vec<PastProblem>,
+    /// The previous sample of this run.
+    last: Option<Sample>,
+}
+
+impl History {
+    /// Goes on from the last report of an earlier run.
+    pub(super) fn new(Report { hours, mut problems, .. }: Report) -> Self {
+        problems.iter_mut().for_each(|problem| problem.open = false);
+        Self { hours, problems, last: None }
+    }
+
+    pub(super) fn add(&mut self, mut sample: Sample) {
+        let now = sample.unix_ms;
+        // Hours that lie ahead are those of a clock that was wrong.
+        self.hours.retain(|hour| hour.from_ms <= now && now - hour.from_ms < DAY_MS + HOUR_MS);
+        self.problems.retain(|problem| problem.open || (problem.to_ms <= now && now - problem.to_ms < DAY_MS));
+        let (is_troubled, alive) = (!sample.problems.is_empty(), sample.alive);
+        let begun = self.follow(now, std::mem::take(&mut sample.problems));
+        if self.hours.last().is_none_or(|hour| hour.from_ms / HOUR_MS != now / HOUR_MS) {
+            self.hours.push(Period { from_ms: now, least_alive: alive, ..Period::default() });
+        }
+        let mut step = Period { least_alive: alive, most_alive: alive, ..Period::default() };
+        step.counts.extend([("problems".into(), begun), ("starts".into(), self.last.is_none().into())]);
+        if let Some(last) = &self.last {
+            step.running_ms = sample.uptime_ms.saturating_sub(last.uptime_ms);
+            step.troubled_ms = if is_troubled { step.running_ms } else { 0 };
+            for (name, count) in &sample.counters {
+                let before = last.counters.iter().find(|(other, _)| other == name).map_or(*count, |(_, it)| *it);
+                step.counts.insert((*name).into(), count.saturating_sub(before));
+            }
+        }
+        self.hours.last_mut().into_iter().for_each(|hour| merge(hour, &step));
+        self.last = Some(sample);
+    }
+
+    /// Ends, prolongs and begins problems. Returns the number of new ones.
+    fn follow(&mut self, now: u64, mut present: Vec<PastProblem>) -> u64 {
+        for known in self.problems.iter_mut().filter(|known| known.open) {
+            match present.iter().position(|problem| problem.kind == known.kind).map(|at| present.remove(at)) {
+                Some(PastProblem { problem, failure, .. }) => {
+                    (known.problem, known.failure, known.to_ms) = (problem, known.failure || failure, now);
+                }
+                None => known.open = false,
+            }
+        }
+        let begun = present.len() as u64;
+        self.problems.extend(present.into_iter().map(|problem| PastProblem { to_ms: now, open: true, ..problem }));
+        let mut excess = self.problems.len().saturating_sub(MAX_PROBLEMS);
+        self.problems.retain(|problem| {
+            let is_dropped = excess > 0 && !problem.open;
+            excess -= usize::from(is_dropped);
+            !is_dropped
+        });
+        begun
+    }
+
+    pub(super) fn report(&self, name: &str) -> Report {
+        let mut total = self.hours.first().cloned().unwrap_or_default();
+        self.hours.iter().skip(1).for_each(|hour| merge(&mut total, hour));
+        let now_ms = self.last.as_ref().map_or(0, |last| last.unix_ms);
+        Report { name: name.into(), now_ms, total, hours: self.hours.clone(), problems: self.problems.clone() }
+    }
+}
+
+fn merge(sum: &mut Period, more: &Period) {
+    sum.running_ms = sum.running_ms.saturating_add(more.running_ms);
+    sum.troubled_ms = sum.troubled_ms.saturating_add(more.troubled_ms);
+    (sum.least_alive, sum.most_alive) = (sum.least_alive.min(more.least_alive), sum.most_alive.max(more.most_alive));
+    add(&mut sum.counts, &more.counts);
+}
+
+fn add(sums: &mut Counters, counts: &Counters) {
+    for (name, count) in counts.iter().filter(|(_, count)| **count > 0) {
+        let sum = sums.entry(name.clone()).or_default();
+        *sum = sum.saturating_add(*count);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A sample after some minutes, of an agent that sends one byte a minute.
+    fn sample(minute: u64, alive: usize, problems: &[&str]) -> Sample {
+        let (uptime_ms, unix_ms) = (minute * 60_000, 1000 * DAY_MS + minute * 60_000);
+        let problem = |kind: &&str| PastProblem { kind: (*kind).into(), from_ms: unix_ms, ..PastProblem::default() };
+        let problems = problems.iter().map(problem).collect();
+        Sample { unix_ms, uptime_ms, alive, counters: vec![("bytes_sent", 500 + minute)], problems }
+    }
+
+    #[test]
+    fn a_report_has_the_last_day_and_forgets_the_time_before() {
+        let mut history = History::new(Report::default());
+        for minute in 0..=3 * 1440 {
+            let is_down = [100..200, 4000..4010].iter().any(|span| span.contains(&minute));
+            history.add(sample(minute, if minute < 1000 { 9 } else { 5 }, if is_down { &["down"] } else { &[] }));
+        }
+        let Report { total, hours, problems, .. } = history.report("a");
+        assert_eq!((hours.len(), total.counts["bytes_sent"], total.running_ms), (25, 1441, 1441 * 60_000));
+        assert_eq!((total.troubled_ms, total.most_alive, total.counts.get("starts")), (600_000, 5, None));
+        assert_eq!(problems.iter().map(|it| (it.to_ms - it.from_ms, it.open)).collect::<Vec<_>>(), [(540_000, false)]);
+    }
+
+    #[test]
+    fn a_restart_ends_open_problems_and_its_pause_does_not_count_as_running() {
+        let mut history = History::new(Report::default());
+        (0..=10).for_each(|minute| history.add(sample(minute, 3, &["disk"])));
+        let mut history = History::new(history.report("a"));
+        (30..=35).for_each(|minute| history.add(sample(minute, 2, &["disk"])));
+        let Report { total, problems, .. } = history.report("a");
+        assert_eq!((total.counts["starts"], total.running_ms, total.least_alive), (2, 15 * 60_000, 2));
+        assert_eq!(problems.iter().map(|it| it.open).collect::<Vec<_>>(), [false, true]);
+    }
+
+    #[test]
+    fn problems_are_bounded_and_a_clock_that_goes_back_keeps_the_hours_in_order() {
+        let mut history = History::new(Report::default());
+        (0..1000).for_each(|minute| history.add(sample(minute, 3, &["disk", "down"][..1 + minute as usize % 2])));
+        let report = history.report("a");
+        assert_eq!((report.problems.len(), report.total.counts["problems"]), (MAX_PROBLEMS, 501));
+        assert_eq!(report.problems[0].kind, "disk");
+        history.add(Sample { unix_ms: sample(90, 3, &[]).unix_ms, ..sample(1000, 3, &[]) });
+        assert_eq!(history.report("a").hours.len(), 2);
+    }
+}

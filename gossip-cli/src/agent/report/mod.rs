@@ -1,0 +1,125 @@
+//! Records the last 24 hours for `gossip report`. With a data directory they survive a restart.
+
+mod history;
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use gossip_api::{PastProblem, Report, millis};
+use gossip_core::Status;
+use gossip_mesh::Mesh;
+use history::{History, Sample};
+
+const FILE: &str = "report.json";
+/// Time between two samples. A shorter problem may be missed.
+const SAMPLE_EVERY: Duration = Duration::from_secs(5);
+/// Time between two writes of the file. A crash loses at most this much of the report.
+const SAVE_EVERY: Duration = Duration::from_secs(600);
+
+#[derive(Clone)]
+pub(super) struct Recorder {
+    mesh: Mesh,
+    folder: Option<PathBuf>,
+    started: Instant,
+    history: Arc<Mutex<History>>,
+}
+
+impl Recorder {
+    pub(super) fn new(mesh: &Mesh, folder: Option<&Path>) -> Self {
+        let history = Arc::new(Mutex::new(History::new(folder.map(read).unwrap_or_default())));
+        Self { mesh: mesh.clone(), folder: folder.map(Path::to_path_buf), started: Instant::now(), history }
+    }
+
+    /// Takes samples until the member ends.
+    pub(super) async fn run(self) {
+        let mut saved = Instant::now();
+        loop {
+            self.record(|_| ());
+            if saved.elapsed() >= SAVE_EVERY {
+                saved = Instant::now();
+                let recorder = self.clone();
+                _ = tokio::task::spawn_blocking(move || recorder.save()).await;
+            }
+            if tokio::time::timeout(SAMPLE_EVERY, self.mesh.stopped()).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    /// The report up to this moment.
+    pub(super) fn report(&self) -> Report {
+        self.record(|history| history.report(self.mesh.name()))
+    }
+
+    /// Writes the report to the data directory. It blocks.
+    pub(super) fn save(&self) {
+        let Some(folder) = &self.folder else { return };
+        let bytes = serde_json::to_vec(&self.report()).unwrap_or_default();
+        if let Err(error) = gossip_store::atomic::write(folder, FILE, &bytes) {
+            tracing::warn!(
+                "cannot write {}, so `gossip report` may forget these hours: {error}",
+                folder.join(FILE).display()
+            );
+        }
+    }
+
+    fn record<R>(&self, read: impl FnOnce(&History) -> R) -> R {
+        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        history.add(self.sample());
+        read(&history)
+    }
+
+    fn sample(&self) -> Sample {
+        let unix_ms = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+        let problems = self.mesh.problems();
+        self.mesh.with(|services, node, now| {
+            let past = |it: gossip_mesh::health::Problem| PastProblem {
+                kind: it.kind.name().into(),
+                problem: it.message,
+                failure: it.is_failure,
+                from_ms: unix_ms.saturating_sub(it.since.map_or(0, |since| millis(now.since(since)))),
+                ..PastProblem::default()
+            };
+            let (stats, tasks) = (node.stats(), *services.tasks().counters());
+            let mut counters = vec![
+                ("bytes_sent", stats.bytes_sent),
+                ("bytes_received", stats.bytes_received),
+                ("suspicions", stats.suspicions),
+                ("verdicts", stats.verdicts),
+                ("key_changes", node.kv().revision()),
+                ("message_gaps", stats.broadcast_gaps),
+                ("direct_delivered", stats.direct_delivered),
+                ("direct_failed", stats.direct_failed),
+                ("direct_received", stats.direct_received),
+                ("tasks_submitted", tasks.submitted),
+                ("tasks_done", tasks.done),
+                ("tasks_not_done", tasks.failed + tasks.lost + tasks.expired),
+                ("tasks_repeated", tasks.again),
+                ("tasks_started", tasks.started),
+            ];
+            let height = services.committee().committee().moment().height;
+            counters.extend((height > 0).then_some(("decisions", height)));
+            Sample {
+                unix_ms,
+                uptime_ms: millis(self.started.elapsed()),
+                alive: node.members().iter().filter(|member| member.status == Status::Alive).count(),
+                counters,
+                problems: problems.into_iter().map(past).collect(),
+            }
+        })
+    }
+}
+
+/// Reads the report of the last run. Nothing depends on it, so damage does not keep the agent from starting.
+fn read(folder: &Path) -> Report {
+    let path = folder.join(FILE);
+    let read = std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+    read.unwrap_or_else(|error| {
+        if error.kind() != ErrorKind::NotFound {
+            tracing::warn!("cannot read {}, so `gossip report` begins anew: {error}", path.display());
+        }
+        Report::default()
+    })
+}

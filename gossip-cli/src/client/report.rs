@@ -1,0 +1,108 @@
+//! `gossip report`: the last 24 hours of the agent.
+
+use gossip_api::{GetReport, PastProblem, Period, Report};
+
+use super::http::Client;
+use crate::exit::Failure;
+use crate::output::{self, printable, short};
+
+const HOUR_MS: u64 = 3_600_000;
+
+pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
+    client.call(&GetReport).await?.show(json, |report| {
+        summary(report).iter().try_for_each(|line| output::line(&printable(line)))?;
+        if report.problems.is_empty() {
+            return Ok(());
+        }
+        let row = |it: &PastProblem| {
+            let lasted =
+                format!("{}{}", span(it.to_ms.saturating_sub(it.from_ms)), if it.open { ", goes on" } else { "" });
+            vec![format!("{} ago", span(report.now_ms.saturating_sub(it.from_ms))), lasted, it.problem.clone()]
+        };
+        output::line("")?;
+        output::table(&["BEGAN", "LASTED", "PROBLEM"], &[], &report.problems.iter().map(row).collect::<Vec<_>>())
+    })
+}
+
+fn summary(report: &Report) -> Vec<String> {
+    let Period { from_ms, running_ms, troubled_ms, least_alive, most_alive, .. } = report.total;
+    let of = |period: &Period, name: &str| period.counts.get(name).copied().unwrap_or(0);
+    let n = |name| of(&report.total, name);
+    let bytes = |name| short(n(name) as f64);
+    let alive =
+        if least_alive == most_alive { most_alive.to_string() } else { format!("{least_alive} to {most_alive}") };
+    let mut lines = vec![
+        format!("{}: the last {}", report.name, span(report.now_ms.saturating_sub(from_ms))),
+        format!("  running      {}; starts: {}", span(running_ms), n("starts")),
+        match n("problems") + troubled_ms {
+            0 => "  problems     none".into(),
+            _ => format!("  problems     {} began; there was one for {}", n("problems"), span(troubled_ms)),
+        },
+        format!("  members      {alive} alive; here {} suspected, {} declared down", n("suspicions"), n("verdicts")),
+        format!("  traffic      sent {}B, received {}B", bytes("bytes_sent"), bytes("bytes_received")),
+    ];
+    let groups: [(&str, &[(&str, &str)]); 4] = [
+        ("keys", &[("key_changes", "changes")]),
+        (
+            "messages",
+            &[
+                ("direct_delivered", "delivered"),
+                ("direct_failed", "undelivered"),
+                ("direct_received", "received"),
+                ("message_gaps", "gaps in broadcasts"),
+            ],
+        ),
+        (
+            "tasks",
+            &[
+                ("tasks_submitted", "submitted"),
+                ("tasks_done", "done"),
+                ("tasks_not_done", "not done"),
+                ("tasks_repeated", "tried again"),
+                ("tasks_started", "run here"),
+            ],
+        ),
+        ("committee", &[("decisions", "decisions")]),
+    ];
+    for (title, counts) in groups {
+        let counts = counts.iter().filter(|(name, _)| n(name) > 0).map(|(name, words)| format!("{} {words}", n(name)));
+        let text = counts.collect::<Vec<_>>().join(", ");
+        lines.extend((!text.is_empty()).then(|| format!("  {title:12} {text}")));
+    }
+    if report.hours.len() > 2 {
+        lines.push(format!("  by the hour  {}  traffic", curve(report, |hour| of(hour, "bytes_sent"))));
+        lines.push(format!("               {}  tasks done", curve(report, |hour| of(hour, "tasks_done"))));
+        lines.push(format!("               {}  problems", curve(report, |hour| hour.troubled_ms)));
+    }
+    lines
+}
+
+/// Draws a bar for each of the last 25 hours. The place is empty if the agent did not run, and a dot for zero.
+fn curve(report: &Report, value: impl Fn(&Period) -> u64) -> String {
+    const BARS: [char; 9] = ['·', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+    let (most, now) = (report.hours.iter().map(&value).max().unwrap_or(0).max(1), report.now_ms / HOUR_MS);
+    let bar = |hour: &Period| BARS[(value(hour) as f64 * 8.0 / most as f64).ceil() as usize];
+    let place = |number| report.hours.iter().find(|hour| hour.from_ms / HOUR_MS == number).map_or(' ', bar);
+    (now.saturating_sub(24)..=now).map(place).collect()
+}
+
+fn span(ms: u64) -> String {
+    match ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..3600 => format!("{} min", seconds / 60),
+        seconds => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_curve_tells_an_idle_hour_from_one_without_the_agent() {
+        let hour = |(number, troubled_ms)| Period { from_ms: number * HOUR_MS + 5, troubled_ms, ..Period::default() };
+        let hours = [(96, 800), (97, 0), (99, 1), (100, 400)].map(hour).to_vec();
+        let report = Report { now_ms: 100 * HOUR_MS + 9, hours, ..Report::default() };
+        assert_eq!(curve(&report, |hour| hour.troubled_ms), format!("{:>25}", "█· ▁▄"));
+    }
+}

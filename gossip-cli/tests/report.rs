@@ -1,0 +1,31 @@
+//! `gossip report` sums up what happened, also across a restart.
+
+use crate::support::Site;
+
+#[test]
+fn a_report_has_counts_and_problems_and_survives_a_restart_and_damage() {
+    let site = Site::new();
+    let data = ["--data-dir", &site.arg("data")];
+    let mut agent = site.start("a", &data);
+    let other = site.start("b", &["--join", agent.addr()]);
+    agent.wait_for_alive(&["b"]);
+    agent.run(&["set", "k", "v"]).ok();
+    agent.run(&["submit", "--can", "x", "--text", "t"]).ok();
+    assert_eq!(agent.ask(&["report"])["total"]["most_alive"], 2);
+    other.kill();
+    agent.poll("a problem", |agent| agent.run(&["report"]).ok().stdout.contains(", goes on").then_some(()));
+    agent.run(&["leave"]).ok();
+    agent.ended();
+
+    let agent = site.start("a", &data);
+    let report = agent.ask(&["report"]);
+    let counts = &report["total"]["counts"];
+    assert!(counts["starts"] == 2 && counts["tasks_submitted"] == 1 && counts["verdicts"] == 1, "{report}");
+    assert_eq!(report["problems"][0]["open"], false);
+    assert!(agent.run(&["report"]).ok().stdout.contains("tasks        1 submitted"));
+    agent.kill();
+
+    site.file("data/report.json", "{");
+    let agent = site.start("a", &data);
+    assert!(agent.ask(&["report"])["total"]["counts"]["starts"] == 1 && agent.log().contains("report.json"));
+}
