@@ -1,0 +1,120 @@
+"""Finds a running agent, or starts one and keeps it running."""
+
+import asyncio
+import contextlib
+import json
+import logging
+import os
+import shutil
+import subprocess
+import sys
+import threading
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from ._values import Json
+from .errors import Error, from_agent
+
+log = logging.getLogger("gossip_mesh.agent")
+
+
+def find_binary() -> str:
+    """Prefers the binary of this package's wheel to one in PATH, which may be of another version."""
+    above = Path(__file__).parents
+    # pip puts it into PREFIX/bin, or with --target beside the package.
+    folders = [str(above[level] / "bin") for level in (4, 1) if level < len(above)]
+    path = os.pathsep.join([*folders, os.path.dirname(sys.executable), os.environ.get("PATH", "")])
+    name = os.environ.get("GOSSIP_BIN") or "gossip"
+    if binary := shutil.which(name, path=path):
+        return binary
+    raise Error(f"cannot find the program {name}", "install the wheel of gossip-mesh, or set GOSSIP_BIN to its path")
+
+
+def socket_folder() -> Path:
+    """The folder of the default socket, as the command chooses it. No other user may be able to write there."""
+    runtime = Path(os.environ.get("XDG_RUNTIME_DIR", ""))
+    if runtime.is_absolute() and runtime.is_dir():
+        folder = runtime
+    else:
+        folder = Path(os.environ.get("TMPDIR") or "/tmp") / f"gossip-{os.getuid()}"
+        folder.mkdir(mode=0o700, exist_ok=True)
+    if {folder.lstat().st_uid, folder.stat().st_uid} != {os.getuid()} or folder.stat().st_mode & 0o022:
+        raise Error(f"other users can write to {folder}", "set XDG_RUNTIME_DIR to a private folder")
+    return folder
+
+
+def default_socket() -> str:
+    if given := os.environ.get("GOSSIP_SOCKET"):
+        return given
+    default, usual = socket_folder() / "gossip.sock", f"/run/user/{os.getuid()}/gossip.sock"
+    return usual if not default.exists() and os.path.exists(usual) else str(default)
+
+
+class Agent:
+    """A child process that ends with this one. It is started again if a signal kills it."""
+
+    def __init__(self, invite: str, options: dict[str, str], more: Sequence[str]) -> None:
+        self.invite, self._options, self._more = invite, options, more
+        self.socket = str(socket_folder() / f"python-{os.urandom(6).hex()}.sock")
+        self._process: subprocess.Popen[bytes] | None = None
+
+    async def start(self) -> None:
+        command = [find_binary(), "--json", "--socket", self.socket, "agent", "--end-with-parent", *self._more]
+        command += [f"--{name}={value}" for name, value in self._options.items()]
+        # The invite is a secret, and everybody on the machine can read arguments.
+        environment = {"GOSSIP_LOG": "warn", **os.environ, "GOSSIP_INVITE": self.invite}
+        loop = asyncio.get_running_loop()
+        ready: asyncio.Future[Json] = loop.create_future()
+        self._ended: asyncio.Future[int] = loop.create_future()
+        # With a session of its own, the agent still serves while the program handles Ctrl-C.
+        pipe, both = subprocess.PIPE, subprocess.STDOUT
+        self._process = subprocess.Popen(  # noqa: ASYNC220
+            command, bufsize=0, stdin=pipe, stdout=pipe, stderr=both, env=environment, start_new_session=True
+        )
+        threading.Thread(target=_read, args=(self._process, ready, self._ended), daemon=True).start()
+        line = await ready
+        if not line.get("ready"):
+            raise from_agent(line)
+        self._options |= {"name": line["name"], "bind": line["bind"]}
+
+    async def supervise(self) -> None:
+        while (code := await asyncio.shield(self._ended)) < 0:
+            log.warning("the agent was killed by signal %d: starting it again", -code)
+            await asyncio.sleep(0.2)
+            await self.stop()
+            await self.start()
+        raise Error(f"the agent has ended with exit code {code}", "the logger gossip_mesh.agent has its last words")
+
+    async def stop(self) -> None:
+        if process := self._process:
+            process.terminate()
+            try:
+                await asyncio.wait([self._ended], timeout=10)
+            finally:
+                process.kill()
+                assert process.stdin
+                process.stdin.close()
+                Path(self.socket).unlink(missing_ok=True)
+
+
+def _read(process: "subprocess.Popen[bytes]", ready: "asyncio.Future[Json]", ended: "asyncio.Future[int]") -> None:
+    """Passes the agent's output to the log, until the agent ends."""
+
+    def settle(future: "asyncio.Future[Any]", result: object) -> None:
+        # The loop may be closed.
+        with contextlib.suppress(RuntimeError):
+            future.get_loop().call_soon_threadsafe(lambda: None if future.done() else future.set_result(result))
+
+    assert process.stdout
+    last = ""
+    with process.stdout:
+        for raw in process.stdout:
+            last = raw.decode(errors="replace").strip()
+            if last.startswith("{") and not ready.done():
+                settle(ready, json.loads(last))
+            else:
+                log.warning("%s", last)
+    code = process.wait()
+    settle(ready, {"error": f"the agent has ended with exit code {code}: {last}"})
+    settle(ended, code)

@@ -1,0 +1,175 @@
+"""Locks, elections, votes and agreed keys, which the committee decides."""
+
+import asyncio
+import contextlib
+import os
+import sys
+import time
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from ._http import Interrupted
+from ._messages import tag_list
+from ._session import Session
+from ._values import Json, Kind, decode, encode, from_field, millis, to_field
+from .errors import Busy, LockLost, NotFound, Unconfirmed
+
+# The time that the committee has to answer a claim that does not wait.
+_ANSWER_SECONDS = 10
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """A proposal. The outcome is open, accepted, rejected or expired. `votes` and `reasons` are by member."""
+
+    id: int
+    text: str
+    by: str
+    outcome: str
+    votes: dict[str, bool]
+    reasons: dict[str, str]
+
+
+def _decision(it: Json) -> Decision:
+    votes = {ballot["member"]: ballot["vote"] == "yes" for ballot in it["votes"] if ballot["vote"]}
+    reasons = {ballot["member"]: ballot["reason"] for ballot in it["votes"] if ballot["reason"]}
+    return Decision(it["id"], it["text"], it["by"], it["outcome"], votes, reasons)
+
+
+def _now() -> float:
+    """A lease also runs while the machine is suspended."""
+    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+class _Lease:
+    """Follows the lines of a claim. A line may be old when it is read, so it counts from the time of its writing."""
+
+    def __init__(self, lines: AsyncIterator[Json]) -> None:
+        self._lines, self._written, self._until = lines, _now(), 0.0
+
+    async def next(self) -> Json:
+        line: Json = await anext(self._lines, {}) or {"event": "lost", "stopping": True}
+        # The agent rounds down to milliseconds.
+        self._written = min(_now(), self._written + (line.get("since_ms", 1e9) + 2) / 1000)
+        if line["event"] == "granted":
+            self._until = self._written + line["valid_ms"] / 1000
+        return line
+
+    async def lost(self) -> str:
+        """Waits until the lease is over, and returns the reason."""
+        try:
+            while (line := await asyncio.wait_for(self.next(), self._until - _now()))["event"] != "lost":
+                pass
+        except asyncio.TimeoutError:
+            line = {}
+        except (OSError, EOFError):
+            line = {"stopping": True}
+        return "the agent has stopped" if line.get("stopping") else "the lease was not renewed in time"
+
+
+class Committee(Session):
+    async def set_committee(self, *members: str, size: int | None = None) -> None:
+        """Creates or changes the committee: these members, or `size` members that it chooses itself."""
+        await self.api.call("PUT /v1/committee", members=members, size=size)
+
+    def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[int]:
+        """Holds a lock for a block, and gives its fencing token. A lost lock cancels the block with `LockLost`."""
+        return self._hold(name, False, timeout)
+
+    def elect(self, role: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[int]:
+        """Waits to be the leader of a role, and stays it for a block. Otherwise like `lock`."""
+        return self._hold(role, True, timeout)
+
+    @contextlib.asynccontextmanager
+    async def _hold(
+        self, name: str, role: bool, timeout: float | None, interrupt: Callable[[], object] | None = None
+    ) -> AsyncIterator[int]:
+        holder = asyncio.current_task()
+        assert holder
+
+        async def guard(lease: _Lease) -> LockLost:
+            reason = await lease.lost()
+            (interrupt or holder.cancel)()
+            return LockLost(f"lost {name!r}: {reason}", "another member may hold it now")
+
+        async with contextlib.AsyncExitStack() as stack:
+            token, lease = await self._claim(stack, name, role, timeout)
+            guarding, failure = asyncio.create_task(guard(lease)), None
+            try:
+                yield token
+            except BaseException as error:  # noqa: BLE001
+                # The block's own OSError must not pass for one of the connection.
+                failure = error
+            is_lost = not guarding.cancel() and not guarding.cancelled()
+        # From Python 3.11 on, a task knows whether somebody else has cancelled it too.
+        if is_lost and (interrupt or not getattr(holder, "uncancel", int)()):
+            raise guarding.result() from failure
+        if failure:
+            raise failure
+
+    async def _claim(
+        self, stack: contextlib.AsyncExitStack, name: str, role: bool, timeout: float | None
+    ) -> tuple[int, _Lease]:
+        deadline, note = _now() + (timeout or _ANSWER_SECONDS), os.path.basename(sys.argv[0])[:60]
+        while True:
+            fields = {"role": role, "note": note, "timeout_ms": None if timeout is None else millis(deadline - _now())}
+            with contextlib.suppress(Interrupted):
+                async with contextlib.AsyncExitStack() as attempt:
+                    request = self.api.stream("POST /v1/committee/lock", name=name, brief=True, **fields)
+                    lease, other = _Lease(await attempt.enter_async_context(request)), None
+                    while (line := await lease.next())["event"] != "lost":
+                        if line["event"] == "granted":
+                            stack.push_async_exit(attempt.pop_all())
+                            return line["token"], lease
+                        other = line.get("holder", other)
+                        if other and (timeout == 0 or line["event"] == "timeout"):
+                            raise Busy(f"{other} holds {name!r}")
+                        if line["event"] == "timeout":
+                            raise Unconfirmed(f"the committee has not granted {name!r}", "see `gossip committee`")
+            await self.api.pause("POST /v1/committee/lock")
+
+    async def propose(
+        self,
+        text: str,
+        *,
+        voters: Sequence[str] | None = None,
+        tags: Mapping[str, str] | None = None,
+        percent: int | None = None,
+        expires: float | None = None,
+    ) -> int:
+        """Puts a text to a vote, and returns its id. Without `voters` and `tags` the committee's members vote."""
+        fields = {"voters": voters, "tags": tag_list(tags) or None, "percent": percent, "open_ms": millis(expires)}
+        return int((await self.api.call("POST /v1/committee/propose", text=text, **fields))["id"])
+
+    async def vote(self, proposal: int, yes: bool, reason: str = "") -> None:
+        """Votes for this member."""
+        await self.api.call("POST /v1/committee/vote", id=proposal, yes=yes, reason=reason)
+
+    async def decisions(self) -> list[Decision]:
+        """Lists the proposals, open ones included."""
+        return [_decision(it) for it in (await self.api.call("GET /v1/committee/decisions"))["decisions"]]
+
+    async def decision(self, proposal: int) -> Decision:
+        """Waits for the outcome of a proposal."""
+        while True:
+            found = await self.api.call("GET /v1/committee/decisions", id=proposal, wait_ms=60_000)
+            if (decision := _decision(found["decisions"][0])).outcome != "open":
+                return decision
+
+    async def get_agreed(self, key: str, kind: Kind = None) -> tuple[Any, int]:
+        """Reads an agreed key after all earlier writes. Returns its value and version, or None and 0."""
+        try:
+            entry = await self.api.call("GET /v1/committee/key", key=key)
+        except NotFound:
+            return None, 0
+        return decode(from_field("value", entry), kind), entry["version"]
+
+    async def set_agreed(self, key: str, value: object, *, if_version: int | None = None) -> int:
+        """Writes an agreed key, and returns its version. Raises `Conflict` if it has another than `if_version`."""
+        fields = to_field("value", encode(value))
+        return int((await self.api.call("PUT /v1/committee/key", key=key, if_version=if_version, **fields))["version"])
+
+    async def delete_agreed(self, key: str, *, if_version: int | None = None) -> None:
+        """Deletes an agreed key."""
+        await self.api.call("DELETE /v1/committee/key", key=key, if_version=if_version)

@@ -1,0 +1,189 @@
+"""As much HTTP/1.1 as the agent speaks: JSON answers and streams of JSON lines, over connections that are reused."""
+
+import asyncio
+import contextlib
+import json
+import logging
+import os
+import time
+import weakref
+from collections.abc import AsyncGenerator, AsyncIterator
+from typing import Any
+from urllib.parse import urlencode, urlsplit
+
+from ._values import Json, to_json
+from .errors import AgentUnreachable, Busy, Error, from_agent
+
+log = logging.getLogger("gossip_mesh")
+
+# The agent closes a connection after 30 s without a request.
+_MAX_IDLE_SECONDS = 20
+# A TCP port of the agent takes 64 connections, and streams need some of them.
+_MAX_CALLS = 32
+_open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
+
+
+def _detach_fork() -> None:
+    """A fork that kept the connections open would keep locks and tasks after the end of its parent."""
+    with open(os.devnull, "rb") as nothing:
+        for connection in _open:
+            if (number := connection.writer.get_extra_info("socket").fileno()) >= 0:
+                os.dup2(nothing.fileno(), number, inheritable=False)
+
+
+os.register_at_fork(after_in_child=_detach_fork)
+
+
+class Connection:
+    """Carries one exchange at a time. `length` is that of the body, or None if it comes in chunks."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.reader, self.writer = reader, writer
+        self.length: int | None = None
+        self.idle_since: float | None = None
+        _open.add(self)
+
+    async def send(self, request: bytes) -> None:
+        self.idle_since = None
+        self.writer.write(request)
+        head = (await self.reader.readuntil(b"\r\n\r\n")).lower()
+        if not head.startswith(b"http/1.1 "):
+            raise Error(f"the answer is not from a gossip agent: {head!r:.80}")
+        length = head.partition(b"\r\ncontent-length:")[2].partition(b"\r")[0]
+        self.length = int(length) if length else None
+        if (status := int(head[9:12])) != 200:
+            body = await self.body()
+            try:
+                error = from_agent(json.loads(body), status)
+            except (ValueError, LookupError, TypeError, AttributeError):
+                error = Error(f"the answer is not from a gossip agent: status {status}, {body!r:.80}")
+            raise error
+
+    async def _chunks(self) -> AsyncIterator[bytes]:
+        if self.length is not None:
+            yield await self.reader.readexactly(self.length)
+        else:
+            while size := int(await self.reader.readuntil(b"\r\n"), 16):
+                yield (await self.reader.readexactly(size + 2))[:-2]
+            await self.reader.readexactly(2)
+        self.idle_since = time.monotonic()
+
+    async def body(self) -> bytes:
+        return b"".join([chunk async for chunk in self._chunks()])
+
+    async def lines(self) -> AsyncIterator[Json]:
+        pending: list[bytes] = []
+        async for chunk in self._chunks():
+            pending.append(chunk)
+            if b"\n" in chunk:
+                *lines, rest = b"".join(pending).split(b"\n")
+                pending = [rest]
+                for line in json.loads(b"[%b]" % b",".join(filter(None, lines))):
+                    yield line
+
+
+class Client:
+    """Sends requests to a socket's path or an http:// URL. Waits `patience` seconds for an absent or busy agent."""
+
+    def __init__(self, address: str, token: str | None = None) -> None:
+        self.address, self.patience, self.pid, self.is_closed = address, 0.0, os.getpid(), False
+        self._head = "HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
+        self._head += f"Authorization: Bearer {token.strip()}\r\n" if token else ""
+        self._idle: list[Connection] = []
+        self._used: set[Connection] = set()
+        self._calls = asyncio.Semaphore(_MAX_CALLS)
+
+    def check(self) -> None:
+        if os.getpid() != self.pid:
+            raise Error(f"the mesh belongs to process {self.pid}", "call Mesh.join() or Mesh.connect() after the fork")
+        if self.is_closed:
+            raise AgentUnreachable("the mesh is closed")
+
+    async def _connect(self) -> Connection:
+        while self._idle:
+            idle = self._idle.pop()
+            if not idle.reader.at_eof() and time.monotonic() - (idle.idle_since or 0) < _MAX_IDLE_SECONDS:
+                return idle
+            idle.writer.transport.abort()
+        if not self.address.startswith("http://"):
+            return Connection(*await asyncio.open_unix_connection(self.address, limit=1 << 20))
+        url = urlsplit(self.address)
+        return Connection(*await asyncio.open_connection(url.hostname, url.port or 7980, limit=1 << 20))
+
+    def _encode(self, route: str, fields: Json) -> bytes:
+        fields = {name: value for name, value in fields.items() if value is not None}
+        if route.startswith(("GET", "DELETE")):
+            query = urlencode(
+                {name: "true" if it is True else it for name, it in fields.items() if it is not False}, True
+            )
+            return f"{route}?{query} {self._head}\r\n".encode()
+        body = to_json(fields).encode()
+        return f"{route} {self._head}Content-Length: {len(body)}\r\n\r\n".encode() + body
+
+    @contextlib.asynccontextmanager
+    async def _exchange(self, route: str, fields: Json) -> AsyncIterator[Connection]:
+        """Repeats a request only if it has had no effect. Raises `Interrupted` if the connection breaks later."""
+        request, deadline, pause = self._encode(route, fields), time.monotonic() + self.patience, 0.002
+        while True:
+            self.check()
+            connection, is_answered = None, False
+            try:
+                self._used.add(connection := await self._connect())
+                await connection.send(request)
+                is_answered = True
+                yield connection
+                return
+            except Error as error:
+                if is_answered or not isinstance(error, Busy) or time.monotonic() >= deadline:
+                    raise
+            except (OSError, EOFError) as error:
+                if is_answered or (connection and not route.startswith("GET")):
+                    raise Interrupted(f"the agent stopped during {route}", "it may have taken effect") from error
+                if time.monotonic() >= deadline:
+                    hint = "start one with `gossip agent`, or use Mesh.join()"
+                    raise AgentUnreachable(f"no agent answers at {self.address}: {error}", hint) from None
+            finally:
+                if connection:
+                    self._release(connection)
+            await asyncio.sleep(pause := min(2 * pause, 0.25))
+
+    def _release(self, connection: Connection) -> None:
+        self._used.discard(connection)
+        if connection.idle_since is None or self.is_closed or len(self._idle) >= _MAX_CALLS:
+            connection.writer.transport.abort()
+        else:
+            self._idle.append(connection)
+
+    async def call(self, route: str, /, **fields: object) -> Any:
+        """Sends a request such as "GET /v1/key". The fields that are not None are its query or its body."""
+        async with self._calls, self._exchange(route, fields) as connection:
+            return json.loads(await connection.body())
+
+    @contextlib.asynccontextmanager
+    async def stream(self, route: str, /, **fields: object) -> AsyncIterator[AsyncIterator[Json]]:
+        """Opens a stream, which ends with the block."""
+        async with self._exchange(route, fields) as connection:
+            yield connection.lines()
+
+    async def follow(self, route: str, /, **fields: object) -> AsyncGenerator[Json, None]:
+        """Reads an endless stream, and opens it again after a restart of the agent. Each opening begins with `start`."""
+        while True:
+            with contextlib.suppress(Interrupted):
+                async with self.stream(route, **fields) as lines:
+                    async for line in lines:
+                        yield line
+            await self.pause(route)
+
+    async def pause(self, route: str) -> None:
+        self.check()
+        log.warning("the agent has ended %s: opening it again", route)
+        await asyncio.sleep(0.1)
+
+    def close(self) -> None:
+        self.is_closed = True
+        for connection in (*self._idle, *self._used):
+            connection.writer.transport.abort()
+
+
+class Interrupted(AgentUnreachable):
+    """The connection broke after the request was sent."""

@@ -1,0 +1,68 @@
+"""Makes the invite of a new cluster, and reads the contacts of an invite."""
+
+import contextlib
+import json
+import os
+import re
+import socket
+import subprocess
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from .errors import from_agent
+
+_DEFAULT_PORT, _CONTACT = 7946, 3
+
+
+def contacts_of(invite: str) -> list[str]:
+    """The digits of an invite are fields of a kind, a length and bytes, and then a checksum."""
+    rest, contacts = bytes.fromhex(re.sub("[^0-9a-fA-F]", "", invite.partition(":")[2]))[:-4], []
+    while rest:
+        kind, field, rest = rest[0], rest[2 : 2 + rest[1]], rest[2 + rest[1] :]
+        contacts += [field.decode()] if kind == _CONTACT else []
+    return contacts
+
+
+def _own_address() -> str:
+    """The source address of the default route. Connecting a UDP socket sends nothing."""
+    with contextlib.suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as probe:
+        probe.connect(("192.0.2.1", 9))
+        return str(probe.getsockname()[0])
+    return "127.0.0.1"
+
+
+def _free_port(host: str, wanted: int) -> int:
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    for port in (wanted, *[0] * 20):
+        with (
+            contextlib.suppress(OSError),
+            socket.socket(family) as tcp,
+            socket.socket(family, socket.SOCK_DGRAM) as udp,
+        ):
+            tcp.bind((host, port))
+            udp.bind(tcp.getsockname())
+            return int(tcp.getsockname()[1])
+    # The agent reports why it cannot listen there.
+    return _DEFAULT_PORT
+
+
+def found(binary: str, options: dict[str, str]) -> str:
+    """Returns an invite whose contact is this machine, and sets the port of `bind`. A data directory keeps it."""
+    kept = Path(options["data-dir"], "invite") if "data-dir" in options else None
+    if kept and kept.exists():
+        return kept.read_text()
+    bind = urlsplit(f"//{options.get('bind', '')}")
+    host = _own_address() if bind.hostname in (None, "0.0.0.0", "::") else str(bind.hostname)
+    port = bind.port or _free_port(host, _DEFAULT_PORT if bind.port is None else 0)
+    if bind.hostname:
+        options["bind"] = re.sub(r"(:\d+)?$", f":{port}", bind.netloc, count=1)
+    contact = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    made = subprocess.run([binary, "--json", "invite", "--new", contact], capture_output=True, check=False)
+    if made.returncode:
+        raise from_agent(json.loads(made.stderr))
+    invite = str(json.loads(made.stdout)["invite"])
+    if kept:
+        kept.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with open(kept, "x", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+            file.write(invite)
+    return invite

@@ -1,0 +1,108 @@
+"""The key-value store, of which every member has a copy."""
+
+from collections.abc import AsyncGenerator, Mapping
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ._session import Feed, Session, batches
+from ._values import Json, Kind, decode, encode, from_field, millis, to_field
+from .errors import NotFound, Unconfirmed
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A key was written or deleted."""
+
+    key: str
+    value: Any
+    deleted: bool = False
+
+
+def _value(entry: Json, kind: Kind) -> Any:
+    """Counters, sets and the other types come as the agent shows them."""
+    return decode(from_field("value", entry), kind) if entry.get("type") == "register" else entry.get("value")
+
+
+class Keys(Session):
+    async def get(self, key: str, kind: Kind = None, *, default: Any = None) -> Any:
+        """Reads a key from this member's copy. `@NAME/KEY` is the own key of member NAME."""
+        try:
+            return _value(await self.api.call("GET /v1/key", key=key), kind)
+        except NotFound:
+            return default
+
+    async def set(
+        self,
+        key: str,
+        value: object,
+        *,
+        own: bool = False,
+        expires: float | None = None,
+        wait: int | Literal["all", "majority"] | None = None,
+    ) -> None:
+        """Writes a key. With `wait` it raises `Unconfirmed` unless that many other members have it within 10 s."""
+        fields = to_field("value", encode(value)) | {"expires_ms": millis(expires), "wait": str(wait) if wait else None}
+        written = await self.api.call("PUT /v1/key", key=key, own=own, **fields)
+        if wait and not written["acks"]["enough"]:
+            raise Unconfirmed(f"{key!r} is written, but not confirmed by {', '.join(written['acks']['missing'])}")
+
+    async def update(self, values: Mapping[str, object]) -> None:
+        """Writes many keys with few requests."""
+        fields = ((key, to_field("value", encode(value))) for key, value in values.items())
+        entries = (
+            ((key, it.get("value", [{"type": "register", **it}])), len(key) + len(*it.values())) for key, it in fields
+        )
+        for batch in batches(entries):
+            await self.api.call("POST /v1/keys", entries=batch)
+
+    async def increment(self, key: str, amount: int = 1) -> int:
+        """Adds to a counter that all members may change at once. Returns the sum that this member knows."""
+        written = await self.api.call("POST /v1/key", key=key, change={"type": "counter", "value": amount})
+        return int(written["value"])
+
+    async def delete(self, key: str, *, own: bool = False) -> bool:
+        """Deletes a key. Returns whether it existed."""
+        try:
+            await self.api.call("DELETE /v1/key", key=key, own=own)
+        except NotFound:
+            return False
+        return True
+
+    async def items(self, prefix: str = "", kind: Kind = None) -> dict[str, Any]:
+        """Reads all keys with a prefix. Without one, it leaves out the own keys of members."""
+        listed = await self.api.call("GET /v1/keys", prefix=prefix or None)
+        return {entry["key"]: _value(entry, kind) for entry in listed["entries"] if prefix or entry["key"][:1] != "@"}
+
+    def watch(self, prefix: str = "", kind: Kind = None) -> Feed[Change]:
+        """Yields the keys with a prefix, then their changes. A slow reader gets only the newest value of a key."""
+        return Feed(lambda: self._changes(prefix, kind))
+
+    async def _changes(self, prefix: str, kind: Kind) -> AsyncGenerator[Change | None, None]:
+        # After a restart or a gap, a new list is compared with the versions that were reported.
+        versions: dict[str, str] = {}
+        unlisted: dict[str, str] = {}
+        while True:
+            lines = self.api.follow("GET /v1/watch", prefix=prefix or None, list=True)
+            try:
+                async for line in lines:
+                    match line:
+                        case {"event": "start"}:
+                            unlisted = dict(versions)
+                            yield None
+                        case {"event": "key", "key": key} if key[:1] == "@" and not prefix:
+                            pass
+                        case {"event": "key", "key": key, "deleted": True}:
+                            if versions.pop(key, None):
+                                yield Change(key, None, deleted=True)
+                        case {"event": "key", "key": key, "version": version}:
+                            if unlisted.pop(key, None) != version:
+                                versions[key] = version
+                                yield Change(key, _value(line, kind))
+                        case {"event": "listed"}:
+                            while unlisted:
+                                del versions[key := unlisted.popitem()[0]]
+                                yield Change(key, None, deleted=True)
+                        case {"event": "lagged"}:
+                            break
+            finally:
+                await lines.aclose()

@@ -1,0 +1,129 @@
+"""Messages to all members and to one, and queries."""
+
+import asyncio
+import contextlib
+import inspect
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from ._http import log
+from ._session import Feed, Session, batches
+from ._values import Json, Kind, decode, encode, from_field, kinds_of, millis, to_field
+from .errors import AgentUnreachable, Error, NotFound
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+# The agent reserves at most this many messages of the inbox for one request.
+_RESERVED = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Message:
+    """A message, or an answer to a query. Only a published message has a topic."""
+
+    sender: str
+    data: bytes
+    topic: str | None = None
+    # The reason why a member's handler has not answered.
+    error: str | None = None
+
+    @property
+    def value(self) -> Any:
+        """The data as JSON if Python sent JSON, else as text if it is UTF-8, else as bytes."""
+        return decode(self.data)
+
+
+def tag_list(tags: Mapping[str, str] | None) -> list[str]:
+    return [f"{key}={value}" for key, value in (tags or {}).items()]
+
+
+class Messages(Session):
+    async def publish(self, topic: str, value: object) -> None:
+        """Sends a message to all members, this one included. Waits while the cluster carries no more."""
+        await self.api.call("POST /v1/publish", topic=topic, **to_field("payload", encode(value)))
+
+    async def publish_many(self, topic: str, values: Iterable[object]) -> None:
+        """Publishes many messages with few requests."""
+        for batch in batches((data, len(data)) for data in map(encode, values)):
+            while batch:
+                try:
+                    fields = {"payloads": [data.decode() for data in batch]}
+                except UnicodeDecodeError:
+                    fields = {"payloads_hex": [data.hex() for data in batch]}
+                del batch[: (await self.api.call("POST /v1/messages", topic=topic, **fields))["published"]]
+
+    def subscribe(self, topic: str | None = None) -> Feed[Message]:
+        """Yields the messages of a topic, or of all topics. Missed messages are logged as warnings."""
+        return Feed(lambda: self._published(topic))
+
+    async def _published(self, topic: str | None) -> AsyncGenerator[Message | None, None]:
+        async with contextlib.aclosing(self.api.follow("GET /v1/events", kind=["message", "gap"])) as lines:
+            async for line in lines:
+                if line["event"] == "start":
+                    yield None
+                elif line["event"] != "message":
+                    log.warning("a subscriber may have missed messages: %s", line)
+                elif topic in (None, line.get("topic")):
+                    yield Message(line["from"], from_field("payload", line), line.get("topic"))
+
+    async def send(self, member: str, value: object) -> None:
+        """Sends a message to one member, and returns when it is in that member's inbox."""
+        await self.api.call("POST /v1/send", to=member, **to_field("data", encode(value)))
+
+    def inbox(self) -> Feed[Message]:
+        """Yields the messages that were sent to this member. The inbox has one reader at a time."""
+        return Feed(self._received)
+
+    async def _received(self) -> AsyncGenerator[Message | None, None]:
+        # Only the message that is handed over leaves the inbox, so a reader that stops loses none.
+        while True:
+            count = 0
+            async with contextlib.aclosing(self.api.follow("POST /v1/inbox/reserve", count=_RESERVED)) as lines:
+                async for line in lines:
+                    if line["event"] == "start":
+                        count = 0
+                        yield None
+                    elif line["event"] == "direct":
+                        with contextlib.suppress(NotFound, AgentUnreachable):
+                            await self.api.call("POST /v1/inbox/acknowledge", receipt=line["receipt"])
+                        yield Message(line["from"], from_field("data", line))
+                        if (count := count + 1) == _RESERVED:
+                            break
+
+    async def query(
+        self, name: str, value: object = "", *, tags: Mapping[str, str] | None = None, timeout: float = 5
+    ) -> list[Message]:
+        """Asks all members, or those with the tags. Returns the answers that come in time."""
+        fields = to_field("data", encode(value)) | {"tags": tag_list(tags), "timeout_ms": millis(timeout)}
+        async with self.api.stream("POST /v1/query", name=name, **fields) as lines:
+            answers = [line async for line in lines if line["event"] == "answer"]
+        return [Message(it["from"], from_field("data", it), error=it.get("error")) for it in answers]
+
+    def handler(self, name: str) -> Callable[[F], F]:
+        """Decorates a function that answers the queries of a name. It gets the value of the query."""
+
+        def register(function: F) -> F:
+            self._spawn(self._answer_all(name, function))
+            return function
+
+        return register
+
+    async def _answer_all(self, name: str, function: Callable[..., Any]) -> None:
+        kind = kinds_of(function)[0]
+        async with contextlib.aclosing(self.api.follow("POST /v1/query/serve", name=name)) as lines:
+            async for line in lines:
+                if line["event"] == "question":
+                    self._spawn(self._answer(line, function, kind))
+
+    async def _answer(self, line: Json, function: Callable[..., Any], kind: Kind) -> None:
+        try:
+            value = decode(from_field("data", line), kind)
+            call = function(value) if inspect.iscoroutinefunction(function) else asyncio.to_thread(function, value)
+            fields = to_field("data", encode(await asyncio.wait_for(call, line["time_left_ms"] / 1000)))
+        except Exception as error:  # noqa: BLE001
+            fields = {"error": f"{type(error).__name__}: {error}"}
+        try:
+            await self.api.call("POST /v1/query/answer", question=line["question"], **fields)
+        except Error as error:
+            log.warning("%s got no answer: %s", line["from"], error)

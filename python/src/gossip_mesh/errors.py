@@ -1,0 +1,60 @@
+"""The exceptions of this package. All derive from `Error`."""
+
+from collections.abc import Mapping
+from typing import Any
+
+
+class Error(Exception):
+    """An operation failed. `hint` has the next step, if one is known."""
+
+    def __init__(self, message: str = "", hint: str | None = None) -> None:
+        super().__init__(message)
+        self.message, self.hint = message, hint
+
+    def __str__(self) -> str:
+        return f"{self.message}\n hint: {self.hint}" if self.hint else self.message
+
+
+class InvalidInput(Error, ValueError):
+    """The same call will never work, or a value is not of the expected type."""
+
+
+class NotFound(Error, LookupError):
+    """There is no such member, task or proposal."""
+
+
+class Conflict(Error):
+    """Nothing was written, because the key is not as `if_absent` or `if_version` requires."""
+
+
+class Busy(Error):
+    """The agent has no room, or another holder has the lock. Try again later."""
+
+
+class Unconfirmed(Error):
+    """The cluster has not answered in time. The operation may still take effect."""
+
+
+class AgentUnreachable(Error, ConnectionError):
+    """The agent does not answer, or the mesh is closed."""
+
+
+class LockLost(Error):
+    """A lock or a role was lost while its block ran."""
+
+
+class TaskFailed(Error):
+    """A task has ended without a result. The message has the worker's exception, with its traceback."""
+
+    def __init__(self, message: str, task: str = "", state: str = "failed", worker: str | None = None) -> None:
+        super().__init__(message)
+        self.task, self.state, self.worker = task, state, worker
+
+
+_BY_EXIT_CODE: dict[int, type[Error]] = {2: InvalidInput, 3: AgentUnreachable, 4: Unconfirmed, 6: Busy, 7: Conflict}
+
+
+def from_agent(answer: Mapping[str, Any], status: int = 0) -> Error:
+    """Converts an error of the agent, which has the exit code of the corresponding command."""
+    kind = NotFound if status == 404 else _BY_EXIT_CODE.get(answer.get("exit", 1), Error)
+    return kind(answer["error"], answer.get("hint"))

@@ -1,0 +1,182 @@
+"""A member of a cluster, for asyncio."""
+
+import asyncio
+import contextlib
+import os
+from collections.abc import AsyncGenerator, Coroutine, Generator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from ._agent import Agent, default_socket, find_binary
+from ._committee import Committee
+from ._http import Client
+from ._invite import contacts_of, found
+from ._keys import Keys
+from ._messages import Messages, tag_list
+from ._session import Feed
+from ._tasks import TaskOptions, Tasks
+from ._values import Json
+from .errors import Error, InvalidInput, Unconfirmed
+from .executor import Executor
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A member, as this one sees it. The status is alive, suspect, down or left."""
+
+    name: str
+    id: str
+    addr: str
+    status: str
+    tags: dict[str, str]
+
+
+class Opening:
+    """A mesh that is being opened. `async with` closes it at the end; after `await`, call `close`."""
+
+    def __init__(self, opening: Coroutine[Any, Any, "Mesh"]) -> None:
+        self._opening = opening
+
+    def __await__(self) -> Generator[Any, None, "Mesh"]:
+        return self._opening.__await__()
+
+    async def __aenter__(self) -> "Mesh":
+        self._mesh = await self._opening
+        return self._mesh
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._mesh.close()
+
+
+class Mesh(Keys, Messages, Tasks, Committee):
+    """A client of one agent. It belongs to the event loop and the process that opened it. Times are in seconds."""
+
+    def __init__(self, client: Client, agent: Agent | None) -> None:
+        super().__init__(client)
+        # The address is the agent's socket or URL, for `Mesh.connect` and `gossip --socket`.
+        self._agent, self.name, self.address = agent, "", client.address
+
+    @classmethod
+    def join(
+        cls,
+        invite: str | None = None,
+        *,
+        name: str | None = None,
+        tags: Mapping[str, str] | None = None,
+        bind: str | None = None,
+        data_dir: str | os.PathLike[str] | None = None,
+        args: Sequence[str] = (),
+        wait: bool = True,
+    ) -> Opening:
+        """Starts an agent that ends with this program. With `wait`, a member of the invite must answer.
+
+        The default invite is GOSSIP_INVITE. Without one, the agent founds a new sealed cluster: see `invite`.
+        `args` are further options of `gossip agent`.
+        """
+        if invite is not None and not invite.strip():
+            raise InvalidInput("the invite is empty", "pass the line of `gossip invite`, or None to found a cluster")
+        given = {"name": name, "bind": bind, "data-dir": data_dir}
+        options = {option: os.fspath(value) for option, value in given.items() if value is not None}
+        invite = invite or os.environ.get("GOSSIP_INVITE")
+
+        async def join() -> Mesh:
+            secret = invite or await asyncio.to_thread(found, find_binary(), options)
+            agent = Agent(secret, options, [*args, *(f"--tag={tag}" for tag in tag_list(tags))])
+            return await cls(Client(agent.socket), agent)._open(60, invite if wait else None)
+
+        return Opening(join())
+
+    @classmethod
+    def connect(
+        cls, address: str | os.PathLike[str] | None = None, *, token: str | None = None, patience: float = 60
+    ) -> Opening:
+        """Uses a running agent: at the path of its socket, at an http:// URL, or where the command finds it.
+
+        Later calls wait for up to `patience` while the agent restarts or is busy.
+        """
+
+        async def connect() -> Mesh:
+            return await cls(Client(os.fspath(address or default_socket()), token), None)._open(patience, None)
+
+        return Opening(connect())
+
+    async def _open(self, patience: float, invite: str | None) -> "Mesh":
+        try:
+            if self._agent:
+                await self._agent.start()
+                self._spawn(self._agent.supervise())
+            self.name, self.api.patience = (await self.api.call("GET /v1/info"))["name"], patience
+            if invite:
+                await self._reach(contacts_of(invite))
+        except BaseException:
+            await self.close()
+            raise
+        return self
+
+    async def _reach(self, contacts: list[str]) -> None:
+        try:
+            await self.api.call("POST /v1/join", contacts=contacts)
+        except Error as error:
+            # The first member of a cluster is its own contact.
+            if "this agent itself" not in error.message:
+                raise Unconfirmed(f"cannot join: {error.message}", error.hint) from None
+        # The names of the members follow their ids. Until then a name is the start of the id.
+        for _ in range(200):
+            if all(member.name != member.id[:8] for member in await self.members()):
+                break
+            await asyncio.sleep(0.005)
+
+    async def close(self) -> None:
+        """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing."""
+        if self.api.is_closed or self.api.pid != os.getpid():
+            return
+        try:
+            # The last results and cancellations get a moment to reach the agent.
+            if last := {*self._submitter.cancelling, *(it.reporting for it in self._workers if it.reporting)}:
+                await asyncio.wait(last, timeout=2)
+        finally:
+            self.api.close()
+            self._submitter.close()
+            for task in self._background:
+                task.cancel()
+            if not self._ended.done():
+                self._ended.set_result(None)
+            await asyncio.gather(*self._background, return_exceptions=True)
+            if self._agent:
+                await self._agent.stop()
+
+    async def serve(self) -> None:
+        """Lets workers and handlers run until the mesh is closed. Raises the error if one of them cannot go on."""
+        if error := await asyncio.shield(self._ended):
+            raise error
+
+    async def invite(self) -> str:
+        """Returns the secret line with which others join this cluster."""
+        return str((await self.api.call("GET /v1/invite"))["invite"])
+
+    async def members(self, *, skill: str | None = None, tags: Mapping[str, str] | None = None) -> list[Member]:
+        """Lists the live members, this one included."""
+        listed = await self.api.call("GET /v1/members", skill=skill, tag=tag_list(tags))
+        return [Member(it["name"], it["id"], it["addr"], it["status"], it["tags"]) for it in listed["members"]]
+
+    def events(self, *kinds: str) -> Feed[Json]:
+        """Yields events of these kinds, or all, as `gossip events --json` prints them. `lagged` reports a gap."""
+
+        async def events() -> AsyncGenerator[Json | None, None]:
+            has_begun = False
+            async with contextlib.aclosing(self.api.follow("GET /v1/events", kind=kinds)) as lines:
+                async for line in lines:
+                    if line["event"] != "start":
+                        yield line
+                    else:
+                        yield {"event": "lagged", "missed": None} if has_begun else None
+                        has_begun = True
+
+        return Feed(events)
+
+    def executor(self, **options: "Unpack[TaskOptions]") -> Executor:
+        """Returns an executor of `concurrent.futures` that submits its calls as tasks with these options."""
+        return Executor(self._loop, lambda skill, data, kind: self._run(skill, data, kind, options))

@@ -1,0 +1,145 @@
+"""The life of an agent that a program starts, and the ways to a running one."""
+
+import asyncio
+import os
+import signal
+import time
+from pathlib import Path
+from unittest import mock
+
+from gossip_mesh import AgentUnreachable, Change, Error, InvalidInput, Mesh, Unconfirmed
+
+from .support import LOOPBACK, Case, agent_pid, eventually, soon, take
+
+
+def is_running(pid: int) -> bool:
+    try:
+        return ") Z " not in Path(f"/proc/{pid}/stat").read_text()
+    except OSError:
+        return False
+
+
+class AgentTest(Case):
+    async def assert_ends(self, pid: int) -> None:
+        started = time.monotonic()
+        await eventually(lambda: asyncio.sleep(0, not is_running(pid)))
+        self.assertLess(time.monotonic() - started, 2)
+
+    async def test_members_meet_by_an_invite_and_leave_when_closed(self) -> None:
+        a, b = await self.pair()
+        self.assertEqual([it.name for it in await a.members(tags={"role": "b"})], ["b"])
+        self.assertNotIn(self.invite.encode(), Path(f"/proc/{agent_pid(b)}/cmdline").read_bytes())
+        async with a.events("member") as events:
+            await b.close()
+            while (event := await take(events))["change"] != "left":
+                pass
+        self.assertEqual(event["name"], "b")
+        self.assertFalse(is_running(agent_pid(b)) or os.path.exists(b.address))
+        with self.assertRaisesRegex(AgentUnreachable, "closed"):
+            await b.get("k")
+
+    async def test_the_agent_ends_with_a_killed_parent_whose_fork_lives_on(self) -> None:
+        await self.member("a")
+        parent = await self.program("""
+            import os, sys
+            from gossip_mesh.blocking import Mesh
+            mesh = Mesh.join()
+            if os.fork():
+                print(mesh._inner._agent._process.pid, mesh.address)
+            sys.stdin.read()
+        """)
+        pid, socket = (await self.line(parent)).split()
+        parent.kill()
+        await self.assert_ends(int(pid))
+        self.assertFalse(os.path.exists(socket))
+
+    async def test_the_agent_ends_when_its_parent_becomes_another_program(self) -> None:
+        await self.member("a")
+        parent = await self.program("""
+            import os
+            from gossip_mesh.blocking import Mesh
+            print(Mesh.join()._inner._agent._process.pid)
+            os.execvp("cat", ["cat"])
+        """)
+        await self.assert_ends(int(await self.line(parent)))
+
+    async def test_a_fork_neither_uses_nor_closes_the_mesh_of_its_parent(self) -> None:
+        await self.member("a")
+        parent = await self.program("""
+            import os, sys
+            from gossip_mesh import Error
+            from gossip_mesh.blocking import Mesh
+            with Mesh.join() as mesh:
+                mesh.set("k", "kept")
+                if not os.fork():
+                    try:
+                        mesh.get("k")
+                    except Error as error:
+                        print(error.hint)
+                    with Mesh.connect(mesh.address) as own:
+                        print(own.get("k"))
+                    sys.exit()
+                os.wait()
+                print(mesh.get("k"))
+        """)
+        self.assertIn("after the fork", await self.line(parent))
+        self.assertEqual([await self.line(parent), await self.line(parent)], ["kept", "kept"])
+
+    async def test_streams_workers_and_tasks_go_on_after_the_agent_is_killed(self) -> None:
+        a = await self.member("a", data_dir=self.folder / "a")
+        a.worker("upper")(str.upper)
+        await a.update({"same": 1, "gone": 2})
+        async with a.watch() as changes, a.events("reload") as events:
+            self.assertEqual({(await take(changes)).key for _ in range(2)}, {"same", "gone"})
+            task = await a.submit("later", "x")
+            os.kill(agent_pid(a), signal.SIGKILL)
+            self.assertEqual((await take(events))["event"], "lagged")
+            await a.delete("gone")
+            await a.set("new", 3)
+            self.assertEqual({await take(changes) for _ in range(2)}, {Change("new", 3), Change("gone", None, True)})
+        a.worker("later")(str.upper)
+        self.assertEqual(await soon(a.run("upper", "y")), "Y")
+        self.assertEqual(await soon(task.result()), "X")
+
+    async def test_a_founder_with_a_data_directory_keeps_its_cluster(self) -> None:
+        invites = []
+        for _ in range(2):
+            async with Mesh.join(bind=LOOPBACK, data_dir=self.folder / "a") as mesh:
+                invites.append((await mesh.api.call("GET /v1/invite", contact="127.0.0.1:1"))["invite"])
+        self.assertEqual(*invites)
+
+    async def test_the_first_member_may_be_the_contact_of_its_own_invite(self) -> None:
+        await (await self.member("a")).close()
+        async with Mesh.join(self.invite) as first, Mesh.join(self.invite) as second:
+            self.assertIn(first.name, [it.name for it in await second.members()])
+
+    async def test_a_failed_start_says_why(self) -> None:
+        for invite, words in ("hello", "no invite"), ("gossip1:00", "incomplete"), (" ", "empty"):
+            with self.assertRaisesRegex(InvalidInput, words):
+                await Mesh.join(invite)
+        with self.assertRaisesRegex(InvalidInput, "--nonsense"):
+            await self.member("a", args=["--nonsense"])
+        with mock.patch.dict(os.environ, GOSSIP_BIN=str(self.folder / "none")), self.assertRaisesRegex(Error, "wheel"):
+            await self.member("a")
+        with self.assertRaisesRegex(AgentUnreachable, "hint: start one"):
+            await Mesh.connect(self.folder / "none.sock")
+
+    async def test_joining_fails_if_no_contact_answers(self) -> None:
+        a = await self.member("a")
+        os.kill(agent_pid(a), signal.SIGSTOP)
+        self.addCleanup(os.kill, agent_pid(a), signal.SIGCONT)
+        (self.folder / "local.toml").write_text('preset = "local"\n[membership]\njoin_timeout = "300ms"\n')
+        with self.assertRaisesRegex(Unconfirmed, "cannot join"):
+            await self.member("b")
+        self.assertEqual(len(await (await self.member("c", wait=False)).members()), 1)
+
+    async def test_a_port_with_a_token_works_like_the_socket(self) -> None:
+        (token := self.folder / "token").write_text("0123456789abcdefgh\n")
+        token.chmod(0o600)
+        a = await self.member("a", args=["--http", LOOPBACK, "--http-token-file", str(token)])
+        url = f"http://{(await a.api.call('GET /v1/info'))['http']}"
+        async with Mesh.connect(url, token=token.read_text()) as remote:
+            await remote.set("k", "v")
+            self.assertTrue(await remote.delete("k"))
+        with self.assertRaisesRegex(Error, "token"):
+            await Mesh.connect(url)

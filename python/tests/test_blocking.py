@@ -1,0 +1,77 @@
+"""The blocking form."""
+
+import asyncio
+import os
+import signal
+import time
+import unittest
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import gossip_mesh
+from gossip_mesh import Change, LockLost
+from gossip_mesh.blocking import Mesh
+
+from .support import LOOPBACK, PATIENCE, Case, agent_pid, soon
+
+
+class BlockingTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.mesh = Mesh.join(name="a", bind=LOOPBACK)
+        self.addCleanup(self.mesh.close)
+
+    def test_it_has_every_method_of_the_form_for_asyncio(self) -> None:
+        self.assertEqual(*({name for name in dir(it) if name[0] != "_"} for it in (Mesh, gossip_mesh.Mesh)))
+
+    def test_a_worker_may_call_the_mesh(self) -> None:
+        mesh = self.mesh
+
+        @mesh.worker("spell")
+        def spell(key: str) -> Iterator[str]:
+            yield from mesh.get(key)
+
+        with mesh.watch() as changes:
+            mesh.set("k", "abc")
+            self.assertEqual(next(changes), Change("k", "abc"))
+        self.assertEqual(["".join(mesh.stream("spell", "k")), mesh.submit("spell", "k").result()], ["abc", "abc"])
+
+    def lose_lock(self, pause: float) -> None:
+        self.mesh.set_committee("a")
+        started = time.monotonic()
+        with self.assertRaisesRegex(LockLost, "lost 'l'"), self.mesh.lock("l"):
+            os.kill(agent_pid(self.mesh._inner), signal.SIGKILL)
+            while time.monotonic() - started < PATIENCE:
+                time.sleep(pause)
+        self.assertLess(time.monotonic() - started, PATIENCE)
+
+    def test_a_lost_lock_wakes_the_main_thread(self) -> None:
+        self.lose_lock(PATIENCE)
+
+    def test_a_lost_lock_interrupts_another_thread(self) -> None:
+        with ThreadPoolExecutor() as threads:
+            threads.submit(self.lose_lock, 0.01).result()
+
+
+class InterruptTest(Case):
+    async def test_ctrl_c_cancels_the_task_that_a_program_waits_for(self) -> None:
+        a, started, stopped = await self.member("a"), asyncio.Event(), asyncio.Event()
+
+        @a.worker("hang")
+        async def hang(_: str) -> None:
+            started.set()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                stopped.set()
+
+        program = await self.program("""
+            import signal
+            from gossip_mesh.blocking import Mesh
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            with Mesh.join() as mesh:
+                mesh.run("hang")
+        """)
+        await soon(started.wait())
+        program.send_signal(signal.SIGINT)
+        await soon(stopped.wait())
+        self.assertTrue((await soon(program.communicate()))[1].endswith(b"KeyboardInterrupt\n"))

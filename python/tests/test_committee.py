@@ -1,0 +1,83 @@
+"""Locks, elections, votes and agreed keys."""
+
+import asyncio
+import os
+import signal
+import unittest
+
+from gossip_mesh import Busy, Conflict, LockLost
+
+from .support import LONG, Case, agent_pid, soon
+
+
+class CommitteeTest(Case):
+    async def test_a_lock_has_one_holder_and_rising_tokens(self) -> None:
+        a, b = await self.pair()
+        await a.set_committee("a")
+        with self.assertRaisesRegex(OSError, "of the block"):
+            async with a.lock("l") as first:
+                for timeout in (0, 0.5):
+                    with self.assertRaisesRegex(Busy, "a holds 'l'"):
+                        async with a.lock("l", timeout=timeout):
+                            self.fail("two holders")
+                raise OSError("of the block")
+        async with b.lock("l", timeout=30) as second, b.elect("l", timeout=30):
+            self.assertGreater(second, first)
+
+    async def test_a_lost_lock_cancels_its_block(self) -> None:
+        a = await self.member("a")
+        await a.set_committee("a")
+        with self.assertRaisesRegex(LockLost, "lost 'l': the agent has stopped"):
+            async with a.lock("l"):
+                os.kill(agent_pid(a), signal.SIGKILL)
+                await asyncio.sleep(30)
+                self.fail("the block went on")
+
+    @unittest.skipUnless(LONG, "long: waits for the end of a lease")
+    async def test_a_lock_is_kept_by_its_lease_and_lost_when_the_agent_hangs(self) -> None:
+        a = await self.member("a")
+        await a.set_committee("a")
+        self.addCleanup(os.kill, agent_pid(a), signal.SIGCONT)
+        with self.assertRaisesRegex(LockLost, "not renewed"):
+            async with a.lock("l"):
+                await asyncio.sleep(12)
+                os.kill(agent_pid(a), signal.SIGSTOP)
+                stopped = asyncio.get_running_loop().time()
+                await asyncio.sleep(30)
+        self.assertLess(asyncio.get_running_loop().time() - stopped, 10)
+
+    async def test_a_holder_that_is_cancelled_releases_the_lock(self) -> None:
+        a, held = await self.member("a"), asyncio.Event()
+        await a.set_committee("a")
+
+        async def hold() -> None:
+            async with a.lock("l"):
+                held.set()
+                await asyncio.Event().wait()
+
+        holder = asyncio.create_task(hold())
+        await soon(held.wait())
+        holder.cancel()
+        async with a.lock("l", timeout=30):
+            self.assertTrue(holder.cancelled())
+
+    async def test_members_without_a_seat_vote(self) -> None:
+        a, b = await self.pair()
+        await a.set_committee("a")
+        proposal = await a.propose("merge", voters=["a", "b"], percent=100)
+        self.assertEqual([(it.text, it.outcome) for it in await a.decisions()], [("merge", "open")])
+        await a.vote(proposal, True)
+        await b.vote(proposal, False, "no tests")
+        decision = await soon(a.decision(proposal))
+        self.assertEqual((decision.outcome, decision.votes), ("rejected", {"a": True, "b": False}))
+        self.assertEqual(decision.reasons, {"b": "no tests"})
+
+    async def test_an_agreed_key_is_compared_and_set(self) -> None:
+        a = await self.member("a")
+        await a.set_committee("a")
+        version = await a.set_agreed("k", [1], if_version=0)
+        with self.assertRaises(Conflict):
+            await a.set_agreed("k", [2], if_version=0)
+        self.assertEqual(await a.get_agreed("k"), ([1], version))
+        await a.delete_agreed("k", if_version=version)
+        self.assertEqual(await a.get_agreed("k"), (None, 0))

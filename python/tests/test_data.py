@@ -1,0 +1,100 @@
+"""Values, keys, messages and queries."""
+
+import pickle
+
+from gossip_mesh import Change, Error, InvalidInput, Message, NotFound
+
+from .support import Case, eventually, soon, take
+
+VALUES = [
+    "",
+    "7",
+    7,
+    0.5,
+    True,
+    None,
+    "ä\n\x00😀",
+    b"\xff\x00",
+    {"a": [1, None]},
+    [],
+    "not JSON \t\n",
+    pickle.dumps(print),
+]
+
+
+class DataTest(Case):
+    async def test_values_come_back_as_they_were_and_a_pickle_stays_bytes(self) -> None:
+        a = await self.member("a")
+        for value in VALUES:
+            await a.set("k", value)
+            self.assertEqual(repr(await a.get("k", default="absent")), repr(value))
+        values = {f"many/{place}": value for place, value in enumerate(VALUES * 200)}
+        await a.update(values)
+        self.assertEqual(await a.items("many/"), values)
+
+    async def test_a_kind_decides_how_a_value_is_read(self) -> None:
+        a = await self.member("a")
+        await a.set("k", b"[1]")
+        self.assertEqual([await a.get("k", kind) for kind in (None, bytes, str, list)], ["[1]", b"[1]", "[1]", [1]])
+        with self.assertRaisesRegex(InvalidInput, "expected dict"):
+            await a.get("k", dict)
+        for value in (object(), float("nan"), "\ud800"):
+            with self.assertRaisesRegex(InvalidInput, "bytes, text or JSON"):
+                await a.set("k", value)
+        with self.assertRaisesRegex(InvalidInput, "hint: a key is at most"):
+            await a.set("k" * 300, "")
+
+    async def test_a_watch_has_the_present_keys_and_then_their_changes(self) -> None:
+        a, b = await self.pair()
+        await a.set("job/1", "old", wait="all")
+        async with b.watch("job/") as changes:
+            self.assertEqual(await take(changes), Change("job/1", "old"))
+            await a.set("other", 0)
+            self.assertEqual(await a.increment("job/count", 2), 2)
+            self.assertEqual(await take(changes), Change("job/count", 2))
+            self.assertEqual([await a.delete("job/1"), await a.delete("job/2")], [True, False])
+            self.assertEqual(await take(changes), Change("job/1", None, deleted=True))
+        self.assertEqual(await b.get("job/1", default=5), 5)
+
+    async def test_a_subscriber_gets_the_messages_of_its_topic(self) -> None:
+        a, b = await self.pair()
+        async with b.subscribe("news") as messages:
+            await a.publish("other", "no")
+            await a.publish("news", "x" * 300_000)
+            self.assertEqual(await take(messages), Message("a", b"x" * 300_000, "news"))
+            await a.publish_many("news", VALUES)
+            self.assertCountEqual([(await take(messages)).value for _ in VALUES], VALUES)
+
+    async def test_a_reader_of_the_inbox_that_stops_loses_nothing(self) -> None:
+        a, b = await self.pair()
+        for number in range(130):
+            await a.send("b", number)
+        for numbers in (range(3), range(3, 130)):
+            async with b.inbox() as inbox:
+                self.assertEqual([(await take(inbox)).value for _ in numbers], list(numbers))
+        with self.assertRaises(NotFound):
+            await a.send("nobody", "")
+
+    async def test_handlers_answer_queries_until_their_program_goes(self) -> None:
+        a, b = await self.pair()
+        other = await type(a).connect(a.address)
+        other.handler("inverse")(lambda number: 1 / number)
+
+        @b.handler("inverse")
+        async def negative(number: int) -> int:
+            return -number
+
+        async def answers(number: int) -> dict[str, object]:
+            return {it.sender: it.error or it.value for it in await b.query("inverse", number)}
+
+        async def are(expected: object) -> bool:
+            return await answers(4) == expected
+
+        await eventually(lambda: are({"a": 0.25, "b": -4}))
+        self.assertEqual(await answers(0), {"a": "ZeroDivisionError: division by zero", "b": 0})
+        self.assertEqual([it.sender for it in await a.query("inverse", 1, tags={"role": "b"})], ["b"])
+        a.handler("inverse")(negative)
+        with self.assertRaisesRegex(Error, "has a handler"):
+            await soon(a.serve())
+        await other.close()
+        await eventually(lambda: are({"b": -4}))
