@@ -1,5 +1,6 @@
 """Values, keys, messages and queries."""
 
+import asyncio
 import pickle
 
 from gossip_mesh import Change, Error, InvalidInput, Message, NotFound
@@ -50,6 +51,8 @@ class DataTest(Case):
         async with b.watch("job/") as changes:
             self.assertEqual(await take(changes), Change("job/1", "old"))
             await a.set("other", 0)
+            with self.assertRaises(asyncio.TimeoutError):
+                await asyncio.wait_for(anext(changes), 0.05)
             self.assertEqual(await a.increment("job/count", 2), 2)
             self.assertEqual(await take(changes), Change("job/count", 2))
             self.assertEqual([await a.delete("job/1"), await a.delete("job/2")], [True, False])
@@ -69,7 +72,10 @@ class DataTest(Case):
         a, b = await self.pair()
         for number in range(130):
             await a.send("b", number)
-        for numbers in (range(3), range(3, 130)):
+        async for message in b.inbox():
+            self.assertEqual(message, Message("a", b"0 \t\n"))
+            break
+        for numbers in (range(1, 3), range(3, 130)):
             async with b.inbox() as inbox:
                 self.assertEqual([(await take(inbox)).value for _ in numbers], list(numbers))
         with self.assertRaises(NotFound):

@@ -4,9 +4,9 @@
 """
 
 from ._committee import Decision
+from ._feed import Feed
 from ._keys import Change
 from ._messages import Message
-from ._session import Feed
 from ._tasks import Task, TaskOptions
 from .errors import AgentUnreachable, Busy, Conflict, Error, InvalidInput, LockLost, NotFound, TaskFailed, Unconfirmed
 from .executor import Executor

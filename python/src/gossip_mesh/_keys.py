@@ -4,7 +4,8 @@ from collections.abc import AsyncGenerator, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from ._session import Feed, Session, batches
+from ._feed import Feed
+from ._session import Session, batches
 from ._values import Json, Kind, decode, encode, from_field, millis, to_field
 from .errors import NotFound, Unconfirmed
 
@@ -75,7 +76,7 @@ class Keys(Session):
 
     def watch(self, prefix: str = "", kind: Kind = None) -> Feed[Change]:
         """Yields the keys with a prefix, then their changes. A slow reader gets only the newest value of a key."""
-        return Feed(lambda: self._changes(prefix, kind))
+        return Feed(self._changes(prefix, kind))
 
     async def _changes(self, prefix: str, kind: Kind) -> AsyncGenerator[Change | None, None]:
         # After a restart or a gap, a new list is compared with the versions that were reported.

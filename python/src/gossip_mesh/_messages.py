@@ -7,8 +7,9 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from ._feed import Feed
 from ._http import log
-from ._session import Feed, Session, batches
+from ._session import Session, batches
 from ._values import Json, Kind, decode, encode, from_field, kinds_of, millis, to_field
 from .errors import AgentUnreachable, Error, NotFound
 
@@ -55,7 +56,7 @@ class Messages(Session):
 
     def subscribe(self, topic: str | None = None) -> Feed[Message]:
         """Yields the messages of a topic, or of all topics. Missed messages are logged as warnings."""
-        return Feed(lambda: self._published(topic))
+        return Feed(self._published(topic))
 
     async def _published(self, topic: str | None) -> AsyncGenerator[Message | None, None]:
         async with contextlib.aclosing(self.api.follow("GET /v1/events", kind=["message", "gap"])) as lines:
@@ -73,7 +74,7 @@ class Messages(Session):
 
     def inbox(self) -> Feed[Message]:
         """Yields the messages that were sent to this member. The inbox has one reader at a time."""
-        return Feed(self._received)
+        return Feed(self._received(), ahead=1)
 
     async def _received(self) -> AsyncGenerator[Message | None, None]:
         # Only the message that is handed over leaves the inbox, so a reader that stops loses none.

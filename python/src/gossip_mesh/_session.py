@@ -2,8 +2,8 @@
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Iterator
-from typing import Any, Generic, TypeVar
+from collections.abc import Coroutine, Iterable, Iterator
+from typing import Any, TypeVar
 
 from ._http import Client, log
 
@@ -52,26 +52,3 @@ class Session:
             log.error("%s", error)
             if not self._ended.done():
                 self._ended.set_result(error)
-
-
-class Feed(Generic[T]):
-    """An endless stream for `async for`. Inside `async with` it has begun, so nothing that happens later is missed."""
-
-    def __init__(self, source: Callable[[], AsyncGenerator[T | None, None]]) -> None:
-        # The source yields None whenever it has begun.
-        self._items = source()
-
-    async def __aenter__(self) -> "Feed[T]":
-        await anext(self._items)
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self._items.aclose()
-
-    def __aiter__(self) -> "Feed[T]":
-        return self
-
-    async def __anext__(self) -> T:
-        while (item := await anext(self._items)) is None:
-            pass
-        return item

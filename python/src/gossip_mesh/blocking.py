@@ -11,7 +11,7 @@ import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterator
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
-from . import _session, _tasks, mesh
+from . import _feed, _tasks, mesh
 from .errors import LockLost
 
 P = ParamSpec("P")
@@ -67,7 +67,7 @@ def _plain(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any
 class Feed(Generic[T]):
     """An endless stream for `for`. Inside `with` it has begun, so nothing that happens later is missed."""
 
-    def __init__(self, inner: _session.Feed[T]) -> None:
+    def __init__(self, inner: _feed.Feed[T]) -> None:
         self._inner = inner
 
     def __enter__(self) -> "Feed[T]":
@@ -75,9 +75,7 @@ class Feed(Generic[T]):
         return self
 
     def __exit__(self, *_: object) -> None:
-        # After an interruption the feed may still be handling its cancellation, which closes it.
-        with contextlib.suppress(RuntimeError):
-            _wait(self._inner.__aexit__)
+        _wait(self._inner.__aexit__)
 
     def __iter__(self) -> "Feed[T]":
         return self
@@ -101,7 +99,7 @@ class Task:
     rate = _blocking(_tasks.Task.rate)
 
 
-def _feed(method: Callable[Concatenate[Any, P], _session.Feed[T]]) -> Callable[Concatenate[Any, P], Feed[T]]:
+def _endless(method: Callable[Concatenate[Any, P], _feed.Feed[T]]) -> Callable[Concatenate[Any, P], Feed[T]]:
     return _like(method, lambda self, *a, **k: Feed(method(self._inner, *a, **k)))
 
 
@@ -199,19 +197,19 @@ class Mesh:
     serve = _blocking(mesh.Mesh.serve)
     invite = _blocking(mesh.Mesh.invite)
     members = _blocking(mesh.Mesh.members)
-    events = _feed(mesh.Mesh.events)
+    events = _endless(mesh.Mesh.events)
     get = _blocking(mesh.Mesh.get)
     set = _blocking(mesh.Mesh.set)
     update = _blocking(mesh.Mesh.update)
     increment = _blocking(mesh.Mesh.increment)
     delete = _blocking(mesh.Mesh.delete)
     items = _blocking(mesh.Mesh.items)
-    watch = _feed(mesh.Mesh.watch)
+    watch = _endless(mesh.Mesh.watch)
     publish = _blocking(mesh.Mesh.publish)
     publish_many = _blocking(mesh.Mesh.publish_many)
-    subscribe = _feed(mesh.Mesh.subscribe)
+    subscribe = _endless(mesh.Mesh.subscribe)
     send = _blocking(mesh.Mesh.send)
-    inbox = _feed(mesh.Mesh.inbox)
+    inbox = _endless(mesh.Mesh.inbox)
     query = _blocking(mesh.Mesh.query)
     handler = _decorator(mesh.Mesh.handler)
     worker = _decorator(mesh.Mesh.worker)

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 
 from ._agent import Agent, default_socket, find_binary
 from ._committee import Committee
+from ._feed import Feed
 from ._http import Client
 from ._invite import contacts_of, found
 from ._keys import Keys
 from ._messages import Messages, tag_list
-from ._session import Feed
 from ._tasks import TaskOptions, Tasks
 from ._values import Json
 from .errors import Error, InvalidInput, Unconfirmed
@@ -175,7 +175,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
                         yield {"event": "lagged", "missed": None} if has_begun else None
                         has_begun = True
 
-        return Feed(events)
+        return Feed(events())
 
     def executor(self, **options: "Unpack[TaskOptions]") -> Executor:
         """Returns an executor of `concurrent.futures` that submits its calls as tasks with these options."""

@@ -1,0 +1,80 @@
+"""Endless streams that survive the timeout of a read."""
+
+import asyncio
+import contextlib
+from collections import deque
+from collections.abc import AsyncGenerator
+from typing import Generic, TypeVar
+
+T = TypeVar("T")
+
+
+class Feed(Generic[T]):
+    """An endless stream for `async for`. Inside `async with` it has begun, so nothing that happens later is missed."""
+
+    def __init__(self, source: AsyncGenerator[T | None, None], ahead: int = 256) -> None:
+        """The source yields None whenever it has begun. A task reads up to `ahead` items from it in advance."""
+        self._source, self._ahead = source, ahead
+        self._ready: deque[T | Exception | None] = deque()
+        self._wanted, self._arrived = asyncio.Event(), asyncio.Event()
+        self._reader: asyncio.Task[None] | None = None
+
+    async def _next(self) -> T | None:
+        if not self._reader:
+            # The task must not refer to the feed, or an abandoned feed would never be deleted.
+            self._reader = asyncio.create_task(
+                _read(self._source, self._ready, self._ahead, self._wanted, self._arrived)
+            )
+        while not self._ready:
+            self._arrived.clear()
+            self._wanted.set()
+            await self._arrived.wait()
+        if isinstance(item := self._ready[0], Exception):
+            raise item
+        self._ready.popleft()
+        return item
+
+    async def __aenter__(self) -> "Feed[T]":
+        await self._next()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._reader and self._reader.cancel():
+            await asyncio.wait([self._reader])
+
+    def __aiter__(self) -> "Feed[T]":
+        return self
+
+    async def __anext__(self) -> T:
+        while (item := await self._next()) is None:
+            pass
+        return item
+
+    def __del__(self) -> None:
+        if self._reader and not self._reader.done():
+            # The loop may be closed.
+            with contextlib.suppress(RuntimeError):
+                self._reader.get_loop().call_soon_threadsafe(self._reader.cancel)
+
+
+async def _read(
+    source: AsyncGenerator[T, None],
+    ready: deque[T | Exception],
+    ahead: int,
+    wanted: asyncio.Event,
+    arrived: asyncio.Event,
+) -> None:
+    end: Exception = StopAsyncIteration()
+    try:
+        async with contextlib.aclosing(source):
+            async for item in source:
+                ready.append(item)
+                arrived.set()
+                if len(ready) >= ahead:
+                    wanted.clear()
+                    await wanted.wait()
+    except Exception as error:  # noqa: BLE001
+        end = error
+    finally:
+        ready.append(end)
+        arrived.set()
