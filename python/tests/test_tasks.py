@@ -64,6 +64,9 @@ class TaskTest(Case):
         calls = a.run("no skill!", 1), a.map("power", range(50))
         refused, results = await soon(asyncio.gather(*calls, return_exceptions=True))
         self.assertEqual((type(refused), results), (InvalidInput, [n * n for n in range(50)]))
+        others = a.run("power", 2, priority=-1), a.run("\ud800"), a.run("power", 3)
+        *invalid, result = await soon(asyncio.gather(*others, return_exceptions=True))
+        self.assertEqual(([type(it) for it in invalid], result), ([InvalidInput] * 2, 9))
 
     async def test_cancelling_a_call_stops_the_worker_and_closing_ends_the_wait(self) -> None:
         a, b = await self.pair()

@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 from ._values import Json, to_json
-from .errors import AgentUnreachable, Busy, Error, from_agent
+from .errors import AgentUnreachable, Busy, Error, InvalidInput, from_agent
 
 log = logging.getLogger("gossip_mesh")
 
@@ -53,6 +53,8 @@ class Connection:
         self.length = int(length) if length else None
         if (status := int(head[9:12])) != 200:
             body = await self.body()
+            # The agent closes the connection of a request that it has not read to its end.
+            self.idle_since = None if status == 413 else self.idle_since
             try:
                 error = from_agent(json.loads(body), status)
             except (ValueError, LookupError, TypeError, AttributeError):
@@ -123,7 +125,10 @@ class Client:
     @contextlib.asynccontextmanager
     async def _exchange(self, route: str, fields: Json) -> AsyncIterator[Connection]:
         """Repeats a request only if it has had no effect. Raises `Interrupted` if the connection breaks later."""
-        request, deadline, pause = self._encode(route, fields), time.monotonic() + self.patience, 0.002
+        try:
+            request, started, pause = self._encode(route, fields), time.monotonic(), 0.002
+        except (TypeError, ValueError) as error:
+            raise InvalidInput(f"cannot send {route}: {error}") from None
         while True:
             self.check()
             connection, is_answered = None, False
@@ -134,12 +139,12 @@ class Client:
                 yield connection
                 return
             except Error as error:
-                if is_answered or not isinstance(error, Busy) or time.monotonic() >= deadline:
+                if is_answered or not isinstance(error, Busy) or time.monotonic() >= started + self.patience:
                     raise
             except (OSError, EOFError) as error:
                 if is_answered or (connection and not route.startswith("GET")):
                     raise Interrupted(f"the agent stopped during {route}", "it may have taken effect") from error
-                if time.monotonic() >= deadline:
+                if time.monotonic() >= started + self.patience:
                     hint = "start one with `gossip agent`, or use Mesh.join()"
                     raise AgentUnreachable(f"no agent answers at {self.address}: {error}", hint) from None
             finally:

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import sys
 from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any
@@ -10,7 +11,7 @@ from typing import Any
 from ._http import Client, Interrupted, log
 from ._session import take_batch
 from ._values import Json, from_field, to_field
-from .errors import AgentUnreachable, Busy, Error, NotFound, TaskFailed, from_agent
+from .errors import AgentUnreachable, Busy, Error, InvalidInput, NotFound, TaskFailed, from_agent
 
 # Each batch keeps a connection until its last task has ended. The agent's socket takes 1024.
 _MAX_BATCHES = 256
@@ -110,6 +111,11 @@ class Submitter:
                     await self._prepare_repeat(tickets)
         except Error as error:
             failure = error
+            if isinstance(error, InvalidInput) and len(tickets) > 1:
+                # One task may be the cause. With this size each gets a request of its own.
+                while tickets:
+                    tickets[-1].request["repeated"] = bool(tickets[-1].id)
+                    self._waiting.appendleft((tickets.pop(), sys.maxsize))
         finally:
             for ticket in tickets:
                 ticket.settle(failure or AgentUnreachable("the mesh is closed"))
@@ -118,7 +124,7 @@ class Submitter:
 
     @staticmethod
     def _is_open(ticket: Ticket) -> bool:
-        if ticket.is_cancelled and "repeated" not in ticket.request:
+        if ticket.is_cancelled and not ticket.request.get("repeated"):
             ticket.settle(TaskFailed("the task was cancelled", state="cancelled"))
         return ticket.outcome is None
 
@@ -152,7 +158,7 @@ class Submitter:
                     # The agent refuses all later tasks of the batch too. They are submitted again.
                     if not has_refused and not isinstance(error := from_agent(line), Busy):
                         tickets[line["index"]].settle(error)
-                    has_refused = True
+                    tickets[line["index"]].request, has_refused = requests[line["index"]], True
 
     def _accept(self, ticket: Ticket, line: Json) -> None:
         ticket.id = line["task"]

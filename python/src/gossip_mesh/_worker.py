@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from ._http import Client, log
+from ._http import Client, Interrupted, log
 from ._session import take_batch
 from ._values import Json, decode_call, encode, from_field, kinds_of, to_field
 from .errors import AgentUnreachable, Error
@@ -106,6 +106,10 @@ class Worker:
         while ends := take_batch(self._ends):
             try:
                 await self._client.call("POST /v1/tasks/ends", tasks=ends)
+            except Interrupted:
+                # The agent ignores the end of a task that no longer runs there.
+                self._ends.extend((it, len(str(it))) for it in ends)
+                await asyncio.sleep(0.1)
             except Error as error:
                 log.warning("the agent has not taken %d results: %s", len(ends), error)
                 if not isinstance(error, AgentUnreachable):

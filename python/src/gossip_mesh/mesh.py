@@ -107,7 +107,8 @@ class Mesh(Keys, Messages, Tasks, Committee):
         try:
             if self._agent:
                 await self._agent.start()
-                self._spawn(self._agent.supervise())
+                # An agent that has ended for good is not waited for.
+                self._spawn(self._agent.supervise()).add_done_callback(lambda _: setattr(self.api, "patience", 0))
             self.name, self.api.patience = (await self.api.call("GET /v1/info"))["name"], patience
             if invite:
                 await self._reach(contacts_of(invite))
