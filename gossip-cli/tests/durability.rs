@@ -306,7 +306,7 @@ fn a_damaged_journal_is_refused_by_file_and_left_as_it_is() {
     let agent = start(&site);
     agent.run(&["set", "k", "v"]).ok();
     agent.kill();
-    for name in ["journal.redb", "journal.mark"] {
+    for name in ["journal.log", "journal.redb", "journal.mark"] {
         let file = site.path("data").join(name);
         let good = std::fs::read(&file).unwrap();
         for bad in [Vec::new(), good[..good.len() / 2].to_vec(), b"garbage".to_vec()] {

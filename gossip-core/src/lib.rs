@@ -92,10 +92,10 @@ pub use peer::{InvalidPeer, Peer};
 pub use seal::{KeyId, Keyring, KeyringError};
 #[cfg(feature = "identities")]
 pub use seal::{KeyPair, KeyPairError, Roster, RosterError};
-#[cfg(feature = "kv")]
-pub use snapshot::SnapshotPieces;
 pub use snapshot::{Snapshot, SnapshotError, SnapshotSum};
 pub use stats::{BroadcastQueues, CounterInfo, Fill, Queues, Stats};
 #[cfg(feature = "std")]
 pub use time::Clock;
 pub use time::Instant;
+#[cfg(feature = "kv")]
+pub use {node::Recovery, snapshot::SnapshotPieces};

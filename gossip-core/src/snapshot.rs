@@ -10,6 +10,9 @@
 //! Counts are 4 bytes, and integers are big-endian. The milliseconds to live of a key without expiry have all bits set.
 //! The state of a key is encoded as in the wire format's full entries. Runs and keys belong to the key-value store. A
 //! node without the key-value store writes none, and skips them when it reads a snapshot.
+//!
+//! A node that keeps a journal writes version 3, in which the snapshot's position in the journal, 16 bytes, follows
+//! the version.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -24,7 +27,8 @@ use crate::peer::Peer;
 #[cfg(feature = "kv")]
 use crate::time::Instant;
 
-const MAGIC: &[u8; 16] = b"gossip-snapshot\x02";
+pub(crate) const MAGIC: &[u8; 16] = b"gossip-snapshot\x02";
+pub(crate) const MAGIC_WITH_POSITION: &[u8; 16] = b"gossip-snapshot\x03";
 
 /// State to keep for a restart, from [`crate::Node::snapshot`]: the addresses of members, and the key-value store.
 #[derive(Debug)]
@@ -38,7 +42,8 @@ pub struct Snapshot<'a, P: Peer> {
 impl<P: Peer> Snapshot<'_, P> {
     /// The snapshot as bytes, for [`crate::Node::restore`].
     pub fn to_vec(&self) -> Vec<u8> {
-        let mut out = begin();
+        let mut out = Vec::new();
+        self.put_version(&mut out);
         self.put_members(&mut out);
         #[cfg(feature = "kv")]
         self.kv.0.persist(self.kv.1, &mut out);
@@ -51,18 +56,29 @@ impl<P: Peer> Snapshot<'_, P> {
     pub fn piece(&self, pieces: &mut SnapshotPieces, len: usize, out: &mut Vec<u8>) -> bool {
         let before = out.len();
         if pieces.len == 0 {
-            out.extend_from_slice(MAGIC);
+            pieces.began = self.kv.1;
+            self.put_version(out);
             self.put_members(out);
             self.kv.0.persist_runs(out);
             pieces.count_at = (out.len() - before) as u64;
             out.extend_from_slice(&[0; 4]);
         }
-        pieces.count += self.kv.0.persist_keys(self.kv.1, &mut pieces.place, before + len, out);
+        pieces.count += self.kv.0.persist_keys(pieces.began, &mut pieces.place, before + len, out);
         pieces.len += (out.len() - before) as u64;
         !matches!(pieces.place, SnapshotCursor::End)
     }
 
-    fn put_members(&self, out: &mut Vec<u8>) {
+    #[cfg_attr(not(feature = "kv"), allow(clippy::unused_self))]
+    fn put_version(&self, out: &mut Vec<u8>) {
+        #[cfg(feature = "kv")]
+        if let Some(tracking) = &self.kv.0.tracking {
+            out.extend_from_slice(MAGIC_WITH_POSITION);
+            return tracking.position(self.kv.1, 1).put(out);
+        }
+        out.extend_from_slice(MAGIC);
+    }
+
+    pub(crate) fn put_members(&self, out: &mut Vec<u8>) {
         list(out, self.membership.to_remember(self.table), |out, addr| {
             let mut encoded = [0; 255];
             let len = addr.encode(&mut encoded);
@@ -82,13 +98,15 @@ pub struct SnapshotPieces {
     count_at: u64,
     count: u32,
     place: SnapshotCursor,
+    /// The time of the first piece. Lifetimes of keys count from it.
+    began: Instant,
 }
 
 #[cfg(feature = "kv")]
 impl SnapshotPieces {
     /// Starts before the first piece.
     pub fn new() -> Self {
-        Self { len: 0, count_at: 0, count: 0, place: SnapshotCursor::Live(None) }
+        Self { len: 0, count_at: 0, count: 0, place: SnapshotCursor::Live(None), began: Instant::ZERO }
     }
 
     /// An offset in the snapshot, and the bytes to write there.
@@ -121,6 +139,7 @@ impl SnapshotSum {
 }
 
 /// Begins a snapshot, up to its first list.
+#[cfg(feature = "kv")]
 pub(crate) fn begin() -> Vec<u8> {
     Vec::from(MAGIC.as_slice())
 }
@@ -144,7 +163,7 @@ pub(crate) fn list<T>(out: &mut Vec<u8>, items: impl Iterator<Item = T>, mut wri
     out[at..at + 4].copy_from_slice(&count.to_be_bytes());
 }
 
-fn checksum(bytes: &[u8]) -> [u8; 8] {
+pub(crate) fn checksum(bytes: &[u8]) -> [u8; 8] {
     let mut sum = SnapshotSum::default();
     sum.add(bytes);
     sum.finish()
@@ -182,16 +201,13 @@ pub(crate) struct Content<'a, P> {
 impl<'a, P: Peer> Content<'a, P> {
     pub(crate) fn decode(snapshot: &'a [u8]) -> Result<Self, SnapshotError> {
         let (content, sum) = snapshot.split_last_chunk::<8>().ok_or(SnapshotError::Format)?;
-        let body = content.strip_prefix(MAGIC).ok_or(SnapshotError::Format)?;
+        let body = content.strip_prefix(MAGIC).or_else(|| content.strip_prefix(MAGIC_WITH_POSITION)?.get(16..));
+        let body = body.ok_or(SnapshotError::Format)?;
         if checksum(content) != *sum {
             return Err(SnapshotError::Damaged);
         }
         let mut map = Reader(body);
-        let members = map.list(|reader| {
-            let len = usize::from(reader.array::<1>()?[0]);
-            P::decode(reader.bytes(len)?).ok()
-        });
-        Ok(Self { members: members.ok_or(SnapshotError::Damaged)?, map })
+        Ok(Self { members: map.members().ok_or(SnapshotError::Damaged)?, map })
     }
 }
 
@@ -214,6 +230,13 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn u32(&mut self) -> Option<u32> {
         self.array().map(u32::from_be_bytes)
+    }
+
+    pub(crate) fn members<P: Peer>(&mut self) -> Option<Vec<P>> {
+        self.list(|reader| {
+            let len = usize::from(reader.array::<1>()?[0]);
+            P::decode(reader.bytes(len)?).ok()
+        })
     }
 
     pub(crate) fn list<T>(&mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {

@@ -23,6 +23,7 @@ mod diff;
 mod direct;
 mod hostile;
 mod identities;
+mod journal;
 mod kv;
 mod kv_hard;
 mod kv_model;

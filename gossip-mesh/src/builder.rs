@@ -268,7 +268,12 @@ impl Start {
         {
             settings.tasks = wishes.tasks;
         }
-        let opened = Member::open(settings, stored, seed, now);
+        let opened = match files.as_ref().zip(stored) {
+            Some((files, stored)) => {
+                files.read(|keys| Member::open_in_pieces(settings, Some((stored, keys)), seed, now))?
+            }
+            None => Member::open(settings, None, seed, now),
+        };
         let Member { node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
         Ok((node, Layers { name: wishes.name, services, files, runtime }))
     }

@@ -111,7 +111,7 @@ fn disk(page: &mut Metrics, disk: &DiskState) {
     page.gauge("disk_writes_waiting", "Local writes that are waiting for the disk.", disk.stats.waiting);
     let help = "1 if writes are refused because the disk does not accept them, otherwise 0.";
     page.gauge("disk_refusing", help, u8::from(disk.refusal.is_some()));
-    let help = "Writes to the journal, each with all local writes that were waiting.";
+    let help = "Writes to the journal, each with all changes of keys since the last one.";
     page.counter("disk_commits_total", help, disk.stats.commits);
     page.counter("disk_snapshots_total", "Snapshots written.", disk.stats.snapshots);
 }

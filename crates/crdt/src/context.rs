@@ -124,6 +124,11 @@ impl<W: Writer> Context<W> {
         self.writers.values().map(SmallVec::len).sum()
     }
 
+    /// Removes all writes of a writer.
+    pub fn remove_writer(&mut self, writer: &W) {
+        self.writers.remove(writer);
+    }
+
     /// Removes a write.
     pub fn remove(&mut self, dot: &Dot<W>) {
         let Some(runs) = self.writers.get_mut(&dot.writer) else { return };

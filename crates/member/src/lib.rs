@@ -17,7 +17,7 @@ pub mod reach;
 mod services;
 
 pub use contacts::{ContactFault, ContactTrouble, Contacts};
-pub use disk::{Batch, DiskStats, File, Stored, Write};
+pub use disk::{Batch, DiskStats, File, Pieces, Stored, Write};
 #[cfg(feature = "committee")]
 pub use growth::Growth;
 pub use health::{Kind, Problem};

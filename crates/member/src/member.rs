@@ -16,7 +16,7 @@ use siphasher::sip::SipHasher24;
 use crate::contacts::Contacts;
 #[cfg(feature = "tasks")]
 use crate::disk::TaskFiles;
-use crate::disk::{Disk, Stored};
+use crate::disk::{Disk, KeyFiles, Pieces, Stored};
 use crate::output::Output;
 use crate::profile::{Profile, ProfileError};
 use crate::services::Services;
@@ -125,13 +125,27 @@ impl<P: Peer> Member<P> {
     ///
     /// # Errors
     /// See [`OpenError`].
-    #[cfg_attr(not(feature = "tasks"), allow(clippy::needless_pass_by_value))]
     pub fn open(
         settings: Settings<P>,
-        stored: Option<Stored>,
+        mut stored: Option<Stored>,
         seed: [u8; 32],
         now: Instant,
     ) -> Result<Self, OpenError> {
+        let pieces = stored.as_mut().map(Pieces::take);
+        Self::open_in_pieces(settings, stored.zip(pieces), seed, now)
+    }
+
+    /// As [`Self::open`], but takes the node's snapshot and journal from the pieces.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open_in_pieces(
+        settings: Settings<P>,
+        disk: Option<(Stored, Pieces<'_>)>,
+        seed: [u8; 32],
+        now: Instant,
+    ) -> Result<Self, OpenError> {
+        let (stored, pieces) = disk.unzip();
         let Settings { profile, id, generation, addr, mut config, unix_ms, contacts, .. } = settings;
         #[cfg(feature = "identities")]
         let key = settings.signing.as_ref().map(|(key, _)| key.clone());
@@ -150,9 +164,8 @@ impl<P: Peer> Member<P> {
         if let Some(keyring) = settings.keyring {
             node.set_keyring(now, keyring);
         }
-        if let Some(stored) = &stored {
-            restore(&mut node, now, stored)?;
-        }
+        let cluster = stored.as_ref().and_then(|stored| stored.cluster);
+        let keys = pieces.map(|pieces| KeyFiles::open(&mut node, now, cluster, pieces)).transpose()?;
         #[cfg(feature = "identities")]
         if let Some((key, roster)) = settings.signing {
             node.set_key_pair(now, key, roster).map_err(|_| OpenError::OtherId)?;
@@ -165,7 +178,7 @@ impl<P: Peer> Member<P> {
             Client::open(&node, now, log, stored.as_ref().map_or(0, |it| it.committee_synced), key)
         };
         #[allow(unused_mut, reason = "only tasks change it")]
-        let mut disk = stored.as_ref().map(|_| Disk::default());
+        let mut disk = keys.map(Disk::new);
         #[cfg(feature = "tasks")]
         let mut tasks = Tasks::new(&node, settings.tasks);
         #[cfg(feature = "tasks")]
@@ -221,14 +234,6 @@ impl<P: Peer> Member<P> {
 fn query_seed(seed: [u8; 32]) -> u64 {
     let (key, rest) = seed.split_first_chunk().expect("32 bytes begin with 16");
     SipHasher24::new_with_key(key).hash(rest)
-}
-
-fn restore<P: Peer>(node: &mut Node<P>, now: Instant, stored: &Stored) -> Result<(), OpenError> {
-    if let Some(cluster) = stored.cluster {
-        node.resume_cluster(cluster);
-    }
-    stored.node.iter().try_for_each(|snapshot| node.restore(now, snapshot)).map_err(OpenError::Snapshot)?;
-    stored.keys.iter().try_for_each(|batch| node.restore(now, &batch.bytes)).map_err(OpenError::Journal)
 }
 
 /// Adds the member's own topics to a restricted list, so that queries and reachability tests still reach it.

@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 
 #[cfg(feature = "committee")]
 use gossip_committee::registry::{Client, ClientNews};
-use gossip_core::kv::Version;
 use gossip_core::reserved::port;
 use gossip_core::{Event, Instant, Layer, Node, Peer};
 #[cfg(feature = "tasks")]
@@ -125,10 +124,10 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Queues a local write of a key for the disk. Call it right after the write, before the node does anything else.
-    /// Returns the ticket that [`Output::Saved`] names, or `None` if the member has no disk.
-    pub fn save(&mut self, node: &Node<P>, version: Version) -> Option<u64> {
-        Some(self.disk.as_mut()?.keys.save(node, version))
+    /// Asks for the writes of keys so far to go to the disk at once. Without it they go there within a second. Returns the
+    /// ticket that [`Output::Saved`] names, or `None` if the member has no disk.
+    pub fn save(&mut self) -> Option<u64> {
+        Some(self.disk.as_mut()?.keys.save())
     }
 
     /// The counters of the disk, if the member has one.
@@ -136,8 +135,8 @@ impl<P: Peer> Services<P> {
         Some(self.disk.as_ref()?.keys.stats())
     }
 
-    /// Handles the outcome of an [`Output::Write`]: the number of the last batch for a journal, 0 for any other file, or
-    /// the reason of a failure.
+    /// Handles the outcome of an [`Output::Write`]: the number of the last batch for a journal, the length of the node's
+    /// snapshot, 0 for any other file, or the reason of a failure.
     pub fn handle_written(&mut self, node: &mut Node<P>, now: Instant, file: File, result: Result<u64, String>) {
         let Some(disk) = &mut self.disk else { return };
         match file {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_core::kv::Scope;
 use gossip_member::{File, Kind, Member, OpenError, Output, Stored, Write};
 use gossip_tasks::{News, Task, TaskId};
 
@@ -65,24 +66,67 @@ fn a_full_disk_refuses_until_it_has_room_and_loses_nothing() {
     assert_eq!(alone.restarted().member.node.kv().len(), 1);
 }
 
+/// Sets keys of about 50 kB, one in each append.
+fn fill(alone: &mut Alone, keys: std::ops::Range<u8>) {
+    for key in keys {
+        alone.member.node.kv_mut(alone.now).set(Scope::Shared, &[b'k', key], &[7; 50_000]).unwrap();
+        alone.member.services.save();
+        alone.poll();
+        alone.finish(File::Keys);
+    }
+}
+
 #[test]
 fn the_journal_may_forget_only_the_batches_before_a_good_snapshot() {
     let mut alone = Alone::new();
-    let covered = |alone: &mut Alone, key| {
-        alone.set(key);
+    let covered = |alone: &mut Alone| {
         let Write::Keys { covered, .. } = alone.in_flight[&File::Keys] else { unreachable!() };
         alone.finish(File::Keys);
         covered
     };
-    assert_eq!(covered(&mut alone, "a"), 0);
+    fill(&mut alone, 0..30);
     alone.finish(File::Node);
-    assert_eq!(covered(&mut alone, "b"), 0, "that snapshot began before the first batch");
+    alone.set("a");
+    assert_eq!(covered(&mut alone), 0, "that snapshot began before the first batch");
     alone.pass(SECOND);
     alone.fail(File::Node);
-    assert_eq!((covered(&mut alone, "c"), alone.problems()), (0, vec![Kind::Snapshot]));
+    alone.set("b");
+    assert_eq!((covered(&mut alone), alone.problems()), (0, vec![Kind::Snapshot]));
     alone.pass(SECOND);
     alone.finish(File::Node);
-    assert_eq!((covered(&mut alone, "d"), alone.problems()), (3, vec![]));
+    assert_eq!((covered(&mut alone), alone.problems()), (32, vec![]));
+}
+
+#[test]
+fn a_snapshot_follows_only_when_the_journal_is_as_long_as_the_last_one() {
+    let mut alone = Alone::new();
+    alone.finish(File::Node);
+    fill(&mut alone, 0..40);
+    alone.pass(SECOND);
+    [File::Node, File::Keys].into_iter().for_each(|file| alone.finish(file));
+    fill(&mut alone, 0..38);
+    let mut alone = alone.restarted();
+    alone.set("small");
+    assert!(matches!(&alone.in_flight[&File::Keys], Write::Keys { batches, .. } if batches[0].bytes.len() < 300));
+    alone.finish(File::Keys);
+    alone.pass(60 * SECOND);
+    assert!(alone.in_flight.is_empty());
+    fill(&mut alone, 0..3);
+    alone.pass(SECOND);
+    assert!(alone.in_flight.contains_key(&File::Node));
+}
+
+#[test]
+fn changes_that_nobody_waits_for_reach_the_journal_within_a_second() {
+    let mut alone = Alone::new();
+    alone.finish(File::Node);
+    let mut other = Alone::open(settings("b", 2, 1), Stored::default());
+    other.set("theirs");
+    alone.member.node.restore(alone.now, &other.member.node.snapshot().to_vec()).unwrap();
+    alone.pass(SECOND);
+    alone.finish(File::Keys);
+    assert!(alone.in_flight.is_empty());
+    assert_eq!(alone.restarted().member.node.kv().fingerprint(), other.member.node.kv().fingerprint());
 }
 
 #[test]
@@ -98,9 +142,7 @@ fn an_idle_member_writes_nothing_and_a_closing_one_writes_its_last_changes() {
     alone.fail(File::Keys);
     alone.member.services.close();
     alone.poll();
-    for file in [File::Keys, File::Node, File::Node] {
-        alone.finish(file);
-    }
+    alone.finish(File::Keys);
     assert!(alone.in_flight.is_empty());
     assert_eq!(alone.restarted().member.node.kv().len(), 2);
 }

@@ -64,8 +64,8 @@ impl Alone {
     /// Sets a key, and returns its ticket.
     pub(crate) fn set(&mut self, key: &str) -> u64 {
         let Member { node, services } = &mut self.member;
-        let version = node.kv_mut(self.now).set(Scope::Shared, key.as_bytes(), b"value").unwrap();
-        let ticket = services.save(node, version).unwrap();
+        node.kv_mut(self.now).set(Scope::Shared, key.as_bytes(), b"value").unwrap();
+        let ticket = services.save().unwrap();
         self.poll();
         ticket
     }
@@ -76,10 +76,7 @@ impl Alone {
                 self.disk.keys.extend(batches);
                 self.disk.keys.len() as u64
             }
-            Write::Node { .. } => {
-                self.disk.node = Some(self.member.node.snapshot().to_vec());
-                0
-            }
+            Write::Node { .. } => self.disk.node.insert(self.member.node.snapshot().to_vec()).len() as u64,
             Write::Tasks { batches } => {
                 self.task_batches += batches.len() as u64;
                 self.disk.tasks.extend(batches);

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::error::Error;
 
@@ -13,26 +13,39 @@ pub fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
 
 /// As [`write()`], with a function that writes the file, and may read it.
 pub fn write_with(folder: &Path, name: &str, content: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
-    let temporary = folder.join(format!("{name}.new"));
+    drop(prepare(folder, name, content)?);
+    replace(folder, name)
+}
+
+/// Writes and syncs the file that is to replace `folder/name`.
+pub(crate) fn prepare(
+    folder: &Path,
+    name: &str,
+    content: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<File> {
+    let temporary = temporary(folder, name);
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.read(true).write(true).create(true).truncate(true).open(&temporary)?;
-    let written = content(&mut file).and_then(|()| file.sync_all());
-    drop(file);
-    if let Err(error) = written {
+    if let Err(error) = content(&mut file).and_then(|()| file.sync_all()) {
+        drop(file);
         // On a full disk, half a file must not take up the room that others need.
         let _ = fs::remove_file(&temporary);
         return Err(error);
     }
-    rename(folder, &temporary, name)
+    Ok(file)
 }
 
-/// Replaces `folder/name` by a file that is on disk already.
-pub(crate) fn rename(folder: &Path, file: &Path, name: &str) -> io::Result<()> {
+/// Replaces `folder/name` by the prepared file.
+pub(crate) fn replace(folder: &Path, name: &str) -> io::Result<()> {
     let path = folder.join(name);
-    fs::rename(file, &path)?;
+    fs::rename(temporary(folder, name), &path)?;
     sync_name(&path)
+}
+
+fn temporary(folder: &Path, name: &str) -> PathBuf {
+    folder.join(format!("{name}.new"))
 }
 
 /// Syncs the folder that holds `path`. A new name is on disk only after that.

@@ -13,7 +13,7 @@ use rustix::fs::{FlockOperation, flock, statvfs};
 use crate::atomic;
 use crate::error::{Error, ErrorKind};
 use crate::identity::Record;
-use crate::journal::{self, Batch, Journal};
+use crate::journal::{self, Journal};
 use crate::mark::{self, Mark};
 
 const LOCK: &str = "lock";
@@ -26,6 +26,9 @@ const CLUSTER_MARK: &str = "cluster.mark";
 /// Writes are refused when the disk has fewer free bytes than this. That is before it is really full, so that a write
 /// is refused as a whole.
 const RESERVE: u64 = 1 << 20;
+
+/// Size of the pieces in which the snapshot is read, in bytes.
+const PIECE: usize = 256 << 10;
 
 /// An open data directory. No other agent can open it as long as this lives.
 #[derive(Debug)]
@@ -47,13 +50,9 @@ pub struct Start {
     pub identity: Identity,
     /// The identity of the member's cluster, if it was ever in one.
     pub cluster: Option<u64>,
-    /// The newest snapshot, if there is one.
-    pub state: Option<Vec<u8>>,
     /// Whether there was a snapshot that is missing now.
     pub state_missing: bool,
-    /// The journal's batches, in their order: all writes since the snapshot, and perhaps older ones.
-    pub batches: Vec<Batch>,
-    /// The journal for the writes of this generation.
+    /// The journal. It has all changes since the snapshot, and perhaps older ones.
     pub journal: Journal,
 }
 
@@ -75,26 +74,39 @@ impl DataDir {
             generation: AtomicU64::new(0),
             cluster: AtomicU64::new(0),
         };
-        let (identity, state, cluster) = (dir.read(IDENTITY)?, dir.read(STATE)?, dir.cluster()?);
+        let (identity, has_state, cluster) = (dir.read(IDENTITY)?, dir.snapshot()?.is_some(), dir.cluster()?);
         dir.cluster.store(cluster.unwrap_or_default(), Ordering::Relaxed);
-        if identity.is_none() && state.is_some() {
+        if identity.is_none() && has_state {
             return Err(dir.identity_missing());
         }
         let last = identity.map(|bytes| dir.last_life(&bytes, name)).transpose()?;
-        let (journal, found) = Journal::open(folder)?;
+        let (journal, newest) = Journal::open(folder)?;
         let record = match last {
-            Some(last) => dir.next_life(last, found.batches.iter().map(|batch| batch.generation).max(), now_ms)?,
-            None if !found.batches.is_empty() => return Err(dir.identity_missing()),
+            Some(last) => dir.next_life(last, newest, now_ms)?,
+            None if newest.is_some() => return Err(dir.identity_missing()),
             None => Record { name: name.map_or_else(otherwise, ToString::to_string), generation: now_ms.max(1) },
         };
         dir.write(IDENTITY, &record.encode())?;
         cluster.map(|cluster| dir.mark_cluster(cluster)).transpose()?;
         dir.generation.store(record.generation, Ordering::Relaxed);
         // The journal removes its first batches only when a snapshot holds them, so there was one.
-        let state_missing = state.is_none() && found.first > 1;
+        let state_missing = !has_state && journal.numbers().0 > 1;
         let identity = Identity::new(NodeId::from_name(&record.name), record.generation);
-        let (name, batches) = (record.name, found.batches);
-        Ok((dir, Start { name, identity, cluster, state, state_missing, batches, journal }))
+        Ok((dir, Start { name: record.name, identity, cluster, state_missing, journal }))
+    }
+
+    /// Reads the newest snapshot in pieces, if there is one.
+    pub fn snapshot(&self) -> Result<Option<impl Iterator<Item = Result<Vec<u8>, Error>> + use<>>, Error> {
+        let path = self.folder.join(STATE);
+        let file = match File::open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => file.map_err(|error| Error::cannot("read", &path, &error))?,
+        };
+        Ok(Some(std::iter::from_fn(move || {
+            let mut piece = Vec::with_capacity(PIECE);
+            let read = (&file).take(PIECE as u64).read_to_end(&mut piece);
+            read.map(|len| (len > 0).then_some(piece)).map_err(|error| Error::cannot("read", &path, &error)).transpose()
+        })))
     }
 
     /// Replaces the snapshot, which `state` writes. The generation and the cluster's identity are replaced, too, if
@@ -154,8 +166,8 @@ impl DataDir {
     pub fn damaged_state(&self, reason: impl std::fmt::Display) -> Error {
         let file = self.folder.join(STATE);
         Error::damaged(&file, reason).hint(
-            "restore it from a backup, or move it away: the agent then starts without its own keys and gets the \
-             others from the members that it joins",
+            "restore it from a backup, or move it away: the agent then starts without its older keys and gets \
+             them from the members that it joins",
         )
     }
 
@@ -275,6 +287,7 @@ fn lock(folder: &Path) -> Result<File, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Batch;
 
     fn open(folder: &Path, name: Option<&str>) -> Result<(DataDir, Start), Error> {
         DataDir::open(folder, name, || "generated".into(), 1000)
@@ -298,8 +311,9 @@ mod tests {
         let (dir, _) = open(folder.path(), Some("a")).unwrap();
         dir.save("a", 9000, Some(7), |file| file.write_all(b"state")).unwrap();
         drop(dir);
-        let (_dir, start) = open(folder.path(), None).unwrap();
-        assert_eq!((start.identity.generation, start.state.as_deref()), (9001, Some(&b"state"[..])));
+        let (dir, start) = open(folder.path(), None).unwrap();
+        assert_eq!(start.identity.generation, 9001);
+        assert!(dir.snapshot().unwrap().unwrap().eq([Ok(b"state".to_vec())]));
         assert_eq!(start.cluster, Some(7));
     }
 
@@ -398,11 +412,11 @@ mod tests {
         };
         let (dir, start) = open(&data, Some("a")).unwrap();
         dir.save("a", start.identity.generation, Some(7), |file| file.write_all(b"state")).unwrap();
-        assert_eq!((fs::metadata(&data).unwrap().mode() & 0o777, modes()), (0o700, vec![0o600; 7]));
+        assert_eq!((fs::metadata(&data).unwrap().mode() & 0o777, modes()), (0o700, vec![0o600; 8]));
         drop((dir, start));
         fs::set_permissions(data.join(IDENTITY), fs::Permissions::from_mode(0o644)).unwrap();
         drop(open(&data, None).unwrap());
-        assert_eq!(modes(), [0o600; 7]);
+        assert_eq!(modes(), [0o600; 8]);
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use gossip_core::NodeId;
 use serde::{Deserialize, Serialize};
 
-const FORMAT: u32 = 1;
+/// The format of the data directory. Versions up to 0.1.1 write 1, and refuse any other.
+const FORMAT: u32 = 2;
 
 /// The name of the folder's member, and the generation of its newest generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +30,7 @@ impl Record {
             name: self.name.clone(),
             id: NodeId::from_name(&self.name).to_string(),
             generation: self.generation,
-            check: check(&self.name, self.generation),
+            check: check(FORMAT, &self.name, self.generation),
         };
         let text = serde_json::to_string_pretty(&encoded).expect("strings and numbers can always be written as JSON");
         format!("{text}\n").into_bytes()
@@ -37,11 +38,11 @@ impl Record {
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let encoded: Encoded = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if encoded.format != FORMAT {
+        if !(1..=FORMAT).contains(&encoded.format) {
             return Err(format!("it has the unknown format {}", encoded.format));
         }
         let id = NodeId::from_name(&encoded.name).to_string();
-        if encoded.id != id || encoded.check != check(&encoded.name, encoded.generation) {
+        if encoded.id != id || encoded.check != check(encoded.format, &encoded.name, encoded.generation) {
             return Err("name, id, generation and check do not match".into());
         }
         Ok(Self { name: encoded.name, generation: encoded.generation })
@@ -49,8 +50,8 @@ impl Record {
 }
 
 /// The checksum: eight bytes of the hash that also makes ids from names. That is plenty against accidents.
-fn check(name: &str, generation: u64) -> String {
-    NodeId::from_name(&format!("{FORMAT} {name} {generation}")).to_string()[..16].to_string()
+fn check(format: u32, name: &str, generation: u64) -> String {
+    NodeId::from_name(&format!("{format} {name} {generation}")).to_string()[..16].to_string()
 }
 
 #[cfg(test)]
@@ -66,7 +67,7 @@ mod tests {
     #[test]
     fn a_newer_format_is_named() {
         let text = String::from_utf8(Record { name: "a".into(), generation: 1 }.encode()).unwrap();
-        let newer = text.replace("\"format\": 1", "\"format\": 2");
-        assert!(Record::decode(newer.as_bytes()).unwrap_err().contains("format 2"));
+        let newer = text.replace("\"format\": 2", "\"format\": 3");
+        assert!(Record::decode(newer.as_bytes()).unwrap_err().contains("format 3"));
     }
 }

@@ -24,3 +24,10 @@ pub use {
     part::{Part, Saved},
     seen::Seen,
 };
+
+#[cfg(all(unix, feature = "data-dir"))]
+fn checksum(pieces: &[&[u8]]) -> [u8; 8] {
+    let mut sum = gossip_core::SnapshotSum::default();
+    pieces.iter().for_each(|piece| sum.add(piece));
+    sum.finish()
+}

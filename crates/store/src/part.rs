@@ -8,11 +8,9 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use gossip_core::SnapshotSum;
-
-use crate::atomic;
 use crate::error::{Error, ErrorKind};
 use crate::journal::{Batch, Journal};
+use crate::{atomic, checksum};
 
 const STATE: &str = "state.bin";
 const MAGIC: &[u8] = b"gossipP2";
@@ -45,13 +43,13 @@ impl Part {
         let bytes = atomic::read(&file)?;
         let snapshot = bytes.as_deref().map(decode).transpose().map_err(damaged)?;
         let (covered, state) = snapshot.map_or((0, None), |(covered, state)| (covered, Some(state.to_vec())));
-        let (journal, found) = Journal::open(&folder)?;
-        let (first, last) = (found.first, found.last());
+        let (journal, _) = Journal::open(&folder)?;
+        let (first, last) = journal.numbers();
         if first > 1 && state.is_none() {
             let message = format!("{} is missing, but the journal begins with batch {first}", file.display());
             return Err(Error::new(ErrorKind::Damaged, &file, message).hint(hint(&folder)));
         }
-        if !found.batches.is_empty() && !(first.saturating_sub(1)..=last).contains(&covered) {
+        if first <= last && !(first.saturating_sub(1)..=last).contains(&covered) {
             return Err(damaged(&format!("it ends with batch {covered}, but the journal has {first} to {last}")));
         }
         let mut part = Self { folder, journal, covered };
@@ -60,8 +58,10 @@ impl Part {
             part.covered = 0;
             part.save(state, 0)?;
         }
-        let batches = (first..).zip(found.batches).filter(|(number, _)| *number > covered);
-        Ok((part, Saved { state, batches: batches.map(|(_, batch)| batch).collect() }))
+        let batches =
+            part.journal.batches()?.zip(first..).filter(|(batch, number)| batch.is_err() || *number > covered);
+        let batches = batches.map(|(batch, _)| batch).collect::<Result<_, _>>()?;
+        Ok((part, Saved { state, batches }))
     }
 
     /// Appends batches. They are on disk when this returns. After an error, append them again.
@@ -104,12 +104,6 @@ fn decode(bytes: &[u8]) -> Result<(u64, &[u8]), &'static str> {
     };
     let (covered, state) = content.split_first_chunk().ok_or(short)?;
     Ok((u64::from_be_bytes(*covered), state))
-}
-
-fn checksum(pieces: &[&[u8]]) -> [u8; 8] {
-    let mut sum = SnapshotSum::default();
-    pieces.iter().for_each(|piece| sum.add(piece));
-    sum.finish()
 }
 
 #[cfg(test)]

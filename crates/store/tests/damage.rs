@@ -28,12 +28,14 @@ fn batch(number: u8) -> Batch {
 
 fn read(folder: &Path) -> Result<Content, Error> {
     let (dir, start) = DataDir::open(folder, Some("a"), String::new, 1)?;
-    if let Some(state) = &start.state {
+    let state = dir.snapshot()?.map(|pieces| pieces.flat_map(Result::unwrap).collect::<Vec<_>>());
+    let batches = start.journal.batches()?.collect::<Result<_, _>>()?;
+    if let Some(state) = &state {
         node().restore(Instant::ZERO, state).map_err(|error| dir.damaged_state(error))?;
     }
     let (tasks, log) = (Part::open(folder, "tasks")?.1, Log::open(folder)?.1);
     let member = (start.name, start.identity, start.cluster);
-    Ok(Content { member, map: (start.state, start.batches), tasks: (tasks.state, tasks.batches), log })
+    Ok(Content { member, map: (state, batches), tasks: (tasks.state, tasks.batches), log })
 }
 
 /// The files of a member, as a kill leaves them.
@@ -77,12 +79,10 @@ fn damage_to_any_file_is_named_or_changes_nothing() {
     let count = std::env::var("GOSSIP_DAMAGES").map_or(1, |count| count.parse().unwrap());
     let (files, mut random) = (files(), fastrand::Rng::with_seed(1));
     let good = read_with(&files, Path::new(""), &[]).unwrap();
-    assert_eq!((files.len(), good.map.1.len(), good.tasks.1.len()), (12, 6, 3));
+    assert_eq!((files.len(), good.map.1.len(), good.tasks.1.len()), (14, 6, 3));
     for (name, bytes) in &files {
-        // Most of a journal is empty.
-        let used: Vec<_> = (0..bytes.len()).filter(|at| bytes.len() < 4096 || !matches!(bytes[*at], 0 | 255)).collect();
         for round in 0..2 * count {
-            let (mut bad, at) = (bytes.clone(), used[random.usize(..used.len())]);
+            let (mut bad, at) = (bytes.clone(), random.usize(..bytes.len()));
             match round % 2 {
                 0 => bad[at] ^= 1 << random.u8(..8),
                 _ => bad.truncate(at),

@@ -109,8 +109,8 @@ fn command(Member { node, services }: &mut Member<u64>, at: usize, now: Instant,
         // The key may be a reserved one.
         6 => {
             let scope = if input.flag() { Scope::Shared } else { Scope::Own(ids[at]) };
-            if let Ok(version) = node.kv_mut(now).set(scope, input.bytes(32), input.bytes(255)) {
-                services.save(node, version);
+            if node.kv_mut(now).set(scope, input.bytes(32), input.bytes(255)).is_ok() {
+                services.save();
             }
         }
         7 => _ = node.broadcasts_mut(now).send(input.bytes(32), input.bytes(255)),
@@ -169,7 +169,8 @@ impl Machine {
             Write::Keys { batches, .. } => return append(&mut stored.keys, &mut self.last.0, batches),
             Write::Tasks { batches } => return append(&mut stored.tasks, &mut self.last.1, batches),
             Write::Node { cluster, .. } => {
-                (stored.cluster, stored.node) = (cluster, Some(self.member.node.snapshot().to_vec()));
+                stored.cluster = cluster;
+                return stored.node.insert(self.member.node.snapshot().to_vec()).len() as u64;
             }
             Write::TaskSnapshot { bytes, covered } => {
                 stored.task_snapshot = Some(bytes);

@@ -27,7 +27,7 @@ pub use data::content::{Blob, Content, Typed};
 pub use error::KvError;
 pub use facade::{Entry, Holding, Kv, Merge};
 pub use persist::Writes;
-pub(crate) use persist::{Persisted, SnapshotCursor};
+pub(crate) use persist::{Persisted, Position, Replay, SnapshotCursor, Tracking};
 #[cfg(feature = "reports")]
 pub use reports::acks::{Acks, Quorum};
 #[cfg(feature = "reports")]
@@ -129,6 +129,8 @@ pub(crate) struct KvState<P> {
     own: OwnKeys,
     /// Merge functions by key prefix.
     merges: Vec<(Vec<u8>, Merge)>,
+    /// Exists if the node keeps a journal.
+    pub(crate) tracking: Option<Tracking>,
 }
 
 impl<P: Peer> KvState<P> {
@@ -155,6 +157,7 @@ impl<P: Peer> KvState<P> {
             awaiting: Awaiting::default(),
             own: OwnKeys::default(),
             merges: Vec::new(),
+            tracking: None,
         }
     }
 

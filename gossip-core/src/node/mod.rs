@@ -5,11 +5,16 @@ mod commands;
 mod compiled;
 #[cfg(feature = "identities")]
 mod identities;
+#[cfg(feature = "kv")]
+mod journal;
 #[cfg(feature = "sealed")]
 mod sealed;
 mod transmit;
 
 use alloc::vec::Vec;
+
+#[cfg(feature = "kv")]
+pub use journal::Recovery;
 
 #[cfg(feature = "kv")]
 use crate::aggregate::{self, Renewal, average::Averages};

@@ -1,5 +1,6 @@
 //! The data directory as the member's disk. All calls block.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -9,7 +10,7 @@ use std::sync::Mutex;
 use gossip_core::broadcast::MessageId;
 use gossip_core::{Peer, SnapshotPieces, SnapshotSum};
 use gossip_handle::Handle;
-use gossip_member::{Batch, OpenError, Stored, Write};
+use gossip_member::{Batch, OpenError, Pieces, Stored, Write};
 use gossip_store::{DataDir, Journal, Log, Part, Seen};
 
 use super::Opened;
@@ -46,16 +47,26 @@ impl Files {
         let read = |batch: gossip_store::Batch| Batch { stamp: batch.generation, bytes: batch.writes };
         let stored = Stored {
             cluster: start.cluster,
-            node: start.state,
-            keys: start.batches.into_iter().map(read).collect(),
             task_snapshot: saved.state,
             tasks: saved.batches.into_iter().map(read).collect(),
             committee_synced: logged.as_ref().map_or(0, |logged| logged.synced),
             committee: logged.map(|logged| logged.bytes),
+            ..Stored::default()
         };
         let (keys, tasks, committee) = (Mutex::new(start.journal), Mutex::new(tasks), Mutex::new(committee));
         let files = Self { dir, name: start.name.clone(), keys, tasks, committee, seen };
         Ok(Opened { name: start.name, generation: start.identity.generation, files, stored })
+    }
+
+    /// Lets `restore` read the node's snapshot and journal. If a read fails, they end early, and the result is that error.
+    pub(crate) fn read<R>(&self, restore: impl FnOnce(Pieces<'_>) -> R) -> Result<R> {
+        let failed = Cell::new(None);
+        let keep = |read: Result<Vec<u8>, gossip_store::Error>| read.map_err(|error| failed.set(Some(error))).ok();
+        let snapshot = self.dir.snapshot().map_err(failure)?.map(|pieces| Box::new(pieces.map_while(keep)) as _);
+        let batches = lock(&self.keys).batches().map_err(failure)?;
+        let batches = Box::new(batches.map(|read| read.map(|batch| batch.writes)).map_while(keep));
+        let restored = restore(Pieces { snapshot, batches });
+        failed.take().map_or(Ok(restored), |error| Err(failure(error)))
     }
 
     pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {
@@ -86,7 +97,12 @@ impl Files {
         match write {
             Write::Keys { batches, covered } => lock(&self.keys).append(&entries(batches), covered),
             Write::Node { generation, cluster } => {
-                self.dir.save(&self.name, generation, cluster, |file| write_snapshot(node, file)).map(|()| 0)
+                let mut len = 0;
+                let saved = self.dir.save(&self.name, generation, cluster, |file| {
+                    write_snapshot(node, file)?;
+                    file.stream_position().map(|end| len = end)
+                });
+                saved.map(|()| len)
             }
             Write::Tasks { batches } => lock(&self.tasks).append(&entries(batches)),
             Write::TaskSnapshot { bytes, covered } => lock(&self.tasks).save(&bytes, covered).map(|()| 0),

@@ -5,7 +5,7 @@ use std::path::Path;
 use gossip_core::Peer;
 use gossip_core::broadcast::MessageId;
 use gossip_handle::Handle;
-use gossip_member::{OpenError, Write};
+use gossip_member::{OpenError, Pieces, Write};
 
 use super::Opened;
 use crate::error::{Error, Result};
@@ -19,6 +19,10 @@ pub(crate) enum SeenFile {}
 impl Files {
     pub(crate) fn open(folder: &Path, _: String, _: bool, _: u64) -> Result<Opened> {
         Err(Error::invalid(format!("cannot open {}: a data directory needs a Unix system", folder.display())))
+    }
+
+    pub(crate) fn read<R>(&self, _: impl FnOnce(Pieces<'_>) -> R) -> Result<R> {
+        match *self {}
     }
 
     pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {

@@ -9,6 +9,9 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
+/// Maximum number of writes under one lock of the node. A long import must not keep it from its packets.
+const WRITES_PER_LOCK: usize = 256;
+
 /// A write that is in the store, and on its way to the disk if there is one.
 #[derive(Debug)]
 #[must_use = "only `saved` tells whether the write is on disk"]
@@ -28,14 +31,46 @@ impl<P: Address> Mesh<P> {
         &self,
         change: impl FnOnce(&mut Node<P>, Instant) -> Result<Version, E>,
     ) -> Result<Written, E> {
+        self.writing(|services, node, now| {
+            let version = change(node, now)?;
+            Ok(Written { version, saved: services.save().map(|ticket| self.shared.disk.wait(ticket)) })
+        })
+    }
+
+    /// Makes a write for each item, in their order, and queues them for the disk together. They share one sync and few
+    /// broadcast messages. Returns the last write, if there are items.
+    ///
+    /// # Errors
+    /// As [`Mesh::write`], with the number of writes before the error. These stay.
+    pub fn write_many<T, E: From<Error>>(
+        &self,
+        items: &[T],
+        mut change: impl FnMut(&mut Node<P>, Instant, &T) -> Result<Version, E>,
+    ) -> Result<Option<Written>, (usize, E)> {
+        let Some((last, others)) = items.split_last() else { return Ok(None) };
+        let mut done = 0;
+        let mut write_all = || {
+            for items in others.chunks(WRITES_PER_LOCK) {
+                self.writing(|_, node, now| {
+                    items.iter().try_for_each(|item| change(node, now, item).map(|_| done += 1))
+                })?;
+            }
+            self.write(|node, now| change(node, now, last))
+        };
+        write_all().map(Some).map_err(|error| (done, error))
+    }
+
+    /// Locks the member, unless it has stopped or its disk refuses writes.
+    fn writing<R, E: From<Error>>(
+        &self,
+        write: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> Result<R, E>,
+    ) -> Result<R, E> {
         if self.handle().is_closed() {
             return Err(Error::stopped().into());
         }
-        // One lock, so that the journal gets the writes in the order of their versions.
         self.shared.with_room(|services, node, now| {
             check_disk(services)?;
-            let version = change(node, now)?;
-            Ok(Written { version, saved: services.save(node, version).map(|ticket| self.shared.disk.wait(ticket)) })
+            write(services, node, now)
         })
     }
 

@@ -19,10 +19,32 @@ pub struct Stored {
     pub committee_synced: usize,
 }
 
+/// [`Stored::node`] and [`Stored::keys`], read while they are restored. A large store is then in memory only once.
+pub struct Pieces<'a> {
+    /// The node's snapshot in pieces of any size, if there is one.
+    pub snapshot: Option<Box<dyn Iterator<Item = Vec<u8>> + 'a>>,
+    /// The bytes of each batch.
+    pub batches: Box<dyn Iterator<Item = Vec<u8>> + 'a>,
+}
+
+impl Pieces<'_> {
+    /// Takes the node's snapshot and journal out of a disk in memory.
+    pub(crate) fn take(stored: &mut Stored) -> Self {
+        let batches = Box::new(std::mem::take(&mut stored.keys).into_iter().map(|batch| batch.bytes));
+        Self { snapshot: stored.node.take().map(|bytes| Box::new(std::iter::once(bytes)) as _), batches }
+    }
+}
+
+impl std::fmt::Debug for Pieces<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Pieces").finish_non_exhaustive()
+    }
+}
+
 /// An entry of a journal. The disk numbers the entries from 1, across all generations of the member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// For keys, the member's newest generation among the writes. For tasks, the Unix time in milliseconds.
+    /// For keys, the member's generation. For tasks, the Unix time in milliseconds.
     pub stamp: u64,
     /// The changes.
     pub bytes: Vec<u8>,
@@ -31,7 +53,7 @@ pub struct Batch {
 /// A write for the disk. The driver syncs it, and then calls [`Services::handle_written`](crate::Services::handle_written).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Append to the journal of local writes. After a failure the same batches come again.
+    /// Append to the journal of keys. After a failure the same batches come again.
     Keys {
         /// The new entries.
         batches: Vec<Batch>,
@@ -39,6 +61,7 @@ pub enum Write {
         covered: u64,
     },
     /// Replace the node's snapshot atomically, by one that is taken from now on: see [`gossip_core::Node::snapshot`].
+    /// The outcome is its length in bytes.
     Node {
         /// The member's generation. The next start needs a higher one.
         generation: u64,
@@ -100,7 +123,7 @@ impl Write {
 pub struct DiskStats {
     /// Local writes that wait for the journal.
     pub waiting: usize,
-    /// Appends to the journal. Each takes all waiting writes.
+    /// Appends to the journal. Each takes all changes, those of other members too.
     pub commits: u64,
     /// Snapshots of the node.
     pub snapshots: u64,

@@ -9,8 +9,8 @@ mod tasks;
 
 use gossip_core::{Instant, Node, Peer};
 
-pub use contract::{Batch, DiskStats, File, Stored, Write};
-use keys::KeyFiles;
+pub use contract::{Batch, DiskStats, File, Pieces, Stored, Write};
+pub(crate) use keys::KeyFiles;
 #[cfg(feature = "tasks")]
 pub(crate) use tasks::TaskFiles;
 
@@ -24,6 +24,10 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
+    pub(crate) fn new(keys: KeyFiles) -> Self {
+        Self { keys, ..Self::default() }
+    }
+
     pub(crate) fn has_write(&self) -> bool {
         #[cfg(feature = "tasks")]
         if self.tasks.has_write() {
@@ -67,7 +71,7 @@ impl Disk {
         self.tasks.handle_timeout(Instant::FAR_FUTURE);
     }
 
-    pub(crate) fn handle_timeout<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+    pub(crate) fn handle_timeout<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.keys.handle_timeout(node, now);
         #[cfg(feature = "tasks")]
         self.tasks.handle_timeout(now);

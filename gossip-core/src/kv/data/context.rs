@@ -1,7 +1,7 @@
 //! The causal context: the set of writes that this node has seen, as runs of counters for each writer. Holes are
 //! allowed, so deltas may arrive in any order (version vectors with exceptions; Preguiça et al., arXiv 1011.5808).
 
-use gossip_collections::{SmallVec, varint};
+use gossip_collections::{BTreeSet, SmallVec, varint};
 use gossip_crdt::Dot;
 
 use crate::config::Config;
@@ -34,6 +34,8 @@ pub(crate) struct Context {
     runs: usize,
     /// Number of writes, modulo 2^64.
     writes: u64,
+    /// The writers whose runs changed since they were last taken, if that is tracked.
+    changed: Option<BTreeSet<Identity>>,
 }
 
 impl Context {
@@ -107,6 +109,26 @@ impl Context {
         self.change(key, dot.writer, |dots| dots.remove(dot));
     }
 
+    /// Replaces all runs of a writer.
+    pub(crate) fn replace(&mut self, key: &ClusterKey, writer: Identity, runs: &[(u64, u64)]) {
+        self.change(key, writer, |dots| {
+            dots.remove_writer(&writer);
+            runs.iter().for_each(|(first, last)| dots.insert_run(writer, *first, *last));
+        });
+    }
+
+    pub(crate) fn track_changes(&mut self) {
+        self.changed = Some(BTreeSet::new());
+    }
+
+    pub(crate) fn has_changed(&self) -> bool {
+        self.changed.as_ref().is_some_and(|changed| !changed.is_empty())
+    }
+
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<Identity> {
+        self.changed.as_mut().map(core::mem::take).unwrap_or_default()
+    }
+
     /// Changes the runs of a writer, and updates the fingerprint and the numbers.
     fn change<R>(
         &mut self,
@@ -122,6 +144,9 @@ impl Context {
         let (before, runs) = (sum(&self.dots), self.dots.of(&writer).len());
         change(&mut self.dots);
         let after = sum(&self.dots);
+        if let Some(changed) = self.changed.as_mut().filter(|_| after != before) {
+            changed.insert(writer);
+        }
         self.runs = self.runs - runs + self.dots.of(&writer).len();
         self.fingerprint = self.fingerprint.wrapping_sub(before.0).wrapping_add(after.0);
         self.writes = self.writes.wrapping_sub(before.1).wrapping_add(after.1);

@@ -86,7 +86,7 @@ impl<P: Peer> KvState<P> {
         self.store.put(key, item, cx.now + cx.config.kv.tombstone_ttl);
     }
 
-    fn note(&mut self, cx: &Cx<'_, P>, dot: &Dot<Identity>) {
+    pub(in crate::kv) fn note(&mut self, cx: &Cx<'_, P>, dot: &Dot<Identity>) {
         if !self.context.contains(dot) {
             _ = self.context.add(cx.hashes, usize::MAX, dot.writer, dot.counter, dot.counter);
         }

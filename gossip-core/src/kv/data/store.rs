@@ -38,6 +38,8 @@ pub(crate) struct Store {
     /// Number of keys that the application sees.
     live: usize,
     revision: u64,
+    /// The keys that changed since they were last taken, if that is tracked. A key may be there several times.
+    changed: Option<Vec<Key>>,
 }
 
 impl Store {
@@ -59,6 +61,7 @@ impl Store {
             deleted_sum: 0,
             live: 0,
             revision: 0,
+            changed: None,
         }
     }
 
@@ -127,6 +130,7 @@ impl Store {
     pub(crate) fn put(&mut self, key: &Key, item: Item, forget_at: Instant) {
         let slot = self.take_out(key, &item);
         self.revision += 1;
+        self.note_changed(key);
         let (heads, dots) = (item.heads().len(), item.dots());
         let place = if item.is_deletion() {
             slot.and_then(|slot| self.index.remove(key.as_ref()).map(|_| self.items[slot.index()] = None));
@@ -176,6 +180,36 @@ impl Store {
         self.index.set_version(slot, &self.version_of(&[after], 1));
         self.fingerprint = self.fingerprint.wrapping_sub(self.sum(&[before])).wrapping_add(self.sum(&[after]));
         self.revision += 1;
+        if let Some((changed, key)) = self.changed.as_mut().zip(self.index.key(slot)) {
+            push_changed(changed, key);
+        }
+    }
+
+    pub(crate) fn track_changes(&mut self) {
+        self.changed = Some(Vec::new());
+    }
+
+    pub(crate) fn note_changed(&mut self, key: &Key) {
+        if let Some(changed) = &mut self.changed {
+            push_changed(changed, key);
+        }
+    }
+
+    /// Number of changed keys. Some may count several times.
+    pub(crate) fn changed(&self) -> usize {
+        self.changed.as_ref().map_or(0, Vec::len)
+    }
+
+    /// Takes the changed keys, ascending.
+    pub(crate) fn take_changed(&mut self) -> Vec<Key> {
+        let mut keys = self.changed.as_mut().map(core::mem::take).unwrap_or_default();
+        drop_repeated(&mut keys);
+        keys
+    }
+
+    /// Returns the keys that will expire.
+    pub(crate) fn expiring_keys(&self) -> Vec<Key> {
+        self.expiring.iter().map(|(_, key)| key.clone()).collect()
     }
 
     /// Removes what is known of a key, but keeps its slot in the index.
@@ -253,6 +287,7 @@ impl Store {
             self.deleted_sum = self.deleted_sum.wrapping_sub(self.sum(&heads));
             heads.iter().for_each(|head| self.shown.remove(head));
             self.revision += 1;
+            self.note_changed(&key);
         }
     }
 
@@ -323,4 +358,18 @@ impl Store {
         }
         version
     }
+}
+
+/// Adds a key to the changed ones. Repeated keys are dropped before the list grows.
+fn push_changed(changed: &mut Vec<Key>, key: &Key) {
+    if changed.len() == changed.capacity() && changed.len() >= 1024 {
+        drop_repeated(changed);
+        changed.reserve(changed.len());
+    }
+    changed.push(key.clone());
+}
+
+fn drop_repeated(keys: &mut Vec<Key>) {
+    keys.sort_unstable();
+    keys.dedup();
 }

@@ -60,7 +60,7 @@ impl Disk {
         }
     }
 
-    /// Returns the number of the journal's last batch, or 0 for any other file.
+    /// Returns the number of the journal's last batch, the length of the node's snapshot, or 0 for any other file.
     fn store(&mut self, write: Write, snapshot: Option<Vec<u8>>, random: &mut Random) -> u64 {
         let stored = &mut self.stored;
         match write {
@@ -78,7 +78,10 @@ impl Disk {
                 stored.tasks.extend(batches);
                 return self.last.1;
             }
-            Write::Node { cluster, .. } => (stored.cluster, stored.node) = (cluster, snapshot),
+            Write::Node { cluster, .. } => {
+                (stored.cluster, stored.node) = (cluster, snapshot);
+                return stored.node.as_ref().map_or(0, Vec::len) as u64;
+            }
             Write::TaskSnapshot { bytes, covered } => {
                 stored.task_snapshot = Some(bytes);
                 forget(&mut stored.tasks, self.last.1, covered);

@@ -68,7 +68,7 @@ impl Workload for Keys {
                 Some((_, bytes)) => core.kv_mut(now).set(scope, name.as_bytes(), bytes),
                 None => core.kv_mut(now).delete(scope, name.as_bytes()),
             };
-            services.save(core, written.ok()?)
+            written.ok().and_then(|_| services.save())
         });
         let Some(ticket) = ticket.flatten() else { return false };
         let writes =

@@ -1,11 +1,14 @@
 //! The key-value store in a snapshot: the causal context and the keys. Single writes have the same form, for a journal
 //! beside it.
 
+mod changes;
+
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_crdt::Codec as _;
 
+pub(crate) use self::changes::{Position, Replay, Tracking};
 use super::data::item::{Item, expires_in, is_of};
 use super::data::key::Key;
 use super::repair::sync::Range;
@@ -100,7 +103,10 @@ impl<P: Peer> KvState<P> {
 
     /// Restores the store of a snapshot. The limits do not apply, because anything left out would count as deleted.
     pub(crate) fn restore(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
+        // Stored stamps say nothing about the clocks of other members.
+        let skewed = cx.stats.kv_skewed;
         self.trusting(cx, |state, cx| state.merge_persisted(cx, map));
+        cx.stats.kv_skewed = skewed;
     }
 
     fn merge_persisted(&mut self, cx: &mut Cx<'_, P>, map: Persisted) {
@@ -113,7 +119,11 @@ impl<P: Peer> KvState<P> {
                 cx.stats.kv_dropped += 1;
             }
         }
-        // Other members may remember more of a former life than the snapshot does, so its generation is not used again.
+        self.pass_former_lives(cx);
+    }
+
+    /// Other members may remember more of a former life than the disk does, so its generation is not used again.
+    fn pass_former_lives(&self, cx: &mut Cx<'_, P>) {
         let last = generation_of(self.context.last_generation(cx.me.id));
         cx.me.generation = cx.me.generation.max(last.saturating_add(1));
     }
@@ -229,6 +239,16 @@ fn blob<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
 pub(super) fn read_item(bytes: &[u8]) -> Option<(Key, Item, Option<Duration>)> {
     let mut reader = Reader(bytes);
     item(&mut reader).filter(|_| reader.0.is_empty())
+}
+
+/// Skips an item. Returns `None` if the bytes end before it does.
+fn skip_item(reader: &mut Reader<'_>) -> Option<()> {
+    if reader.array()? == [1] {
+        reader.bytes(16)?;
+    }
+    blob(reader)?;
+    u64(reader)?;
+    blob(reader).map(drop)
 }
 
 fn item(reader: &mut Reader<'_>) -> Option<(Key, Item, Option<Duration>)> {

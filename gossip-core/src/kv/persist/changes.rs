@@ -1,0 +1,212 @@
+//! Changes of the key-value store for a journal, and their replay.
+//!
+//! A record holds the present state of each changed key and of each changed writer, and its replay replaces the older
+//! state. So a key is written once, however often it changed, and a removal needs no tombstone.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::{identity, item, put_identity, put_item, skip_item, u64};
+use crate::kv::data::item::Item;
+use crate::kv::data::key::Key;
+use crate::kv::{KvState, Version};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::snapshot::{Reader, SnapshotError, list};
+use crate::time::Instant;
+
+/// The place of a snapshot or a record in the history of a node, across all its generations.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Position {
+    /// A record leads from its number to that number plus 2. A snapshot lies between two records.
+    pub(crate) number: u64,
+    /// The time for which the node has run. Keys do not expire while it is down.
+    pub(crate) running_ms: u64,
+}
+
+impl Position {
+    pub(crate) fn put(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.number.to_be_bytes());
+        out.extend_from_slice(&self.running_ms.to_be_bytes());
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self { number: u64(reader)?, running_ms: u64(reader)? })
+    }
+}
+
+/// The state of a node that keeps a journal.
+#[derive(Debug)]
+pub(crate) struct Tracking {
+    /// The position at the time `began`, with the number of the next record.
+    position: Position,
+    began: Instant,
+    /// The revision of the member table at the last check, and the checksum of the member list in the journal.
+    pub(crate) members: (u64, [u8; 8]),
+}
+
+impl Tracking {
+    /// The position of a record (`ahead` is 0) or a snapshot (`ahead` is 1) that begins now.
+    pub(crate) fn position(&self, now: Instant, ahead: u64) -> Position {
+        let passed = u64::try_from(now.since(self.began).as_millis()).unwrap_or(u64::MAX);
+        let Position { number, running_ms } = self.position;
+        Position { number: number.saturating_add(ahead), running_ms: running_ms.saturating_add(passed) }
+    }
+}
+
+/// The progress of a replay.
+#[derive(Debug, Default)]
+pub(crate) struct Replay {
+    position: Position,
+    /// The running time of the snapshot, which the present time stands for until the replay ends.
+    first_ms: u64,
+    /// Whether records are missing. The writers of later records would cover writes whose keys are missing, which would
+    /// count as deleted in the whole cluster. So only their keys are taken.
+    pub(crate) has_gap: bool,
+    /// Keys that showed a write outside the context. A snapshot reads keys later than the context, and a record may
+    /// still replace such a key by an older state. So its writes count as seen only at the end.
+    ahead: Vec<Key>,
+}
+
+impl Replay {
+    /// Continues after a snapshot.
+    pub(crate) fn after(position: Position) -> Self {
+        Self { position, first_ms: position.running_ms, ..Self::default() }
+    }
+
+    /// Moves past a record. Returns false if the state is newer than the record.
+    pub(crate) fn advance(&mut self, record: Position) -> bool {
+        let number = record.number.saturating_add(2);
+        let is_new = number > self.position.number;
+        if is_new {
+            self.has_gap |= record.number > self.position.number;
+            self.position = Position { number, ..record };
+        }
+        is_new
+    }
+
+    fn passed(&self) -> Duration {
+        Duration::from_millis(self.position.running_ms.saturating_sub(self.first_ms))
+    }
+}
+
+impl<P: Peer> KvState<P> {
+    pub(crate) fn has_changes(&self) -> bool {
+        self.store.changed() > 0 || self.context.has_changed()
+    }
+
+    /// Adds the changed writers and keys to a record, and begins the next one.
+    pub(crate) fn put_changes(&mut self, now: Instant, out: &mut Vec<u8>) {
+        let writers = self.context.take_changed();
+        list(out, writers.iter(), |out, writer| {
+            put_identity(out, *writer);
+            list(out, self.context.runs(*writer).iter(), |out, (first, last)| {
+                out.extend_from_slice(&first.to_be_bytes());
+                out.extend_from_slice(&last.to_be_bytes());
+            });
+        });
+        let keys = self.store.take_changed();
+        list(out, keys.iter(), |out, key| put_item(out, now, key, &self.store.open(key).unwrap_or_default()));
+        self.end_record();
+    }
+
+    /// Forgets the changes if they are more than the store can hold. Returns whether it did.
+    pub(crate) fn shed_changes(&mut self, max_entries: usize) -> bool {
+        let is_full = self.store.changed() > max_entries;
+        if is_full {
+            drop((self.context.take_changed(), self.store.take_changed()));
+            self.end_record();
+        }
+        is_full
+    }
+
+    fn end_record(&mut self) {
+        if let Some(Tracking { position, .. }) = &mut self.tracking {
+            position.number = position.number.saturating_add(2);
+        }
+    }
+
+    /// Replays the writers and keys of a record, which fill all of the bytes.
+    pub(crate) fn replay_changes(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        replay: &mut Replay,
+        mut reader: Reader<'_>,
+    ) -> Option<()> {
+        for _ in 0..reader.u32()? {
+            let (writer, runs) = (identity(&mut reader)?, reader.list(|r| Some((u64(r)?, u64(r)?)))?);
+            if !replay.has_gap {
+                self.context.replace(cx.hashes, writer, &runs);
+            }
+        }
+        for _ in 0..reader.u32()? {
+            self.replay_key(cx, replay, &mut reader).ok()?.then_some(())?;
+        }
+        reader.0.is_empty().then_some(())
+    }
+
+    /// Replays the context of a snapshot, and returns the number of its keys. Changes nothing if the bytes end early.
+    pub(crate) fn replay_runs(&mut self, cx: &mut Cx<'_, P>, reader: &mut Reader<'_>) -> Option<u32> {
+        let (runs, keys) = (reader.list(|r| Some((identity(r)?, u64(r)?, u64(r)?)))?, reader.u32()?);
+        for (writer, first, last) in runs {
+            cx.stats.kv_dropped += u64::from(!self.context.add(cx.hashes, usize::MAX, writer, first, last));
+        }
+        Some(keys)
+    }
+
+    /// Replays the next key. Returns false, and reads nothing, if the bytes end before it does.
+    pub(crate) fn replay_key(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        replay: &mut Replay,
+        reader: &mut Reader<'_>,
+    ) -> Result<bool, SnapshotError> {
+        if skip_item(&mut Reader(reader.0)).is_none() {
+            return Ok(false);
+        }
+        let (key, mut item, ttl) = item(reader).ok_or(SnapshotError::Damaged)?;
+        if item.heads().is_empty() {
+            item = Item::default();
+        }
+        item.expires = ttl.map(|ttl| cx.now + ttl.saturating_add(replay.passed()));
+        for stamp in item.stamps() {
+            // Stored stamps say nothing about the clocks of other members.
+            _ = self.clock.observe(cx.unix_ms(), stamp);
+        }
+        if !item.dots().iter().all(|dot| self.context.contains(dot)) {
+            replay.ahead.push(key.clone());
+        }
+        let live = self.store.live();
+        let (head, is_visible) = (item.heads().last().map(Version::from), item.is_visible());
+        self.put(cx, &key, item);
+        if let Some(head) = head {
+            self.tell(cx, &key, head, self.store.live() < live, is_visible);
+        }
+        Ok(true)
+    }
+
+    /// Counts the writes of the keys that are still ahead of the context as seen. The journal lacks these keys.
+    pub(crate) fn note_ahead(&mut self, cx: &Cx<'_, P>, replay: &mut Replay) {
+        for key in core::mem::take(&mut replay.ahead) {
+            let dots = self.store.open(&key).unwrap_or_default().dots();
+            if !dots.iter().all(|dot| self.context.contains(dot)) {
+                dots.iter().for_each(|dot| self.note(cx, dot));
+                self.store.note_changed(&key);
+            }
+        }
+    }
+
+    /// Ends a replay. Changes are tracked from now on.
+    pub(crate) fn end_replay(&mut self, cx: &mut Cx<'_, P>, mut replay: Replay, members: (u64, [u8; 8])) {
+        for key in self.store.expiring_keys() {
+            let Some(mut item) = self.store.open(&key) else { continue };
+            item.expires = item.expires.map(|at| cx.now + at.since(cx.now).saturating_sub(replay.passed()));
+            self.put(cx, &key, item);
+        }
+        self.store.track_changes();
+        self.context.track_changes();
+        self.note_ahead(cx, &mut replay);
+        self.trusting(cx, |state, cx| state.pass_former_lives(cx));
+        self.tracking = Some(Tracking { position: replay.position, began: cx.now, members });
+    }
+}

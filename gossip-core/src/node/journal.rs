@@ -1,0 +1,177 @@
+//! A node's state on disk as a snapshot and a journal of changes, and the recovery from both.
+//!
+//! ```text
+//! "gossip-changes" 0 1 | position 16 | 0, or 1 and the members
+//!   | writers: count, (id 16, generation 8, runs: count, (first 8, last 8)...)... | keys | checksum 8
+//! ```
+//! Members, keys and checksum have the form that they have in a snapshot.
+
+use alloc::vec::Vec;
+
+use super::Node;
+use crate::kv::{Position, Replay};
+use crate::peer::Peer;
+use crate::protocol::Protocol as _;
+use crate::snapshot::{self, Reader, SnapshotError, SnapshotSum, checksum, seal};
+use crate::time::Instant;
+
+const MAGIC: &[u8; 16] = b"gossip-changes\x00\x01";
+
+/// Restores a new node from its snapshot and its journal, in pieces. From [`Node::recover`].
+///
+/// After an error the node holds a part of the state, and must be dropped.
+#[derive(Debug)]
+#[must_use = "the node is ready only after `finish`"]
+pub struct Recovery<'a, P: Peer> {
+    node: &'a mut Node<P>,
+    now: Instant,
+    replay: Replay,
+    /// The newest member list.
+    members: Vec<P>,
+    /// Whether there was a snapshot with a position in the journal.
+    has_position: bool,
+}
+
+impl<P: Peer> Node<P> {
+    /// Begins to restore this node, which must be new. Afterwards it tracks its changes for [`Self::take_changes`]. A node
+    /// that has nothing stored calls [`Recovery::finish`] at once.
+    pub fn recover(&mut self, now: Instant) -> Recovery<'_, P> {
+        Recovery { node: self, now, replay: Replay::default(), members: Vec::new(), has_position: false }
+    }
+
+    /// Whether keys or the member list have changed since the last [`Self::take_changes`].
+    pub fn has_changes(&mut self) -> bool {
+        self.kv.has_changes() || self.changed_members().is_some()
+    }
+
+    /// Returns the next record for the journal: all changes since the last one, whoever made them. The journal needs
+    /// all records in their order, except for those that were taken before its snapshot began.
+    pub fn take_changes(&mut self, now: Instant) -> Vec<u8> {
+        let now = self.shared.cx(now).now;
+        let mut out = Vec::from(MAGIC.as_slice());
+        self.kv.tracking.as_ref().map(|tracking| tracking.position(now, 0)).unwrap_or_default().put(&mut out);
+        let (members, revision) = (self.changed_members(), self.members().revision());
+        out.push(u8::from(members.is_some()));
+        if let Some((members, tracking)) = members.zip(self.kv.tracking.as_mut()) {
+            tracking.members = (revision, checksum(&members));
+            out.extend_from_slice(&members);
+        }
+        self.kv.put_changes(now, &mut out);
+        seal(out)
+    }
+
+    /// Bounds the memory for changes while a disk takes no records. Returns true if the changes were too many and are
+    /// forgotten. Only a new snapshot has them then.
+    pub fn shed_changes(&mut self) -> bool {
+        self.kv.shed_changes(self.shared.config.kv.max_entries)
+    }
+
+    /// Returns the encoded member list, if the journal has another one.
+    fn changed_members(&mut self) -> Option<Vec<u8>> {
+        let revision = self.members().revision();
+        let (_, sum) = self.kv.tracking.as_ref().map(|tracking| tracking.members).filter(|last| last.0 != revision)?;
+        let members = self.encoded_members();
+        if checksum(&members) == sum {
+            self.kv.tracking.as_mut()?.members.0 = revision;
+            return None;
+        }
+        Some(members)
+    }
+
+    fn encoded_members(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.snapshot().put_members(&mut out);
+        out
+    }
+}
+
+impl<P: Peer> Recovery<'_, P> {
+    /// Restores the snapshot, from pieces of any size. Call it at most once, before the records.
+    ///
+    /// # Errors
+    /// If the snapshot is damaged, cut short or of another version.
+    pub fn snapshot(&mut self, pieces: &mut dyn Iterator<Item = Vec<u8>>) -> Result<(), SnapshotError> {
+        let (mut unread, mut sum, mut keys) = (Vec::new(), SnapshotSum::default(), None);
+        for piece in pieces {
+            unread.extend_from_slice(&piece);
+            let mut reader = Reader(&unread);
+            if keys.is_none() {
+                keys = self.read_head(&mut reader)?;
+            }
+            let Some(left) = &mut keys else { continue };
+            let cx = &mut self.node.shared.cx(self.now);
+            while *left > 0 && self.node.kv.replay_key(cx, &mut self.replay, &mut reader)? {
+                *left -= 1;
+            }
+            let read = unread.len() - reader.0.len();
+            sum.add(&unread[..read]);
+            unread.drain(..read);
+        }
+        if keys != Some(0) || unread != sum.finish() {
+            return Err(SnapshotError::Damaged);
+        }
+        if !self.has_position {
+            // Older journals hold single writes, which are merged, and need the whole context for that.
+            self.node.kv.note_ahead(&self.node.shared.cx(self.now), &mut self.replay);
+        }
+        Ok(())
+    }
+
+    /// Reads all that comes before the keys of a snapshot, and returns their number. `None` asks for more bytes.
+    fn read_head(&mut self, reader: &mut Reader<'_>) -> Result<Option<u32>, SnapshotError> {
+        let position = match reader.array().as_ref() {
+            None => None,
+            Some(snapshot::MAGIC) => Some(Position { number: 1, running_ms: 0 }),
+            Some(snapshot::MAGIC_WITH_POSITION) => {
+                self.has_position = true;
+                Position::read(reader)
+            }
+            Some(_) => return Err(SnapshotError::Format),
+        };
+        Ok(position.and_then(|position| {
+            (self.replay, self.members) = (Replay::after(position), reader.members()?);
+            self.node.kv.replay_runs(&mut self.node.shared.cx(self.now), reader)
+        }))
+    }
+
+    /// Restores the next record of the journal, from [`Node::take_changes`] or [`crate::kv::Writes::take`]. Returns false
+    /// if the snapshot holds it already.
+    ///
+    /// # Errors
+    /// If the record is damaged, cut short or of another version.
+    pub fn record(&mut self, record: &[u8]) -> Result<bool, SnapshotError> {
+        if record.starts_with(snapshot::MAGIC) {
+            // A node restores all such records before it writes its first snapshot with a position.
+            return if self.has_position { Ok(false) } else { self.node.restore(self.now, record).map(|()| true) };
+        }
+        let (content, sum) = record.split_last_chunk::<8>().ok_or(SnapshotError::Format)?;
+        let body = content.strip_prefix(MAGIC).ok_or(SnapshotError::Format)?;
+        (checksum(content) == *sum).then(|| self.replay_record(Reader(body))).flatten().ok_or(SnapshotError::Damaged)
+    }
+
+    fn replay_record(&mut self, mut reader: Reader<'_>) -> Option<bool> {
+        if !self.replay.advance(Position::read(&mut reader)?) {
+            return Some(false);
+        }
+        if reader.array()? != [0] {
+            self.members = reader.members()?;
+        }
+        self.node.kv.replay_changes(&mut self.node.shared.cx(self.now), &mut self.replay, reader).map(|()| true)
+    }
+
+    /// Ends the recovery. The members become contacts, as with [`Node::restore`]. Returns whether the node needs a new
+    /// snapshot: it had none, or one of an older version, or records were missing after it.
+    pub fn finish(self) -> bool {
+        let Self { node, now, replay, members, has_position } = self;
+        let needs_snapshot = !has_position || replay.has_gap;
+        node.membership.remember(&mut node.shared.cx(now), &members);
+        let members = (node.members().revision(), checksum(&node.encoded_members()));
+        let cx = &mut node.shared.cx(now);
+        node.kv.end_replay(cx, replay, members);
+        if node.kv.writes_seen() > 0 {
+            node.renewal.plan(cx.now);
+        }
+        node.membership.settle(cx, None);
+        needs_snapshot
+    }
+}
