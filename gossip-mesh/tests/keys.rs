@@ -60,3 +60,21 @@ fn a_watch_that_lags_arrives_at_the_present_keys() {
         Ok(())
     });
 }
+
+#[test]
+fn many_keys_share_a_sync_and_survive_a_crash() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(5, async |net| {
+        let a = net.member("a").data_dir(folder.path()).start().await?;
+        let (map, commits) = (a.map::<u16>("n/"), || a.disk().unwrap().stats.commits);
+        assert!(map.set_many([("fits".to_owned(), 1), ("x".repeat(2000), 2)]).await.is_err());
+        assert_eq!(map.get("fits")?, None);
+        let before = commits();
+        map.set_many((0..600).map(|number| (number.to_string(), number))).await?;
+        assert_eq!(commits() - before, 1);
+        net.crash(&a).await;
+        let a = net.member("a").data_dir(folder.path()).start().await?;
+        assert_eq!(a.map::<u16>("n/").list()?.len(), 600);
+        Ok(())
+    });
+}

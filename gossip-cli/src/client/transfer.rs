@@ -69,8 +69,10 @@ fn unquote(Parsed { entries, quoted }: &mut Parsed, args: &ImportArgs) -> Option
 fn requests(entries: Vec<Entry>, own: bool) -> Vec<ImportKeys> {
     let empty = || ImportKeys { entries: Vec::new(), own, check: None };
     let (mut requests, mut last, mut len) = (Vec::new(), empty(), 0);
+    let mut json = Vec::new();
     for entry in entries {
-        let more = serde_json::to_vec(&entry).map_or(0, |json| json.len() + 1);
+        json.clear();
+        let more = serde_json::to_writer(&mut json, &entry).map_or(0, |()| json.len() + 1);
         if len > 0 && len + more > REQUEST {
             requests.push(std::mem::replace(&mut last, empty()));
             len = 0;

@@ -126,6 +126,28 @@ impl<T: 'static, P: Address> Map<T, P> {
         written.saved().await
     }
 
+    /// Sets many keys, with one sync of the disk and few messages. Other members may see some of them before the others.
+    ///
+    /// # Errors
+    /// As [`Map::set`]. A key or a value that is too long is found before the first write. If the store or the disk gets
+    /// full, the earlier keys stay written.
+    pub async fn set_many<K: AsRef<str>>(&self, entries: impl IntoIterator<Item = (K, impl Borrow<T>)>) -> Result<()> {
+        let entries = entries.into_iter().map(|(key, value)| self.encoded(key.as_ref(), value.borrow()));
+        let (scope, entries) = (self.view.scope, entries.collect::<Result<Vec<_>>>()?);
+        self.mesh.handle().with(|node, now| {
+            let kv = node.kv_mut(now);
+            entries.iter().try_for_each(|(key, value)| {
+                kv.check(scope, key.as_bytes(), value.len()).map_err(|error| Error::of_key(key, error))
+            })
+        })?;
+        let written = self.mesh.write_many(&entries, |node, now, (key, value)| {
+            let written = node.kv_mut(now).set_bytes(scope, key.as_bytes(), value.clone(), &WriteOptions::default());
+            written.map_err(|error| Error::of_key(key, error))
+        });
+        let Some(last) = written.map_err(|(_, error)| error)? else { return Ok(()) };
+        last.saved().await.map(drop)
+    }
+
     /// Deletes a key. Returns false if this member does not have it.
     ///
     /// # Errors
@@ -141,9 +163,15 @@ impl<T: 'static, P: Address> Map<T, P> {
         }
     }
 
-    fn put(&self, key: &str, value: &T, expires: Option<Duration>) -> Result<Written> {
-        let (scope, key) = (self.view.scope, self.view.whole(key));
+    /// Returns the whole key, and the bytes of its value.
+    fn encoded(&self, key: &str, value: &T) -> Result<(String, Bytes)> {
+        let key = self.view.whole(key);
         let value = (self.encode)(value).map_err(|error| Error::invalid(format!("the key {key:?}: {error}")))?;
+        Ok((key, value))
+    }
+
+    fn put(&self, key: &str, value: &T, expires: Option<Duration>) -> Result<Written> {
+        let (scope, (key, value)) = (self.view.scope, self.encoded(key, value)?);
         let options = WriteOptions { expires, ..WriteOptions::default() };
         self.mesh.write(|node, now| {
             node.kv_mut(now)

@@ -1,6 +1,7 @@
 //! Requests as query strings and bodies, and answers as JSON.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::num::NonZeroU64;
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer};
+use serde_json::value::RawValue;
 use serde_json::{Number, Value};
 
 /// An answer, or a line of one, that is JSON.
@@ -73,11 +75,13 @@ pub(super) trait Input: Sized {
 }
 
 /// Writes an object without its unset fields, which an older agent may not know.
-pub(super) fn without_nulls(mut body: Value) -> String {
-    if let Some(fields) = body.as_object_mut() {
-        fields.retain(|_, value| !value.is_null());
-    }
-    body.to_string()
+/// The fields stay text, because a tree of values would triple the time of a large import.
+pub(super) fn without_nulls(body: String) -> String {
+    let Ok(mut fields) = serde_json::from_str::<BTreeMap<&str, &RawValue>>(&body) else { return body };
+    let count = fields.len();
+    fields.retain(|_, value| value.get() != "null");
+    let shorter = (fields.len() < count).then(|| serde_json::to_string(&fields).ok()).flatten();
+    shorter.unwrap_or(body)
 }
 
 /// Converts a time to the unit of all fields whose names end in `_ms`.

@@ -57,7 +57,7 @@ macro_rules! bodies {
             }
 
             fn body(&self) -> Option<String> {
-                Some($crate::http::codec::without_nulls(serde_json::to_value(self).unwrap_or_default()))
+                Some($crate::http::codec::without_nulls(serde_json::to_string(self).unwrap_or_default()))
             }
         }
     )*};

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use gossip_api::{ImportKeys, ImportOutcome, Imported};
-use gossip_core::kv::{KvError, Scope};
+use gossip_core::kv::{Holding, KvError, Scope, Version};
 use gossip_core::{Instant, Node};
+use gossip_mesh::keys::Written;
 
-use super::terms::Terms;
-use super::writes::Written;
 use crate::agent::api::error::{ApiError, of_key};
 use crate::agent::api::state::State;
 use crate::agent::content::replace;
@@ -48,7 +47,7 @@ pub(crate) async fn import(state: &State, request: ImportKeys) -> Result<ImportO
     }
     // The last write is on disk only when all before it are.
     let version = match write_all(state, &entries)? {
-        Some(last) => Some(last.kept().await?.0.to_string()),
+        Some(last) => Some(last.saved().await?.to_string()),
         None => None,
     };
     let bytes: usize = entries.iter().map(|entry| entry.len).sum();
@@ -105,8 +104,11 @@ fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiE
     for entries in entries.chunks(CHECKED_AT_ONCE) {
         state.handle.with(|node, now| {
             for entry in entries {
-                new += usize::from(node.kv().key(entry.scope, entry.key.as_bytes()).is_none());
-                ahead += entry.check(node, now, ahead).map_err(|error| of_key(&entry.shown, error))?;
+                let is_plain = node.kv().key(entry.scope, entry.key.as_bytes()).as_ref().map(Holding::is_plain);
+                new += usize::from(is_plain.is_none());
+                ahead += entry
+                    .check(node, now, ahead, is_plain.unwrap_or(true))
+                    .map_err(|error| of_key(&entry.shown, error))?;
             }
             Ok::<_, ApiError>(())
         })?;
@@ -123,41 +125,35 @@ fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiE
 }
 
 fn write_all(state: &State, entries: &[Entry]) -> Result<Option<Written>, ApiError> {
-    let mut last = None;
-    // Lock the node for one entry at a time, so that a long import does not keep it from its packets.
-    for (done, entry) in entries.iter().enumerate() {
-        match entry.write(state) {
-            Ok(written) => last = Some(written),
-            Err(error) if done == 0 => return Err(error.prefixed("nothing was imported: ")),
-            Err(error) => {
-                let so_far = format!("imported {done} of {} entries, then: ", entries.len());
-                return Err(error.prefixed(&so_far).hint("you can repeat the same import"));
-            }
+    let write = |node: &mut _, now, entry: &Entry| entry.write(node, now).map_err(|error| of_key(&entry.shown, error));
+    state.mesh.write_many(entries, write).map_err(|(done, error)| {
+        if done == 0 {
+            return error.prefixed("nothing was imported: ");
         }
-    }
-    Ok(last)
+        let so_far = format!("imported {done} of {} entries, then: ", entries.len());
+        error.prefixed(&so_far).hint("you can repeat the same import")
+    })
 }
 
 impl Entry {
     /// Checks that the entry can be written after `ahead` other versions, and returns how many versions it would use.
-    fn check(&self, node: &mut Node<SocketAddr>, now: Instant, ahead: u64) -> Result<u64, KvError> {
-        let mut kv = node.kv_mut(now);
+    /// `is_plain` says that the key is new or holds one plain value, of which nothing would remain.
+    fn check(&self, node: &mut Node<SocketAddr>, now: Instant, ahead: u64, is_plain: bool) -> Result<u64, KvError> {
+        let (mut kv, key) = (node.kv_mut(now), self.key.as_bytes());
+        if is_plain && matches!(self.values[..], [Change::Register(_)]) {
+            return kv.check(self.scope, key, self.len).map(|()| 1);
+        }
         let stamp = kv.stamp();
-        kv.check_update(self.scope, self.key.as_bytes(), ahead, |content, pen| {
-            replace(content, pen, stamp, &self.values);
-        })
+        kv.check_update(self.scope, key, ahead, |content, pen| replace(content, pen, stamp, &self.values))
     }
 
-    fn write(&self, state: &State) -> Result<Written, ApiError> {
-        let (shown, key, terms) = (&self.shown, self.key.as_bytes(), Terms::default());
+    fn write(&self, node: &mut Node<SocketAddr>, now: Instant) -> Result<Version, KvError> {
+        let (mut kv, key) = (node.kv_mut(now), self.key.as_bytes());
         if let [Change::Register(value)] = &self.values[..] {
-            return state.set(shown, self.scope, key, value.as_ref(), &terms);
+            return kv.set(self.scope, key, value.as_ref());
         }
-        state.write(shown, &terms, |node, now| {
-            let mut kv = node.kv_mut(now);
-            let stamp = kv.stamp();
-            let written = kv.update(self.scope, key, |content, pen| replace(content, pen, stamp, &self.values));
-            written.map(|(version, ())| version).map_err(|error| of_key(shown, error))
-        })
+        let stamp = kv.stamp();
+        kv.update(self.scope, key, |content, pen| replace(content, pen, stamp, &self.values))
+            .map(|(version, ())| version)
     }
 }
