@@ -88,6 +88,7 @@ fn results_keep_the_order_of_the_lines_on_request() {
 #[test]
 fn a_long_line_is_reported_by_its_number_and_every_task_is_named() {
     let site = Site::new();
+    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_payload = 60000\n");
     let agent = site.start("a", &[]);
     let input = format!("{}\n{}\nlast\n", "x\n".repeat(40), "x".repeat(60_001));
     let file = site.file("lines", &input);

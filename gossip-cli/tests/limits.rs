@@ -19,7 +19,10 @@ fn film(site: &Site) -> String {
 #[test]
 fn input_for_the_agent_stops_at_the_agents_limit() {
     let site = Site::new();
-    site.file("gossip.toml", "preset = \"local\"\n[broadcast]\nbulk_bytes = 100000\n[kv]\nmax_value = 9000\n");
+    site.file(
+        "gossip.toml",
+        "preset = \"local\"\n[broadcast]\nbulk_bytes = 100000\n[kv]\nmax_value = 9000\n[tasks]\nmax_payload = 60000\n",
+    );
     let (agent, film) = (site.start("a", &[]), film(&site));
     for (command, limit) in [
         (&["submit", "--can", "cut"][..], "60000"),
@@ -88,7 +91,7 @@ fn the_limits_of_tasks_are_checked_and_take_effect_at_a_restart() {
     for (text, words) in [
         ("max_tasks = 0", ":2: tasks.max_tasks: must be 1 to"),
         ("max_bytes = 1000", ":2: tasks.max_bytes: must be at least"),
-        ("max_payload = 100000", ":2: tasks.max_payload: needs direct.max_payload and transport.stream"),
+        ("max_payload = 16777217", ":2: tasks.max_payload: must be 1 to 16777216"),
         ("max_task = 1", ":2: tasks.max_task: unknown field"),
     ] {
         gossip(&["config", "check", &site.file("new.toml", format!("[tasks]\n{text}\n"))]).refused(2, &[words]);
@@ -107,17 +110,4 @@ fn the_limits_of_tasks_are_checked_and_take_effect_at_a_restart() {
     assert_eq!(events.next("the reload", |_| true)["needs_restart"], json!(["tasks.max_bytes"]));
     let changes = agent.ask(&["config", "check", &site.arg("gossip.toml")])["changes"].take();
     assert!(changes.as_array().unwrap().iter().any(|it| it["key"] == "tasks.max_bytes" && it["applies"] == "restart"));
-}
-
-#[test]
-fn a_result_above_the_default_limit_comes_back_from_another_member() {
-    let site = Site::new();
-    let limits = "[tasks]\nmax_payload = 100000\n[direct]\nmax_payload = 131072\n[transport]\nstream = 131072\n";
-    site.file("gossip.toml", format!("preset = \"local\"\n{limits}"));
-    let a = site.start("a", &[]);
-    let b = site.start("b", &["--join", a.addr()]);
-    a.wait_for_alive(&["a", "b"]);
-    let _worker = b.stream(&["work", "--can", "echo", "--", "cat"]);
-    let input: Vec<u8> = (0..=u8::MAX).cycle().take(100_000).collect();
-    assert!(a.run_with_input(&["submit", "--can", "echo", "--wait"], &input).ok().bytes == input);
 }

@@ -26,6 +26,7 @@ mod identities;
 mod interface;
 mod invites;
 mod keys_and_messages;
+mod large_tasks;
 mod library;
 mod limits;
 mod load;

@@ -1,5 +1,6 @@
 //! Agents of the released version and of this one form one cluster.
 
+mod large_tasks;
 mod rolling;
 
 use std::fs;

@@ -66,8 +66,8 @@ fn bad_input_is_refused_with_a_reason() {
     let site = Site::new();
     let agents = start(&site, &["a"]);
     agents[0].run(&["submit", "--can", "two words", "--text", "x"]).refused(2, &["two words", "letters"]);
-    let long = "x".repeat(70_000);
-    agents[0].run_with_input(&["submit", "--can", "ocr"], long).refused(2, &["longer than 60000 bytes"]);
+    let long = "x".repeat((16 << 20) + 1);
+    agents[0].run_with_input(&["submit", "--can", "ocr"], long).refused(2, &["longer than 16777216 bytes"]);
     agents[0].run(&["task", "result", "00000000.1.t1"]).refused(1, &["no task"]);
     gossip(&["work", "--can", "ocr"]).refused(2, &["COMMAND"]);
 }

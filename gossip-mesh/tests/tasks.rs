@@ -88,3 +88,30 @@ fn tasks_of_one_turn_share_their_messages() {
         Ok(())
     });
 }
+
+#[test]
+fn parts_come_while_a_task_runs_and_begin_anew_with_its_next_attempt() {
+    Network::run(5, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        let clock = b.clone();
+        b.work("chat", 1, move |job| {
+            let clock = clock.clone();
+            async move {
+                for word in ["one ", "two "] {
+                    job.part(word)?;
+                    clock.sleep(S).await;
+                }
+                if job.attempt == 1 { Err("no luck".into()) } else { Ok(job.input) }
+            }
+        })?;
+        let input = vec![7; 100_000];
+        let task = a.submit("chat", input.clone()).await?;
+        let (mut parts, mut seen) = (task.parts(), Vec::new());
+        while let Some(part) = parts.next().await {
+            seen.push(format!("{} {} {}", part.attempt, part.offset, str::from_utf8(&part.data)?));
+        }
+        assert_eq!(seen, ["1 0 one ", "1 4 two ", "2 0 one ", "2 4 two "]);
+        assert!(task.result().await? == [&b"one two "[..], &input].concat());
+        Ok(())
+    });
+}

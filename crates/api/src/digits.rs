@@ -3,16 +3,37 @@
 /// Encodes bytes.
 pub fn write(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digit = |value: u8| char::from(DIGITS[usize::from(value)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
+    // Plain loops are fast at the low optimisation of this crate, and an input of a task has up to 16 MiB.
+    let mut digits = vec![0; 2 * bytes.len()];
+    let (place, mut at) = (digits.as_mut_slice(), 0);
+    while at < bytes.len() {
+        (place[2 * at], place[2 * at + 1]) = (DIGITS[bytes[at] as usize >> 4], DIGITS[bytes[at] as usize & 15]);
+        at += 1;
+    }
+    String::from_utf8(digits).unwrap_or_default()
 }
+
+/// The value of each digit, and 16 for any other byte.
+static VALUES: [u8; 256] = {
+    let (mut values, mut byte) = ([16; 256], 0);
+    while byte < values.len() {
+        if let Some(value) = (byte as u8 as char).to_digit(16) {
+            values[byte] = value as u8;
+        }
+        byte += 1;
+    }
+    values
+};
 
 /// Decodes pairs of hexadecimal digits. Returns `None` for any other text.
 pub fn read(digits: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    let (pairs, rest) = digits.as_bytes().as_chunks::<2>();
-    let byte = |[high, low]: &[u8; 2]| Some((digit(high)? << 4 | digit(low)?) as u8);
-    if rest.is_empty() { pairs.iter().map(byte).collect() } else { None }
+    let (digits, mut bytes) = (digits.as_bytes(), vec![0; digits.len() / 2]);
+    let (place, mut at, mut all) = (bytes.as_mut_slice(), 0, 0);
+    while 2 * at + 1 < digits.len() {
+        let (high, low) = (VALUES[digits[2 * at] as usize], VALUES[digits[2 * at + 1] as usize]);
+        (place[at], all, at) = (high << 4 | low, all | high | low, at + 1);
+    }
+    (all < 16 && 2 * at == digits.len()).then_some(bytes)
 }
 
 /// Returns the fields `NAME` and `NAME_hex` for these bytes: the text, or the digits if they are not UTF-8.

@@ -60,7 +60,7 @@ impl Tasks {
         let mut by_worker: BTreeMap<NodeId, Vec<(TaskId, u32)>> = BTreeMap::new();
         for id in due {
             let Some(record) = self.store.get(id).filter(|_| self.store.owns(id.origin)) else { continue };
-            if let Some(worker) = record.worker() {
+            if let Some(worker) = record.worker().filter(|worker| !self.transfers.is_giving(worker.id, id)) {
                 by_worker.entry(worker.id).or_default().push((id, record.starts));
             }
         }

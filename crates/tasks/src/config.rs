@@ -8,8 +8,8 @@ pub struct TasksConfig {
     /// Maximum memory for tasks in bytes, results and copies for other members included. At the limit the member forgets
     /// its oldest results, and then refuses tasks. Default 256 MiB.
     pub max_bytes: usize,
-    /// Maximum length of a payload or result in bytes. More than one datagram holds needs a stream lane at each member.
-    /// Default 60 000.
+    /// Maximum length of a payload or result in bytes. Above 60 000 it counts three times towards `max_bytes`, and may take
+    /// a quarter of that at most. Default 16 MiB.
     pub max_payload: usize,
     /// Weights for [`crate::Task::choose_best`]: few other skills, free slots, past performance, and number of slots.
     /// Default 40, 30, 20, 10.
@@ -18,6 +18,6 @@ pub struct TasksConfig {
 
 impl Default for TasksConfig {
     fn default() -> Self {
-        Self { max_tasks: 10_000, max_bytes: 256 << 20, max_payload: 60_000, weights: [40, 30, 20, 10] }
+        Self { max_tasks: 10_000, max_bytes: 256 << 20, max_payload: 16 << 20, weights: [40, 30, 20, 10] }
     }
 }

@@ -44,6 +44,15 @@ impl Greetings {
         self.awaited.entry(to).and_modify(|(_, ids)| _ = ids.insert(id));
     }
 
+    /// Whether a member is known to take long messages.
+    pub(crate) fn takes_pieces(&self, member: NodeId) -> bool {
+        self.versions.get(&member).is_some_and(|version| *version > 1)
+    }
+
+    pub(crate) fn is_old(&self, member: NodeId) -> bool {
+        self.versions.get(&member) == Some(&1)
+    }
+
     pub(crate) fn holds_copies(&self) -> bool {
         self.awaited.values().any(|(_, ids)| !ids.is_empty())
     }

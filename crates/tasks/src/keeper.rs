@@ -44,6 +44,8 @@ impl Tasks {
         let replica_set = self.cluster.replica_set(id.origin.id);
         if let Some((_, others)) = replica_set.split_first().filter(|(owner, _)| owner.id == self.me.id) {
             others.iter().for_each(|keeper| self.outbox.copy(keeper.id, [id]));
+            let former = self.store.get(id).into_iter().flat_map(|record| &record.former);
+            former.for_each(|keeper| self.outbox.copy(*keeper, [id]));
         }
     }
 
@@ -51,7 +53,11 @@ impl Tasks {
     pub(crate) fn handle_copies(&mut self, from: NodeId, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
         let mut refused = Vec::new();
         for (id, record) in records {
+            let is_former = record.has_ended() && self.cluster.replica_set(id.origin.id).iter().all(|it| it.id != from);
             if let Some(known) = self.store.local_mut(id) {
+                if is_former && !known.former.contains(&from) {
+                    known.former.push(from);
+                }
                 known.is_from_disk = false;
                 known.missing.retain(|missing| missing.keeper != from);
                 self.merge(id, record);

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
+use crate::memory::LARGE;
 use crate::outbox::Sent;
 use crate::tasks::Tasks;
 use crate::wire::PROBE;
@@ -29,16 +30,20 @@ pub(crate) struct Lanes {
     /// Length of the longest message that every member accepts.
     pub(crate) datagram: usize,
     frame: usize,
+    /// Length of the longest input or result that fits into one message.
+    pub(crate) whole: usize,
     members: BTreeMap<NodeId, Lane>,
 }
 
 impl Lanes {
     pub(crate) fn new<P: Peer>(node: &Node<P>) -> Self {
         let (datagram, config) = (node.directs().max_len(), node.config());
-        let frame = config.transport.stream.unwrap_or_default().saturating_sub(HEADERS);
+        let longest =
+            config.transport.stream.unwrap_or_default().saturating_sub(HEADERS).min(config.direct.max_payload);
         Self {
             datagram,
-            frame: frame.min(config.direct.max_payload).min(FRAME).max(datagram),
+            frame: longest.min(FRAME).max(datagram),
+            whole: LARGE.max(longest.saturating_sub(2 * HEADERS)),
             members: BTreeMap::new(),
         }
     }

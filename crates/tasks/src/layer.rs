@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use gossip_core::direct::{Direct, DirectId, Undelivered};
+use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
@@ -25,7 +25,13 @@ impl<P: Peer> Layer<P> for Tasks {
             self.flush_soon(node);
         }
         match event {
-            Event::Direct(direct) if direct.port == PORT => self.handle_message(direct),
+            Event::Direct(direct) if direct.port == PORT => {
+                self.hear(direct.from.id);
+                match Message::decode(self.now, &direct.data) {
+                    Some(message) => self.handle_message(direct.from, message),
+                    None => self.counters.dropped += 1,
+                }
+            }
             Event::Sent { id, result } => {
                 if !self.settle(*id, *result) {
                     return false;
@@ -67,6 +73,7 @@ impl<P: Peer> Layer<P> for Tasks {
             return self.flush(node);
         }
         self.handle_greetings();
+        self.handle_transfers();
         self.handle_logs();
         self.handle_recovery();
         while let Some(id) = self.store.take_expired(now) {
@@ -109,33 +116,32 @@ impl Tasks {
             self.probe,
             self.recovery.deadline,
             self.greetings.poll_timeout(),
+            self.transfers.poll_timeout(self.now),
         ];
         let logs = self.store.logs.values().filter_map(OriginLog::poll_timeout);
         let auctions = self.auctions.values().map(|auction| auction.ends);
         rounds.chain(logs).chain(auctions).chain(others.into_iter().flatten()).min()
     }
 
-    fn handle_message(&mut self, direct: &Direct) {
-        let from = direct.from;
-        self.hear(from.id);
-        match Message::decode(self.now, &direct.data) {
-            Some(Message::Offer { skill, waits }) => self.local_workers.offered(from.id, &skill, waits),
-            Some(Message::Take { skill, slots }) if self.wants_best(&skill) => self.bid(from, &skill, slots),
-            Some(Message::Take { skill, slots }) => self.give(from, skill, slots),
-            Some(Message::Give { skill, more, tasks }) => self.handle_tasks(from, &skill, more, tasks),
-            Some(Message::Copies(records)) => {
+    pub(crate) fn handle_message(&mut self, from: Identity, message: Message) {
+        match message {
+            Message::Offer { skill, waits } => self.local_workers.offered(from.id, &skill, waits),
+            Message::Take { skill, slots } if self.wants_best(&skill) => self.bid(from, &skill, slots),
+            Message::Take { skill, slots } => self.give(from, skill, slots),
+            Message::Give { skill, more, tasks } => self.handle_tasks(from, &skill, more, tasks),
+            Message::Copies(records) => {
                 let refused = self.handle_copies(from.id, records);
                 self.refuse(from.id, refused);
             }
-            Some(Message::Reports(reports)) => {
+            Message::Reports(reports) => {
                 for mut report in reports {
                     report.hops = report.hops.saturating_add(1);
                     self.deliver(report);
                 }
             }
-            Some(Message::Stop(id)) => self.stop_run(id),
-            Some(Message::Check(ids)) => self.handle_check(ids),
-            Some(Message::Refuse(ids)) => {
+            Message::Stop(id) => self.stop_run(id),
+            Message::Check(ids) => self.handle_check(ids),
+            Message::Refuse(ids) => {
                 for id in ids {
                     self.acknowledge(from.id, id, false);
                     // A keeper also refuses a question about a task whose copy is still on its way.
@@ -146,13 +152,16 @@ impl Tasks {
                     self.fetched(from.id, id);
                 }
             }
-            Some(Message::Hello { asks: true }) => self.greet_back(from.id),
-            Some(Message::Hello { asks: false }) => self.handle_version(from.id, 1),
-            Some(Message::Version(version)) => self.handle_version(from.id, version),
-            Some(Message::Probe) => (),
-            Some(Message::Want(id)) if self.store.get(id).is_some() => self.outbox.copy(from.id, [id]),
-            Some(Message::Want(id)) => self.refuse(from.id, vec![id]),
-            None => self.counters.dropped += 1,
+            Message::Hello { asks: true } => self.greet_back(from.id),
+            Message::Hello { asks: false } => self.handle_version(from.id, 1),
+            Message::Version(version) => self.handle_version(from.id, version),
+            Message::Probe => (),
+            Message::Want(id) if self.store.get(id).is_some() => self.outbox.copy(from.id, [id]),
+            Message::Want(id) => self.refuse(from.id, vec![id]),
+            Message::Begin(begin) => self.handle_begin(from, &begin),
+            Message::Reply { transfer, reply } => self.handle_reply(from.id, transfer, reply),
+            Message::Piece { transfer, offset, data } => self.handle_piece(from, transfer, offset, &data),
+            Message::Part { id, start, offset, data } => self.handle_part(id, start, offset, &data),
         }
     }
 
@@ -185,6 +194,7 @@ impl Tasks {
             self.outbox.forget(id);
             self.greetings.forget(id);
             self.lanes.forget(id);
+            self.forget_transfers(id);
             self.recovery.forget(id);
             self.unreachable.remove(&id);
             self.queues.values_mut().for_each(|queue| queue.forget(id));
@@ -247,6 +257,7 @@ impl Tasks {
 #[cfg(test)]
 mod tests {
     use gossip_core::Config;
+    use gossip_core::direct::Direct;
     use proptest::prelude::*;
 
     use super::*;
@@ -319,7 +330,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_messages_in_any_order_do_no_harm(
-            messages in proptest::collection::vec((0..4_u8, 0..10_u8, proptest::collection::vec(0..4_u8, 0..40)), 1..30),
+            messages in proptest::collection::vec((0..4_u8, 0..16_u8, proptest::collection::vec(0..4_u8, 0..40)), 1..30),
         ) {
             let (mut node, mut tasks) = start();
             let id = tasks.submit(&mut node, NOW, Task::new("ocr".parse().unwrap(), b"x")).unwrap();

@@ -51,6 +51,8 @@ struct Request {
 pub(crate) struct Run {
     pub(crate) seat: u64,
     pub(crate) start: u32,
+    /// The number of the start that the application was told. A later owner may count otherwise.
+    pub(crate) attempt: u32,
     /// The owner that knows of this run.
     pub(crate) owner: Identity,
     pub(crate) progress: String,
@@ -166,6 +168,11 @@ impl LocalWorkers {
         request.has_offer
     }
 
+    /// Notes that the answer of an owner may be on its way, in pieces.
+    pub(crate) fn extend_patience(&mut self, owner: NodeId, now: Instant) {
+        self.requests.entry(owner).and_modify(|request| request.since = now);
+    }
+
     /// An owner is gone, and its offers with it.
     pub(crate) fn forget(&mut self, owner: NodeId) {
         self.answered(owner);
@@ -204,7 +211,7 @@ impl LocalWorkers {
     pub(crate) fn start(&mut self, id: TaskId, start: u32, skill: &Skill, owner: Identity) -> Option<u64> {
         let (seat, _) = self.free(skill)?;
         self.seats.get_mut(&seat)?.busy += 1;
-        self.running.insert(id, Run { seat, start, owner, progress: String::new() });
+        self.running.insert(id, Run { seat, start, attempt: start, owner, progress: String::new() });
         Some(seat)
     }
 

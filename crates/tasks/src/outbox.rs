@@ -8,6 +8,8 @@ use core::time::Duration;
 use gossip_core::direct::DirectId;
 use gossip_core::{Instant, NodeId};
 
+use crate::long::Piece;
+use crate::memory::{LARGE, charge};
 use crate::task::{Skill, TaskId};
 use crate::wire::{Report, What};
 
@@ -37,6 +39,10 @@ pub(crate) enum Sent {
     Want(TaskId),
     /// A test of the stream lane.
     Probe,
+    /// A message of a transfer.
+    Piece(Piece),
+    /// A part of a result.
+    Part(TaskId),
     /// Nothing depends on it.
     Note,
 }
@@ -68,6 +74,8 @@ pub(crate) struct Outbox {
     /// Reports that are to be sent, and when.
     due: BTreeSet<(Instant, ReportKey)>,
     numbers: u64,
+    /// Memory of the large results in reports.
+    large_bytes: usize,
     pub(crate) sent: BTreeMap<DirectId, Sent>,
     /// Messages with copies, and when they are overdue.
     overdue: VecDeque<(Instant, DirectId)>,
@@ -89,9 +97,20 @@ impl Outbox {
             return false;
         }
         self.numbers += 1;
-        self.reports.insert(key, Waiting { report, number: self.numbers, failures: 0 });
+        self.large_bytes += large_bytes(&report);
+        let replaced = self.reports.insert(key, Waiting { report, number: self.numbers, failures: 0 });
+        self.large_bytes -= replaced.map_or(0, |waiting| large_bytes(&waiting.report));
         self.due.insert((at, key));
         true
+    }
+
+    pub(crate) fn large_bytes(&self) -> usize {
+        self.large_bytes
+    }
+
+    /// Whether a copy of the task is queued for a member.
+    pub(crate) fn is_copying(&self, id: TaskId) -> bool {
+        self.copies.values().any(|copies| copies.ids.contains(&id))
     }
 
     /// Whether news of this worker's run are on the way.
@@ -117,7 +136,7 @@ impl Outbox {
     /// A report has arrived.
     pub(crate) fn reported(&mut self, key: ReportKey, number: u64) {
         if self.reports.get(&key).is_some_and(|waiting| waiting.number == number) {
-            self.reports.remove(&key);
+            self.large_bytes -= self.reports.remove(&key).map_or(0, |waiting| large_bytes(&waiting.report));
         }
     }
 
@@ -199,6 +218,14 @@ impl Outbox {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let overdue = self.overdue.front().map(|(at, _)| *at);
         self.due.first().map(|(at, _)| *at).into_iter().chain(overdue).chain(self.retry).min()
+    }
+}
+
+/// The memory of a large result in a report, or 0.
+pub(crate) fn large_bytes(report: &Report) -> usize {
+    match &report.what {
+        What::Done(result) | What::Failed(result) if result.len() > LARGE => charge(result.len()),
+        _ => 0,
     }
 }
 

@@ -7,6 +7,7 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use crate::evidence::Lesson;
+use crate::memory::LARGE;
 use crate::news::News;
 use crate::outbox::Sent;
 use crate::queue::Queue;
@@ -91,12 +92,13 @@ impl Tasks {
         if self.rests(worker.id) {
             return None;
         }
-        let is_alone = self.cluster.able(skill).len() < 2;
         let mut has_asked = false;
         let id = loop {
             let may = |id| {
                 let record = self.store.get(id).filter(|record| !has_asked || !record.lacks_permit());
-                record.is_some_and(|record| is_alone || record.avoid != Some(worker.id))
+                let is_alone =
+                    |record| self.cluster.able(skill).iter().all(|it| *it == worker.id || !self.fits(*it, record));
+                record.is_some_and(|it| self.fits(worker.id, it) && (it.avoid != Some(worker.id) || is_alone(it)))
             };
             let id = self.queues.get(skill)?.next(may)?;
             self.unline(id);
@@ -147,6 +149,10 @@ impl Tasks {
 
     /// Answers a worker that has free slots.
     pub(crate) fn give(&mut self, worker: Identity, skill: Skill, slots: u8) {
+        let is_large = |id| self.store.get(id).is_some_and(|record| !self.fits(worker.id, record));
+        if self.queues.get(&skill).and_then(|queue| queue.next(is_large)).is_some() {
+            self.version(worker.id);
+        }
         let (mut tasks, mut room) = (Vec::new(), self.lanes.room(worker.id).saturating_sub(GIVE_HEADER));
         while tasks.len() < usize::from(slots) {
             // Several tasks go together if they fit, whichever of them is next.
@@ -165,7 +171,12 @@ impl Tasks {
             if more || tasks.is_empty() { _ = queue.offer(worker.id, self.now) } else { queue.forget(worker.id) }
         }
         let sent = Sent::Give(skill.clone(), tasks.iter().map(|given| (given.id, given.start)).collect());
-        self.say(worker.id, &Message::Give { skill, more, tasks }, sent);
+        match &tasks[..] {
+            [given] if given.task.payload.len() > LARGE => {
+                self.transfers.send(worker.id, Message::Give { skill, more, tasks }, sent)
+            }
+            _ => self.say(worker.id, &Message::Give { skill, more, tasks }, sent),
+        }
     }
 
     /// Tells workers about waiting tasks, or that there are none any more.

@@ -1,13 +1,14 @@
 //! Records on disk, so that tasks outlive all members that keep them.
 
 use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 
-use crate::task::{Record, TaskId};
+use crate::memory::LARGE;
 use crate::tasks::Tasks;
 use crate::wire::{Reader, Writer};
 
@@ -39,13 +40,29 @@ impl Tasks {
     /// Encodes the tasks that have changed since the last call. `None` if there are none.
     pub fn save_changes(&mut self, now: Instant) -> Option<Vec<u8>> {
         let ids = core::mem::take(self.store.unsaved.as_mut()?);
-        let records = ids.into_iter().map(|id| (id, self.store.get(id)));
-        encode(now, records)
+        let mut writer = Writer::new(now);
+        for id in ids {
+            let is_large = self.store.get(id).is_some_and(|record| record.task.payload.len() > LARGE);
+            let is_saved = is_large && !self.store.saved_inputs.insert(id);
+            match self.store.get(id) {
+                Some(record) if is_saved => writer.saved_again(id, record),
+                record => writer.saved(id, record),
+            }
+        }
+        (!writer.bytes.is_empty()).then_some(writer.bytes)
     }
 
     /// Encodes all tasks.
     pub fn save(&self, now: Instant) -> Vec<u8> {
-        encode(now, self.store.iter().map(|(id, record)| (id, Some(record)))).unwrap_or_default()
+        self.save_behind(now, Vec::new())
+    }
+
+    /// Encodes all tasks behind other bytes.
+    pub fn save_behind(&self, now: Instant, bytes: Vec<u8>) -> Vec<u8> {
+        let mut writer = Writer::new(now);
+        writer.bytes = bytes;
+        self.store.iter().for_each(|(id, record)| writer.saved(id, Some(record)));
+        writer.bytes
     }
 
     /// Restores tasks that were saved some time ago. Later changes must be restored after earlier ones. Anything newer
@@ -66,7 +83,14 @@ impl Tasks {
         self.act(node, now, |tasks| {
             let mut reader = Reader::new(now, bytes);
             while !reader.is_empty() {
-                let (id, record) = reader.saved().ok_or(Damaged)?;
+                let (id, mut record, lacks_input) = reader.saved().ok_or(Damaged)?;
+                if let Some(record) = record.as_mut().filter(|_| lacks_input) {
+                    // The input is missing if its record was too old, found no room, or was never written.
+                    let Some(known) = tasks.store.get(id).filter(|known| !known.task.payload.is_empty()) else {
+                        continue;
+                    };
+                    record.task.payload = Arc::clone(&known.task.payload);
+                }
                 if tasks.store.get(id).is_some_and(|known| known.is_from_disk) {
                     tasks.store.remove(id);
                     tasks.recovery.end(id);
@@ -80,10 +104,4 @@ impl Tasks {
             Ok(())
         })
     }
-}
-
-fn encode<'a>(now: Instant, records: impl Iterator<Item = (TaskId, Option<&'a Record>)>) -> Option<Vec<u8>> {
-    let mut writer = Writer::new(now);
-    records.for_each(|(id, record)| writer.saved(id, record));
-    (!writer.bytes.is_empty()).then_some(writer.bytes)
 }

@@ -1,6 +1,9 @@
 //! Hands messages to the node, and acts on their fate.
 
 use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -8,15 +11,15 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::{CommandError, Node, NodeId, Peer};
 
 use crate::extras::Extras;
-use crate::outbox::{PAUSE, ReportKey, Sent};
+use crate::outbox::{PAUSE, ReportKey, Sent, large_bytes};
 use crate::owner::NotGiven;
-use crate::task::{Outcome, Record, TaskId};
+use crate::task::{Outcome, Record, State, TaskId};
 use crate::tasks::{PORT, Tasks};
-use crate::wire::{COPIES, Message, REPORTS, What, Writer};
+use crate::wire::{COPIES, Message, REPORTS, Report, What, Writer};
 
 /// Why a message did not arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Failure {
+pub(crate) enum Failure {
     /// It was not sent at all, because the receiver is gone.
     Unsent,
     /// The receiver is gone. It may have seen it.
@@ -25,7 +28,9 @@ enum Failure {
     Refused,
     /// The receiver does not answer. It may have seen it.
     Silent,
-    /// It needs a stream lane that the receiver does not have.
+    /// The receiver has had no memory for it for some time.
+    NoRoom,
+    /// The receiver can never take it: it has too little memory, or knows no pieces.
     TooLarge,
 }
 
@@ -56,15 +61,16 @@ impl Tasks {
             self.ask();
             self.ask_keepers();
             self.queue_reports();
+            self.send_parts();
+            self.send_copies(node);
+            self.send_long(node);
             let failed = self.send_notes(node);
-            if failed.is_empty() {
+            if failed.is_empty() && self.dirty_queues.is_empty() && !core::mem::take(&mut self.transfers.has_new) {
                 break;
             }
             failed.into_iter().for_each(|(to, sent, failure)| self.undelivered(to, sent, failure));
         }
-        self.send_copies(node);
-        // Copies may have begun with greetings.
-        self.send_notes(node).into_iter().for_each(|(to, sent, failure)| self.undelivered(to, sent, failure));
+        self.trim();
         (self.deadline, self.flush_at) = (self.next_deadline(), None);
     }
 
@@ -78,11 +84,21 @@ impl Tasks {
                     self.outbox.retry = Some(self.now + PAUSE);
                     break;
                 }
-                Err(CommandError::TooLarge { .. }) => failed.push((to, sent, Failure::TooLarge)),
+                Err(CommandError::TooLarge { .. }) => failed.extend(self.split(to, &bytes, sent)),
                 Err(_) => failed.push((to, sent, Failure::Unsent)),
             }
         }
         failed
+    }
+
+    /// Sends a message in pieces that the node has refused as too long. Returns it if that is not possible.
+    fn split(&mut self, to: NodeId, bytes: &[u8], sent: Sent) -> Option<(NodeId, Sent, Failure)> {
+        let mut message = Message::decode(self.now, bytes).filter(|_| !self.greetings.is_old(to));
+        if message.as_mut().is_none_or(|message| message.body().is_none()) {
+            return Some((to, sent, Failure::TooLarge));
+        }
+        self.transfers.send(to, message?, sent);
+        None
     }
 
     /// Puts reports that are due into messages, those for one owner together.
@@ -106,7 +122,13 @@ impl Tasks {
             }
             // An owner that does not answer this member may answer another one.
             let to = if is_detour { self.anybody_but(owner).unwrap_or(owner) } else { owner };
-            messages.entry(to).or_default().push((key, number));
+            match self.outbox.get_report(key).filter(|report| large_bytes(report) > 0).cloned() {
+                Some(report) => {
+                    let to = if self.greetings.takes_pieces(to) { to } else { owner };
+                    self.transfers.send(to, Message::Reports(vec![report]), Sent::Reports(vec![(key, number)]));
+                }
+                None => messages.entry(to).or_default().push((key, number)),
+            }
         }
         for (to, keys) in messages {
             let (mut writer, mut written) = (Writer::new(self.now), Vec::new());
@@ -165,7 +187,11 @@ impl Tasks {
         let mut last = None;
         while let Some(id) = self.outbox.next_copy(to, last) {
             let before = writer.bytes.len();
-            if !self.write_copy(&mut writer, to, id) {
+            let is_large = self.store.get(id).is_some_and(Record::is_large);
+            if is_large {
+                self.transfers.copy(to, id);
+            }
+            if is_large || self.copy_for(to, id).map(|record| writer.record(id, &record)).is_none() {
                 self.outbox.copied(to, &[id], false);
             } else if writer.bytes.len() > room && !ids.is_empty() {
                 writer.bytes.truncate(before);
@@ -189,31 +215,24 @@ impl Tasks {
             Err(error) => {
                 self.outbox.copied(to, &ids, false);
                 if matches!(error, CommandError::TooLarge { .. }) {
-                    ids.into_iter().for_each(|id| self.acknowledge(to, id, false));
+                    ids.into_iter().for_each(|id| self.transfers.copy(to, id));
                 }
             }
         }
     }
 
-    /// Writes a record as its receiver can read it. Returns false if it gets none in this message.
-    fn write_copy(&mut self, writer: &mut Writer, to: NodeId, id: TaskId) -> bool {
-        let is_plain = self.store.get(id).is_none_or(|record| record.extras.as_bytes().is_empty());
-        let version = if is_plain { Some(1) } else { self.version(to) };
-        let Some(record) = self.store.local_mut(id) else { return false };
+    /// A record as its receiver can read it. `None` if it gets none, or gets it later.
+    pub(crate) fn copy_for(&mut self, to: NodeId, id: TaskId) -> Option<Record> {
+        let version = if self.store.get(id)?.extras.as_bytes().is_empty() { Some(1) } else { self.version(to) };
+        let record = self.store.local_mut(id)?;
         record.missing.iter_mut().filter(|it| it.keeper == to).for_each(|missing| missing.is_refused = false);
         match version {
-            None => {
-                self.greetings.hold_copy(to, id);
-                return false;
-            }
-            Some(1) if record.extras.are_required() => {
-                self.acknowledge(to, id, false);
-                return false;
-            }
-            Some(1) if !is_plain => writer.record(id, &Record { extras: Extras::default(), ..record.clone() }),
-            Some(_) => writer.record(id, record),
+            None => self.greetings.hold_copy(to, id),
+            Some(1) if record.extras.are_required() => self.acknowledge(to, id, false),
+            Some(1) => return Some(Record { extras: Extras::default(), ..record.clone() }),
+            Some(_) => return Some(record.clone()),
         }
-        true
+        None
     }
 
     /// Handles the outcome of a message. Returns false if another protocol sent it.
@@ -229,20 +248,34 @@ impl Tasks {
             }
             Err(_) => (),
         }
-        match (result, sent) {
-            (Ok(()), Sent::Copies(ids)) => ids.into_iter().for_each(|task| self.acknowledge(id.to, task, true)),
-            (Ok(()), Sent::Reports(reports)) => {
-                reports.into_iter().for_each(|(key, number)| self.outbox.reported(key, number));
-            }
-            (Ok(()), Sent::Hello) => self.greeted(id.to, true),
-            (Ok(()), Sent::Probe) => self.lanes.probe_arrived(id.to),
-            (Ok(()), _) => (),
-            (Err(reason), sent) => self.undelivered(id.to, sent, reason.into()),
+        match result {
+            Ok(()) => self.delivered(id.to, sent),
+            Err(reason) => self.undelivered(id.to, sent, reason.into()),
         }
         true
     }
 
-    fn undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
+    pub(crate) fn delivered(&mut self, to: NodeId, sent: Sent) {
+        match sent {
+            Sent::Copies(ids) => ids.into_iter().for_each(|task| self.acknowledge(to, task, true)),
+            Sent::Reports(reports) => reports.into_iter().for_each(|(key, number)| self.outbox.reported(key, number)),
+            Sent::Give(_, tasks) => {
+                // The order to stop may have overtaken the task.
+                for (id, _) in tasks {
+                    if self.store.get(id).is_some_and(|record| record.outcome() == Some(Outcome::Cancelled)) {
+                        self.say(to, &Message::Stop(id), Sent::Note);
+                    }
+                }
+            }
+            Sent::Hello => self.greeted(to, true),
+            Sent::Probe => self.lanes.probe_arrived(to),
+            Sent::Piece(piece) => self.piece_settled(to, piece, None),
+            Sent::Part(id) => self.parts.settled(id, to, true),
+            _ => (),
+        }
+    }
+
+    pub(crate) fn undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
         if matches!(failure, Failure::Silent | Failure::TooLarge) {
             self.lanes.doubt(self.now, to);
         }
@@ -259,14 +292,21 @@ impl Tasks {
             }
             Sent::Take => self.local_workers.forget(to),
             Sent::Give(skill, tasks) => {
+                if matches!(failure, Failure::TooLarge | Failure::NoRoom | Failure::Unsent) {
+                    // The worker keeps its slots free until it has an answer.
+                    self.say(to, &Message::Give { skill: skill.clone(), more: false, tasks: Vec::new() }, Sent::Note);
+                }
                 self.queues.entry(skill).and_modify(|queue| queue.forget(to));
                 for (id, start) in tasks {
                     match failure {
                         Failure::TooLarge => {
-                            let reason = b"its input needs a stream lane, which the worker does not have"[..].into();
-                            self.finish(id, Outcome::Failed, self.me.id, reason);
+                            let what = What::Failed(self.too_large("input", "the worker", to));
+                            let worker = self.store.get(id).and_then(Record::worker).filter(|worker| worker.id == to);
+                            worker.into_iter().for_each(|worker| {
+                                self.deliver(Report { id, start, worker, hops: 0, what: what.clone() })
+                            });
                         }
-                        Failure::Unsent => self.not_given(to, id, start, NotGiven::Unseen),
+                        Failure::Unsent | Failure::NoRoom => self.not_given(to, id, start, NotGiven::Unseen),
                         _ => self.not_given(to, id, start, NotGiven::Unknown),
                     }
                 }
@@ -278,12 +318,19 @@ impl Tasks {
                     }
                 }
             }
+            Sent::Copies(ids) if matches!(failure, Failure::TooLarge | Failure::NoRoom) => {
+                ids.into_iter().for_each(|id| self.leave_out(to, id));
+            }
+            Sent::Piece(piece) => self.piece_settled(to, piece, Some(failure)),
+            // The next owner gets the parts from their start.
+            Sent::Part(_) if matches!(failure, Failure::Unsent | Failure::Gone) => (),
+            Sent::Part(id) => self.parts.settled(id, to, false),
             Sent::Reports(reports) => {
                 for (key, number) in reports {
                     let is_done =
                         self.outbox.get_report(key).is_some_and(|report| matches!(report.what, What::Done(_)));
                     if failure == Failure::TooLarge && is_done {
-                        self.replace_result(key, number);
+                        self.replace_result(to, key, number);
                         continue;
                     }
                     let pause = Duration::from_millis(if failure == Failure::Silent { 0 } else { 200 });
@@ -298,12 +345,32 @@ impl Tasks {
         }
     }
 
+    /// A member cannot get the copy of a task. It still has to learn of the end, or it would keep the task open.
+    fn leave_out(&mut self, to: NodeId, id: TaskId) {
+        match self.copy_for(to, id) {
+            Some(record @ Record { state: State::Ended { outcome: Outcome::Done, by, .. }, .. }) => {
+                // Any other end replaces this one.
+                let result = b"it is done, but its result is too large for this member: ask another one"[..].into();
+                let state = State::Ended { outcome: Outcome::Lost, by, result };
+                self.say(to, &Message::Copies(vec![(id, Record { state, ..record })]), Sent::Note);
+            }
+            _ => (),
+        }
+        self.acknowledge(to, id, false);
+    }
+
+    /// The reason of a failure for data that a member can never take.
+    fn too_large(&self, what: &str, role: &str, member: NodeId) -> Arc<[u8]> {
+        let limit = if self.greetings.is_old(member) { "version or stream lane" } else { "tasks.max_bytes" };
+        format!("its {what} is too large for the {limit} of {role}").into_bytes().into()
+    }
+
     /// A result that its owner cannot receive is a failure.
-    fn replace_result(&mut self, key: ReportKey, number: u64) {
+    fn replace_result(&mut self, to: NodeId, key: ReportKey, number: u64) {
         let report = self.outbox.get_report(key).cloned();
         self.outbox.reported(key, number);
         if let Some(mut report) = report {
-            report.what = What::Failed(b"its result needs a stream lane, which its owner does not have"[..].into());
+            report.what = What::Failed(self.too_large("result", "its owner", to));
             self.deliver(report);
         }
     }

@@ -58,6 +58,8 @@ impl OriginLog {
 pub(crate) struct Store {
     pub(crate) logs: BTreeMap<Identity, OriginLog>,
     bytes: usize,
+    /// The share of ended tasks.
+    ended_bytes: usize,
     max_bytes: usize,
     /// Tasks at their workers.
     running: BTreeSet<(NodeId, TaskId)>,
@@ -67,6 +69,8 @@ pub(crate) struct Store {
     endings: BTreeSet<(Instant, TaskId)>,
     /// Tasks by their origin and their idempotency key.
     keys: BTreeMap<(NodeId, [u8; 16]), TaskId>,
+    /// Tasks whose large input is in the changes that were saved.
+    pub(crate) saved_inputs: BTreeSet<TaskId>,
     /// Tasks that changed since the application last saved them, if it does.
     pub(crate) unsaved: Option<BTreeSet<TaskId>>,
 }
@@ -76,6 +80,8 @@ impl Store {
         Self {
             logs: BTreeMap::new(),
             bytes: 0,
+            ended_bytes: 0,
+            saved_inputs: BTreeSet::new(),
             max_bytes,
             running: BTreeSet::new(),
             expiries: BTreeSet::new(),
@@ -131,6 +137,7 @@ impl Store {
 
     pub(crate) fn remove(&mut self, id: TaskId) -> Option<Record> {
         self.index(id, false);
+        self.saved_inputs.remove(&id);
         let record = self.logs.get_mut(&id.origin)?.records.remove(&id.number)?;
         if let Some(key) = record.extras.idempotency_key().filter(|key| self.by_key(id.origin.id, *key) == Some(id)) {
             self.keys.remove(&(id.origin.id, key));
@@ -167,6 +174,7 @@ impl Store {
                 (&mut self.expiries, None)
             }
             State::Ended { outcome, .. } => {
+                self.ended_bytes = if is_new { self.ended_bytes + size } else { self.ended_bytes - size };
                 let keep = if *outcome == Outcome::Done { KEEP_DONE } else { KEEP_FAILED };
                 (&mut self.endings, Some(record.since + keep))
             }
@@ -217,6 +225,15 @@ impl Store {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let first = [self.expiries.first(), self.endings.first()];
         first.into_iter().flatten().map(|(at, _)| *at).min()
+    }
+
+    /// The ended tasks, in the order in which they are forgotten.
+    pub(crate) fn ended(&self) -> impl Iterator<Item = TaskId> + '_ {
+        self.endings.iter().map(|(_, id)| *id)
+    }
+
+    pub(crate) fn ended_bytes(&self) -> usize {
+        self.ended_bytes
     }
 
     /// Memory that all records take, in bytes.

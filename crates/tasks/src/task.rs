@@ -14,6 +14,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use crate::copies::Missing;
 use crate::extras::Extras;
+use crate::memory::{LARGE, charge};
 
 /// Maximum length of the text about a task's progress, in bytes.
 pub(crate) const MAX_PROGRESS: usize = 200;
@@ -185,6 +186,8 @@ pub struct Record {
     pub(crate) is_from_disk: bool,
     /// Keepers that hold no copy, as far as the owner knows.
     pub(crate) missing: Vec<Missing>,
+    /// Former keepers that have sent an end. They show it until they drop their copies, so they learn of a better one.
+    pub(crate) former: Vec<NodeId>,
 }
 
 /// The state of the permission that [`Task::needs_permit`] demands.
@@ -215,6 +218,7 @@ impl Record {
             permit: Permit::Missing,
             is_from_disk: false,
             missing: Vec::new(),
+            former: Vec::new(),
         }
     }
 
@@ -254,10 +258,17 @@ impl Record {
         Some((*outcome != Outcome::Lost, self.is_final, Reverse(*by), Reverse(*outcome as u8), Arc::clone(result)))
     }
 
+    fn result_len(&self) -> usize {
+        if let State::Ended { result, .. } = &self.state { result.len() } else { 0 }
+    }
+
     /// Memory that the record takes, in bytes.
     pub(crate) fn size(&self) -> usize {
-        let result = if let State::Ended { result, .. } = &self.state { result.len() } else { 0 };
-        OVERHEAD + self.extras.as_bytes().len() + self.task.payload.len() + result
+        OVERHEAD + self.extras.as_bytes().len() + charge(self.task.payload.len()) + charge(self.result_len())
+    }
+
+    pub(crate) fn is_large(&self) -> bool {
+        self.task.payload.len().max(self.result_len()) > LARGE
     }
 }
 

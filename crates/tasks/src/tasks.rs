@@ -20,8 +20,11 @@ use crate::extras::{Extras, MAX_EXTRAS};
 use crate::greeting::Greetings;
 use crate::lanes::Lanes;
 use crate::local_workers::LocalWorkers;
+use crate::long::Transfers;
+use crate::memory::LARGE;
 use crate::news::{News, SubmitError, Why};
 use crate::outbox::Outbox;
+use crate::parts::Parts;
 use crate::queue::Queue;
 use crate::recovery::Recovery;
 use crate::retries::Retries;
@@ -67,6 +70,10 @@ pub struct Tasks {
     pub(crate) news: VecDeque<News>,
     pub(crate) counters: Counters,
     pub(crate) lanes: Lanes,
+    pub(crate) transfers: Transfers,
+    /// The large inputs of the runs here.
+    pub(crate) inputs: BTreeMap<TaskId, Arc<[u8]>>,
+    pub(crate) parts: Parts,
     /// Whether messages wait for the next timeout: see [`Self::flush_once_a_turn`].
     defers: bool,
     /// The time of the first change since the last flush.
@@ -104,6 +111,9 @@ impl Tasks {
             news: VecDeque::new(),
             counters: Counters::default(),
             lanes: Lanes::new(node),
+            transfers: Transfers::default(),
+            inputs: BTreeMap::new(),
+            parts: Parts::default(),
             defers: false,
             flush_at: None,
             deadline: None,
@@ -149,14 +159,17 @@ impl Tasks {
         if extras.as_bytes().len() > MAX_EXTRAS {
             return Err(SubmitError::TooLarge { max: MAX_EXTRAS });
         }
-        if task.payload.len() > self.config.max_payload {
-            return Err(SubmitError::TooLarge { max: self.config.max_payload });
+        if task.payload.len() > self.max_payload() {
+            return Err(SubmitError::TooLarge { max: self.max_payload() });
         }
         if self.store.open(self.me.id) >= self.config.max_tasks {
             return Err(SubmitError::TooMany { max: self.config.max_tasks });
         }
         self.act(node, now, |tasks| {
             let id = TaskId { origin: tasks.me, number: tasks.last + 1 };
+            if !tasks.make_room_for_input(task.payload.len()) {
+                return Err(SubmitError::Full { max: tasks.config.max_bytes });
+            }
             tasks.open_own_log();
             let mut record = Record { extras, ..Record::new(task, now) };
             let replica_set = tasks.cluster.replica_set(tasks.me.id);
@@ -235,7 +248,7 @@ impl Tasks {
 
     /// Maximum length of an input or a result, in bytes.
     pub fn max_payload(&self) -> usize {
-        self.config.max_payload
+        self.config.max_payload.min(self.longest_body())
     }
 
     fn open_seat<P: Peer>(
@@ -288,13 +301,17 @@ impl Tasks {
         self.advertise(node, now)
     }
 
-    /// Ends a run with its output, or with the reason why it failed. An output that is too long is a failure.
+    /// Ends a run with its output, or with the reason why it failed. An output that is too long is a failure. A reason is
+    /// cut to 60 000 bytes.
     pub fn end<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, result: Result<&[u8], &[u8]>) {
-        let max = self.config.max_payload;
+        let (max, parts) = (self.max_payload(), self.parts.take(id));
         let what = match result {
-            Ok(output) if output.len() <= max => What::Done(output.into()),
+            Ok(output) if parts.is_empty() && output.len() <= max => What::Done(output.into()),
+            Ok(output) if parts.len() + output.len() <= max => {
+                What::Done(parts.iter().chain(output).copied().collect())
+            }
             Ok(_) => What::Failed(alloc::format!("the result is longer than {max} bytes").into_bytes().into()),
-            Err(reason) => What::Failed(reason[..reason.len().min(max)].into()),
+            Err(reason) => What::Failed(reason[..reason.len().min(max).min(LARGE)].into()),
         };
         self.act(node, now, |tasks| tasks.end_run(id, what));
     }
@@ -302,6 +319,22 @@ impl Tasks {
     /// Whether a task runs at this member.
     pub fn is_running(&self, id: TaskId) -> bool {
         self.local_workers.running.contains_key(&id)
+    }
+
+    /// The number that [`News::Run`] gave to a run here.
+    pub fn attempt(&self, id: TaskId) -> Option<u32> {
+        self.local_workers.running.get(&id).map(|run| run.attempt)
+    }
+
+    /// Whether a task waits because its input is too large for the version of all its workers.
+    pub fn lacks_new_worker(&self, id: TaskId) -> bool {
+        let record = self.store.get(id).filter(|record| record.task.payload.len() > self.lanes.whole);
+        record.is_some_and(|record| self.cluster.able(&record.task.skill).iter().all(|it| self.greetings.is_old(*it)))
+    }
+
+    /// Whether a worker can receive the input of a task.
+    pub(crate) fn fits(&self, worker: NodeId, record: &Record) -> bool {
+        record.task.payload.len() <= self.lanes.whole || worker == self.me.id || self.greetings.takes_pieces(worker)
     }
 
     /// Tells the owner something about the progress of a run: up to 200 bytes.
@@ -329,7 +362,10 @@ impl Tasks {
 
     /// Whether no task runs here, and other members know everything that they should.
     pub fn is_settled(&self) -> bool {
-        self.local_workers.running.is_empty() && self.outbox.is_empty() && !self.greetings.holds_copies()
+        self.local_workers.running.is_empty()
+            && self.outbox.is_empty()
+            && self.transfers.are_sent()
+            && !self.greetings.holds_copies()
     }
 
     /// The next news for the application.
@@ -407,7 +443,7 @@ impl Tasks {
 
     /// Memory that the tasks take here, in bytes.
     pub fn bytes(&self) -> usize {
-        self.store.bytes()
+        self.store.bytes() + self.bytes_in_transit()
     }
 
     /// Number of tasks that wait here for a worker.

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use gossip_collections::varint;
 use gossip_core::{Identity, Instant, NodeId};
+use siphasher::sip::SipHasher13;
 
 use crate::extras::Extras;
 use crate::task::{MAX_PROGRESS, Outcome, Record, Skill, State, Task, TaskId};
@@ -38,6 +39,65 @@ pub(crate) enum Message {
     Version(u8),
     /// Tests whether a message of this length arrives.
     Probe,
+    /// Announces a long message.
+    Begin(Begin),
+    /// The receiver's word about a long message.
+    Reply { transfer: u64, reply: Reply },
+    /// Bytes of a long message.
+    Piece { transfer: u64, offset: usize, data: Vec<u8> },
+    /// Worker to owner: bytes of the result so far.
+    Part { id: TaskId, start: u32, offset: usize, data: Vec<u8> },
+}
+
+/// The announcement of a long message.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Begin {
+    pub(crate) transfer: u64,
+    /// Lengths of the head and of the body.
+    pub(crate) head: usize,
+    pub(crate) body: usize,
+    /// The task of the body, and the [`digest`] of a body that is a result.
+    pub(crate) subject: Option<(TaskId, Option<u64>)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reply {
+    SendAll,
+    /// The receiver has the body.
+    SendHead,
+    /// The receiver has no room now.
+    Later,
+    /// The message is too long for the receiver's memory.
+    Never,
+    /// The receiver has handled the message.
+    Complete,
+}
+
+const REPLIES: [Reply; 5] = [Reply::SendAll, Reply::SendHead, Reply::Later, Reply::Never, Reply::Complete];
+
+/// The kinds of a message's body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Body {
+    Input,
+    Result,
+}
+
+/// Maximum lengths of [`Message::Piece`] and [`Message::Part`] without their data.
+pub(crate) const PIECE_HEADER: usize = 24;
+pub(crate) const PART_HEADER: usize = 56;
+
+/// Tells two results of a task apart.
+pub(crate) fn digest(bytes: &[u8]) -> u64 {
+    SipHasher13::new().hash(bytes)
+}
+
+pub(crate) fn encode_piece(transfer: u64, offset: usize, data: &[u8]) -> Vec<u8> {
+    let mut to = Writer::new(Instant::ZERO);
+    to.bytes.push(PIECE);
+    to.varint(transfer);
+    to.varint(offset as u64);
+    to.blob(data);
+    to.bytes
 }
 
 /// A task that an owner gives to a worker.
@@ -88,6 +148,9 @@ pub(crate) enum What {
 /// Added to the outcome of a task if its origin decided it.
 const FINAL: u8 = 0x80;
 
+/// Marks a saved record without its input.
+const SAVED_AGAIN: u8 = 2;
+
 /// Flags of a task.
 const CHOOSE_BEST: u8 = 1;
 const NEEDS_PERMIT: u8 = 2;
@@ -106,8 +169,36 @@ const HELLO: u8 = 8;
 const WANT: u8 = 9;
 const VERSION: u8 = 10;
 pub(crate) const PROBE: u8 = 11;
+const BEGIN: u8 = 12;
+const REPLY: u8 = 13;
+const PIECE: u8 = 14;
+const PART: u8 = 15;
 
 impl Message {
+    /// The input or the result of a message about a single task.
+    pub(crate) fn body(&mut self) -> Option<(TaskId, Body, &mut Arc<[u8]>)> {
+        match self {
+            Self::Give { tasks, .. } => match &mut tasks[..] {
+                [given] => Some((given.id, Body::Input, &mut given.task.payload)),
+                _ => None,
+            },
+            Self::Copies(records) => match &mut records[..] {
+                [(id, Record { state: State::Ended { outcome: Outcome::Done, result, .. }, .. })] => {
+                    Some((*id, Body::Result, result))
+                }
+                [(id, Record { task, .. })] => Some((*id, Body::Input, &mut task.payload)),
+                _ => None,
+            },
+            Self::Reports(reports) => match &mut reports[..] {
+                [Report { id, what: What::Done(result) | What::Failed(result), .. }] => {
+                    Some((*id, Body::Result, result))
+                }
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
     pub(crate) fn encode(&self, now: Instant) -> Vec<u8> {
         let mut to = Writer::new(now);
         match self {
@@ -158,6 +249,19 @@ impl Message {
             }
             Self::Version(version) => to.bytes.extend([VERSION, *version]),
             Self::Probe => to.bytes.push(PROBE),
+            Self::Begin(begin) => to.begin(begin),
+            Self::Reply { transfer, reply } => {
+                to.bytes.extend([REPLY, *reply as u8]);
+                to.varint(*transfer);
+            }
+            Self::Piece { transfer, offset, data } => return encode_piece(*transfer, *offset, data),
+            Self::Part { id, start, offset, data } => {
+                to.bytes.push(PART);
+                to.id(*id);
+                to.varint((*start).into());
+                to.varint(*offset as u64);
+                to.blob(data);
+            }
         }
         to.bytes
     }
@@ -178,6 +282,10 @@ impl Message {
             WANT => Self::Want(from.id()?),
             VERSION => Self::Version(from.u8()?),
             PROBE => return Some(Self::Probe),
+            BEGIN => Self::Begin(from.begin()?),
+            REPLY => Self::Reply { reply: *REPLIES.get(usize::from(from.u8()?))?, transfer: from.varint()? },
+            PIECE => Self::Piece { transfer: from.varint()?, offset: from.usize()?, data: from.blob()?.into() },
+            PART => Self::Part { id: from.id()?, start: from.u32()?, offset: from.usize()?, data: from.blob()?.into() },
             _ => return None,
         };
         from.rest.is_empty().then_some(message)
@@ -219,6 +327,16 @@ impl Writer {
             self.origin = Some(id.origin);
         }
         self.varint(id.number);
+    }
+
+    fn begin(&mut self, begin: &Begin) {
+        self.bytes.push(BEGIN);
+        [begin.transfer, begin.head as u64, begin.body as u64].into_iter().for_each(|number| self.varint(number));
+        self.bytes.push(begin.subject.map_or(0, |(_, digest)| 1 + u8::from(digest.is_some())));
+        if let Some((id, digest)) = begin.subject {
+            self.id(id);
+            digest.into_iter().for_each(|digest| self.varint(digest));
+        }
     }
 
     fn time(&mut self, time: Option<Duration>) {
@@ -273,6 +391,12 @@ impl Writer {
             Some(record) => self.record(id, record),
             None => self.id(id),
         }
+    }
+
+    /// A record whose input was saved before.
+    pub(crate) fn saved_again(&mut self, id: TaskId, record: &Record) {
+        self.bytes.push(SAVED_AGAIN);
+        self.record(id, &Record { task: Task { payload: Arc::default(), ..record.task.clone() }, ..record.clone() });
     }
 
     pub(crate) fn report(&mut self, report: &Report) {
@@ -334,8 +458,23 @@ impl<'a> Reader<'a> {
         self.varint()?.try_into().ok()
     }
 
+    fn usize(&mut self) -> Option<usize> {
+        self.varint()?.try_into().ok()
+    }
+
+    fn begin(&mut self) -> Option<Begin> {
+        let (transfer, head, body) = (self.varint()?, self.usize()?, self.usize()?);
+        let subject = match self.u8()? {
+            0 => None,
+            1 => Some((self.id()?, None)),
+            2 => Some((self.id()?, Some(self.varint()?))),
+            _ => return None,
+        };
+        Some(Begin { transfer, head, body, subject })
+    }
+
     fn blob(&mut self) -> Option<&'a [u8]> {
-        let len = usize::try_from(self.varint()?).ok()?;
+        let len = self.usize()?;
         let (blob, rest) = self.rest.split_at_checked(len)?;
         self.rest = rest;
         Some(blob)
@@ -410,8 +549,13 @@ impl<'a> Reader<'a> {
         Some((id, Record { state, is_final: kind & FINAL != 0, ..record }))
     }
 
-    pub(crate) fn saved(&mut self) -> Option<(TaskId, Option<Record>)> {
-        if self.flag()? { self.record().map(|(id, record)| (id, Some(record))) } else { Some((self.id()?, None)) }
+    /// Reads a saved task, and whether its input was left out.
+    pub(crate) fn saved(&mut self) -> Option<(TaskId, Option<Record>, bool)> {
+        match self.u8()? {
+            0 => Some((self.id()?, None, false)),
+            kind @ (1 | SAVED_AGAIN) => self.record().map(|(id, record)| (id, Some(record), kind == SAVED_AGAIN)),
+            _ => None,
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -493,6 +637,10 @@ mod tests {
             Message::Hello { asks: true },
             Message::Want(id),
             Message::Version(2),
+            Message::Begin(Begin { transfer: 7, head: 80, body: 1 << 24, subject: Some((id, Some(u64::MAX))) }),
+            Message::Reply { transfer: 7, reply: Reply::Never },
+            Message::Piece { transfer: 7, offset: 300, data: vec![1, 2] },
+            Message::Part { id, start: 2, offset: 300, data: vec![1, 2] },
         ]
     }
 

@@ -1,10 +1,12 @@
 //! The worker's side: it asks owners for tasks, runs them, and reports to their owners.
 
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use gossip_core::Identity;
 
+use crate::memory::LARGE;
 use crate::news::News;
 use crate::outbox::Sent;
 use crate::task::{Skill, TaskId};
@@ -55,6 +57,7 @@ impl Tasks {
         }
         if let Some(seat) = self.local_workers.start(id, start, &task.skill, owner) {
             self.counters.started += 1;
+            self.inputs.extend((task.payload.len() > LARGE).then(|| (id, Arc::clone(&task.payload))));
             self.news.push_back(News::Run { seat, id, start, task });
         } else {
             self.deliver(Report { id, start, worker: self.me, hops: 0, what: What::Declined });
@@ -62,6 +65,7 @@ impl Tasks {
     }
 
     pub(crate) fn end_run(&mut self, id: TaskId, what: What) {
+        self.parts.take(id);
         if let Some(run) = self.local_workers.end(id) {
             if !matches!(what, What::Declined) {
                 self.local_workers.learn(self.now, id.origin.id, matches!(what, What::Done(_)));
@@ -72,6 +76,7 @@ impl Tasks {
 
     /// Ends a run whose result nobody needs.
     pub(crate) fn stop_run(&mut self, id: TaskId) {
+        self.parts.take(id);
         if let Some(run) = self.local_workers.end(id) {
             self.news.push_back(News::Stop { seat: run.seat, id });
         }

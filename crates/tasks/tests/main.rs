@@ -4,6 +4,7 @@ mod world;
 
 mod fetching;
 mod health;
+mod large;
 mod reserving;
 mod restarts;
 mod retries;

@@ -19,6 +19,8 @@ pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: 
     let (why, copies) = (tasks.why(id), tasks.copies(node, id));
     let pause =
         tasks.retry_at(id).map(|at| format!("it failed, and starts again in {:.1} s", at.since(now).as_secs_f64()));
+    let too_old = why.filter(|why| matches!(why, Why::Busy { .. }) && tasks.lacks_new_worker(id));
+    let too_old = too_old.map(|_| "its input is too large for the version of its workers: upgrade one".to_owned());
     let record = tasks.get(id)?;
     let worker = match &record.state {
         State::Waiting => None,
@@ -41,7 +43,11 @@ pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: 
         age_ms: millis(now.since(record.submitted)),
         state_ms: millis(now.since(record.since)),
         progress: record.progress.clone(),
-        why: why.map(|why| reason(why, &record.task.skill, tasks, name)).or(pause).or_else(|| complaint(record)),
+        why: too_old
+            .or_else(|| why.map(|why| reason(why, &record.task.skill, tasks, name)))
+            .or(pause)
+            .or_else(|| complaint(record)),
+        part: None,
         result: None,
         result_hex: None,
     })

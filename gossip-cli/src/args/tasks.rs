@@ -36,7 +36,7 @@ Examples:
   gossip work --can thumb --arg -- convert ./{} -resize 200 ./{}.png
 
 The command runs once for each task. It gets the input on standard input. Its standard output is the result,
-at most 60 kB. Exit code 0 means done, any other one failed. The tasks of others never name a command.
+at most 16 MiB. Exit code 0 means done, any other one failed. The tasks of others never name a command.
 It also gets GOSSIP_TASK, GOSSIP_TRY and GOSSIP_CAN, and GOSSIP_SOCKET for commands such as
   gossip task progress $GOSSIP_TASK 'page 3 of 9'
 
@@ -156,6 +156,9 @@ pub(crate) struct WorkArgs {
     /// End the input with a newline if it has none, as `while read` needs
     #[arg(long, conflicts_with = "arg")]
     pub(crate) newline: bool,
+    /// Pass the command's output on while it runs, so that `gossip submit --wait` prints it as it comes
+    #[arg(long)]
+    pub(crate) stream: bool,
     /// Time from SIGTERM to SIGKILL when a command is stopped
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = duration::parse_or_zero)]
     pub(crate) grace: Duration,

@@ -44,10 +44,10 @@ impl Kind {
             Self::Message => ("a message", set("broadcast", "bulk_bytes") / 2, "is half of broadcast.bulk_bytes"),
             Self::DirectMessage => ("a direct message", set("direct", "max_payload"), "is direct.max_payload"),
             Self::Query => ("a query", set("transport", "datagram_mtu"), "is a little below transport.datagram_mtu"),
-            // An agent without this key has the default.
+            // An agent without this key is of 0.1.1.
             Self::Task => match config.number("tasks", "max_payload") {
                 Some(max) => ("a task's input", max, "is tasks.max_payload"),
-                None => ("a task's input", gossip_tasks::TasksConfig::default().max_payload as u64, "is fixed"),
+                None => ("a task's input", gossip_tasks::LARGE as u64, "is fixed"),
             },
             // The file may have more white space than the value that is stored.
             Self::Card => ("a card file", 4 * set("kv", "max_value"), "is four times kv.max_value"),

@@ -84,7 +84,7 @@ pub(crate) fn parse(text: &str) -> Result<File, Problem> {
     let tasks = table.remove("tasks").unwrap_or_else(|| Table::new().into());
     let node =
         gossip_sim::config::overlay(&base, &table).map_err(|error| problem(text, error.key(), error.problem()))?;
-    let tasks = TasksTable::read(tasks, &node).map_err(|(key, what)| problem(text, &key, what))?;
+    let tasks = TasksTable::read(tasks).map_err(|(key, what)| problem(text, &key, what))?;
     Ok(File { node, tasks, agent })
 }
 

@@ -1,13 +1,12 @@
 //! Table `[tasks]`: the limits of tasks. A change needs a restart.
 
-use gossip_core::Config;
-use gossip_tasks::TasksConfig;
+use gossip_tasks::{LARGE, TasksConfig};
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
 use super::table::{self, Refusal, within};
 
-/// Room that a task needs in a direct message besides its input or result, in bytes.
+/// Memory that a task needs besides its input or result, in bytes.
 const OVERHEAD: usize = 1024;
 
 /// Fields of the table, as in [`TasksConfig`].
@@ -27,23 +26,16 @@ impl Default for TasksTable {
 }
 
 impl TasksTable {
-    /// Parses the table, and checks it against the configuration of the node.
-    pub(super) fn read(value: Value, node: &Config) -> Result<Self, Refusal> {
+    /// Parses and checks the table.
+    pub(super) fn read(value: Value) -> Result<Self, Refusal> {
         let read: Self = table::read("tasks", value)?;
         within("tasks.max_tasks", read.max_tasks, &(1..=1_048_576))?;
-        within("tasks.max_payload", read.max_payload, &(1..=1_000_000))?;
+        within("tasks.max_payload", read.max_payload, &(1..=16 << 20))?;
         // One task with its result must fit, or it could never end.
-        let one = 2 * (read.max_payload + OVERHEAD);
+        let one = 2 * (read.max_payload.min(LARGE) + OVERHEAD);
         if read.max_bytes < one {
             let problem = format!("must be at least {one}, to hold the input and the result of one task");
             return Err(("tasks.max_bytes".into(), problem));
-        }
-        // The default stays valid without a stream lane. Such an agent reports each task that it cannot send.
-        let message = read.max_payload + OVERHEAD;
-        let carried = node.direct.max_payload.min(node.transport.stream.unwrap_or_default());
-        if read.max_payload > Self::default().max_payload && message > carried {
-            let problem = format!("needs direct.max_payload and transport.stream of at least {message}");
-            return Err(("tasks.max_payload".into(), problem));
         }
         Ok(read)
     }

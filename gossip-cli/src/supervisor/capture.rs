@@ -8,6 +8,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{ChildStderr, ChildStdout};
+use tokio::sync::mpsc;
 
 use super::log::STDERR;
 use super::process::{Command, Control, Pipes, Process};
@@ -26,6 +27,8 @@ pub(crate) struct Capture {
     pub(crate) max_output: Option<usize>,
     /// Whether the end of standard error is kept. It goes to this process's standard error in any case.
     pub(crate) keeps_errors: bool,
+    /// Gets the start of standard output while the command runs.
+    pub(crate) parts: Option<mpsc::UnboundedSender<Vec<u8>>>,
 }
 
 /// How a run has ended.
@@ -73,7 +76,11 @@ impl Capture {
             }
         };
         let read = async {
-            while output.len() <= max && read_more(&mut stdout, &mut output).await {}
+            let mut passed = 0;
+            while read_more(&mut stdout, &mut output).await && output.len() <= max {
+                self.parts.iter().for_each(|parts| _ = parts.send(output[passed..].to_vec()));
+                passed = output.len();
+            }
             if output.len() > max {
                 control.stop();
                 stdout = None;

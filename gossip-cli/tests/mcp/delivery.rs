@@ -162,6 +162,7 @@ fn only_the_task_that_the_model_sees_is_started() {
 #[test]
 fn a_result_that_is_too_long_is_refused_and_the_task_stays() {
     let site = Site::new();
+    site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_payload = 60000\n");
     let (agent, mut session) = one(&site, &[]);
     let long = |task: &str| json!({ "task": task, "result": "x".repeat(70_000) });
     let task = submit(&agent, "1");

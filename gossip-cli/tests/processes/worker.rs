@@ -45,7 +45,7 @@ fn a_failure_names_the_end_of_standard_error() {
     let long = reason("b", "seq 100000 >&2; head -c 59999 /dev/zero | tr '\\0' x; exit 1");
     long.refused(1, &["xxx", "100000"]);
     assert!(!long.stderr.contains("90000"));
-    reason("c", "yes").refused(1, &["longer than 60000 bytes"]);
+    reason("c", "yes").refused(1, &["longer than 16777216 bytes"]);
     assert_eq!(reason("d", "echo result; echo noise >&2").ok().stdout, "result\n");
 }
 

@@ -358,6 +358,11 @@ impl TextLines {
     pub(crate) fn next_line(&self) -> String {
         self.next_before(Instant::now() + PATIENCE).expect("a line")
     }
+
+    /// Waits until the command ends by itself, and returns its exit code.
+    pub(crate) fn ended(mut self) -> i32 {
+        self.child.wait().expect("the command ends").code().unwrap_or(-1)
+    }
 }
 
 impl Lines {
@@ -371,8 +376,8 @@ impl Lines {
     }
 
     /// Waits until the command ends by itself, and returns its exit code.
-    pub(crate) fn ended(mut self) -> i32 {
-        self.0.child.wait().expect("the command ends").code().unwrap_or(-1)
+    pub(crate) fn ended(self) -> i32 {
+        self.0.ended()
     }
 
     /// Returns the next line, or `None` if the deadline comes first.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node};
-use gossip_tasks::{News, Skill, Task, TaskId, Tasks};
+use gossip_tasks::{LARGE, News, Skill, Task, TaskId, Tasks};
 use tokio::sync::{mpsc, watch};
 
 use super::batch::{Follower, Update};
@@ -18,6 +18,10 @@ use crate::transport::Address;
 
 /// Maximum time for an answer of a task's owner.
 const FETCH: Duration = Duration::from_secs(6);
+
+/// Large data waits for memory for this time at most, and asks at this interval.
+const ROOM_TIME: Duration = Duration::from_secs(20);
+const ROOM_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An order for a worker of [`Queue::work`].
 #[derive(Debug)]
@@ -99,6 +103,27 @@ impl<P: Address> Queue<P> {
     /// Locks the tasks and the node. `f` must not call this member.
     pub fn with<R>(&self, f: impl FnOnce(&mut Tasks, &mut Node<P>, Instant) -> R) -> R {
         self.0.services.with(|services, node, now| f(services.tasks(), node, now))
+    }
+
+    /// Waits until there is memory for a large input of this length, for 20 s at most.
+    pub async fn room_for_input(&self, len: usize) {
+        self.room(len, |tasks| len > tasks.max_payload() || tasks.make_room_for_input(len)).await;
+    }
+
+    /// Waits until there is memory for a large result of this length, for 20 s at most.
+    pub async fn room_for_result(&self, len: usize) {
+        self.room(len, |tasks| len > tasks.max_payload() || tasks.make_room_for_result(len)).await;
+    }
+
+    async fn room(&self, len: usize, has_room: impl Fn(&mut Tasks) -> bool) {
+        let room = async {
+            while !self.with(|tasks, _, _| has_room(tasks)) {
+                self.0.runtime.sleep(ROOM_INTERVAL).await;
+            }
+        };
+        if len > LARGE {
+            self.0.runtime.timeout(ROOM_TIME, room).await;
+        }
     }
 
     /// Adds a worker that runs as many tasks at a time as it has slots. Returns the number of its seat, and its orders.

@@ -3,6 +3,7 @@
 
 mod batch;
 mod clients;
+mod parts;
 mod worker;
 
 use std::net::SocketAddr;
@@ -19,6 +20,7 @@ use crate::transport::Address;
 pub use batch::{Batch, Update};
 pub(crate) use clients::Clients;
 pub use clients::{Order, Queue, Watch};
+pub use parts::{Cursor, Part, Parts};
 pub use worker::{Job, Worker};
 
 /// Interval at which the owner of a task is asked for its state, if that is another member.
@@ -59,6 +61,7 @@ impl<P: Address> Mesh<P> {
         {
             return vec![Err(error); count];
         }
+        self.task_queue().room_for_input(tasks.first().map_or(0, |(task, _)| task.payload.len())).await;
         let Some(batch) = self.task_queue().submit_all(tasks) else { return vec![Err(Error::stopped()); count] };
         let refusals = batch.refusal().map(refused).into_iter().cycle().map(Err);
         let ids = batch.safe().await.into_iter().chain(refusals).take(count);

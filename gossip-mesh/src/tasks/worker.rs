@@ -18,6 +18,8 @@ use crate::transport::{Address, Work};
 
 type Handler = Arc<dyn Fn(Job) -> Work<Result<Bytes, BoxError>> + Send + Sync>;
 
+type PartSink = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
+
 /// One run of a task.
 #[derive(Clone)]
 pub struct Job {
@@ -28,12 +30,24 @@ pub struct Job {
     /// The input.
     pub input: Bytes,
     progress: Arc<dyn Fn(&str) + Send + Sync>,
+    part: PartSink,
 }
 
 impl Job {
     /// Reports the progress in up to 200 bytes, which `gossip tasks` shows.
     pub fn progress(&self, text: &str) {
         (self.progress)(text);
+    }
+
+    /// Streams a part of the result, which [`Submitted::parts`](super::Submitted::parts) yields. The result is all parts,
+    /// followed by the handler's output.
+    ///
+    /// # Errors
+    /// If the run is over. A result that gets too long ends it as failed.
+    pub fn part(&self, part: impl AsRef<[u8]>) -> Result<()> {
+        let over =
+            || Error::invalid(format!("this run of {} is over: it was stopped, or its result is too long", self.id));
+        (self.part)(part.as_ref()).then_some(()).ok_or_else(over)
     }
 }
 
@@ -101,7 +115,12 @@ async fn take_orders<P: Address>(queue: Queue<P>, mut orders: mpsc::UnboundedRec
 async fn run<P: Address>(queue: Queue<P>, handler: Handler, id: TaskId, attempt: u32, task: Task) {
     let reporter = queue.clone();
     let progress = Arc::new(move |text: &str| reporter.with(|tasks, node, now| tasks.progress(node, now, id, text)));
-    let job = Job { id, attempt, input: Bytes::from_owner(task.payload), progress };
+    let streamer = queue.clone();
+    let part = Arc::new(move |part: &[u8]| {
+        streamer
+            .with(|tasks, node, now| tasks.attempt(id) == Some(attempt) && tasks.part(node, now, id, part).is_some())
+    });
+    let job = Job { id, attempt, input: Bytes::from_owner(task.payload), progress, part };
     let output = async {
         let output = AssertUnwindSafe(async { handler(job).await }).catch_unwind().await;
         output.map_err(|_| "the worker panicked".to_string())?.map_err(|error| error.to_string())
@@ -115,7 +134,12 @@ async fn run<P: Address>(queue: Queue<P>, handler: Handler, id: TaskId, attempt:
             .unwrap_or_else(|| Err(format!("it took longer than {limit:?}"))),
         None => output.await,
     };
-    queue.with(|tasks, node, now| tasks.end(node, now, id, output.as_deref().map_err(String::as_bytes)));
+    queue.room_for_result(output.as_ref().map_or(0, Bytes::len)).await;
+    queue.with(|tasks, node, now| {
+        if tasks.attempt(id) == Some(attempt) {
+            tasks.end(node, now, id, output.as_deref().map_err(String::as_bytes));
+        }
+    });
 }
 
 impl fmt::Debug for Job {

@@ -143,6 +143,7 @@ routes! {
     POST "/v1/tasks/reserve" as "reserveTask": ReserveTask => Lines<Order>, LINES;
     POST "/v1/tasks/accept" as "acceptTask": AcceptTask => Accepted, JSON;
     POST "/v1/tasks/progress" as "reportProgress": ReportProgress => Progress, JSON;
+    POST "/v1/tasks/part" as "addPart": AddPart => Streamed, JSON;
     POST "/v1/tasks/end" as "endTask": EndTask => Ended, JSON;
     POST "/v1/tasks/ends" as "endTasks": EndTasks => Ends, JSON;
     GET "/v1/tasks/workers" as "listWorkers": ListWorkers => Workers, JSON;

@@ -67,7 +67,7 @@ impl TaskFiles {
     /// Returns the next write. An append takes all news of the tasks with it.
     pub(crate) fn poll_write(&mut self, tasks: &mut Tasks, now: Instant, unix_ms: u64) -> Option<Write> {
         if self.is_snapshot_due() {
-            let bytes = [&unix_ms.to_be_bytes()[..], &tasks.save(now)].concat();
+            let bytes = tasks.save_behind(now, unix_ms.to_be_bytes().into());
             (self.is_saving, self.needs_snapshot, self.appended, self.snapshot_len) = (true, false, 0, bytes.len());
             return Some(Write::TaskSnapshot { bytes, covered: self.journal.last });
         }

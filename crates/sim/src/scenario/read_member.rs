@@ -38,7 +38,11 @@ pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> 
     let (times, every) = read_repetition(section)?;
     let seats = if kind == Kind::Committee { read_nodes(&section.required("seats")?, nodes)? } else { Vec::new() };
     let mut field = |key, kinds: &[Kind]| kinds.contains(&kind).then(|| section.optional(key)).flatten();
-    let longest = if kind == Kind::Agreed { 8192 } else { 60_000 };
+    let longest = match kind {
+        Kind::Agreed => 8192,
+        Kind::Task => 16 << 20,
+        _ => 60_000,
+    };
     let bytes = field("bytes", &[Kind::Agreed, Kind::Task, Kind::Write, Kind::Message]);
     let names = field("names", &[Kind::Lock, Kind::Agreed, Kind::Write]);
     let lasts = field("lasts", &[Kind::Lock, Kind::Proposal, Kind::Task]);

@@ -169,6 +169,11 @@ impl Dice {
                 drawn.add(FOUNDING + 1, format!("{key} = {{ times = {times}, every = {}, {rest} }}", millis(every)));
             }
         }
+        // A few tasks whose inputs and results go in pieces.
+        if self.chance(0.2) {
+            let every = millis((end.saturating_sub(FOUNDING + 1) * 1000 / 3).max(1) as f64);
+            drawn.add(FOUNDING + 1, format!("task = {{ times = 3, every = {every}, bytes = 150000 }}"));
+        }
     }
 }
 

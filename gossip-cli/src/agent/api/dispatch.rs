@@ -17,6 +17,7 @@ use crate::config::File;
 
 /// Reads the request, and passes it to its handler.
 pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body) -> Result<Answer, ApiError> {
+    let (_turn, body) = state.uploads.admit(route.operation, body).await?;
     let body = if route.has_body { body.read(|max| too_long(state, route, max)).await? } else { Bytes::new() };
     // Each arm gets the decoded request. It compiles only if its result is the answer that the route declares.
     macro_rules! handlers {
@@ -84,7 +85,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         SubmitTask(request) => tasks::submit(state, request).await?,
         SubmitTasks(request) => task_batches::submit(state, request).await?,
         ShowTask(request) => tasks::show(state, &request.task).await?,
-        WatchTask(request) => tasks::watch(state, &request.task).await?,
+        WatchTask(request) => tasks::watch(state, &request.task, request.parts).await?,
         CancelTask(request) => tasks::cancel(state, request.task).await?,
         RetryTask(request) => tasks::retry(state, request.task).await?,
         Work(request) => tasks::work(state, &request)?,
@@ -92,8 +93,9 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         AcceptTask(request) => tasks::accept(state, request.task)?,
         SetSlots(request) => tasks::set_slots(state, &request)?,
         ReportProgress(request) => tasks::progress(state, request)?,
-        EndTask(request) => tasks::end(state, request)?,
-        EndTasks(request) => task_batches::end(state, request)?,
+        EndTask(request) => tasks::end(state, request).await?,
+        AddPart(request) => tasks::part(state, request).await?,
+        EndTasks(request) => task_batches::end(state, request).await?,
         ListWorkers(_) => tasks::workers(state),
     })
 }

@@ -14,6 +14,7 @@ mod state;
 mod status;
 mod task_batches;
 mod tasks;
+mod uploads;
 
 pub(super) use http::guard::Port;
 pub(super) use http::listener::Listener;

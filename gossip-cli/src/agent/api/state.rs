@@ -16,6 +16,7 @@ use gossip_mesh::tasks::Queue;
 use tokio::sync::Notify;
 
 use super::http::guard::{Access, Port};
+use super::uploads::Uploads;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
 use crate::agent::mail::Mail;
@@ -50,6 +51,7 @@ pub(in crate::agent) struct State {
     pub(super) questions: Questions,
     pub(in crate::agent) tasks: Queue,
     pub(in crate::agent) recorder: Recorder,
+    pub(super) uploads: Uploads,
     pub(super) leave: Notify,
 }
 
@@ -75,6 +77,7 @@ impl State {
             queries: Arc::default(),
             questions: Questions::default(),
             tasks: mesh.task_queue(),
+            uploads: Uploads::default(),
             committee: mesh.committee(),
             feed: Feed::new(mesh),
             mesh: mesh.clone(),

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use gossip_api::{BatchEvent, EndTasks, Ended, Ends, SubmitTasks, TaskAccepted, TaskEnded, TaskRefused};
+use gossip_api::{BatchEvent, EndTasks, Ended, Ends, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
 use gossip_core::{Instant, Node};
-use gossip_mesh::tasks::{Batch, Queue, Update};
+use gossip_mesh::Bytes;
+use gossip_mesh::tasks::{Batch, Cursor, Part, Queue, Update};
 use gossip_tasks::{Copies, TaskId, Tasks};
 
 use super::error::ApiError;
@@ -22,13 +23,14 @@ use crate::task;
 const MAX_TASKS: usize = 1024;
 
 /// A line of the answer, and its bytes with the name of their field.
-type Line = (BatchEvent, Option<(&'static str, Arc<[u8]>)>);
+type Line = (BatchEvent, Option<(&'static str, Bytes)>);
 
 /// The state of one task in the answer.
 #[derive(Default)]
 struct Open {
     is_accepted: bool,
     has_ended: bool,
+    parts: Cursor,
 }
 
 /// The tasks of a request whose last line is still to come.
@@ -58,6 +60,7 @@ pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream
             }
         }
     }
+    state.tasks.room_for_input(all.first().map_or(0, |(task, _)| task.payload.len())).await;
     let batch = state.tasks.submit_all(all).ok_or_else(tasks::stopping)?;
     let refusal = batch.refusal().map(tasks::refused).or(invalid).map(ApiError::into_failure);
     let refusals =
@@ -141,6 +144,12 @@ impl Answer {
             let line = TaskAccepted { index, task: id.to_string(), warning, error, details };
             cx.lines.push((BatchEvent::Accepted(line), None));
         }
+        if let Some(Part { attempt, offset, data, .. }) =
+            (self.waits && open.is_accepted).then(|| open.parts.read(cx.tasks, id)).flatten()
+        {
+            let line = TaskPart { index: Some(index), attempt, offset, data: None, data_hex: None };
+            cx.lines.push((BatchEvent::Part(line), Some(("data", data))));
+        }
         // A task whose result is already forgotten gets no last line.
         if let Some(record) = cx.tasks.get(id).filter(|_| ends)
             && let gossip_tasks::State::Ended { by, result, .. } = &record.state
@@ -148,7 +157,7 @@ impl Answer {
             let (task, worker) = (id.to_string(), name_of(&cx.node.members(), *by));
             let (state, attempt) = (state(record), record.starts);
             let line = TaskEnded { index, task, state, worker, attempt, details, result: None, result_hex: None };
-            cx.lines.push((BatchEvent::Ended(line), Some(("result", Arc::clone(result)))));
+            cx.lines.push((BatchEvent::Ended(line), Some(("result", Bytes::from_owner(Arc::clone(result))))));
         }
         if ends || open.is_accepted && !self.waits {
             self.open.remove(&(id, index));
@@ -165,9 +174,10 @@ struct Cx<'a> {
 }
 
 /// Ends tasks that run here.
-pub(super) fn end(state: &State, request: EndTasks) -> Result<Ends, ApiError> {
+pub(super) async fn end(state: &State, request: EndTasks) -> Result<Ends, ApiError> {
     checked_count(request.tasks.len())?;
     let ends = request.tasks.into_iter().map(tasks::End::read).collect::<Result<Vec<_>, _>>()?;
+    state.tasks.room_for_result(ends.iter().map(tasks::End::bytes).max().unwrap_or_default()).await;
     Ok(state.tasks.with(|tasks, node, now| {
         let ended = ends.into_iter().map(|end| {
             let (done, task) = (end.apply(tasks, node, now), end.task);

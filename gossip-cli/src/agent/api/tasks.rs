@@ -7,9 +7,9 @@ use std::time::Duration;
 use gossip_api::{
     self as api, Accepted, EndTask, Ended, ListTasks, Progress, ReportProgress, Run, SetSlots, Slots, SubmitTask,
 };
-use gossip_api::{Json as _, Tasks, Work, Workers, millis};
+use gossip_api::{AddPart, Json as _, Streamed, TaskPart, Tasks, Work, Workers, millis};
 use gossip_core::{Instant, Node};
-use gossip_mesh::tasks::{Order, Queue};
+use gossip_mesh::tasks::{Cursor, Order, Queue};
 use gossip_tasks::{Extras, InvalidSkill, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
 
@@ -83,6 +83,7 @@ pub(super) async fn await_original(state: &State, extras: &Extras) {
 }
 
 async fn submit_task(state: &State, task: Task, extras: Extras) -> Result<api::Task, ApiError> {
+    state.tasks.room_for_input(task.payload.len()).await;
     let batch = state.tasks.submit_all([(task, extras)]).ok_or_else(stopping)?;
     let Some(&id) = batch.ids().first() else { return Err(batch.refusal().map_or_else(stopping, refused)) };
     let problem = match tokio::time::timeout(SAFE, batch.safe()).await.as_deref() {
@@ -115,13 +116,13 @@ pub(super) fn refused(error: SubmitError) -> ApiError {
     match error {
         SubmitError::TooLarge { .. } => ApiError::input(error)
             .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-            .hint("store the data elsewhere, and submit its location; the limit is tasks.max_payload"),
+            .hint("store the data elsewhere, and submit its location; the limit is tasks.max_payload, and a twelfth of tasks.max_bytes"),
         SubmitError::TooMany { .. } => busy(error, "try again when some tasks have ended, or raise tasks.max_tasks"),
         _ => busy(error, "try again when some tasks have ended, or raise tasks.max_bytes"),
     }
 }
 
-fn busy(message: impl std::fmt::Display, hint: &str) -> ApiError {
+pub(super) fn busy(message: impl std::fmt::Display, hint: &str) -> ApiError {
     let failure = Failure::busy(message).hint(format!("nothing was submitted: {hint}"));
     ApiError::from(failure).with_status(StatusCode::SERVICE_UNAVAILABLE)
 }
@@ -182,7 +183,7 @@ pub(super) async fn show(state: &State, text: &str) -> Result<Shown, ApiError> {
 }
 
 /// Streams the states of a task until it has ended.
-pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>, ApiError> {
+pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<Stream<api::Task>, ApiError> {
     let (queue, me) = (state.tasks.clone(), state.me);
     let id = find(&queue, text)?;
     let mut changes = queue.watch(id);
@@ -190,6 +191,14 @@ pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>
     let (mut last, mut result) = current(&queue, id).ok_or_else(|| unknown(text))?;
     let (mut to, lines) = stream::writer();
     task::spawn(async move {
+        let mut cursor = Cursor::default();
+        let mut next_part = || {
+            has_parts.then(|| queue.with(|tasks, _, _| cursor.read(tasks, id))).flatten().map(|part| {
+                let (data, data_hex) = digits::split(&part.data);
+                TaskPart { index: None, attempt: part.attempt, offset: part.offset, data, data_hex }
+            })
+        };
+        last.part = next_part();
         loop {
             to.write(&last, result.as_deref().map(|result| ("result", result))).await;
             if !to.flush().await || last.state.has_ended() {
@@ -203,9 +212,11 @@ pub(super) async fn watch(state: &State, text: &str) -> Result<Stream<api::Task>
                     () = to.closed() => return,
                 }
                 is_elsewhere = queue.fetch(id).await;
-                let Some((now, result)) = current(&queue, id) else { return };
-                if (now.state, &now.worker, now.attempt, &now.progress)
-                    != (last.state, &last.worker, last.attempt, &last.progress)
+                let Some((mut now, result)) = current(&queue, id) else { return };
+                now.part = next_part();
+                if now.part.is_some()
+                    || (now.state, &now.worker, now.attempt, &now.progress)
+                        != (last.state, &last.worker, last.attempt, &last.progress)
                 {
                     break (now, result);
                 }
@@ -254,9 +265,30 @@ pub(super) fn progress(state: &State, ReportProgress { task, text }: ReportProgr
     Ok(Progress { task, progress: text })
 }
 
+/// Adds a part to the result of a task that runs here.
+pub(super) async fn part(
+    state: &State,
+    AddPart { task, attempt, data, data_hex }: AddPart,
+) -> Result<Streamed, ApiError> {
+    let (id, part) = (find(&state.tasks, &task)?, bytes("data", data, data_hex)?);
+    state.tasks.room_for_result(part.len()).await;
+    let length = state.tasks.with(|tasks, node, now| {
+        tasks
+            .attempt(id)
+            .filter(|now| attempt.is_none_or(|attempt| attempt == *now))
+            .ok_or_else(|| not_running(&task))?;
+        tasks.part(node, now, id, &part).ok_or_else(|| {
+            let message = format!("the result is longer than {} bytes, so the run has failed", tasks.max_payload());
+            ApiError::input(message).with_status(StatusCode::PAYLOAD_TOO_LARGE)
+        })
+    })?;
+    Ok(Streamed { task, length })
+}
+
 /// Ends a task that runs here.
-pub(super) fn end(state: &State, request: EndTask) -> Result<Ended, ApiError> {
+pub(super) async fn end(state: &State, request: EndTask) -> Result<Ended, ApiError> {
     let end = End::read(request)?;
+    state.tasks.room_for_result(end.bytes()).await;
     let done = state.tasks.with(|tasks, node, now| end.apply(tasks, node, now))?;
     Ok(Ended { task: end.task, done, error: None })
 }
@@ -272,6 +304,11 @@ impl End {
         Ok(Self { task, result: error.map_or(Ok(bytes("result", result, result_hex)?), Err) })
     }
 
+    /// Length of the output.
+    pub(super) fn bytes(&self) -> usize {
+        self.result.as_ref().map_or(0, Vec::len)
+    }
+
     /// Returns whether the task is done.
     pub(super) fn apply(
         &self,
@@ -283,7 +320,7 @@ impl End {
         if !tasks.is_running(id) {
             return Err(not_running(&self.task));
         }
-        let done = self.result.as_ref().is_ok_and(|output| output.len() <= tasks.max_payload());
+        let done = self.result.as_ref().is_ok_and(|output| tasks.streamed(id) + output.len() <= tasks.max_payload());
         tasks.end(node, now, id, self.result.as_deref().map_err(String::as_bytes));
         Ok(done)
     }

@@ -48,7 +48,7 @@ impl Job {
             ("GOSSIP_NAME", context.name.clone().into()),
             ("GOSSIP_SOCKET", context.socket.clone().into()),
         ];
-        let capture = Capture { input, time: Some(limit), max_output, keeps_errors: false };
+        let capture = Capture { input, time: Some(limit), max_output, keeps_errors: false, parts: None };
         let Ended { end, output, .. } = match capture.start(&Command { words, variables, grace }) {
             Ok((_, run)) => run.await,
             Err(error) => {

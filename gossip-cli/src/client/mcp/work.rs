@@ -78,7 +78,7 @@ impl Mesh {
 impl Mesh {
     /// Updates a task until it has ended, or the agent has.
     async fn follow(&self, task: &mut Reply<Task>) -> Result<(), Failure> {
-        let mut states = self.client()?.stream(&WatchTask { task: task.task.clone() }).await?;
+        let mut states = self.client()?.stream(&WatchTask { task: task.task.clone(), parts: false }).await?;
         while let Some(state) = states.next().await? {
             *task = state;
         }

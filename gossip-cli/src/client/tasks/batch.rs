@@ -186,7 +186,7 @@ impl<'a> Batch<'a> {
     fn watch(&mut self, line: u64, id: String) {
         let sender = Arc::clone(&self.sender);
         self.watching.spawn(async move {
-            let ended = sender.link.watch(&id, |_| ()).await;
+            let ended = sender.link.watch(&id, false, |_| Ok(())).await;
             (line, id, ended)
         });
     }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use gossip_api::Run;
+use tokio::sync::mpsc;
 
 use crate::args::WorkArgs;
 use crate::digits;
@@ -49,6 +50,7 @@ pub(super) fn start(
     socket: &Path,
     order: &Run,
     max_output: usize,
+    parts: Option<mpsc::UnboundedSender<Vec<u8>>>,
 ) -> io::Result<(Control, impl Future<Output = Ended> + use<>)> {
     let mut input = digits::join(order.data.as_deref(), order.data_hex.as_deref());
     if args.newline && !input.ends_with(b"\n") {
@@ -63,7 +65,7 @@ pub(super) fn start(
     ];
     let time = order.timeout_ms.map(Duration::from_millis);
     let command = Command { words, variables, grace: args.grace };
-    Capture { input, time, max_output: Some(max_output), keeps_errors: true }.start(&command)
+    Capture { input, time, max_output: Some(max_output), keeps_errors: true, parts }.start(&command)
 }
 
 /// Puts the input, without its line end, in place of each `{}`, or else behind the last word.
@@ -97,7 +99,7 @@ pub(super) fn result(ended: Ended, order: &Run, max_output: usize) -> Result<Vec
     };
     let (output, errors) = (String::from_utf8_lossy(output), String::from_utf8_lossy(&ended.errors));
     // The agent cuts off the end of a reason that is too long.
-    let room = max_output.saturating_sub(cause.len() + errors.len() + 4);
+    let room = max_output.min(gossip_tasks::LARGE).saturating_sub(cause.len() + errors.len() + 4);
     let output: String =
         output.char_indices().take_while(|(at, c)| at + c.len_utf8() <= room).map(|(_, c)| c).collect();
     let parts = [&cause, output.trim(), errors.trim()];

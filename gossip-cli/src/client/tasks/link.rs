@@ -30,9 +30,15 @@ impl Link {
         Self { client, bar, reconnect, is_down: AtomicBool::new(false) }
     }
 
-    /// Waits for the end of a task that is known to exist, and returns its last state. `on_change` gets each state.
-    pub(super) async fn watch(&self, task: &str, on_change: impl Fn(&Task)) -> Result<Reply<Task>, Failure> {
-        let (request, mut since) = (WatchTask { task: task.into() }, None);
+    /// Waits for the end of a task that is known to exist, and returns its last state. `on_change` gets each state,
+    /// on request with the `parts` of the result.
+    pub(super) async fn watch(
+        &self,
+        task: &str,
+        parts: bool,
+        mut on_change: impl FnMut(&Task) -> Result<(), Failure>,
+    ) -> Result<Reply<Task>, Failure> {
+        let (mut request, mut since) = (WatchTask { task: task.into(), parts }, None);
         loop {
             let failure = match self.client.stream(&request).await {
                 Ok(mut states) => {
@@ -42,9 +48,13 @@ impl Link {
                         if state.state.has_ended() {
                             return Ok(state);
                         }
-                        on_change(&state);
+                        on_change(&state)?;
                     }
                     Failure::failed("the agent has stopped")
+                }
+                Err(failure) if request.parts && failure.message.starts_with("unknown parameter") => {
+                    request.parts = false;
+                    continue;
                 }
                 // An agent that has just started may not know the task yet, so every refusal may pass.
                 Err(failure) => failure,

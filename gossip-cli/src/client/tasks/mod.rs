@@ -7,6 +7,7 @@ mod interrupt;
 mod job;
 mod ledger;
 mod link;
+mod parts;
 mod result;
 mod sender;
 mod submit;

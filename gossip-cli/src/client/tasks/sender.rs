@@ -131,6 +131,8 @@ impl Sender {
     pub(super) async fn send(&self, what: &str, mut body: SubmitTask) -> Sent {
         drop(self.room.lock().await);
         let (mut since, mut turn) = (None, None);
+        let is_large = body.data.as_ref().map(String::len).or(body.data_hex.as_ref().map(|hex| hex.len() / 2))
+            > Some(gossip_tasks::LARGE);
         let is_users_key = !self.waits_for_room && body.repeated;
         let mut unanswered = (body.repeated && !is_users_key).then(|| Failure::failed("the agent has stopped"));
         let ended = loop {
@@ -156,7 +158,9 @@ impl Sender {
                     self.is_old.store(true, Relaxed);
                     continue;
                 }
-                Ok(Err(failure)) if failure.code == Code::Busy && (self.waits_for_room || unanswered.is_some()) => {
+                Ok(Err(failure))
+                    if failure.code == Code::Busy && (self.waits_for_room || is_large || unanswered.is_some()) =>
+                {
                     match &mut turn {
                         None => turn = Some(self.room.lock().await),
                         Some(noted) => self.wait_for_room(noted, what, &failure).await,

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use gossip_api::{SubmitTask, Task, millis};
-use indicatif::{ProgressBar, ProgressStyle};
+use gossip_api::{SubmitTask, Task, TaskState, millis};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::interrupt::Interrupt;
 use super::link::Link;
+use super::parts::Printed;
 use super::result::{show_result, warn_of_copies};
 use super::sender::{Sender, Sent};
 use crate::args::{Choice, SubmitArgs};
 use crate::client::http::Client;
 use crate::client::input::{Kind, file_or_stdin, text_or_hex};
+use crate::client::reply::Reply;
 use crate::exit::Failure;
 use crate::{digits, output};
 
@@ -39,13 +41,40 @@ pub(super) async fn wait(client: Client, id: &str, reconnect: Duration, json: bo
     bar.enable_steady_tick(Duration::from_millis(100));
     let link = Link::new(client, reconnect, bar);
     let mut interrupt = Interrupt::catch()?;
+    let mut printed = Printed::default();
+    let show = |state: &Task| {
+        link.bar.set_message(words(state));
+        let Some(part) = &state.part else { return Ok(()) };
+        // The spinner would overwrite a line that is not complete.
+        link.bar.finish_and_clear();
+        link.bar.set_draw_target(ProgressDrawTarget::hidden());
+        output::bytes(printed.add(part))
+    };
     let ended = tokio::select! {
-        ended = link.watch(id, |state| link.bar.set_message(words(state))) => ended,
+        ended = link.watch(id, !json, show) => ended,
         (signal, _) = interrupt.next() => Err(signal),
     };
     link.bar.finish_and_clear();
     let hint = format!("the task goes on: `gossip task result {id} --wait` works at any agent");
-    interrupt.finish(ended.map_err(|failure| failure.hint(hint)).and_then(|task| show_result(&task, json)), json)
+    interrupt
+        .finish(ended.map_err(|failure| failure.hint(hint)).and_then(|task| show_rest(&task, &printed, json)), json)
+}
+
+/// Prints the output of a task behind its parts.
+fn show_rest(task: &Reply<Task>, printed: &Printed, json: bool) -> Result<(), Failure> {
+    if json || task.state != TaskState::Done {
+        return show_result(task, json);
+    }
+    printed.rest(&task.output()).map_or_else(
+        || {
+            let id = &task.task;
+            Err(Failure::failed(format!(
+                "{id} is done, but it ran again, and the output above is from a try that failed"
+            ))
+            .hint(format!("`gossip task result {id}` prints the result")))
+        },
+        output::bytes,
+    )
 }
 
 /// The state of a task for a person who waits.

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::ends::Ends;
 use super::job;
+use super::parts::Streamer;
 use super::result::seconds;
 use crate::args::WorkArgs;
 use crate::client::http::Client;
@@ -68,7 +69,7 @@ async fn register(client: &Client, args: &WorkArgs) -> Result<(Stream<Order>, us
     let config = client.call(&GetConfig).await?;
     let max = config.number("tasks", "max_payload").and_then(|max| usize::try_from(max).ok());
     let orders = client.stream(&Work { can: args.can.clone(), slots: args.slots }).await?;
-    Ok((orders, max.unwrap_or(gossip_tasks::TasksConfig::default().max_payload)))
+    Ok((orders, max.unwrap_or(gossip_tasks::LARGE)))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,11 +120,12 @@ struct Run {
     began: Instant,
     /// A run that was stopped has no result.
     is_stopped: bool,
+    streamer: Option<Streamer>,
 }
 
 impl Run {
     fn stop(&mut self) {
-        self.is_stopped = true;
+        (self.is_stopped, self.streamer) = (true, None);
         self.control.stop();
     }
 }
@@ -248,9 +250,11 @@ impl<'a> Session<'a> {
             && let Some(order) = self.waiting.remove(next)
         {
             let (task, began) = (order.task.clone(), Instant::now());
-            match job::start(self.args, self.socket, &order, self.max_result) {
+            let (streamer, parts) =
+                self.args.stream.then(|| Streamer::start(Client::new(self.socket.into()), &order)).unzip();
+            match job::start(self.args, self.socket, &order, self.max_result, parts) {
                 Ok((control, run)) => {
-                    self.running.insert(task, Run { control, began, is_stopped: false });
+                    self.running.insert(task, Run { control, began, is_stopped: false, streamer });
                     self.runs.spawn(async move { (order, run.await) });
                 }
                 Err(error) => {
@@ -258,7 +262,7 @@ impl<'a> Session<'a> {
                     if supervisor::is_unusable(&error) {
                         self.fail(failure.clone());
                     }
-                    self.report(task, Err(failure.message), began);
+                    self.report(task, Err(failure.message), began, None);
                 }
             }
         }
@@ -273,25 +277,26 @@ impl<'a> Session<'a> {
             let message = format!("the first {NOT_FOUND} tasks all ended with exit code 126 or 127");
             self.fail(Failure::failed(message).hint("a shell cannot find or start a program of the command"));
         }
-        self.report(task, job::result(ended, order, self.max_result), run.began);
+        self.report(task, job::result(ended, order, self.max_result), run.began, run.streamer);
     }
 
     /// Tells the agent and the log how a task has ended.
-    fn report(&mut self, task: String, result: Result<Vec<u8>, String>, began: Instant) {
+    fn report(&mut self, task: String, result: Result<Vec<u8>, String>, began: Instant, streamer: Option<Streamer>) {
         let took_ms = millis(began.elapsed());
-        let mut end = EndTask { task: task.clone(), ..EndTask::default() };
-        match result {
-            Ok(output) => (end.result, end.result_hex) = text_or_hex(output),
-            Err(reason) => end.error = Some(reason),
-        }
         // The agent fills a free slot at once.
         let close = (self.phase != Phase::Working).then(|| self.close_slots());
-        let (ends, json, error) = (Arc::clone(&self.ends), self.json, end.error.clone());
+        let (ends, json) = (Arc::clone(&self.ends), self.json);
         self.requests.spawn(async move {
             if let Some(close) = close {
                 close.await;
             }
-            let is_known = ends.report(end).await;
+            let result = match (result, streamer) {
+                (Ok(output), Some(streamer)) => streamer.rest(output).await,
+                (result, _) => result,
+            };
+            let error = result.as_ref().err().cloned();
+            let (result, result_hex) = result.map(text_or_hex).unwrap_or_default();
+            let is_known = ends.report(EndTask { task: task.clone(), result, result_hex, error: error.clone() }).await;
             let how = error.as_deref().map_or("done".into(), |reason| format!("failed: {}", printable(reason)));
             let line = match json {
                 true => json!({ "task": task, "took_ms": took_ms, "error": error, "counts": is_known }).to_string(),

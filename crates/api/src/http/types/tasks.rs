@@ -30,6 +30,8 @@ parameters! {
     pub struct WatchTask {
         /// Id of the task.
         pub task: String,
+        /// Also send the parts of the result that the worker streams. Only the task's owner has them.
+        pub parts: bool,
     }
 }
 
@@ -83,7 +85,7 @@ bodies! {
         /// The tasks, as for POST /v1/tasks.
         #[schemars(length(min = 1, max = 1024))]
         pub tasks: Vec<SubmitTask>,
-        /// Also send the event `ended` for each task that was accepted.
+        /// Also send the events `part` and `ended` for each task that was accepted.
         #[serde(default)]
         pub wait: bool,
         /// Add all that is known of a task to its events.
@@ -154,6 +156,22 @@ bodies! {
         pub text: String,
     }
 
+    /// Stream a part of the result of a task that runs at this agent.
+    ///
+    /// The result is all parts, followed by the output of /v1/tasks/end. Send one part at a time. Status 413: the result is
+    /// too long, and the run has failed.
+    pub struct AddPart {
+        /// Id of the task.
+        pub task: String,
+        /// `try` of the event `run`. The part is refused if the task has started here again since.
+        #[serde(rename = "try")]
+        pub attempt: Option<u32>,
+        /// The part as text.
+        pub data: Option<String>,
+        /// The part as pairs of hexadecimal digits, instead of `data`.
+        pub data_hex: Option<String>,
+    }
+
     /// End a task that runs at this agent.
     pub struct EndTask {
         /// Id of the task.
@@ -220,6 +238,7 @@ variants! {
     pub enum BatchEvent {
         Accepted(TaskAccepted),
         Refused(TaskRefused),
+        Part(TaskPart),
         Ended(TaskEnded),
         /// A line of a newer version.
         #[serde(other)]
@@ -253,6 +272,31 @@ answers! {
         pub hint: Option<String>,
         /// Exit code of a command. With 6 there is no room now, and the task may be submitted again later.
         pub exit: u8,
+    }
+
+    /// Bytes of a result, while the task runs. The parts of a try have no gaps, but the last ones may be missing.
+    #[schemars(inline)]
+    pub struct TaskPart {
+        /// Place of the task in the request of a batch, from 0.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub index: Option<usize>,
+        /// Number of the start. The parts of a further one begin at offset 0 again.
+        #[serde(rename = "try")]
+        pub attempt: u32,
+        /// Place in the result, in bytes.
+        pub offset: usize,
+        /// The bytes as text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data: Option<String>,
+        /// The bytes as hexadecimal digits, if they are not text.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data_hex: Option<String>,
+    }
+
+    pub struct Streamed {
+        pub task: String,
+        /// Length of the result so far, in bytes.
+        pub length: usize,
     }
 
     #[schemars(inline)]
@@ -334,6 +378,9 @@ answers! {
         pub progress: Option<String>,
         /// The reason why the task waits, or was not done.
         pub why: Option<String>,
+        /// New bytes of the result. Only for /v1/tasks/watch with `parts`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub part: Option<TaskPart>,
         /// Output, or the reason why there is none. Only for a single task that has ended.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub result: Option<String>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use gossip_core::Instant;
 use gossip_member::Output;
-use gossip_tasks::{News, Outcome, Skill, State, Task, TaskId};
+use gossip_tasks::{LARGE, News, Outcome, Skill, State, Task, TaskId};
 
 use super::{Alarm, Check, Cx, Workload};
 use crate::scenario::spec::{Kind, Work};
@@ -29,6 +29,7 @@ pub(super) struct Jobs {
 struct Job {
     at: Instant,
     work: Work,
+    input: Arc<[u8]>,
     origin: usize,
     /// The life of each member at the submission, if it ran.
     lives: Vec<Option<usize>>,
@@ -36,7 +37,7 @@ struct Job {
     peers: usize,
     /// The number of copies that the submitter was told.
     kept: Option<usize>,
-    /// The numbers of its runs. The result of a run is its number.
+    /// The numbers of its runs. The result of a run repeats its number.
     runs: Vec<u64>,
     /// The result that the submitter was told.
     told: Option<Arc<[u8]>>,
@@ -59,6 +60,7 @@ impl Workload for Jobs {
 
     fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
         let mut task = Task::new(skill(), &cx.value(work.bytes).1);
+        let input = Arc::clone(&task.payload);
         if work.once {
             (task.needs_permit, task.retries) = (true, 0);
         }
@@ -68,7 +70,8 @@ impl Workload for Jobs {
         let Some(Ok((id, peers))) = submitted else { return false };
         let lives = (0..cx.hosts.len()).map(|node| cx.hosts[node].is_live().then(|| cx.life(node))).collect();
         let (at, work) = (cx.stage.now, work.clone());
-        self.jobs.insert(id, Job { at, work, origin: node, lives, peers, kept: None, runs: Vec::new(), told: None });
+        self.jobs
+            .insert(id, Job { at, work, input, origin: node, lives, peers, kept: None, runs: Vec::new(), told: None });
         true
     }
 
@@ -80,6 +83,7 @@ impl Workload for Jobs {
         };
         let job = self.jobs.get_mut(id).ok_or_else(|| format!("tasks: n{node} has {id}, which nobody submitted"))?;
         let checked = match news {
+            News::Run { task, .. } if task.payload != job.input => Err("starts with another input".to_owned()),
             News::Run { .. } => {
                 let (run, time) = (cx.serial(), cx.work_time(job.work.lasts));
                 job.runs.push(run);
@@ -99,7 +103,7 @@ impl Workload for Jobs {
 
     fn alarm(&mut self, cx: &mut Cx<'_>, node: usize, run: u64) {
         let Some((_, id)) = self.runs.remove(&run) else { return };
-        let output = run.to_be_bytes();
+        let output = self.jobs[&id].result_of(run);
         let result = if cx.facts.random.chance(0.05) { Err(&b"failed"[..]) } else { Ok(&output[..]) };
         cx.with(node, |services, core, now| services.tasks().end(core, now, id, result));
     }
@@ -126,6 +130,11 @@ impl Workload for Jobs {
 }
 
 impl Job {
+    /// A task with a large input has a large result.
+    fn result_of(&self, run: u64) -> Vec<u8> {
+        run.to_be_bytes().repeat(if self.input.len() > LARGE { self.input.len() / 8 } else { 1 })
+    }
+
     fn check_start(&self, cx: &mut Cx<'_>, id: TaskId) -> Check {
         if self.work.once && self.runs.len() > 1 {
             return Err("starts twice".to_owned());
@@ -163,7 +172,7 @@ impl Job {
         let State::Ended { outcome, result, .. } = state else { return Ok(()) };
         let is_quiet = cx.is_quiet(self.at, true);
         match outcome {
-            Outcome::Done if !self.runs.iter().any(|run| run.to_be_bytes() == **result) => {
+            Outcome::Done if !self.runs.iter().any(|run| self.result_of(*run) == **result) => {
                 Err("has a result that no run gave".to_owned())
             }
             Outcome::Done if self.told.get_or_insert_with(|| Arc::clone(result)) != result && is_quiet => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use hyper::StatusCode;
-use hyper::body::{Bytes, Incoming};
+use hyper::body::{Body as _, Bytes, Incoming};
 
 use super::exchange::Exchange;
 use crate::agent::api::error::ApiError;
@@ -27,13 +27,31 @@ impl Body {
         Self { incoming, max, exchange: Arc::clone(exchange) }
     }
 
+    /// The length that the client has announced, if this listener accepts it.
+    pub(crate) fn announced(&self) -> Option<usize> {
+        usize::try_from(self.incoming.size_hint().exact()?).ok().filter(|len| *len <= self.max)
+    }
+
+    /// Reads the body without keeping it, so that its client gets to read the answer.
+    pub(crate) async fn skip(mut self) {
+        _ = tokio::time::timeout(PATIENCE, async { while let Some(Ok(_)) = self.incoming.frame().await {} }).await;
+    }
+
     /// Reads the body. If it is longer than this listener accepts, `too_long` gets that limit and may return a better
     /// error, such as one with the limit for values. Users know that one, but not the limit for requests.
     pub(crate) async fn read(self, too_long: impl FnOnce(usize) -> Option<ApiError>) -> Result<Bytes, ApiError> {
-        let max = self.max;
+        let (max, announced) = (self.max, self.announced());
+        let collect = async {
+            let (mut body, mut bytes) =
+                (Limited::new(self.incoming, max), Vec::with_capacity(announced.unwrap_or_default()));
+            while let Some(frame) = body.frame().await {
+                bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            }
+            Ok::<_, Box<dyn std::error::Error + Send + Sync>>(bytes)
+        };
         let collected = tokio::select! {
             biased;
-            collected = Limited::new(self.incoming, max).collect() => Ok(collected),
+            collected = collect => Ok(collected),
             () = self.exchange.ended() => Err("the connection ended inside the body".into()),
             () = tokio::time::sleep(PATIENCE) => Err(format!("the body did not arrive within {PATIENCE:?}")),
         };
@@ -46,7 +64,7 @@ impl Body {
                 }),
                 None => ApiError::input(format!("cannot read the body: {error}")),
             })?;
-        Ok(collected.to_bytes())
+        Ok(collected.into())
     }
 }
 

@@ -1,0 +1,48 @@
+//! Long messages: those that fit into no packet go in pieces.
+//!
+//! ```text
+//! sender                          receiver
+//! | BEGIN task, lengths --------> | reserves the memory
+//! | <--------------------- REPLY  | "send all", "I have the body", "later" or "never"
+//! | PIECE, PIECE, … ------------> | acknowledged as any direct message
+//! | <--------------------- REPLY  | "complete", after it has handled the message
+//! ```
+//!
+//! The *body* of a message is its input or result, which both sides share with their records. The *head* is the rest.
+
+mod receiving;
+mod sending;
+mod window;
+
+use alloc::collections::BTreeMap;
+
+use gossip_core::{Instant, NodeId};
+
+use self::receiving::Incoming;
+use self::sending::Peer;
+pub(crate) use self::sending::Piece;
+
+#[derive(Debug, Default)]
+pub(crate) struct Transfers {
+    /// One message at a time goes to each member.
+    outgoing: BTreeMap<NodeId, Peer>,
+    incoming: BTreeMap<NodeId, Incoming>,
+    /// Whether a message was added that no flush has looked at.
+    pub(crate) has_new: bool,
+    /// When the node may take pieces again.
+    retry: Option<Instant>,
+    /// Number of the last transfer from here.
+    last: u64,
+}
+
+impl Transfers {
+    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let incoming = self.incoming.values().map(|incoming| incoming.deadline);
+        self.outgoing.values().filter_map(|peer| peer.poll_timeout(now)).chain(incoming).chain(self.retry).min()
+    }
+
+    /// Whether nothing is left to send.
+    pub(crate) fn are_sent(&self) -> bool {
+        self.outgoing.is_empty()
+    }
+}

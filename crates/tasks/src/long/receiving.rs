@@ -1,0 +1,129 @@
+//! The receiver's side of long messages.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Identity, Instant, NodeId};
+
+use super::Transfers;
+use crate::memory::{LARGE, charge};
+use crate::outbox::Sent;
+use crate::task::{State, TaskId};
+use crate::tasks::Tasks;
+use crate::wire::{Begin, Message, Reply, digest};
+
+/// A transfer is dropped if no piece comes for this time.
+const SILENCE: Duration = Duration::from_secs(30);
+/// Maximum length of a head. It has the reason of a failure at most.
+const MAX_HEAD: usize = 2 * LARGE;
+/// Maximum number of gaps between the pieces that have come.
+const MAX_GAPS: usize = 4096;
+
+#[derive(Debug)]
+pub(super) struct Incoming {
+    /// Generation of the sender, and its number for the transfer.
+    transfer: (u64, u64),
+    head: Vec<u8>,
+    body: Arc<[u8]>,
+    /// Number of bytes that have to come.
+    len: usize,
+    /// Start and end of each run of bytes that have come.
+    runs: BTreeMap<usize, usize>,
+    pub(super) deadline: Instant,
+}
+
+impl Incoming {
+    /// Stores a piece. Returns `None` if it is invalid, else whether the message is complete.
+    fn fill(&mut self, offset: usize, data: &[u8]) -> Option<bool> {
+        let mut end = offset.checked_add(data.len()).filter(|end| *end <= self.len && self.runs.len() <= MAX_GAPS)?;
+        let place = match offset.checked_sub(self.head.len()) {
+            Some(start) => Arc::get_mut(&mut self.body)?.get_mut(start..start + data.len()),
+            None => self.head.get_mut(offset..end),
+        };
+        place?.copy_from_slice(data);
+        let before = self.runs.range(..=offset).next_back().filter(|(_, end)| **end >= offset);
+        let start = before.map_or(offset, |(start, _)| *start);
+        while let Some((next, next_end)) = self.runs.range(start..=end).next().map(|(start, end)| (*start, *end)) {
+            self.runs.remove(&next);
+            end = end.max(next_end);
+        }
+        self.runs.insert(start, end);
+        Some(end - start == self.len)
+    }
+}
+
+impl Transfers {
+    /// Memory of the messages that are not complete.
+    pub(crate) fn bytes(&self) -> usize {
+        self.incoming.values().map(|incoming| charge(incoming.len)).sum()
+    }
+}
+
+impl Tasks {
+    pub(crate) fn handle_begin(&mut self, from: Identity, begin: &Begin) {
+        let transfer = (from.generation, begin.transfer);
+        if self.transfers.incoming.get(&from.id).is_some_and(|newer| newer.transfer >= transfer) {
+            return;
+        }
+        self.transfers.incoming.remove(&from.id);
+        let known = begin.subject.and_then(|(id, digest)| self.known_body(id, digest, begin.body));
+        let reply = match (&known, begin.subject) {
+            _ if begin.head > MAX_HEAD || known.is_none() && begin.body > self.longest_body() => Reply::Never,
+            (Some(_), _) => Reply::SendHead,
+            (_, Some((id, Some(_)))) if self.make_room_for_report(id, begin.body) => Reply::SendAll,
+            (_, Some((_, None)) | None) if self.make_room_for_copy(begin.body) => Reply::SendAll,
+            _ => Reply::Later,
+        };
+        if matches!(reply, Reply::SendAll | Reply::SendHead) {
+            let len = begin.head + if known.is_some() { 0 } else { begin.body };
+            let body = known.unwrap_or_else(|| core::iter::repeat_n(0, begin.body).collect());
+            let (head, runs, deadline) = (vec![0; begin.head], BTreeMap::new(), self.now + SILENCE);
+            self.transfers.incoming.insert(from.id, Incoming { transfer, head, body, len, runs, deadline });
+        }
+        self.local_workers.extend_patience(from.id, self.now);
+        self.reply(from.id, begin.transfer, reply);
+    }
+
+    /// The input of a task, or its result with this digest, if this member has it already.
+    fn known_body(&self, id: TaskId, result: Option<u64>, len: usize) -> Option<Arc<[u8]>> {
+        let record = self.store.get(id);
+        let body = match (result, record.map(|record| &record.state)) {
+            (None, _) => self.inputs.get(&id).or(record.map(|record| &record.task.payload)),
+            (Some(_), Some(State::Ended { result, .. })) => Some(result),
+            (Some(_), _) => None,
+        };
+        body.filter(|body| body.len() == len && result.is_none_or(|result| result == digest(body))).cloned()
+    }
+
+    pub(crate) fn handle_piece(&mut self, from: Identity, transfer: u64, offset: usize, data: &[u8]) {
+        let incoming = self.transfers.incoming.get_mut(&from.id);
+        let Some(incoming) = incoming.filter(|incoming| incoming.transfer == (from.generation, transfer)) else {
+            return;
+        };
+        let Some(is_complete) = incoming.fill(offset, data) else {
+            self.counters.dropped += 1;
+            return;
+        };
+        incoming.deadline = self.now + SILENCE;
+        self.local_workers.extend_patience(from.id, self.now);
+        let Some(Incoming { head, body, .. }) = is_complete.then(|| self.transfers.incoming.remove(&from.id)).flatten()
+        else {
+            return;
+        };
+        match Message::decode(self.now, &head) {
+            Some(mut message @ (Message::Give { .. } | Message::Copies(_) | Message::Reports(_))) => {
+                message.body().into_iter().for_each(|(_, _, place)| *place = Arc::clone(&body));
+                self.handle_message(from, message);
+            }
+            _ => self.counters.dropped += 1,
+        }
+        self.reply(from.id, transfer, Reply::Complete);
+    }
+
+    fn reply(&mut self, to: NodeId, transfer: u64, reply: Reply) {
+        self.say(to, &Message::Reply { transfer, reply }, Sent::Note);
+    }
+}

@@ -1,0 +1,281 @@
+//! The sender's side of long messages.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::time::Duration;
+
+use gossip_core::{CommandError, Instant, Node, NodeId};
+
+use super::Transfers;
+use super::window::Window;
+use crate::outbox::{PAUSE, Sent};
+use crate::send::Failure;
+use crate::task::TaskId;
+use crate::tasks::{PORT, Tasks};
+use crate::wire::{Begin, Body, Message, PIECE_HEADER, Reply, digest, encode_piece};
+
+/// A transfer fails if its receiver acknowledges nothing for this time.
+const SILENCE: Duration = Duration::from_secs(15);
+/// An input is offered for this time to a member without room. A result is offered until there is room.
+const ROOM_TIME: Duration = Duration::from_secs(10);
+/// Maximum number of pieces in flight to one member.
+const MAX_PIECES: usize = 48;
+/// Pieces wait while the node has this many messages in flight, so that others find room.
+const MAX_PENDING: usize = 256;
+
+/// A message of a transfer in flight. That which begins the transfer has no bytes.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Piece {
+    transfer: u64,
+    bytes: Range<usize>,
+    sent: Instant,
+}
+
+/// The long messages for one member.
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    queue: VecDeque<Queued>,
+    /// Copies are written when their turn comes, so that they are current.
+    copies: BTreeSet<TaskId>,
+    active: Option<Active>,
+    window: Window,
+}
+
+#[derive(Debug)]
+struct Queued {
+    message: Message,
+    sent: Sent,
+    /// When the receiver first had no room.
+    refused: Option<Instant>,
+    not_before: Instant,
+}
+
+#[derive(Debug)]
+struct Active {
+    queued: Queued,
+    transfer: u64,
+    head: Vec<u8>,
+    body: Arc<[u8]>,
+    is_input: bool,
+    /// The bytes that are still to be sent, once the receiver has agreed. The body follows the head.
+    unsent: Option<VecDeque<Range<usize>>>,
+    /// Whether each byte was sent at least once, so that the receiver may have handled the message.
+    is_out: bool,
+    /// Numbers of pieces and bytes in flight.
+    in_flight: (usize, usize),
+    deadline: Instant,
+}
+
+impl Peer {
+    pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let paused = || self.queue.iter().map(|queued| queued.not_before).filter(|at| *at > now).min();
+        self.active.as_ref().map(|active| active.deadline).or_else(paused)
+    }
+
+    fn messages(&self) -> impl Iterator<Item = &Sent> {
+        self.queue.iter().chain(self.active.as_ref().map(|active| &active.queued)).map(|queued| &queued.sent)
+    }
+}
+
+impl Transfers {
+    pub(crate) fn send(&mut self, to: NodeId, message: Message, sent: Sent) {
+        let queued = Queued { message, sent, refused: None, not_before: Instant::ZERO };
+        self.outgoing.entry(to).or_default().queue.push_back(queued);
+        self.has_new = true;
+    }
+
+    pub(crate) fn copy(&mut self, to: NodeId, id: TaskId) {
+        self.outgoing.entry(to).or_default().copies.insert(id);
+    }
+
+    /// Whether a copy of the task is on its way to a member.
+    pub(crate) fn is_copying(&self, id: TaskId) -> bool {
+        let is_copy = |sent: &Sent| matches!(sent, Sent::Copies(ids) if ids.contains(&id));
+        self.outgoing.values().any(|peer| peer.copies.contains(&id) || peer.messages().any(is_copy))
+    }
+
+    /// Whether the task is on its way to this worker.
+    pub(crate) fn is_giving(&self, worker: NodeId, id: TaskId) -> bool {
+        let is_it = |sent: &Sent| matches!(sent, Sent::Give(_, tasks) if tasks.iter().any(|(other, _)| *other == id));
+        self.outgoing.get(&worker).is_some_and(|peer| peer.messages().any(is_it))
+    }
+
+    fn active(&mut self, to: NodeId, transfer: u64) -> Option<(&mut Active, &mut Window)> {
+        let Peer { active, window, .. } = self.outgoing.get_mut(&to)?;
+        Some((active.as_mut().filter(|active| active.transfer == transfer)?, window))
+    }
+}
+
+impl Tasks {
+    /// Begins transfers, and sends the pieces that fit into their windows.
+    pub(crate) fn send_long<P: gossip_core::Peer>(&mut self, node: &mut Node<P>) {
+        for to in self.transfers.outgoing.keys().copied().collect::<Vec<_>>() {
+            if !self.cluster.is_live(to) {
+                self.forget_transfers(to);
+            } else if let Some(version) = self.version(to) {
+                while let Some(queued) = self.next_long(to) {
+                    if version == 1 { self.send_whole(node, to, queued) } else { self.begin(to, queued) }
+                }
+                self.send_pieces(node, to);
+            }
+        }
+        self.transfers.has_new = false;
+        self.transfers.outgoing.retain(|_, peer| peer.messages().next().is_some() || !peer.copies.is_empty());
+    }
+
+    /// The next message for a member, unless one is on its way.
+    fn next_long(&mut self, to: NodeId) -> Option<Queued> {
+        loop {
+            let peer = self.transfers.outgoing.get_mut(&to).filter(|peer| peer.active.is_none())?;
+            // A copy that waits for room must not keep the result back that makes room.
+            let has_copy = peer.queue.iter().any(|it| matches!(it.sent, Sent::Copies(_)) && it.refused.is_none());
+            let Some(id) = (!has_copy).then(|| peer.copies.pop_first()).flatten() else {
+                return peer.queue.remove(peer.queue.iter().position(|queued| queued.not_before <= self.now)?);
+            };
+            peer.queue.retain(|queued| !matches!(&queued.sent, Sent::Copies(ids) if ids[..] == [id]));
+            if let Some(record) = self.copy_for(to, id) {
+                self.transfers.send(to, Message::Copies(vec![(id, record)]), Sent::Copies(vec![id]));
+            }
+        }
+    }
+
+    /// A member of version 1 knows no pieces, but its stream lane may take the message.
+    fn send_whole<P: gossip_core::Peer>(&mut self, node: &mut Node<P>, to: NodeId, mut queued: Queued) {
+        let fits = queued.message.body().is_none_or(|(_, _, body)| body.len() <= self.lanes.whole);
+        match fits.then(|| node.send_to(self.now, to, PORT, &queued.message.encode(self.now))) {
+            Some(Ok(id)) => _ = self.outbox.sent.insert(id, queued.sent),
+            Some(Err(CommandError::TooManyPending { .. })) => {
+                let queued = Queued { not_before: self.now + PAUSE, ..queued };
+                self.transfers.outgoing.entry(to).or_default().queue.push_back(queued);
+            }
+            None | Some(Err(CommandError::TooLarge { .. })) => self.undelivered(to, queued.sent, Failure::TooLarge),
+            Some(Err(_)) => self.undelivered(to, queued.sent, Failure::Unsent),
+        }
+    }
+
+    fn begin(&mut self, to: NodeId, mut queued: Queued) {
+        let detached = queued.message.body().map(|(id, kind, body)| (id, kind, core::mem::take(body)));
+        let head = queued.message.encode(self.now);
+        let body = detached.as_ref().map(|(_, _, body)| Arc::clone(body)).unwrap_or_default();
+        queued.message.body().into_iter().for_each(|(_, _, place)| *place = Arc::clone(&body));
+        let is_input = matches!(detached, Some((_, Body::Input, _)));
+        self.transfers.last += 1;
+        let transfer = self.transfers.last;
+        let subject = detached.map(|(id, _, body)| (id, (!is_input).then(|| digest(&body))));
+        let begin = Begin { transfer, head: head.len(), body: body.len(), subject };
+        self.say(to, &Message::Begin(begin), Sent::Piece(Piece { transfer, bytes: 0..0, sent: self.now }));
+        self.want_frames(to);
+        let (deadline, in_flight) = (self.now + SILENCE, (1, 0));
+        let active =
+            Active { queued, transfer, head, body, is_input, unsent: None, is_out: false, in_flight, deadline };
+        self.transfers.outgoing.entry(to).or_default().active = Some(active);
+    }
+
+    fn send_pieces<P: gossip_core::Peer>(&mut self, node: &mut Node<P>, to: NodeId) {
+        let Some(Peer { active: Some(active), window, .. }) = self.transfers.outgoing.get_mut(&to) else { return };
+        let Some(unsent) = &mut active.unsent else { return };
+        while active.in_flight.0 < MAX_PIECES && active.in_flight.1 < window.size {
+            let Some(next) = unsent.front_mut() else { return };
+            let room = self.lanes.room(to).min(self.lanes.datagram.max(window.size / 2));
+            let bytes = next.start..next.end.min(next.start + room.saturating_sub(PIECE_HEADER).max(1));
+            let data = match bytes.start.checked_sub(active.head.len()) {
+                Some(start) => &active.body[start..start + bytes.len()],
+                None => &active.head[bytes.clone()],
+            };
+            let has_room = node.directs().pending() < MAX_PENDING;
+            match has_room.then(|| node.send_to(self.now, to, PORT, &encode_piece(active.transfer, bytes.start, data)))
+            {
+                Some(Ok(id)) => {
+                    next.start = bytes.end;
+                    if next.start == next.end {
+                        unsent.pop_front();
+                    }
+                    active.is_out |= unsent.is_empty();
+                    active.in_flight = (active.in_flight.0 + 1, active.in_flight.1 + bytes.len());
+                    self.outbox
+                        .sent
+                        .insert(id, Sent::Piece(Piece { transfer: active.transfer, bytes, sent: self.now }));
+                }
+                refused => {
+                    if let Some(Err(CommandError::TooLarge { .. })) = refused {
+                        self.lanes.doubt(self.now, to);
+                    }
+                    self.transfers.retry = Some(self.now + PAUSE);
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Handles the fate of a piece.
+    pub(crate) fn piece_settled(&mut self, to: NodeId, piece: Piece, failure: Option<Failure>) {
+        let Some((active, window)) = self.transfers.active(to, piece.transfer) else { return };
+        active.in_flight = (active.in_flight.0 - 1, active.in_flight.1 - piece.bytes.len());
+        window.learn(self.now, piece.sent, piece.bytes.len(), failure.is_none());
+        match (failure, &mut active.unsent) {
+            (None, _) => active.deadline = self.now + SILENCE,
+            (Some(Failure::Silent | Failure::Refused), Some(unsent)) => {
+                unsent.extend(Some(piece.bytes).filter(|bytes| !bytes.is_empty()));
+            }
+            (Some(failure), _) => self.end_transfer(to, Some(failure)),
+        }
+    }
+
+    pub(crate) fn handle_reply(&mut self, from: NodeId, transfer: u64, reply: Reply) {
+        let now = self.now;
+        let Some((active, _)) = self.transfers.active(from, transfer) else { return };
+        let (head, end) = (active.head.len(), active.head.len() + active.body.len());
+        match reply {
+            Reply::SendAll | Reply::SendHead => {
+                let ranges = [0..head, head..if reply == Reply::SendAll { end } else { head }];
+                active.unsent.get_or_insert_with(|| ranges.into_iter().filter(|range| !range.is_empty()).collect());
+            }
+            Reply::Complete => self.end_transfer(from, None),
+            Reply::Never => self.end_transfer(from, Some(Failure::TooLarge)),
+            Reply::Later if active.is_input && *active.queued.refused.get_or_insert(now) + ROOM_TIME <= now => {
+                self.end_transfer(from, Some(Failure::NoRoom));
+            }
+            Reply::Later => {
+                let Some(peer) = self.transfers.outgoing.get_mut(&from) else { return };
+                let again = |Active { queued, .. }| Queued { not_before: now + 2 * PAUSE, ..queued };
+                peer.queue.extend(peer.active.take().map(again));
+            }
+        }
+    }
+
+    fn end_transfer(&mut self, to: NodeId, failure: Option<Failure>) {
+        let Some(active) = self.transfers.outgoing.get_mut(&to).and_then(|peer| peer.active.take()) else { return };
+        let sent = active.queued.sent;
+        match failure {
+            // A task that its worker cannot have seen keeps its try.
+            Some(Failure::Silent | Failure::Gone | Failure::Refused)
+                if !active.is_out && matches!(sent, Sent::Give(..)) =>
+            {
+                self.undelivered(to, sent, Failure::Unsent);
+            }
+            Some(failure) => self.undelivered(to, sent, failure),
+            None => self.delivered(to, sent),
+        }
+    }
+
+    /// Gives up transfers that make no progress.
+    pub(crate) fn handle_transfers(&mut self) {
+        let now = self.now;
+        self.transfers.retry.take_if(|at| *at <= now);
+        self.transfers.incoming.retain(|_, incoming| incoming.deadline > now);
+        let is_silent = |peer: &Peer| peer.active.as_ref().is_some_and(|active| active.deadline <= now);
+        let silent = self.transfers.outgoing.iter().filter(|(_, peer)| is_silent(peer)).map(|(to, _)| *to);
+        silent.collect::<Vec<_>>().into_iter().for_each(|to| self.end_transfer(to, Some(Failure::Silent)));
+    }
+
+    /// Gives up the transfers with a member that is gone or has restarted.
+    pub(crate) fn forget_transfers(&mut self, member: NodeId) {
+        self.transfers.incoming.remove(&member);
+        self.end_transfer(member, Some(Failure::Gone));
+        let queue = self.transfers.outgoing.remove(&member).into_iter().flat_map(|peer| peer.queue);
+        queue.for_each(|queued| self.undelivered(member, queued.sent, Failure::Unsent));
+    }
+}

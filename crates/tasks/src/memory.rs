@@ -1,0 +1,98 @@
+//! Memory for large inputs and results. Each is admitted before it arrives, up to a share of the limit. The shares rise
+//! along the way of a task, so that one that was accepted always finds room to end.
+
+use alloc::sync::Arc;
+use core::time::Duration;
+
+use crate::task::TaskId;
+use crate::tasks::Tasks;
+
+/// An input or result above this length in bytes is large. It is the limit of the versions up to 0.1.1.
+pub const LARGE: usize = 60_000;
+/// Large data counts this many times, because it is copied on its way to the disk and to clients.
+const WEIGHT: usize = 3;
+/// Time for which the origin keeps a large result in any case, so that its submitter can take it.
+const FRESH: Duration = Duration::from_secs(2);
+
+/// The memory that an input or result counts for.
+pub(crate) fn charge(len: usize) -> usize {
+    if len > LARGE { len.saturating_mul(WEIGHT) } else { len }
+}
+
+impl Tasks {
+    /// The longest input or result that fits into a quarter of the memory.
+    pub(crate) fn longest_body(&self) -> usize {
+        LARGE.max(self.config.max_bytes / 4 / WEIGHT)
+    }
+
+    /// Forgets old results, so that a new task with an input of this length fits. Returns false if that has to wait: large
+    /// inputs are accepted only up to half of the memory.
+    pub fn make_room_for_input(&mut self, len: usize) -> bool {
+        self.make_room(len, self.config.max_bytes / 2)
+    }
+
+    pub(crate) fn make_room_for_copy(&mut self, len: usize) -> bool {
+        self.make_room(len, self.config.max_bytes / 4 * 3)
+    }
+
+    /// Forgets old results, so that a new one of this length fits. Returns false if it should wait for a moment.
+    pub fn make_room_for_result(&mut self, len: usize) -> bool {
+        // Waiting tasks may fill the memory, and only results make them end.
+        let is_stuck =
+            |tasks: &Self| tasks.store.ended_bytes() + tasks.transfers.bytes() + tasks.outbox.large_bytes() == 0;
+        self.make_room(len, usize::MAX) || is_stuck(self)
+    }
+
+    /// The same for a result from another member. One at a time may exceed the limit, or two full members would wait for
+    /// each other. A keeper can forget its copy at once. An owner first has to get rid of its earlier results.
+    pub(crate) fn make_room_for_report(&mut self, id: TaskId, len: usize) -> bool {
+        self.make_room(len, usize::MAX)
+            || self.transfers.bytes() == 0
+                && if self.is_owner(id) {
+                    self.store.ended_bytes() == 0
+                } else {
+                    self.outbox.large_bytes() <= self.config.max_bytes
+                }
+    }
+
+    /// `share` limits the memory that cannot be freed by forgetting results.
+    fn make_room(&mut self, len: usize, share: usize) -> bool {
+        if len <= LARGE {
+            return true;
+        }
+        let needed = self.bytes_in_transit().saturating_add(charge(len));
+        needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.forget_results(needed)
+    }
+
+    /// Forgets the oldest results that nobody waits for, until `needed` bytes are free. Returns whether they are.
+    fn forget_results(&mut self, needed: usize) -> bool {
+        while self.store.bytes().saturating_add(needed) > self.config.max_bytes {
+            let is_fresh = |id: TaskId| {
+                id.origin.id == self.me.id
+                    && self.store.get(id).is_some_and(|it| it.is_large() && it.since + FRESH > self.now)
+            };
+            // A keeper that misses the end would keep the task open.
+            let is_awaited = |id| is_fresh(id) || self.transfers.is_copying(id) || self.outbox.is_copying(id);
+            let Some(oldest) = self.store.ended().find(|id| !is_awaited(*id)) else { return false };
+            self.store.remove(oldest);
+        }
+        true
+    }
+
+    /// Memory of large data outside the records: on its way, at workers, and in parts of results.
+    pub(crate) fn bytes_in_transit(&self) -> usize {
+        let is_kept = |id, input| self.store.get(id).is_some_and(|record| Arc::ptr_eq(&record.task.payload, input));
+        let inputs =
+            self.inputs.iter().filter(|(id, input)| !is_kept(**id, input)).map(|(_, input)| charge(input.len()));
+        inputs.sum::<usize>() + self.transfers.bytes() + self.outbox.large_bytes() + self.parts.bytes()
+    }
+
+    /// Drops the data of runs that are over, and forgets results above the limit.
+    pub(crate) fn trim(&mut self) {
+        self.inputs.retain(|id, _| self.local_workers.running.contains_key(id));
+        let needed = self.bytes_in_transit();
+        if needed > 0 || self.store.bytes() > self.config.max_bytes.saturating_add(LARGE) {
+            self.forget_results(needed);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Long requests with inputs or results of tasks. They are read one at a time, so that many clients cannot fill the memory.
+
+use std::time::Duration;
+
+use gossip_api::Operation;
+use tokio::sync::{Mutex, MutexGuard};
+
+use super::error::ApiError;
+use super::http::request::Body;
+use super::tasks::busy;
+
+/// A request is long above this number of bytes.
+const LONG: usize = 1 << 20;
+/// Maximum time that a submission waits for its turn.
+const PATIENCE: Duration = Duration::from_secs(40);
+
+/// Results have a turn of their own, because inputs may wait for the room that results make.
+#[derive(Default)]
+pub(super) struct Uploads {
+    inputs: Mutex<()>,
+    results: Mutex<()>,
+}
+
+impl Uploads {
+    /// Waits until a request may be read. Its turn lasts until the guard is dropped.
+    pub(super) async fn admit(
+        &self,
+        operation: Operation,
+        body: Body,
+    ) -> Result<(Option<MutexGuard<'_, ()>>, Body), ApiError> {
+        let turn = match operation {
+            _ if body.announced().is_none_or(|len| len <= LONG) => None,
+            Operation::SubmitTask | Operation::SubmitTasks => {
+                let Ok(turn) = tokio::time::timeout(PATIENCE, self.inputs.lock()).await else {
+                    body.skip().await;
+                    return Err(busy(
+                        "other large inputs are waiting for memory",
+                        "try again when some tasks have ended, or raise tasks.max_bytes",
+                    ));
+                };
+                Some(turn)
+            }
+            Operation::EndTask | Operation::EndTasks | Operation::AddPart => Some(self.results.lock().await),
+            _ => None,
+        };
+        Ok((turn, body))
+    }
+}

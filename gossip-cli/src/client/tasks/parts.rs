@@ -1,0 +1,73 @@
+//! Parts of a result: a worker passes them on, and a submitter prints them.
+
+use gossip_api::{AddPart, Run, TaskPart};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use crate::client::http::{Client, is_unknown_request};
+use crate::client::input::text_or_hex;
+use crate::digits;
+
+/// No further output is added to a part of this many bytes.
+const FULL: usize = 128 << 10;
+
+/// Passes the output of a run to the agent. Dropping it ends that.
+pub(super) struct Streamer(JoinSet<Result<usize, String>>);
+
+impl Streamer {
+    pub(super) fn start(client: Client, order: &Run) -> (Self, mpsc::UnboundedSender<Vec<u8>>) {
+        let (to, mut output) = mpsc::unbounded_channel::<Vec<u8>>();
+        let (task, attempt, mut streaming) = (order.task.clone(), Some(order.attempt), JoinSet::new());
+        streaming.spawn(async move {
+            let mut length = 0;
+            while let Some(mut part) = output.recv().await {
+                while part.len() < FULL
+                    && let Ok(more) = output.try_recv()
+                {
+                    part.extend(more);
+                }
+                let (data, data_hex) = text_or_hex(part);
+                match client.call(&AddPart { task: task.clone(), attempt, data, data_hex }).await {
+                    Ok(streamed) => length = streamed.length,
+                    Err(failure) if is_unknown_request(&failure) => return Ok(0),
+                    Err(failure) => return Err(format!("cannot pass the output on: {}", failure.message)),
+                }
+            }
+            Ok(length)
+        });
+        (Self(streaming), to)
+    }
+
+    /// Waits for the last part, and returns the rest of the output.
+    pub(super) async fn rest(mut self, mut output: Vec<u8>) -> Result<Vec<u8>, String> {
+        let length = self.0.join_next().await.and_then(Result::ok).ok_or("cannot pass the output on")??;
+        output.drain(..length.min(output.len()));
+        Ok(output)
+    }
+}
+
+/// The bytes of a result that were printed. A task that runs again may repeat them, and they are printed once. No I/O.
+#[derive(Default)]
+pub(super) struct Printed {
+    bytes: Vec<u8>,
+    /// The last try whose output differs from them.
+    differing: Option<u32>,
+}
+
+impl Printed {
+    /// Returns the bytes of a part that are to be printed.
+    pub(super) fn add(&mut self, part: &TaskPart) -> &[u8] {
+        let (data, before) = (digits::join(part.data.as_deref(), part.data_hex.as_deref()), self.bytes.len());
+        let known = self.bytes.get(part.offset..).filter(|known| known.iter().zip(&data).all(|(old, new)| old == new));
+        match known.map(<[u8]>::len).filter(|_| self.differing != Some(part.attempt)) {
+            Some(known) => self.bytes.extend(data.get(known..).unwrap_or_default()),
+            None => self.differing = Some(part.attempt),
+        }
+        &self.bytes[before..]
+    }
+
+    /// The rest of the result. `None` if it does not begin with the bytes that were printed.
+    pub(super) fn rest<'a>(&self, result: &'a [u8]) -> Option<&'a [u8]> {
+        result.strip_prefix(self.bytes.as_slice())
+    }
+}

@@ -1,0 +1,70 @@
+//! Parts of a result, while its task runs.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use gossip_tasks::{Record, TaskId, Tasks};
+
+use super::{REFRESH, Submitted, Watch};
+use crate::transport::Address;
+
+/// Bytes of a result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Part {
+    /// The number of the attempt. The parts of a further one begin at offset 0 again.
+    pub attempt: u32,
+    /// The place in the result.
+    pub offset: usize,
+    /// The bytes. They need not be cut as the worker has cut them.
+    pub data: Bytes,
+}
+
+/// The place up to which the parts of a task were read.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cursor {
+    attempt: u32,
+    offset: usize,
+}
+
+impl Cursor {
+    /// Returns the bytes that have come since the last call.
+    pub fn read(&mut self, tasks: &Tasks, id: TaskId) -> Option<Part> {
+        let (attempt, bytes) = tasks.parts(id)?;
+        let offset = if attempt == self.attempt { self.offset } else { 0 };
+        let data = Bytes::copy_from_slice(bytes.get(offset..).filter(|new| !new.is_empty())?);
+        *self = Self { attempt, offset: bytes.len() };
+        Some(Part { attempt, offset, data })
+    }
+}
+
+/// The parts of one task, from [`Submitted::parts`].
+pub struct Parts<P: Address = SocketAddr> {
+    task: Submitted<P>,
+    changes: Watch<P>,
+    cursor: Cursor,
+}
+
+impl<P: Address> Submitted<P> {
+    /// The parts that the worker streams, as a preview of [`Submitted::result`]. The last ones may be missing. Only the
+    /// member that has submitted the task gets them.
+    pub fn parts(&self) -> Parts<P> {
+        Parts { task: self.clone(), changes: self.mesh.task_queue().watch(self.id), cursor: Cursor::default() }
+    }
+}
+
+impl<P: Address> Parts<P> {
+    /// Waits for the next part. `None` once no more can come. Cancel safe.
+    pub async fn next(&mut self) -> Option<Part> {
+        let Submitted { mesh, id } = &self.task;
+        loop {
+            let (part, has_ended) = mesh
+                .task_queue()
+                .with(|tasks, _, _| (self.cursor.read(tasks, *id), tasks.get(*id).is_none_or(Record::has_ended)));
+            if part.is_some() || has_ended || id.origin.id != mesh.id() || mesh.handle().is_closed() {
+                return part;
+            }
+            mesh.shared.runtime.timeout(REFRESH, self.changes.changed()).await;
+        }
+    }
+}
