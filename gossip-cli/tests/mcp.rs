@@ -156,6 +156,38 @@ fn two_ai_agents_hand_each_other_work() {
 }
 
 #[test]
+fn agents_vote_and_hold_a_lock_until_their_session_ends() {
+    let site = Site::new();
+    let a = site.start("a", &[]);
+    let b = site.start("b", &["--join", a.addr(), "--tag", "role=judge"]);
+    a.wait_for_alive(&["a", "b"]);
+    a.run(&["committee", "a"]).ok();
+    b.wait("the committee", |agent| (agent.ask(&["committee"])["mode"] == "normal").then_some(()));
+    let [mut one, mut two] = [&a, &b].map(|agent| Session::new(agent.ready["socket"].as_str().unwrap()));
+    assert!(one.fail("propose", &json!({ "text": "x", "tags": ["role=none"] })).contains("no live member"));
+    assert!(one.fail("propose", &json!({ "text": "x", "threshold": "3/2" })).contains("such as 2/3"));
+    let proposed = one.call("propose", &json!({ "text": "move", "tags": ["role=judge"] }));
+    assert_eq!((&proposed["voters"], &proposed["needed"]), (&json!(["b"]), &json!(1)));
+    let vote = json!({ "id": proposed["id"], "yes": true, "reason": "cheaper" });
+    assert!(one.fail("vote", &vote).contains("may not vote"));
+    two.call("vote", &vote);
+    let decision = one.call("read_decisions", &json!({ "id": proposed["id"] }))["decisions"][0].take();
+    assert_eq!((&decision["outcome"], &decision["votes"][0]["reason"]), (&json!("accepted"), &json!("cheaper")));
+
+    let (lock, wait) = (json!({ "name": "l" }), json!({ "name": "l", "wait_seconds": 40 }));
+    let token = one.call("lock", &lock)["token"].as_u64();
+    assert!(two.fail("lock", &lock).contains("held by a"));
+    assert_eq!(one.call("lock", &lock)["token"].as_u64(), token);
+    one.call("lock", &json!({ "name": "l", "release": true }));
+    assert!(two.call("lock", &wait)["token"].as_u64() > token);
+    b.run(&["contribute", "load", "3"]).ok();
+    assert_eq!(two.call("health", &json!({}))["aggregates"][0]["name"], "load");
+    assert_eq!(two.call("health", &json!({ "aggregate": "load" }))["count"], 1);
+    two.end();
+    assert_eq!(one.call("lock", &wait)["held"], true);
+}
+
+#[test]
 fn tools_can_be_left_out() {
     let site = Site::new();
     let names = |more: &[&str]| {
@@ -168,6 +200,7 @@ fn tools_can_be_left_out() {
             .collect::<Vec<_>>()
     };
     assert_eq!(names(&["--read-only"]), ["members", "read_keys", "show_tasks"]);
+    assert_eq!(names(&["--read-only", "--allow", "health,vote"]), ["health"]);
     assert_eq!(names(&["--allow", "publish,members"]), ["members", "publish"]);
     support::gossip(&["mcp", "--allow", "nothing"]).refused(2, &["no tool `nothing`", "publish"]);
 }

@@ -67,6 +67,8 @@ impl<P: Address> Mesh<P> {
         queries(&mut page, &self.query_stats());
         #[cfg(feature = "tasks")]
         self.with(|services, _, _| tasks(&mut page, services.tasks()));
+        #[cfg(feature = "committee")]
+        self.committee().with(|layer, node, _| committee(&mut page, layer, layer.spare(node)));
         let problems = self.problems();
         page.family("problems", "gauge", "Problems that `gossip status` shows, by reason.");
         for kind in Kind::ALL {
@@ -103,6 +105,40 @@ fn tasks(page: &mut Metrics, tasks: &gossip_tasks::Tasks) {
     ];
     for (result, count) in ended {
         page.sample("tasks_ended_total", &[("result", result)], count);
+    }
+}
+
+/// A cluster without a committee has none of these.
+#[cfg(feature = "committee")]
+fn committee(
+    page: &mut Metrics,
+    layer: &gossip_committee::Committee<gossip_committee::registry::Registry>,
+    spare: Option<usize>,
+) {
+    let (seats, stats) = (layer.seats(), layer.stats());
+    if seats.is_empty() {
+        return;
+    }
+    page.gauge("committee_seats", "Seats of the committee.", seats.len());
+    let help = "Seats that may still fail before the committee is read-only; -1 if it is.";
+    page.gauge("committee_spare_seats", help, spare.map_or_else(|| "-1".into(), |spare| spare.to_string()));
+    page.gauge("committee_height", "Number of the last decision that this member knows.", layer.moment().height);
+    page.counter("committee_decisions_total", "Decisions that this seat took part in.", stats.decisions);
+    page.counter("committee_rounds_total", "Rounds of these decisions.", stats.rounds);
+    page.family("committee_decide_seconds", "histogram", "Time from the beginning of a height to its decision.");
+    for (limit, count) in gossip_committee::Stats::LIMITS.into_iter().zip(stats.within) {
+        let limit = std::time::Duration::from_millis(limit).as_secs_f64().to_string();
+        page.sample("committee_decide_seconds_bucket", &[("le", &limit)], count);
+    }
+    page.sample("committee_decide_seconds_bucket", &[("le", "+Inf")], stats.decisions);
+    page.sample("committee_decide_seconds_sum", &[], stats.time.as_secs_f64());
+    page.sample("committee_decide_seconds_count", &[], stats.decisions);
+    if let Some(lowest) = seats.iter().filter_map(|seat| layer.participation(*seat)).min_by(f64::total_cmp) {
+        page.gauge(
+            "committee_participation",
+            "Share of the last decisions in which the least active seat voted.",
+            lowest,
+        );
     }
 }
 

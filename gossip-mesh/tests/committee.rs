@@ -31,6 +31,35 @@ fn a_lock_has_one_holder_and_passes_on_when_it_is_dropped_or_cut_off() {
 }
 
 #[test]
+fn members_without_a_seat_vote_and_a_failed_seat_shows_in_the_metrics() {
+    Network::run(3, async |net| {
+        let [a, b, c, d, e] = net.start(["a", "b", "c", "d", "e"]).await?;
+        a.found_committee(["a", "b", "c"]).await?;
+        let (committee, tags) = (d.committee(), std::collections::BTreeMap::new());
+        d.agreed().get("k").await?;
+        assert_eq!(committee.voters(&["nobody"], &tags).unwrap_err().kind, ErrorKind::NotFound);
+        let id = committee.propose_to(&committee.voters(&["d", "e"], &tags)?, "move", 100, 60 * S).await.unwrap();
+        assert!(c.committee().vote(id, false, "").await.is_err(), "a seat is no voter");
+        committee.vote(id, true, "cheaper").await.unwrap();
+        e.committee().vote(id, true, "nearer").await.unwrap();
+        assert_eq!(b.committee().decision(id).await.unwrap().count(), (2, 0));
+
+        let page = a.metrics().into_text();
+        assert!(page.contains("_spare_seats 1\n") && page.contains("_decide_seconds_bucket{le=\"0.25\"}"), "{page}");
+        net.partition(&["c"]);
+        tokio::time::sleep(30 * S).await;
+        for _ in 0..70 {
+            a.agreed().set("k", "v").await?;
+        }
+        let page = a.metrics().into_text();
+        assert!(page.contains("_spare_seats 0\n") && page.contains("_committee_participation 0\n"), "{page}");
+        let me = a.committee().with(|_, node, _| node.identity().id);
+        assert_eq!(a.committee().with(|layer, _, _| layer.participation(me)), Some(1.0));
+        Ok(())
+    });
+}
+
+#[test]
 fn members_agree_on_a_leader_and_on_keys() {
     Network::run(2, async |net| {
         let [a, b, c] = net.start(["a", "b", "c"]).await?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_committee::Answer;
 use gossip_committee::registry::{Agreed, Command, Condition, Kind, Name, Outcome, Poll, Reply};
 use gossip_core::{NodeId, Peer};
 
@@ -52,7 +53,15 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// As [`Self::ask`], and [`Error::Denied`].
     pub async fn propose(&self, text: &str, percent: u8, time: Duration) -> Result<u64, Error> {
-        let voters = self.with(|layer, _, _| layer.seats());
+        self.propose_to(&self.with(|layer, _, _| layer.seats()), text, percent, time).await
+    }
+
+    /// As [`Self::propose`], for 1 to 64 voters, which need no seat. They are fixed from now on, and the committee counts.
+    ///
+    /// # Errors
+    /// As [`Self::propose`].
+    pub async fn propose_to(&self, voters: &[NodeId], text: &str, percent: u8, time: Duration) -> Result<u64, Error> {
+        let voters = voters.to_vec();
         let time = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.done(Command::Propose { text: text.into(), percent, time, voters }).await
     }
@@ -89,10 +98,12 @@ impl<P: Peer> CommitteeHandle<P> {
     /// # Errors
     /// As [`Self::ask`].
     pub async fn get(&self, key: &str) -> Result<Option<Agreed>, Error> {
-        match self.ask(&Command::Read { key: key.into() }).await? {
-            Reply::Value(agreed) => Ok(Some(agreed)),
-            Reply::Unknown => Ok(None),
-            other => Err(Error::Denied(other)),
+        let answer = self.shared.call(|callers, client, node, now| Ok(callers.answer(client.read(node, now, key)?)));
+        match answer?.await? {
+            Answer::Machine(Reply::Value(agreed)) => Ok(Some(agreed)),
+            Answer::Machine(Reply::Unknown) => Ok(None),
+            Answer::Machine(other) => Err(Error::Denied(other)),
+            _ => Err(Error::Version),
         }
     }
 

@@ -39,12 +39,12 @@ impl State {
         if matches!(self.held, Held::Granted(_)) && !is_valid { Held::Ended } else { self.held }
     }
 
-    /// Returns whether anything has changed. A claim that has ended stays so: its holder may have given up already.
+    /// Returns whether there is news. The lease is none for a waiter: each command of this member renews it. A claim that has ended stays so: its holder may have given up already.
     pub(crate) fn update(&mut self, held: Held, lease: Option<Lease>) -> bool {
         let held = if self.held(suspended()) == Held::Ended { Held::Ended } else { held };
         let lease = lease.filter(|lease| self.lease.is_none_or(|old| old.end != lease.end));
         self.lease = lease.or(self.lease);
-        std::mem::replace(&mut self.held, held) != held || lease.is_some()
+        std::mem::replace(&mut self.held, held) != held || lease.is_some() && held != Held::Waiting
     }
 }
 
@@ -100,7 +100,7 @@ impl<P: Peer> Claim<P> {
         self.state.borrow().valid_until(suspended())
     }
 
-    /// Waits until [`Self::state`] or [`Self::valid_until`] have changed. Cancel safe.
+    /// Waits until [`Self::state`] has changed, or the [`Self::valid_until`] of a holder. Cancel safe.
     pub async fn changed(&mut self) {
         _ = self.state.changed().await;
     }
@@ -118,6 +118,11 @@ impl<P: Peer> Claim<P> {
         while self.state() != Held::Ended {
             self.changed().await;
         }
+    }
+
+    /// The number of claims to a lock that are ahead of this one.
+    pub fn place(&self, lock: &Lock) -> Option<usize> {
+        lock.claims.iter().position(|claim| Some(claim.id) == self.id)
     }
 
     /// Whether this claim is the first one of a lock. The claim hears of that a moment later.

@@ -42,14 +42,22 @@ pub(crate) struct Batch {
     /// Milliseconds from the proposal of the decision before to this one, by the proposer's clock.
     pub(crate) elapsed: u64,
     pub(crate) commands: Vec<Commands>,
+    /// Whether it begins the extension. One more byte says so, with which version 0.1.1 cannot decode the batch.
+    pub(crate) extends: bool,
 }
 
 impl Batch {
+    /// Length of all commands.
+    pub(crate) fn len(&self) -> usize {
+        self.commands.iter().flat_map(|commands| &commands.list).map(Vec::len).sum()
+    }
+
     pub(crate) fn encode(&self) -> Value {
         let mut out = Vec::new();
         out.put_node(self.by);
         out.put_integer(self.elapsed);
         self.commands.iter().for_each(|commands| commands.write(&mut out));
+        out.extend(self.extends.then_some(1));
         Value::new(&out)
     }
 
@@ -57,9 +65,10 @@ impl Batch {
         let mut reader = Reader::new(value.bytes());
         let (by, elapsed) = (reader.node()?, reader.integer()?);
         let mut commands = Vec::new();
-        while !reader.is_empty() {
+        while reader.len() > 1 {
             commands.push(Commands::read(&mut reader)?);
         }
-        Some(Self { by, elapsed, commands })
+        let last = reader.byte();
+        matches!(last, None | Some(1)).then_some(Self { by, elapsed, commands, extends: last.is_some() })
     }
 }

@@ -6,12 +6,14 @@ use std::time::Duration;
 use gossip_core::{Instant, NodeId};
 
 use crate::committee::{BEAT, Committee, Item, News};
-use crate::context::{Id, Value};
+use crate::context::Id;
+use crate::history::Recent;
 use crate::machine::Machine;
 use crate::message::Message;
 use crate::signing::Faults;
 use crate::state::State;
 use crate::transfer::Outgoing;
+use crate::versions::Version;
 
 /// Number of decisions that are sent at a time.
 const BURST: usize = 16;
@@ -19,11 +21,16 @@ const BURST: usize = 16;
 const MAX_FOLLOWERS: usize = 1024;
 /// Shortest time between two requests for what is missing.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// Length of the longest batch that surely fits a datagram.
+const DATAGRAM: usize = 900;
+/// Number of decisions by which a copy of the state may be old when a transfer begins: at least, and one for this many bytes.
+const STALE: (usize, usize) = (64, 16 << 10);
 
 /// A state that this member has received, and the seats that vouch for it.
 pub(crate) struct Unproven {
     height: u64,
-    state: Value,
+    state: Vec<u8>,
+    sum: Id,
     vouchers: BTreeSet<NodeId>,
 }
 
@@ -32,6 +39,13 @@ impl<M: Machine> Committee<M> {
     /// turn to one seat as long as it answers.
     pub(crate) fn beat(&mut self, now: Instant) {
         self.followers.retain(|_, asked| now.since(*asked) < 4 * BEAT);
+        self.versions.unsure = self.versions.unsure.saturating_sub(1);
+        self.versions.has_old_follower =
+            self.versions.unsure > 0 || self.followers.keys().any(|id| self.versions.is_old(*id));
+        self.versions.refused.take_if(|(.., asked)| now.since(*asked) >= 4 * BEAT);
+        if self.faults() == Faults::Crashes {
+            self.outgoing.take_if(|outgoing| now.since(outgoing.used_at) >= 4 * BEAT);
+        }
         self.claim_seat(now);
         self.watch_rival(now);
         if self.consensus.is_some() {
@@ -86,8 +100,23 @@ impl<M: Machine> Committee<M> {
     /// Asks a member for decisions that it seems to know.
     pub(crate) fn need(&mut self, now: Instant, from: NodeId) {
         if self.incoming.is_none() && now >= self.needed_at + ASK_AGAIN {
-            self.needed_at = now;
-            self.send([from], &Message::Need(self.next()));
+            self.ask_for_decisions(now, from);
+        }
+    }
+
+    fn ask_for_decisions(&mut self, now: Instant, from: NodeId) {
+        (self.needed_at, self.needed_from) = (now, self.next());
+        self.send([from], &Message::Need(self.next()));
+    }
+
+    /// Asks for more decisions as soon as the last ones have come, so that it gains on a busy committee.
+    pub(crate) fn catch_up(&mut self, now: Instant) {
+        let next = self.next();
+        self.ahead.take_if(|(_, height)| *height <= next);
+        if let Some((from, _)) =
+            self.ahead.filter(|_| self.incoming.is_none() && next >= self.needed_from + BURST as u64)
+        {
+            self.ask_for_decisions(now, from);
         }
     }
 
@@ -99,9 +128,10 @@ impl<M: Machine> Committee<M> {
             self.incoming = None;
             self.turn += 1;
         } else if height > self.next() {
+            self.ahead = Some((from, height));
             self.need(now, from);
         } else if height < self.next() {
-            self.help(from, height);
+            self.help(now, from, height);
         }
     }
 
@@ -113,23 +143,28 @@ impl<M: Machine> Committee<M> {
         let is_known = self.followers.contains_key(&from);
         if !self.seats().contains(&from) && (is_known || self.followers.len() < MAX_FOLLOWERS) {
             self.followers.insert(from, now);
+            self.versions.has_old_follower |= self.versions.is_old(from);
         }
         if height < self.next() {
-            self.help(from, height);
+            self.help(now, from, height);
         } else {
             self.send([from], &Message::At(self.next()));
         }
     }
 
     /// Sends the decisions from this height on, or the whole state if they are too many.
-    pub(crate) fn help(&mut self, to: NodeId, height: u64) {
-        let missing = usize::try_from(self.next() - height).unwrap_or(usize::MAX);
-        if height == 0 || missing > self.recent.len() {
-            return self.part_needed(to, height, 0);
+    pub(crate) fn help(&mut self, now: Instant, to: NodeId, height: u64) {
+        let (missing, recent) = (usize::try_from(self.next() - height).unwrap_or(usize::MAX), &self.recent.decisions);
+        let Some(first) = recent.len().checked_sub(missing).filter(|_| height > 0) else {
+            return self.part_needed(now, to, height, 0);
+        };
+        let is_too_long = self.versions.get(to) == Some(Version::OldWithoutLane)
+            && recent.get(first).is_some_and(|decision| decision.value.bytes().len() > DATAGRAM);
+        if is_too_long {
+            return self.part_needed(now, to, height, 0);
         }
-        let first = self.recent.len() - missing;
         let decisions: Vec<Message> = (height..)
-            .zip(self.recent.iter().skip(first).take(BURST))
+            .zip(recent.range(first..).take(BURST))
             .map(|(height, decision)| Message::Decided(height, decision.clone()))
             .collect();
         decisions.iter().for_each(|decision| self.send([to], decision));
@@ -137,7 +172,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Sends parts of the state at a height, or of the present state if that one is gone.
-    pub(crate) fn part_needed(&mut self, to: NodeId, height: u64, part: u64) {
+    pub(crate) fn part_needed(&mut self, now: Instant, to: NodeId, height: u64, part: u64) {
         let Some(state) = &self.state else { return };
         let newest = state.now.height;
         if newest < height {
@@ -145,18 +180,17 @@ impl<M: Machine> Committee<M> {
         }
         // A member that has the state goes on with the decisions after it, so these must be at hand.
         let is_usable = |outgoing: &Outgoing| {
-            let is_new = outgoing.height != height;
-            let limit = if is_new { self.recent.len() / 2 } else { self.recent.len() };
-            outgoing.height >= height && newest - outgoing.height <= limit as u64
+            let (is_new, kept) = (outgoing.height != height, self.recent.decisions.len());
+            let limit = if is_new { kept.min(STALE.0.max(outgoing.len() / STALE.1)) } else { kept };
+            outgoing.height >= height && newest.saturating_sub(outgoing.height) <= limit as u64
         };
         if state.faults == Faults::Crashes && !self.outgoing.as_ref().is_some_and(is_usable) {
-            let mut bytes = Vec::new();
-            state.write(&mut bytes);
-            self.outgoing = Some(Outgoing::new(newest, &bytes));
+            self.copy_state();
         }
-        let Some(outgoing) = &self.outgoing else { return };
+        let Some(outgoing) = &mut self.outgoing else { return };
+        outgoing.used_at = now;
         let part = if outgoing.height == height { part } else { 0 };
-        let parts: Vec<Message> = outgoing.parts(part).collect();
+        let parts: Vec<Message> = outgoing.parts(part, self.versions.is_new(to)).collect();
         parts.iter().for_each(|part| self.send([to], part));
     }
 
@@ -168,9 +202,9 @@ impl<M: Machine> Committee<M> {
             let part = incoming.missing;
             self.send([from], &Message::NeedPart { height, part });
         } else if incoming.is_complete() {
-            let bytes = self.incoming.take().map(|incoming| incoming.bytes()).unwrap_or_default();
-            self.unproven = Some(Unproven { height, state: Value::new(&bytes), vouchers: BTreeSet::new() });
-            let sum = Value::new(&bytes).id;
+            let state = self.incoming.take().map(|incoming| incoming.bytes).unwrap_or_default();
+            let sum = crate::transfer::sum(&state, self.faults());
+            self.unproven = Some(Unproven { height, state, sum, vouchers: BTreeSet::new() });
             self.vouched(now, from, height, sum);
             if self.unproven.is_some() {
                 self.send(self.others(), &Message::Sum { height, sum, asks: true });
@@ -180,7 +214,7 @@ impl<M: Machine> Committee<M> {
 
     /// Answers a member that asks if a state is right.
     pub(crate) fn check_sum(&mut self, from: NodeId, height: u64, sum: Id) {
-        if self.outgoing.as_ref().is_some_and(|outgoing| (outgoing.height, outgoing.sum()) == (height, sum)) {
+        if self.outgoing.as_ref().is_some_and(|outgoing| (outgoing.height, outgoing.sum) == (height, sum)) {
             self.send([from], &Message::Sum { height, sum, asks: false });
         }
     }
@@ -190,12 +224,12 @@ impl<M: Machine> Committee<M> {
         let (seats, faults) = (self.seats(), self.faults());
         let Some(unproven) = &mut self.unproven else { return };
         let is_believed = faults == Faults::Crashes || seats.contains(&from);
-        if (unproven.height, unproven.state.id) != (height, sum) || !is_believed {
+        if (unproven.height, unproven.sum) != (height, sum) || !is_believed {
             return;
         }
         unproven.vouchers.insert(from);
         if unproven.vouchers.len() >= faults.believable(seats.len()) {
-            let state = self.unproven.take().and_then(|unproven| State::read(unproven.state.bytes()));
+            let state = self.unproven.take().and_then(|unproven| State::read(&unproven.state));
             let dropped = self.dropped.filter(|(committee, _)| *committee == self.name());
             let least = dropped.map_or(0, |(_, height)| height).max(self.next());
             if let Some(state) = state.filter(|state| state.now.height >= least) {
@@ -209,7 +243,7 @@ impl<M: Machine> Committee<M> {
         let decided = state.next(self.me, self.own.generation).map_or(0, |next| next - 1);
         self.state = Some(state);
         self.revision += 1;
-        self.recent.clear();
+        (self.recent, self.outgoing) = (Recent::default(), None);
         self.resume.clear();
         (self.decided_at, self.clock_at) = (now, now);
         self.clock = (now, self.moment().clock);

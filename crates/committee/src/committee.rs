@@ -12,26 +12,30 @@ use gossip_core::{Instant, KeyPair, Node, NodeId, Peer};
 use crate::catching_up::Unproven;
 use crate::consensus::Consensus;
 use crate::context::{Cx, Id};
-use crate::decision::Decision;
 use crate::finding::Rival;
 use crate::founding::Founding;
+use crate::history::Recent;
 use crate::journal::{Journal, Write};
 use crate::machine::{Machine, Moment};
 use crate::message::Message;
 use crate::mode::{Links, Mode};
 use crate::notice::Notice;
 use crate::own::{Own, Ticket};
+use crate::pieces::Pieces;
 use crate::pool::Pool;
 use crate::proof::Proof;
+use crate::reading::Reads;
 use crate::record::Record;
 use crate::refused::Refused;
 use crate::signing::{Faults, Signing};
 use crate::state::{self, Answer, MAX_SEATS, Seat, State};
+use crate::stats::{Stats, Turnout};
 use crate::transfer::{Incoming, Outgoing};
+use crate::versions::Versions;
 
 /// Port of the committee's direct messages.
 pub const PORT: u8 = gossip_core::reserved::port::COMMITTEE;
-/// Maximum length of a command. Those over about 800 bytes need a stream lane at all seats.
+/// Maximum length of a command. Members of version 0.1.1 need a stream lane for those over about 800 bytes.
 pub const MAX_COMMAND: usize = 16 << 10;
 
 /// A member's part in the committee. It is a [`gossip_core::Layer`]: the program that drives the node drives it too.
@@ -52,7 +56,18 @@ pub struct Committee<M: Machine> {
     pub(crate) resume: Vec<Input<Cx>>,
     pub(crate) pool: Pool,
     /// The last decisions, for members that are late.
-    pub(crate) recent: VecDeque<Decision>,
+    pub(crate) recent: Recent,
+    /// The height of the state with which the log begins.
+    pub(crate) checkpointed: u64,
+    /// When records that nothing waits for are written.
+    pub(crate) flush_at: Option<Instant>,
+    pub(crate) reads: Reads,
+    pub(crate) stats: Stats,
+    pub(crate) turnout: Turnout,
+    pub(crate) versions: Versions,
+    pub(crate) pieces: Pieces,
+    /// Messages that do not wait for the log. Each gets a datagram of its own.
+    pub(crate) prompt: Vec<(NodeId, Message)>,
     /// Messages about heights to come.
     pub(crate) early: Vec<(NodeId, Message)>,
     pub(crate) notice: Option<Notice>,
@@ -77,6 +92,12 @@ pub struct Committee<M: Machine> {
     pub(crate) heard_at: Instant,
     /// When this member last asked for decisions that it lacks.
     pub(crate) needed_at: Instant,
+    /// The first of those decisions.
+    pub(crate) needed_from: u64,
+    /// The last member that said it was ahead of this one, and the height that it needs next.
+    pub(crate) ahead: Option<(NodeId, u64)>,
+    /// When this member last answered a late vote with decisions.
+    pub(crate) helped_at: Instant,
     pub(crate) beat_at: Instant,
     pub(crate) ask_at: Instant,
     /// Whether there are commands that the committee was not asked for.
@@ -151,7 +172,15 @@ impl<M: Machine> Committee<M> {
             consensus: None,
             resume: Vec::new(),
             pool: Pool::default(),
-            recent: VecDeque::new(),
+            recent: Recent::default(),
+            checkpointed: 0,
+            flush_at: None,
+            reads: Reads::default(),
+            stats: Stats::default(),
+            turnout: Turnout::default(),
+            versions: Versions::default(),
+            pieces: Pieces::default(),
+            prompt: Vec::new(),
             early: Vec::new(),
             notice: Notice::find(node),
             founding: Founding::default(),
@@ -167,6 +196,9 @@ impl<M: Machine> Committee<M> {
             turn: 0,
             heard_at: Instant::ZERO,
             needed_at: Instant::ZERO,
+            needed_from: 0,
+            ahead: None,
+            helped_at: Instant::ZERO,
             beat_at: Instant::FAR_FUTURE,
             ask_at: Instant::FAR_FUTURE,
             has_new: false,
@@ -227,29 +259,38 @@ impl<M: Machine> Committee<M> {
             }
             _ => return Err(0),
         };
-        let mut state = State::<M>::read(&bytes).ok_or(0_usize)?;
-        if state.faults == Faults::Lies {
-            committee.outgoing = Some(Outgoing::new(state.now.height, &bytes));
+        let state = State::<M>::read(&bytes).ok_or(0_usize)?;
+        let may_lie = state.faults == Faults::Lies;
+        (committee.born, committee.checkpointed) = (Some(born), state.now.height);
+        committee.state = Some(state);
+        if may_lie {
+            committee.copy_state();
         }
         // Writing everything again clears the log of what the last write may have torn.
         committee.journal.replace(&Record::Checkpoint { born, state: bytes });
+        let mut left = records.as_slice().iter().filter(|record| matches!(record, Record::Decided(_))).count() as u64;
         for record in records {
             committee.journal.append(&record);
             match record {
                 Record::Decided(decision) => {
                     let batch = crate::batch::Batch::decode(&decision.value).ok_or(0_usize)?;
+                    let state = committee.state.as_mut().ok_or(0_usize)?;
                     state.apply(&batch, &mut Vec::new());
-                    committee.recent.push_back(decision);
+                    left -= 1;
+                    // Only the last common state is needed.
+                    if may_lie && state.is_common() && (left < state::COMMON || state.is_extended()) {
+                        committee.copy_state();
+                    }
+                    committee.remember(decision);
                     committee.resume.clear();
                 }
                 Record::Told(input) => committee.resume.push(input),
                 Record::Checkpoint { .. } | Record::Consent(_) => return Err(0),
             }
         }
-        committee.born = Some(born);
-        committee.state = Some(state);
         committee.begin_height();
         committee.beat_at = Instant::ZERO;
+        (committee.versions.has_old_follower, committee.versions.unsure) = (true, 5);
         Ok(committee)
     }
 

@@ -34,7 +34,8 @@ pub(crate) struct Consensus {
     /// The proposer of the first round. The others follow in the order of their places.
     first: Place,
     driver: Driver<Cx>,
-    started: bool,
+    /// When the height began, if it is in flight.
+    pub(crate) began: Option<Instant>,
     timers: Vec<(Instant, Timeout)>,
     /// Proposals of this member, by their rounds.
     proposed: BTreeMap<Round, Message>,
@@ -43,8 +44,10 @@ pub(crate) struct Consensus {
     ahead: Vec<u32>,
     /// Votes of one seat that exclude each other.
     pub(crate) lies: Vec<(SignedVote, SignedVote)>,
-    /// Records that must be in the log before `messages` may leave.
+    /// Records for the log.
     pub(crate) records: Vec<Record>,
+    /// Whether `records` led to a proposal or a vote of this member. Nothing may leave before they are on disk then.
+    pub(crate) has_spoken: bool,
     /// Messages to all other seats.
     pub(crate) messages: Vec<Message>,
 }
@@ -62,11 +65,12 @@ impl Consensus {
             lies: Vec::new(),
             seats,
             signing,
-            started: false,
+            began: None,
             timers: Vec::new(),
             proposed: BTreeMap::new(),
             repeat_at: Instant::FAR_FUTURE,
             records: Vec::new(),
+            has_spoken: false,
             messages: Vec::new(),
         }
     }
@@ -76,7 +80,7 @@ impl Consensus {
         &mut self,
         now: Instant,
         inputs: Vec<Input<Cx>>,
-        batch: &dyn Fn() -> Value,
+        batch: &dyn Fn(Round) -> Value,
     ) -> Option<Decision> {
         // Timers that ran run again. One that did not run must not: it would end a round without a reason.
         let mut running = Vec::new();
@@ -97,7 +101,7 @@ impl Consensus {
         if !round.is_defined() {
             return None;
         }
-        self.started = true;
+        self.began = Some(now);
         self.repeat_at = now;
         self.timers = running.into_iter().filter(|t| t.round == round).map(|t| (now + duration(t), t)).collect();
         if self.driver.step() == Step::Unstarted {
@@ -110,21 +114,21 @@ impl Consensus {
 
     /// Whether the height is in flight.
     pub(crate) fn is_started(&self) -> bool {
-        self.started
+        self.began.is_some()
     }
 
     /// Begins the height, if it has not begun.
-    pub(crate) fn start(&mut self, now: Instant, batch: &dyn Fn() -> Value) -> Option<Decision> {
-        if self.started {
+    pub(crate) fn start(&mut self, now: Instant, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
+        if self.is_started() {
             return None;
         }
-        self.started = true;
+        self.began = Some(now);
         self.repeat_at = now + REPEAT;
         self.tell(now, Input::NewRound(self.height, Round::ZERO, self.proposer(Round::ZERO)), batch)
     }
 
     /// Handles a vote of any seat. Returns the value if it is decided now.
-    pub(crate) fn vote(&mut self, now: Instant, vote: SignedVote, batch: &dyn Fn() -> Value) -> Option<Decision> {
+    pub(crate) fn vote(&mut self, now: Instant, vote: SignedVote, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
         if vote.height != self.height || usize::from(vote.by.0) >= self.seats.len() || !self.is_new(&vote) {
             return None;
         }
@@ -161,7 +165,7 @@ impl Consensus {
         now: Instant,
         proposal: SignedProposal,
         votes: Votes,
-        batch: &dyn Fn() -> Value,
+        batch: &dyn Fn(Round) -> Value,
     ) -> Option<Decision> {
         let known = self.driver.proposals_and_validities_for_round(proposal.round);
         let is_valid = proposal.height == self.height
@@ -211,7 +215,7 @@ impl Consensus {
     }
 
     /// Acts on every deadline that has passed. Returns the value if it is decided now.
-    pub(crate) fn handle_timeout(&mut self, now: Instant, batch: &dyn Fn() -> Value) -> Option<Decision> {
+    pub(crate) fn handle_timeout(&mut self, now: Instant, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
         while let Some(due) = self.timers.iter().position(|(at, _)| *at <= now) {
             let (_, timeout) = self.timers.swap_remove(due);
             let decided = self.tell(now, Input::TimeoutElapsed(timeout), batch);
@@ -227,11 +231,11 @@ impl Consensus {
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let timers = self.timers.iter().map(|(at, _)| *at);
-        self.started.then(|| timers.chain([self.repeat_at]).min()).flatten()
+        self.is_started().then(|| timers.chain([self.repeat_at]).min()).flatten()
     }
 
     /// Tells the driver, and does what it asks for, until it asks for nothing more. Returns the value if it is decided.
-    fn tell(&mut self, now: Instant, input: Input<Cx>, batch: &dyn Fn() -> Value) -> Option<Decision> {
+    fn tell(&mut self, now: Instant, input: Input<Cx>, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             self.records.push(Record::Told(input.clone()));
@@ -241,7 +245,7 @@ impl Consensus {
                     Output::NewRound(height, round) => {
                         inputs.push_back(Input::NewRound(height, round, self.proposer(round)));
                     }
-                    Output::GetValue(_, round, _) => inputs.push_back(Input::ProposeValue(round, batch())),
+                    Output::GetValue(_, round, _) => inputs.push_back(Input::ProposeValue(round, batch(round))),
                     Output::ScheduleTimeout(timeout) => {
                         let is_hopeless =
                             timeout.kind == TimeoutKind::Propose && self.is_down(self.proposer(timeout.round));
@@ -249,6 +253,7 @@ impl Consensus {
                         self.timers.push((now + wait, timeout));
                     }
                     Output::Propose(proposal) => {
+                        self.has_spoken = true;
                         let signature = self.signing.sign(&proposal_bytes(&proposal));
                         let proposal = SignedMessage::new(proposal, signature);
                         inputs.push_back(Input::Proposal(proposal.clone(), Validity::Valid));
@@ -258,6 +263,7 @@ impl Consensus {
                         self.repeat_at = now + REPEAT;
                     }
                     Output::Vote(vote) => {
+                        self.has_spoken = true;
                         let vote = self.signed(vote);
                         inputs.push_back(Input::Vote(vote.clone()));
                         if vote.value.is_nil() || vote.round != Round::ZERO || self.is_needed(&vote) {
@@ -280,16 +286,23 @@ impl Consensus {
 
     /// Whether a vote is needed at once. The proposer and the seats after it vote until they are a majority, with one seat
     /// more for prevotes, since those come first. The votes of the others would only be traffic, unless one of those fails.
-    /// Against liars all votes are needed.
+    /// Against liars all votes are needed. Of three seats both votes share a datagram and a write.
     fn is_needed(&self, vote: &Vote) -> bool {
         let seats = self.seats.len();
-        if self.signing.faults == Faults::Lies {
+        if self.signing.faults == Faults::Lies || seats == 3 {
             return true;
         }
         let needed = seats / 2 + 1 + usize::from(vote.kind == VoteType::Prevote);
         let first = usize::from(self.proposer(vote.round).0);
         let order = (0..seats).map(|turn| Place(((first + turn) % seats) as u8));
         order.filter(|place| *place == self.me || !self.is_down(*place)).take(needed).any(|p| p == self.me)
+    }
+
+    /// Whether a seat's prevote is missed in the first round, if it does not come.
+    pub(crate) fn is_expected(&self, place: Place) -> bool {
+        let seats = self.seats.len();
+        let turn = (usize::from(place.0) + seats - usize::from(self.first.0)) % seats;
+        self.signing.faults == Faults::Lies || turn < seats / 2 + 2 || self.is_down(place)
     }
 
     /// Says again what others may lack: the proposal, and all votes that this member knows of the round. Others may hear

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use arc_malachitebft_core_types::Round;
 use gossip_core::{Instant, NodeId};
 
 use crate::batch::Batch;
@@ -12,15 +13,10 @@ use crate::decision::Decision;
 use crate::machine::Machine;
 use crate::message::Message;
 use crate::proof::Proof;
-use crate::record::Record;
 use crate::signing::Faults;
 use crate::state::{self, Seat};
-use crate::transfer::{Incoming, Outgoing};
+use crate::transfer::Incoming;
 
-/// Number of decisions after which the log is replaced by the state.
-const CHECKPOINT: u64 = 64;
-/// Number of decisions that are kept for members that are late.
-const RECENT: usize = 128;
 /// Maximum number of messages that are kept for heights to come.
 const EARLY: usize = 128;
 /// Maximum number of them from one member.
@@ -29,7 +25,7 @@ const EARLY_EACH: usize = 32;
 const MAX_SEEN: usize = 64;
 /// Time after which commands that only the proposer has are sent to all seats.
 const ASK_ALL: Duration = Duration::from_millis(130);
-/// Time for which new commands are collected while others are in flight.
+/// Maximum time for which new commands are collected while others are in flight.
 const BATCH_DELAY: Duration = Duration::from_millis(10);
 /// Time after which commands without an outcome are sent again.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
@@ -82,6 +78,9 @@ impl<M: Machine> Committee<M> {
             Message::Decided(height, _) => *height,
             _ => return self.handle_other(now, from, message),
         };
+        if matches!(message, Message::Vote(_)) {
+            self.turnout.voted(from, next.wrapping_sub(height));
+        }
         if height > next {
             if height > next + 1 || self.state.is_none() {
                 self.need(now, from);
@@ -103,7 +102,11 @@ impl<M: Machine> Committee<M> {
                 self.see(now, proposal.value.id);
                 self.drive(now, |c, batch| c.proposal(now, proposal, votes, batch));
             }
-            Message::Vote(_) if height + 1 < next || now >= self.decided_at + LATE => self.help(from, height),
+            // A seat that is only slow votes late at each height, and has the decisions on their way.
+            Message::Vote(_) if now >= self.decided_at + LATE || height + 1 < next && now >= self.helped_at + LATE => {
+                self.helped_at = now;
+                self.help(now, from, height);
+            }
             _ => {}
         }
     }
@@ -117,7 +120,7 @@ impl<M: Machine> Committee<M> {
             }
             Message::Need(height) => self.needed(now, from, height),
             Message::At(height) => self.at(now, from, height),
-            Message::NeedPart { height, part } => self.part_needed(from, height, part),
+            Message::NeedPart { height, part } => self.part_needed(now, from, height, part),
             Message::Part { height, len, part, bytes } => {
                 if height < self.next() {
                     return;
@@ -129,11 +132,16 @@ impl<M: Machine> Committee<M> {
             }
             Message::Sum { height, sum, asks: true } => self.check_sum(from, height, sum),
             Message::Sum { height, sum, asks: false } => self.vouched(now, from, height, sum),
+            Message::NeedBound(question) => self.tell_bound(from, question),
+            Message::Bound { question, born, height, signature } => {
+                self.hear_bound(now, Seat { id: from, born }, question, height, &signature);
+            }
             _ => {}
         }
     }
 
-    /// Whether a proposal contains nothing that its proposer has made up: commands of others, or time that has not passed.
+    /// Whether a proposal contains nothing that its proposer has made up: commands of others, time that has not passed,
+    /// or an extension that is not due.
     fn is_acceptable(&self, now: Instant, proposal: &SignedProposal) -> bool {
         let (signing, Some(state)) = (self.signing(), &self.state) else { return false };
         if signing.faults == Faults::Crashes {
@@ -141,9 +149,11 @@ impl<M: Machine> Committee<M> {
         }
         let latest = self.latest_clock(now);
         Batch::decode(&proposal.value).is_some_and(|batch| {
-            // If a quorum has voted for the value before, it has also looked at its time.
-            let is_in_time = proposal.polka.is_defined() || state.now.clock.saturating_add(batch.elapsed) <= latest;
-            is_in_time && batch.commands.iter().all(|commands| signing.are_sealed(commands))
+            let is_due = state.now.clock.saturating_add(batch.elapsed) <= latest
+                && (!batch.extends || state.needs_extension(batch.len()) && self.are_all_current());
+            // If a quorum has voted for the value before, it has checked that too.
+            (proposal.polka.is_defined() || is_due)
+                && batch.commands.iter().all(|commands| signing.are_sealed(commands))
         })
     }
 
@@ -154,7 +164,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Lets the consensus do something, and does what follows from it.
-    fn drive(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, &dyn Fn() -> Value) -> Option<Decision>) {
+    fn drive(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, &dyn Fn(Round) -> Value) -> Option<Decision>) {
         // Nothing may happen at this height before the consensus knows what it said before a restart.
         if self.consensus.is_some() && !self.resume.is_empty() {
             let (inputs, height) = (std::mem::take(&mut self.resume), self.next());
@@ -166,18 +176,25 @@ impl<M: Machine> Committee<M> {
         self.step(now, step);
     }
 
-    fn step(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, &dyn Fn() -> Value) -> Option<Decision>) {
-        let elapsed = self.elapsed(now);
+    fn step(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, &dyn Fn(Round) -> Value) -> Option<Decision>) {
+        let (elapsed, full, may_extend) = (self.elapsed(now), self.full_batch(), self.are_all_current());
         let (Some(state), Some(consensus)) = (&self.state, &mut self.consensus) else { return };
-        let batch = || {
-            let commands = self
-                .pool
-                .batch(state.faults.full_batch(state.seats.len()), |from, generation| state.next(from, generation));
-            Batch { by: self.me, elapsed, commands }.encode()
+        let batch = |round: Round| {
+            // The first round may have failed because its batch was too long for the links.
+            let full = if round == Round::ZERO { full } else { state.faults.full_batch(state.seats.len()) };
+            let commands = self.pool.batch(full, |from, generation| state.next(from, generation));
+            let batch = Batch { by: self.me, elapsed, commands, extends: false };
+            Batch { extends: may_extend && state.needs_extension(batch.len()), ..batch }.encode()
         };
         let decided = step(consensus, &batch);
         let messages = std::mem::take(&mut consensus.messages);
-        consensus.records.drain(..).for_each(|record| self.journal.append(&record));
+        let has_spoken = std::mem::take(&mut consensus.has_spoken);
+        for record in consensus.records.drain(..) {
+            if has_spoken { self.journal.append(&record) } else { self.journal.append_lazily(&record) }
+        }
+        if has_spoken {
+            self.turnout.voted(self.me, 0);
+        }
         let others = self.others();
         for message in &messages {
             if let Message::Propose(proposal, _) = message {
@@ -220,7 +237,9 @@ impl<M: Machine> Committee<M> {
 
     /// Applies the next decision.
     fn decide(&mut self, now: Instant, decision: &Decision) {
-        let (Some(batch), Some(state)) = (Batch::decode(&decision.value), &mut self.state) else { return };
+        let Some(batch) = Batch::decode(&decision.value) else { return };
+        self.count(now, decision);
+        let Some(state) = &mut self.state else { return };
         let mut events = Vec::new();
         let applied = state.apply(&batch, &mut events);
         let (moment, has_changed) = (state.now, state.changed == state.now.height);
@@ -232,19 +251,9 @@ impl<M: Machine> Committee<M> {
             self.clock = (self.clock_at, moment.clock);
         }
         self.resume.clear();
-        self.recent.push_back(decision.clone());
-        if self.recent.len() > RECENT {
-            self.recent.pop_front();
-        }
-        // Only states that several members have made at the same height can be compared.
-        let is_common = moment.height.is_multiple_of(CHECKPOINT) || has_changed && self.faults() == Faults::Lies;
-        if self.born.is_some() {
-            let whole = if is_common { self.checkpoint() } else { None };
-            match whole {
-                Some(whole) => self.journal.replace(&whole),
-                None => self.journal.append(&Record::Decided(decision.clone())),
-            }
-        }
+        self.versions.decided(now, decision);
+        self.log(decision);
+        self.remember(decision.clone());
         if self.own.is_empty() {
             self.waiting_since = None;
         }
@@ -268,26 +277,9 @@ impl<M: Machine> Committee<M> {
         }
         self.begin_height();
         self.claim_seat(now);
-    }
-
-    /// The state as a record. If members may lie, it is also the one that this member hands out and vouches for.
-    pub(crate) fn checkpoint(&mut self) -> Option<Record> {
-        let (born, known) = (self.born?, self.state.as_ref()?);
-        let mut state = Vec::new();
-        known.write(&mut state);
-        if known.faults == Faults::Lies {
-            self.outgoing = Some(Outgoing::new(known.now.height, &state));
+        if self.has_new && !self.own.is_asking() {
+            self.ask_leader(now);
         }
-        Some(Record::Checkpoint { born, state })
-    }
-
-    /// Begins the log with the present state.
-    pub(crate) fn begin_log(&mut self, now: Instant) {
-        if let Some(checkpoint) = self.checkpoint() {
-            self.journal.replace(&checkpoint);
-        }
-        self.begin_height();
-        self.beat_at = now;
     }
 
     /// Prepares the decision of the next height, if this member has a seat.
@@ -323,7 +315,7 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Asks for new commands: at once, or a moment later if others are in flight, so that they share a message.
+    /// Asks for new commands: at once, or after those in flight, so that they share a message.
     /// A member without a state asks once it has one: a state that contains the command would not tell its answer.
     pub(crate) fn ask(&mut self, now: Instant) {
         if self.state.is_none() {
@@ -347,7 +339,9 @@ impl<M: Machine> Committee<M> {
     }
 
     fn ask_seats(&mut self, now: Instant, seats: &[NodeId], all: bool) {
-        for commands in self.own.commands(self.me, all, &self.signing()) {
+        // A repetition uses datagrams, in case the stream lane is the fault.
+        let batch = if all { 0 } else { self.full_batch() };
+        for commands in self.own.commands(self.me, all, batch, &self.signing()) {
             self.handle_other(now, self.me, Message::Ask(commands.clone()));
             self.send(seats.iter().copied(), &Message::Ask(commands));
         }
@@ -387,11 +381,13 @@ impl<M: Machine> Committee<M> {
                 let (from, message) = self.early.remove(due);
                 self.handle(now, from, message);
             } else if self.consensus.as_ref().is_some_and(|consensus| !consensus.is_started()) && self.is_due(now) {
+                self.ask_for_large_batches(now);
                 self.drive(now, |consensus, batch| consensus.start(now, batch));
             } else {
                 break;
             }
         }
+        self.catch_up(now);
     }
 
     fn is_due(&self, now: Instant) -> bool {

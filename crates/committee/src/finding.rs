@@ -3,6 +3,7 @@
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::{BEAT, Committee, Item, News};
+use crate::history::Recent;
 use crate::machine::Machine;
 use crate::note::Note;
 use crate::notice::Notice;
@@ -85,7 +86,7 @@ impl<M: Machine> Committee<M> {
         let (before, height) = (self.name(), self.moment().height);
         (self.state, self.born, self.outgoing, self.dropped) = (None, None, None, Some((before, height)));
         self.revision += 1;
-        self.recent.clear();
+        self.recent = Recent::default();
         self.resume.clear();
         self.followers.clear();
         self.pool = Pool::default();
@@ -96,12 +97,13 @@ impl<M: Machine> Committee<M> {
 
     /// Gives up everything that was in flight with a committee that is gone.
     fn leave(&mut self) {
-        (self.incoming, self.unproven) = (None, None);
+        (self.incoming, self.unproven, self.ahead) = (None, None, None);
+        self.prompt.clear();
         self.early.clear();
         self.seen.clear();
         self.accused.clear();
         self.journal.hold(Item::News(News::Replaced));
-        for ticket in self.own.abandon() {
+        for ticket in self.own.abandon().chain(self.reads.abandon().into_iter().map(|(ticket, _)| ticket)) {
             self.journal.hold(Item::News(News::Answer { ticket, answer: None }));
         }
     }

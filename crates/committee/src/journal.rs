@@ -25,38 +25,83 @@ pub(crate) struct Journal<T> {
     replaced: u64,
     /// The number of the last write that is on disk.
     synced: u64,
+    /// The number of the last write with a record that later items depend on.
+    needed: u64,
+    /// Whether `bytes` are due although nothing waits for them.
+    is_due: bool,
+    /// Length of the log's first record, and of the rest.
+    lengths: (usize, usize),
     /// Messages that leave once the write with this number is on disk.
     waiting: VecDeque<(u64, T)>,
 }
 
 impl<T> Default for Journal<T> {
     fn default() -> Self {
-        Self { bytes: Vec::new(), replace: false, next: 1, replaced: 0, synced: 0, waiting: VecDeque::new() }
+        Self {
+            bytes: Vec::new(),
+            replace: false,
+            next: 1,
+            replaced: 0,
+            synced: 0,
+            needed: 0,
+            is_due: false,
+            lengths: (0, 0),
+            waiting: VecDeque::new(),
+        }
     }
 }
 
 impl<T> Journal<T> {
+    /// Adds a record that all later items wait for.
     pub(crate) fn append(&mut self, record: &Record) {
+        self.append_lazily(record);
+        self.needed = self.next;
+    }
+
+    /// Adds a record that a crash may lose. It is written with the next one that is needed, or by [`Self::flush`].
+    pub(crate) fn append_lazily(&mut self, record: &Record) {
+        let before = self.bytes.len();
         record.write(&mut self.bytes);
+        self.lengths.1 += self.bytes.len() - before;
+    }
+
+    /// Whether records wait that nothing has asked for.
+    pub(crate) fn is_lazy(&self) -> bool {
+        !self.bytes.is_empty() && !self.has_write()
+    }
+
+    pub(crate) fn flush(&mut self) {
+        self.is_due = !self.bytes.is_empty();
+    }
+
+    /// Length of the log's first record, and of the rest.
+    pub(crate) fn lengths(&self) -> (usize, usize) {
+        self.lengths
+    }
+
+    /// Number of items that wait.
+    pub(crate) fn held(&self) -> usize {
+        self.waiting.len()
     }
 
     /// Replaces the whole log by one record.
     pub(crate) fn replace(&mut self, record: &Record) {
         self.bytes.clear();
         self.replace = true;
-        self.replaced = self.next;
+        (self.replaced, self.needed) = (self.next, self.next);
         record.write(&mut self.bytes);
+        self.lengths = (self.bytes.len(), 0);
     }
 
-    /// Adds something that must not leave before everything that was recorded so far is on disk.
+    /// Adds something that must not leave before the needed records so far are on disk.
     pub(crate) fn hold(&mut self, item: T) {
-        let needs = if self.bytes.is_empty() { self.next - 1 } else { self.next };
-        self.waiting.push_back((needs, item));
+        self.waiting.push_back((self.needed, item));
     }
 
     /// Whether there is a write to take: something waits for it, or it shortens the log.
     pub(crate) fn has_write(&self) -> bool {
-        !self.bytes.is_empty() && (self.replace || self.waiting.back().is_some_and(|(needs, _)| *needs == self.next))
+        let is_awaited = self.waiting.back().is_some_and(|(needs, _)| *needs == self.next);
+        !self.bytes.is_empty() && (self.replace || self.is_due || is_awaited)
     }
 
     pub(crate) fn take_write(&mut self) -> Option<Write> {
@@ -69,6 +114,7 @@ impl<T> Journal<T> {
             bytes: std::mem::take(&mut self.bytes),
         };
         self.next += 1;
+        self.is_due = false;
         Some(write)
     }
 

@@ -70,6 +70,11 @@ pub(crate) fn lie<M: Machine>(committee: &mut Committee<M>, to: NodeId, message:
     Some(bytes.into())
 }
 
+/// A bound as a liar tells it to this member: far too low, or far too high.
+pub(crate) fn bound<M: Machine>(committee: &Committee<M>, to: NodeId, height: u64) -> u64 {
+    committee.lies.as_ref().map_or(height, |_| u64::from(to.as_bytes()[0] % 2) << 40)
+}
+
 /// Ten seconds of lies, broken links and losses. Then the network heals, and new commands have to reach all honest members.
 /// Returns the number of members that are proved to have lied.
 fn trial(seed: u64, seats: usize, liars: usize) -> usize {
@@ -82,6 +87,8 @@ fn trial(seed: u64, seats: usize, liars: usize) -> usize {
     for step in 0..200 {
         let honest = liars + cluster.lab.below(seats - liars);
         cluster.ask(honest);
+        let reader = liars + cluster.lab.below(seats - liars);
+        cluster.read(reader);
         if step % 20 == 0 {
             cluster.cut.borrow_mut().clear();
             let link = (cluster.lab.below(seats), cluster.lab.below(seats));

@@ -35,4 +35,24 @@ pub trait Machine: Default {
 
     /// Reads a state that [`Self::write`] wrote.
     fn read(reader: &mut Reader<'_>) -> Option<Self>;
+
+    /// The answer that [`Self::apply`] would give to a command that changes nothing, for [`crate::Committee::read`].
+    /// With `None` the command is decided as any other.
+    fn query(&self, _command: &[u8]) -> Option<Self::Answer> {
+        None
+    }
+
+    /// About the length of the state in bytes, the same on all members and cheap. A long state is copied less often.
+    fn size(&self) -> usize {
+        0
+    }
+
+    /// Whether commands of this length may exceed a limit that [`Self::extend`] raises.
+    fn needs_extension(&self, _len: usize) -> bool {
+        false
+    }
+
+    /// Raises the limits that members of version 0.1.1 apply. All members call it at the same height, and after they have
+    /// read a later state. The committee decides that once it is needed and no such member takes part.
+    fn extend(&mut self) {}
 }

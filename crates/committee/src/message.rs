@@ -6,6 +6,7 @@ use crate::batch::Commands;
 use crate::bytes::{Put, Reader};
 use crate::context::{Height, Id, Place, Proposal, SignedProposal, SignedVote, Value, Vote};
 use crate::decision::{Decision, Votes, read_votes, write_votes};
+use crate::reading::Question;
 use crate::signing::Signature;
 
 /// The highest round that is accepted. The numbers of later ones cannot overflow.
@@ -27,10 +28,19 @@ pub(crate) enum Message {
     Decided(u64, Decision),
     /// The sender needs the state at a height, from this part on.
     NeedPart { height: u64, part: u64 },
-    /// A part of the state at a height.
+    /// Parts of the state at a height, from this one on. Version 0.1.1 takes only one.
     Part { height: u64, len: u64, part: u64, bytes: Vec<u8> },
     /// The hash of the state at a height, and whether the sender asks if it is right. There is an answer only if it is.
     Sum { height: u64, sum: Id, asks: bool },
+    /// The sender is later than version 0.1.1, and whether a member of that version follows it. That version stops
+    /// reading at this and the following kinds, so it comes last.
+    Version { has_old_follower: bool },
+    /// The sender needs a bound for its reads.
+    NeedBound(Question),
+    /// The sender has not voted above this height, with the log that began in this generation.
+    Bound { question: Question, born: u64, height: u64, signature: Signature },
+    /// A piece of messages that fit no datagram, with the checksum and the length of them all.
+    Piece { sum: u64, len: u64, index: u64, bytes: Vec<u8> },
 }
 
 impl Message {
@@ -78,6 +88,22 @@ impl Message {
                 out.extend_from_slice(&sum.0);
                 out.push(u8::from(*asks));
             }
+            Self::Version { has_old_follower } => out.extend([9, u8::from(*has_old_follower)]),
+            Self::NeedBound(question) => {
+                out.push(10);
+                [question.0, question.1].into_iter().for_each(|field| out.put_integer(field));
+            }
+            Self::Bound { question, born, height, signature } => {
+                out.push(11);
+                [question.0, question.1, *born, *height].into_iter().for_each(|field| out.put_integer(field));
+                signature.write(out);
+            }
+            Self::Piece { sum, len, index, bytes } => {
+                out.push(12);
+                out.put_fixed(*sum);
+                [*len, *index].into_iter().for_each(|field| out.put_integer(field));
+                out.put_block(bytes);
+            }
         }
     }
 
@@ -97,6 +123,20 @@ impl Message {
                 bytes: reader.block()?.to_vec(),
             },
             8 => Self::Sum { height: reader.integer()?, sum: read_id(reader)?, asks: reader.flag()? },
+            9 => Self::Version { has_old_follower: reader.flag()? },
+            10 => Self::NeedBound((reader.integer()?, reader.integer()?)),
+            11 => Self::Bound {
+                question: (reader.integer()?, reader.integer()?),
+                born: reader.integer()?,
+                height: reader.integer()?,
+                signature: Signature::read(reader)?,
+            },
+            12 => Self::Piece {
+                sum: reader.fixed()?,
+                len: reader.integer()?,
+                index: reader.integer()?,
+                bytes: reader.block()?.to_vec(),
+            },
             _ => return None,
         })
     }
@@ -223,6 +263,17 @@ pub(crate) mod tests {
                 let value = if nil { NilOrVal::Nil } else { NilOrVal::Val(id) };
                 let vote = Vote { kind, height: Height(height), round, value, by: Place(by) };
                 Message::Vote(SignedMessage::new(vote, signature))
+            }),
+            any::<bool>().prop_map(|has_old_follower| Message::Version { has_old_follower }),
+            (height(), height()).prop_map(Message::NeedBound),
+            ((height(), height()), height(), height()).prop_map(|(question, born, height)| {
+                Message::Bound { question, born, height, signature: Signature::default() }
+            }),
+            (height(), height(), height(), bytes()).prop_map(|(sum, len, index, bytes)| Message::Piece {
+                sum,
+                len,
+                index,
+                bytes
             }),
             height().prop_map(Message::Need),
             height().prop_map(Message::At),

@@ -73,13 +73,10 @@ impl<M: Machine> Committee<M> {
     /// Whether enough seats seem to be alive for a decision. Seats that the cluster considers down still count as
     /// seats.
     pub fn mode<P: Peer>(&self, node: &Node<P>) -> Mode {
-        let seats = self.seats();
-        let counts = |id: NodeId| if id == self.me { self.has_vote() } else { self.reaches(node, id) };
-        let live = seats.iter().filter(|id| counts(**id)).count();
-        match seats.len() {
-            0 => Mode::None,
-            all if live >= self.faults().quorum(all) => Mode::Normal,
-            _ => Mode::ReadOnly,
+        match self.spare(node) {
+            Some(_) => Mode::Normal,
+            None if self.seats().is_empty() => Mode::None,
+            None => Mode::ReadOnly,
         }
     }
 

@@ -37,6 +37,10 @@ impl Own {
         self.waiting.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
     pub(crate) fn has_room(&self) -> bool {
         self.waiting.len() < MAX_WAITING
     }
@@ -46,9 +50,18 @@ impl Own {
     }
 
     pub(crate) fn push(&mut self, command: Vec<u8>) -> Ticket {
+        let ticket = self.ticket();
+        self.push_as(ticket, command);
+        ticket
+    }
+
+    pub(crate) fn ticket(&mut self) -> Ticket {
         self.tickets += 1;
-        self.waiting.push_back((Ticket(self.tickets), command));
         Ticket(self.tickets)
+    }
+
+    pub(crate) fn push_as(&mut self, ticket: Ticket, command: Vec<u8>) {
+        self.waiting.push_back((ticket, command));
     }
 
     /// Whether the committee was asked for some of the commands.
@@ -56,17 +69,17 @@ impl Own {
         self.asked > 0
     }
 
-    /// The commands to ask for: those that are new, or all.
-    pub(crate) fn commands(&mut self, me: NodeId, all: bool, signing: &Signing) -> Vec<Commands> {
+    /// The commands to ask for: those that are new, or all. A message may be as long as a batch.
+    pub(crate) fn commands(&mut self, me: NodeId, all: bool, batch: usize, signing: &Signing) -> Vec<Commands> {
         let skipped = if all { 0 } else { self.asked };
         self.asked = self.waiting.len();
         let mut messages: Vec<Commands> = Vec::new();
-        let mut len = FULL;
+        let (mut len, full) = (0, batch.max(FULL));
         for (number, (_, command)) in (self.done + 1..).zip(&self.waiting).skip(skipped) {
             let command = signing.seal(self.generation, number, command.clone());
             len += command.len() + 2;
             match messages.last_mut() {
-                Some(message) if len <= FULL => message.list.push(command),
+                Some(message) if len <= full => message.list.push(command),
                 _ => {
                     len = command.len();
                     let list = vec![command];

@@ -74,8 +74,9 @@ impl Pool {
     pub(crate) fn decided(&mut self, from: NodeId, generation: u64, next: u64) {
         let Some(waiting) = self.members.get_mut(&from) else { return };
         if waiting.generation == generation {
-            waiting.commands = waiting.commands.split_off(&next);
-            waiting.bytes = waiting.commands.values().map(Vec::len).sum();
+            while let Some(first) = waiting.commands.first_entry().filter(|first| *first.key() < next) {
+                waiting.bytes -= first.remove().len();
+            }
         }
         if waiting.generation < generation || waiting.commands.is_empty() {
             self.members.remove(&from);
@@ -87,6 +88,12 @@ impl Pool {
         self.members.iter().any(|(from, waiting)| {
             next(*from, waiting.generation).is_some_and(|next| waiting.commands.contains_key(&next))
         })
+    }
+
+    /// Whether several commands wait, and are longer than this.
+    pub(crate) fn exceeds(&self, len: usize) -> bool {
+        self.members.values().map(|waiting| waiting.commands.len()).sum::<usize>() > 1
+            && self.members.values().map(|waiting| waiting.bytes + HEADER).sum::<usize>() > len
     }
 
     /// Collects commands for a batch of about `full` bytes: of each member the next ones without a gap. A long command gets a

@@ -32,12 +32,14 @@ pub(crate) enum Record {
 impl Record {
     /// Adds the record to the bytes of a log: length, checksum, content.
     pub(crate) fn write(&self, log: &mut Vec<u8>) {
-        let mut body = Vec::new();
+        // A state is long, so it is copied only once.
+        let (mut body, mut rest) = (Vec::new(), &[][..]);
         match self {
             Self::Checkpoint { born, state } => {
                 body.push(0);
                 body.put_integer(*born);
-                body.put_block(state);
+                body.put_integer(state.len() as u64);
+                rest = &state[..];
             }
             Self::Decided(decision) => {
                 body.push(1);
@@ -49,9 +51,13 @@ impl Record {
                 consent.iter().for_each(|attempt| attempt.write(&mut body));
             }
         }
-        log.put_integer(body.len() as u64);
-        log.put_fixed(sum(&body));
+        let mut hasher = SipHasher13::new();
+        hasher.write(&body);
+        hasher.write(rest);
+        log.put_integer((body.len() + rest.len()) as u64);
+        log.put_fixed(hasher.finish());
         log.extend_from_slice(&body);
+        log.extend_from_slice(rest);
     }
 
     /// Reads a log of which at least `synced` bytes were synced. A torn last write is dropped.

@@ -21,6 +21,13 @@ const FOR_MACHINE: u8 = 0;
 const WANT: u8 = 1;
 const SIT: u8 = 2;
 const ACCUSE: u8 = 3;
+const ENLARGE: u8 = 4;
+/// Last byte of a request for a seat from a member that knows the extension, and first byte after an extended machine.
+const EXTENDED: u8 = 1;
+/// Number of heights between two common states, before the extension.
+pub(crate) const COMMON: u64 = 64;
+/// Weight of a decision besides its commands.
+const WEIGHT: usize = 1024;
 /// Maximum number of proofs that are kept.
 const MAX_PROOFS: usize = 64;
 
@@ -80,6 +87,11 @@ pub(crate) struct State<M> {
     /// Proofs against members that have lied, one for each.
     pub(crate) proofs: Vec<Proof>,
     pub(crate) machine: M,
+    /// Once the state is extended: the weight of the decisions since the last common state.
+    extension: Option<u64>,
+    /// Whether these seats have decided on large batches. It only guides proposers, so it is not written: a seat that
+    /// has lost it asks again.
+    pub(crate) has_large_batches: bool,
 }
 
 impl<M: Machine> State<M> {
@@ -96,7 +108,23 @@ impl<M: Machine> State<M> {
             clients: BTreeMap::new(),
             proofs: Vec::new(),
             machine: M::default(),
+            extension: None,
+            has_large_batches: false,
         }
+    }
+
+    pub(crate) fn is_extended(&self) -> bool {
+        self.extension.is_some()
+    }
+
+    /// Whether a batch of this length would be the first to need the extension.
+    pub(crate) fn needs_extension(&self, len: usize) -> bool {
+        !self.is_extended() && self.machine.needs_extension(len)
+    }
+
+    /// Whether all seats copy this state, if members may lie. Only states of the same height can be compared.
+    pub(crate) fn is_common(&self) -> bool {
+        self.changed == self.now.height || self.extension.map_or(self.now.height.is_multiple_of(COMMON), |it| it == 0)
     }
 
     /// The number of the next command that is accepted from a member. `None` if it has a newer generation.
@@ -128,6 +156,15 @@ impl<M: Machine> State<M> {
         self.now.height += 1;
         self.now.clock = self.now.clock.saturating_add(batch.elapsed);
         self.leader = batch.by;
+        if let Some(weight) = &mut self.extension {
+            *weight += (batch.len() + WEIGHT) as u64;
+            if *weight >= (self.machine.size() as u64).max(COMMON * WEIGHT as u64) {
+                *weight = 0;
+            }
+        } else if batch.extends {
+            self.extension = Some(0);
+            self.machine.extend();
+        }
         self.machine.advance(self.now, events);
         let mut applied = Vec::new();
         for commands in &batch.commands {
@@ -163,6 +200,10 @@ impl<M: Machine> State<M> {
             }
             Some(SIT) if self.wanted.contains(&from) => {
                 let Some(born) = reader.integer() else { return Answer::Invalid };
+                // A member of 0.1.1 may have asked before the extension. It could never vote.
+                if self.is_extended() && reader.byte() != Some(EXTENDED) {
+                    return Answer::Invalid;
+                }
                 match self.seats.iter_mut().find(|seat| seat.id == from) {
                     Some(seat) => seat.born = born,
                     None => {
@@ -179,9 +220,13 @@ impl<M: Machine> State<M> {
                 self.proofs.extend(proof);
                 return Answer::Roster;
             }
+            Some(ENLARGE) => {
+                self.has_large_batches |= reader.integer() == Some(self.changed);
+                return Answer::Roster;
+            }
             _ => return Answer::Invalid,
         }
-        self.changed = self.now.height;
+        (self.changed, self.has_large_batches) = (self.now.height, false);
         // Those that are no longer wanted stay until all others are there.
         if self.wanted.iter().all(|id| self.seats.iter().any(|seat| seat.id == *id)) {
             self.seats.retain(|seat| self.wanted.contains(&seat.id));
@@ -195,7 +240,13 @@ impl<M: Machine> State<M> {
         has_seat && self.proofs.len() < MAX_PROOFS && self.proofs.iter().all(|proof| proof.by != liar)
     }
 
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(self.machine.size() + WEIGHT);
+        self.write(&mut bytes);
+        bytes
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
         out.put_fixed(self.committee);
         self.faults.write(out);
         [self.now.height, self.now.clock, self.changed].into_iter().for_each(|field| out.put_integer(field));
@@ -214,6 +265,10 @@ impl<M: Machine> State<M> {
         out.put_integer(self.proofs.len() as u64);
         self.proofs.iter().for_each(|proof| proof.write(out));
         self.machine.write(out);
+        if let Some(weight) = self.extension {
+            out.push(EXTENDED);
+            out.put_integer(weight);
+        }
     }
 
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
@@ -231,9 +286,29 @@ impl<M: Machine> State<M> {
         });
         let clients = clients.collect::<Option<BTreeMap<_, _>>>()?;
         let proofs = (0..reader.count(16)?).map(|_| Proof::read(reader)).collect::<Option<Vec<_>>>()?;
-        let machine = M::read(reader)?;
-        let state = Self { committee, faults, now, leader, wanted, seats, changed, clients, proofs, machine };
-        reader.is_empty().then_some(state)
+        let mut machine = M::read(reader)?;
+        let extension = match reader.byte() {
+            None => None,
+            Some(EXTENDED) => Some(reader.counter()?),
+            Some(_) => return None,
+        };
+        if extension.is_some() {
+            machine.extend();
+        }
+        reader.is_empty().then_some(Self {
+            committee,
+            faults,
+            now,
+            leader,
+            wanted,
+            seats,
+            changed,
+            clients,
+            proofs,
+            machine,
+            extension,
+            has_large_batches: false,
+        })
     }
 }
 
@@ -253,6 +328,14 @@ pub(crate) fn want(wanted: &[NodeId]) -> Vec<u8> {
 pub(crate) fn sit(born: u64) -> Vec<u8> {
     let mut command = vec![SIT];
     command.put_integer(born);
+    command.push(EXTENDED);
+    command
+}
+
+/// Says that all seats since the change at this height take large batches.
+pub(crate) fn enlarge(changed: u64) -> Vec<u8> {
+    let mut command = vec![ENLARGE];
+    command.put_integer(changed);
     command
 }
 

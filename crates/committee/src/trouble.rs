@@ -57,6 +57,13 @@ pub enum Trouble {
         /// The seat.
         member: NodeId,
     },
+    /// A member of version 0.1.1 asks for decisions, but the state has outgrown the limits of that version.
+    Outdated {
+        /// When it first asked.
+        since: Instant,
+        /// The member.
+        member: NodeId,
+    },
 }
 
 impl Trouble {
@@ -70,6 +77,7 @@ impl Trouble {
             | Self::LogRefused { since }
             | Self::SecondCommittee { since, .. }
             | Self::Founding { since, .. }
+            | Self::Outdated { since, .. }
             | Self::Liar { since, .. } => *since,
         }
     }
@@ -91,6 +99,7 @@ impl fmt::Display for Trouble {
             }
             Self::Founding { waits_for, .. } => write!(f, "the founding of a committee waits for {}", list(waits_for)),
             Self::Liar { member, .. } => write!(f, "{member} has signed two votes that exclude each other"),
+            Self::Outdated { member, .. } => write!(f, "{member} has version 0.1.1, too old for the committee's state"),
         }
     }
 }

@@ -13,6 +13,8 @@ use gossip_tasks::{TaskId, Tasks, Why};
 const PERMIT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of old permits that are deleted with each new one.
 const DELETED_PER_PERMIT: usize = 2;
+/// Number of permits that are searched for those.
+const SEARCHED_PER_PERMIT: usize = 256;
 /// Pause after a request that the committee did not take.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time in which another member with the permit usually reports the task, or gives the permit back.
@@ -49,6 +51,8 @@ pub(crate) struct Permits {
     paused: BTreeMap<Instant, Vec<Request>>,
     /// Permits to delete, with their versions, for which the committee could not be asked yet.
     returned: VecDeque<(String, u64)>,
+    /// The key at which the search for old permits goes on.
+    cursor: String,
 }
 
 impl Permits {
@@ -89,7 +93,7 @@ impl Permits {
                     self.returned.push_back((request.key(), version));
                 }
                 self.give_back(cx);
-                forget_old(cx);
+                forget_old(cx, &mut self.cursor);
             }
         }
         true
@@ -126,15 +130,19 @@ fn holder<P: Peer>(node: &Node<P>) -> String {
 }
 
 /// Deletes some permits that are older than any task that still waits.
-fn forget_old<P: Peer>(cx: &mut Cx<'_, P>) {
+fn forget_old<P: Peer>(cx: &mut Cx<'_, P>, cursor: &mut String) {
     let oldest = (cx.node.wall_clock(cx.now) / 1000).saturating_sub(PERMIT_LIFETIME.as_secs());
     let is_old = |value: &[u8]| {
         let time = std::str::from_utf8(value).ok().and_then(|value| value.rsplit_once(' ')?.1.parse::<u64>().ok());
         time.is_some_and(|time| time < oldest)
     };
-    let keys = cx.committee.committee().machine().into_iter().flat_map(|registry| registry.keys.iter());
-    let old = keys.filter(|(key, agreed)| key.starts_with(PERMITS) && is_old(&agreed.value));
+    let Some(registry) = cx.committee.committee().machine() else { return };
+    let mut keys =
+        registry.keys.iter_from(PERMITS.max(cursor.as_str())).take_while(|(key, _)| key.starts_with(PERMITS));
+    let old = keys.by_ref().take(SEARCHED_PER_PERMIT).filter(|(_, agreed)| is_old(&agreed.value));
     let old: Vec<_> = old.take(DELETED_PER_PERMIT).map(|(key, agreed)| (key.to_owned(), agreed.version)).collect();
+    *cursor = keys.next().map(|(key, _)| key.to_owned()).unwrap_or_default();
+    drop(keys);
     for (key, version) in old {
         // A permit that stays is deleted with a later one.
         delete(cx, key, version);

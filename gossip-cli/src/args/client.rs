@@ -357,7 +357,7 @@ pub(crate) struct EventsArgs {
 #[derive(Debug, Args)]
 #[command(after_help = MCP_EXAMPLES)]
 pub(crate) struct McpArgs {
-    /// Offer only the tools that change and send nothing
+    /// Offer only tools that change and send nothing: `members`, `read_keys` and `show_tasks`, or those of --allow
     #[arg(long)]
     pub(crate) read_only: bool,
     /// Offer only these tools. Repeatable, or separated by commas

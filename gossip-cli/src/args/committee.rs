@@ -57,8 +57,10 @@ Examples:
   gossip propose plan.md
   echo 'Move to the new rack?' | gossip propose - --wait 1h
   gossip propose plan.md --threshold 3/4 --open 48h
+  gossip propose plan.md --voter ada,bob --tag role=reviewer
 
-The members of the committee vote about it with `gossip vote`. Exit codes with --wait:
+The voters answer with `gossip vote`, and the committee counts. They are its members, unless --voter or
+--tag chooses up to 64 others. Exit codes with --wait:
   0 accepted
   1 rejected, or not decided while it was open
   4 still open";
@@ -144,7 +146,13 @@ pub(crate) struct ProposeArgs {
     /// File with the text, of at most 8 KiB; `-` reads standard input
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Share of the committee that has to agree: a fraction, or a number from 0.01 to 1
+    /// A member that votes, by name or id. Repeatable, or separated by commas
+    #[arg(long, value_name = "MEMBER", value_delimiter = ',')]
+    pub(crate) voter: Vec<String>,
+    /// The members that are live now and have this tag vote. Repeatable: all must match
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(crate) tag: Vec<String>,
+    /// Share of the voters that has to agree: a fraction, or a number from 0.01 to 1
     #[arg(long, value_name = "SHARE", default_value = "2/3", value_parser = share)]
     pub(crate) threshold: Share,
     /// Time for which it is open
@@ -190,7 +198,7 @@ pub(crate) struct VoteArgs {
 #[command(after_help = DECISIONS_EXAMPLES)]
 pub(crate) struct DecisionsArgs {}
 
-/// A share of the committee.
+/// A share of the voters.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Share {
     Percent(u8),

@@ -10,7 +10,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
-/// The keys that the committee agrees on, from [`Mesh::agreed`]. Each call is one decision. After ten seconds without one
+/// The keys that the committee agrees on, from [`Mesh::agreed`]. Each call needs a majority. After ten seconds without one
 /// it ends with [`ErrorKind::Timeout`], and a write may still be made later.
 #[derive(Clone, Debug)]
 pub struct AgreedKeys<P: Address = SocketAddr>(Mesh<P>);
@@ -38,11 +38,10 @@ impl<P: Address> AgreedKeys<P> {
     /// # Errors
     /// If there is no committee, or no decision in time.
     pub async fn get(&self, key: &str) -> Result<Option<Agreed>> {
-        match self.decide(Command::Read { key: key.into() }).await? {
-            Reply::Value(agreed) => Ok(Some(Agreed { value: agreed.value.into(), version: agreed.version })),
-            Reply::Unknown => Ok(None),
-            other => Err(denied(key, &other)),
-        }
+        let committee = self.0.committee();
+        committee.exists().await?;
+        let found = committee.get_within(key, PATIENCE).await?;
+        Ok(found.map(|agreed| Agreed { value: agreed.value.into(), version: agreed.version }))
     }
 
     /// Sets a key, and returns its new version.

@@ -6,13 +6,14 @@
 mod agreed;
 mod lock;
 mod seats;
+mod votes;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_committee::Refused;
-use gossip_committee::registry::{Command, Name, Registry, Reply};
+use gossip_committee::registry::{self, Command, Name, Registry, Reply};
 pub use gossip_committee::{Faults, Mode};
 use gossip_committee_handle::{Claim, CommitteeHandle, Error as Refusal};
 use gossip_core::Members;
@@ -67,6 +68,14 @@ impl<P: Address> Committee<P> {
     /// If there is no committee, or no decision in time. The command may still be decided then.
     pub async fn decide(&self, command: &Command, timeout: Duration) -> Result<Reply> {
         self.within(timeout, self.ask(command)).await
+    }
+
+    /// Reads an agreed key, with every write that was answered before this call.
+    ///
+    /// # Errors
+    /// If there is no committee, or no majority answers in time.
+    pub async fn get_within(&self, key: &str, timeout: Duration) -> Result<Option<registry::Agreed>> {
+        self.within(timeout, self.get(key)).await
     }
 
     /// Claims a lock or a role, and returns once the claim has its place among those that wait.

@@ -156,6 +156,16 @@ impl Client {
         Ok(self.answer_to_caller(node, now, asked))
     }
 
+    /// Reads an agreed key as [`Command::Read`] does, but usually without a decision. It need not contain commands of
+    /// this member that have no answer yet.
+    ///
+    /// # Errors
+    /// As [`Committee::ask_for`].
+    pub fn read<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, key: &str) -> Result<Ticket, Refused> {
+        let asked = self.committee.read(node, now, &Command::Read { key: key.into() }.to_bytes())?;
+        Ok(self.answer_to_caller(node, now, asked))
+    }
+
     /// Changes the members of the committee, or founds it. An existing committee keeps the faults that it tolerates.
     ///
     /// A founding waits for the consent of all named members. It succeeds if the same committee is founded elsewhere, and

@@ -56,6 +56,7 @@ impl Client {
         let founding = committee.founding.waits().filter(|(since, _)| is_long(since));
         troubles.extend(founding.map(|(since, waits_for)| Trouble::Founding { since, waits_for }));
         troubles.extend(health.liars.iter().map(|(&member, &since)| Trouble::Liar { since, member }));
+        troubles.extend(committee.versions.refused.map(|(member, since, _)| Trouble::Outdated { since, member }));
         troubles
     }
 }

@@ -1,6 +1,7 @@
 //! Keys that only the committee writes, one write after the other.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use gossip_core::NodeId;
 
@@ -12,8 +13,12 @@ use crate::bytes::{Put, Reader};
 const MAX_KEY: usize = 256;
 /// Maximum length of a value.
 const MAX_VALUE: usize = 8192;
-/// Maximum length of all keys and values.
-const MAX_BYTES: usize = 4 << 20;
+/// Maximum length of all keys and values, and after the extension.
+const MAX_BYTES: (usize, usize) = (4 << 20, 256 << 20);
+/// Maximum number of keys after the extension.
+const MAX_KEYS: usize = 1_000_000;
+/// Length of a key's other fields in the state, at most.
+const FIELDS: usize = 28;
 
 /// The value of an agreed key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +36,7 @@ pub struct Agreed {
 pub struct Keys {
     keys: BTreeMap<String, Agreed>,
     bytes: usize,
+    pub(super) is_extended: bool,
 }
 
 impl Keys {
@@ -42,6 +48,22 @@ impl Keys {
     /// All keys, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Agreed)> {
         self.keys.iter().map(|(key, agreed)| (key.as_str(), agreed))
+    }
+
+    /// The keys from this one on, in order.
+    pub fn iter_from(&self, first: &str) -> impl Iterator<Item = (&str, &Agreed)> + use<'_> {
+        let keys = self.keys.range::<str, _>((Bound::Included(first), Bound::Unbounded));
+        keys.map(|(key, agreed)| (key.as_str(), agreed))
+    }
+
+    /// About the length of the keys in the state.
+    pub(super) fn size(&self) -> usize {
+        self.bytes + FIELDS * self.keys.len()
+    }
+
+    /// Whether this many more bytes exceed the limit before the extension.
+    pub(super) fn needs_extension(&self, len: usize) -> bool {
+        self.bytes + len > MAX_BYTES.0
     }
 
     pub(super) fn write(
@@ -71,7 +93,12 @@ impl Keys {
             return Reply::Done(0);
         };
         let bytes = self.bytes - old_len + key.len() + len;
-        if bytes > MAX_BYTES {
+        let is_full = if self.is_extended {
+            bytes > MAX_BYTES.1 || old_len == 0 && self.keys.len() >= MAX_KEYS
+        } else {
+            bytes > MAX_BYTES.0
+        };
+        if is_full {
             return Reply::Full;
         }
         self.bytes = bytes;

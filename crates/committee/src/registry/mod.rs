@@ -15,7 +15,7 @@ pub use client::{Client, ClientNews};
 pub use command::{Command, Condition};
 pub use keys::{Agreed, Keys};
 pub use locks::{Claim, ClaimId, Kind, LEASE_MS, Lock, Locks, Name};
-pub use polls::{Ballot, Outcome, Poll, Polls};
+pub use polls::{Ballot, MAX_VOTERS, Outcome, Poll, Polls};
 
 use crate::bytes::{Put, Reader};
 use crate::machine::{Machine, Moment};
@@ -100,6 +100,12 @@ impl Tokens<'_> {
     }
 }
 
+impl Registry {
+    fn value(&self, key: &str) -> Reply {
+        self.keys.get(key).cloned().map_or(Reply::Unknown, Reply::Value)
+    }
+}
+
 impl Machine for Registry {
     type Answer = Reply;
     type Event = Change;
@@ -113,7 +119,7 @@ impl Machine for Registry {
     fn apply(&mut self, now: Moment, from: NodeId, command: &[u8], events: &mut Vec<Change>) -> Reply {
         let mut tokens = Tokens { height: now.height, last: &mut self.token };
         match Command::read(&mut Reader::new(command)) {
-            Some(Command::Read { key }) => self.keys.get(&key).cloned().map_or(Reply::Unknown, Reply::Value),
+            Some(Command::Read { key }) => self.value(&key),
             Some(Command::Renew { life }) => self.locks.renew(now.clock, from, life, &mut tokens, events),
             Some(Command::Claim { life, number, name, note }) => {
                 let id = ClaimId { member: from, life, number };
@@ -148,5 +154,22 @@ impl Machine for Registry {
         let token = reader.counter()?;
         let (locks, polls, keys) = (Locks::read(reader)?, Polls::read(reader)?, Keys::read(reader)?);
         Some(Self { locks, polls, keys, token })
+    }
+
+    fn query(&self, command: &[u8]) -> Option<Reply> {
+        let Command::Read { key } = Command::read(&mut Reader::new(command))? else { return None };
+        Some(self.value(&key))
+    }
+
+    fn size(&self) -> usize {
+        self.keys.size()
+    }
+
+    fn needs_extension(&self, len: usize) -> bool {
+        self.keys.needs_extension(len)
+    }
+
+    fn extend(&mut self) {
+        self.keys.is_extended = true;
     }
 }

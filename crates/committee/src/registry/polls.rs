@@ -11,8 +11,8 @@ use crate::bytes::{Put, Reader};
 const MAX_TEXT: usize = 8192;
 /// Maximum length of a reason.
 const MAX_REASON: usize = 512;
-/// Maximum number of voters.
-const MAX_VOTERS: usize = 64;
+/// Maximum number of voters of a proposal.
+pub const MAX_VOTERS: usize = 64;
 /// Maximum number of proposals without an outcome.
 const MAX_OPEN: usize = 64;
 /// Number of proposals with an outcome that are remembered.

@@ -6,6 +6,8 @@ mod leases;
 mod load;
 mod log;
 mod mode;
+mod reads;
 mod restart;
+mod size;
 mod storm;
 mod world;

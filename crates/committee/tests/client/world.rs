@@ -28,17 +28,36 @@ pub(crate) struct World {
     orphans: BTreeMap<&'static str, Instant>,
     /// The last token of each lock.
     tokens: BTreeMap<&'static str, u64>,
+    /// Number of writes of all members, and their length.
+    pub(crate) written: (usize, usize),
+    config: Config,
     starts: u64,
 }
 
 impl World {
     /// Starts members that know each other.
     pub(crate) fn new(seed: u64, members: usize) -> Self {
+        Self::with_config(seed, members, Config::lan())
+    }
+
+    fn with_config(seed: u64, members: usize, config: Config) -> Self {
         let (mut lab, apart) = (Lab::new(seed), Rc::new(RefCell::new(BTreeSet::new())));
         let sides = Rc::clone(&apart);
         lab.network.reaches = Box::new(move |from, to| sides.borrow().contains(&from) == sides.borrow().contains(&to));
-        let (logs, outcomes, claims, orphans, tokens) = Default::default();
-        let mut world = Self { lab, apart, logs, full: BTreeSet::new(), outcomes, claims, orphans, tokens, starts: 0 };
+        let (logs, outcomes, claims, orphans, tokens, written) = Default::default();
+        let mut world = Self {
+            lab,
+            apart,
+            logs,
+            full: BTreeSet::new(),
+            outcomes,
+            claims,
+            orphans,
+            tokens,
+            written,
+            config,
+            starts: 0,
+        };
         (0..members).for_each(|member| world.start(member));
         world.run(3 * SECOND);
         world
@@ -46,7 +65,18 @@ impl World {
 
     /// As [`Self::new`], with a committee of the first members.
     pub(crate) fn seated(seed: u64, members: usize, seats: usize) -> Self {
-        let mut world = Self::new(seed, members);
+        Self::new(seed, members).found(seats)
+    }
+
+    /// As [`Self::seated`], with a stream lane.
+    pub(crate) fn with_lane(seed: u64, members: usize, seats: usize) -> Self {
+        let mut config = Config::lan();
+        config.transport.stream = Some(64 << 10);
+        Self::with_config(seed, members, config).found(seats)
+    }
+
+    fn found(self, seats: usize) -> Self {
+        let mut world = self;
         let seats: Vec<usize> = (0..seats).collect();
         world.set_members(0, &seats);
         world.wait_for_votes(&seats);
@@ -60,7 +90,7 @@ impl World {
         self.starts += 1;
         let (running, now, log) = (self.lab.running(), self.lab.now(), self.logs.get(&member));
         let contact = running.first().copied();
-        self.lab.start(member, self.starts, Config::lan(), contact, |node| {
+        self.lab.start(member, self.starts, self.config.clone(), contact, |node| {
             Client::open(node, now, log.map(Vec::as_slice), log.map_or(0, Vec::len), None)
         });
         // The first contact may be beyond a split.
@@ -143,6 +173,10 @@ impl World {
         self.with(member, |client, node, now| client.troubles(node, now))
     }
 
+    pub(crate) fn height(&mut self, member: usize) -> u64 {
+        self.with(member, |client, _, _| client.committee().moment().height)
+    }
+
     pub(crate) fn has_vote(&mut self, member: usize) -> bool {
         self.with(member, |client, _, _| client.committee().has_vote())
     }
@@ -188,6 +222,7 @@ impl World {
             if write.replace {
                 log.clear();
             }
+            self.written = (self.written.0 + 1, self.written.1 + write.bytes.len());
             log.extend(write.bytes);
             self.with(member, |client, node, now| client.written(node, now, write.number));
         }

@@ -53,6 +53,10 @@ impl Machine for Chain {
         link
     }
 
+    fn query(&self, command: &[u8]) -> Option<Link> {
+        Some(Link { command: Reader::new(command).fixed()?, after: *self, moment: Moment::default() })
+    }
+
     fn deadline(&self) -> Option<u64> {
         None
     }
@@ -107,6 +111,10 @@ pub(crate) struct Cluster {
     asked: u64,
     /// The commands without an answer, by the member, its life, and the ticket.
     tickets: BTreeMap<(usize, u64, Ticket), u64>,
+    /// The reads without an answer, likewise, and the number of commands that any member knew when they began.
+    reads: BTreeMap<(usize, u64, Ticket), u64>,
+    /// The states that reads have shown, by their number of commands.
+    shown: BTreeMap<u64, Chain>,
     pub(crate) syncs: u64,
     faults: Faults,
     /// The first members lie. Whatever they report does not count.
@@ -140,6 +148,8 @@ impl Cluster {
             answered: BTreeMap::new(),
             asked: 0,
             tickets: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            shown: BTreeMap::new(),
             syncs: 0,
             faults,
             liars: 0,
@@ -213,6 +223,22 @@ impl Cluster {
         Some(command)
     }
 
+    /// Has a member read the state. The answer must contain every command that any member has reported or read by now.
+    pub(crate) fn read(&mut self, member: usize) {
+        self.asked += 1;
+        let command = self.asked.to_le_bytes();
+        let floor = self.decided().max(self.shown.last_key_value().map_or(0, |(count, _)| *count));
+        if let Some(Ok(ticket)) = self.lab.with(member, |committee, node, now| committee.read(node, now, &command)) {
+            self.reads.insert((member, self.lives[&member], ticket), floor);
+        }
+    }
+
+    fn check_read(&mut self, member: usize, floor: u64, state: Chain) {
+        assert!(state.count >= floor, "{member} has read {state:?} after command {floor}");
+        let truth = self.ledger.get(&state.count).map_or(state, |link| link.after);
+        assert_eq!(*self.shown.entry(state.count).or_insert(truth), state, "{member} has another decision");
+    }
+
     /// Runs for some time, and returns the first alarm that is due.
     pub(crate) fn run(&mut self, time: Duration) -> Option<u64> {
         let end = self.lab.now() + time;
@@ -269,6 +295,11 @@ impl Cluster {
             match news {
                 News::Events(_, links) => links.into_iter().for_each(|link| self.apply(member, link)),
                 News::Answer { ticket, answer } => {
+                    if let Some(floor) = self.reads.remove(&(member, self.lives[&member], ticket))
+                        && let Some(Answer::Machine(link)) = answer
+                    {
+                        self.check_read(member, floor, link.after);
+                    }
                     let Some(command) = self.tickets.remove(&(member, self.lives[&member], ticket)) else { continue };
                     assert!(
                         answer.is_none_or(|answer| matches!(answer, Answer::Machine(link) if link.command == command))
@@ -299,6 +330,8 @@ impl Cluster {
             assert!(before.is_none_or(|before| before + 1 == link.after.count), "{member} skips or repeats: {link:?}");
             self.applied.insert(member, link.after.count);
         }
+        let shown = self.shown.get(&link.after.count);
+        assert!(shown.is_none_or(|shown| *shown == link.after), "{member} has another decision than a read");
         match self.ledger.get(&link.after.count) {
             Some(truth) => assert_eq!(*truth, link, "{member} has another decision"),
             None => {

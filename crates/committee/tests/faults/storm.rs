@@ -34,6 +34,8 @@ pub(crate) fn storm(seed: u64, members: usize, faults: Faults) -> Duration {
             ASK => {
                 let member = cluster.lab.below(members);
                 cluster.ask(member);
+                let reader = cluster.lab.below(members);
+                cluster.read(reader);
                 cluster.lab.after(Duration::from_millis(50), ASK);
             }
             FAULT => {

@@ -143,6 +143,14 @@ pub(crate) fn committee<P: Peer>(node: &Node<P>, trouble: &gossip_committee::Tro
             format!("{} has signed votes that exclude each other", names(node, &[*member])),
             "take its seat away: `gossip committee NAME NAME ...` without it",
         ),
+        Trouble::Outdated { member, .. } => (
+            Kind::CommitteeStalled,
+            format!(
+                "{} has version 0.1.1, and gets no decisions: the agreed keys exceed its limit",
+                names(node, &[*member])
+            ),
+            "upgrade it; until then its locks, votes and agreed keys do not work",
+        ),
         _ => (
             Kind::CommitteeStalled,
             text(),

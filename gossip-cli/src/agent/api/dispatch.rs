@@ -3,7 +3,7 @@
 use gossip_api::{self as api, Object, Operation, Request, Route};
 use hyper::body::Bytes;
 
-use super::committee::{agreed, seats};
+use super::committee::{agreed, locks, seats, votes};
 use super::error::{ApiError, of_long_value};
 use super::http::answer::{Answer, Reply};
 use super::http::request::Body;
@@ -72,11 +72,11 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         WatchEvents(request) => events::watch(state, request),
         GetCommittee(_) => seats::show(state),
         SetCommittee(request) => seats::set(state, request).await?,
-        ListLocks(_) => seats::locks(state).await?,
-        ClaimLock(request) => seats::lock(state, request).await?,
-        Propose(request) => seats::propose(state, request).await?,
-        Vote(request) => seats::vote(state, request).await?,
-        ListDecisions(request) => seats::decisions(state, request).await?,
+        ListLocks(_) => locks::locks(state).await?,
+        ClaimLock(request) => locks::lock(state, request).await?,
+        Propose(request) => votes::propose(state, request).await?,
+        Vote(request) => votes::vote(state, request).await?,
+        ListDecisions(request) => votes::decisions(state, request).await?,
         GetAgreed(request) => agreed::get(state, request).await?,
         SetAgreed(request) => agreed::set(state, request).await?,
         DeleteAgreed(request) => agreed::delete(state, request).await?,

@@ -4,6 +4,8 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use gossip_api::{ClaimLine, ClaimLock, GetCommittee, Mode, millis};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::http::Client;
@@ -26,18 +28,18 @@ pub(super) fn now() -> Instant {
 }
 
 /// A request for a lock or a role.
-pub(super) struct Wish<'a> {
-    pub(super) client: &'a Client,
-    pub(super) name: &'a str,
-    pub(super) is_role: bool,
-    pub(super) note: String,
+pub(in crate::client) struct Wish<'a> {
+    pub(in crate::client) client: &'a Client,
+    pub(in crate::client) name: &'a str,
+    pub(in crate::client) is_role: bool,
+    pub(in crate::client) note: String,
     /// Maximum time to wait. With zero, the claim ends if another one is ahead of it.
-    pub(super) timeout: Option<Duration>,
-    pub(super) json: bool,
+    pub(in crate::client) timeout: Option<Duration>,
+    pub(in crate::client) json: bool,
 }
 
 /// The agent's reports about a claim. The claim ends when this is dropped.
-pub(super) struct Claim {
+pub(in crate::client) struct Claim {
     lines: Stream<ClaimLine>,
     /// The time at which the agent wrote the last line. It lies far back if this process was stopped.
     written: Instant,
@@ -68,13 +70,54 @@ impl Claim {
     pub(super) fn connection(&mut self) -> Option<OwnedFd> {
         self.lines.lines.connection.take()
     }
+
+    /// Reads the renewals of a granted claim in the background.
+    pub(in crate::client) fn keep(mut self, token: u64, valid: Instant) -> Kept {
+        let (renewed, valid) = watch::channel(valid);
+        let reader = crate::task::spawn(async move {
+            while let Ok(Some(Reply { typed: ClaimLine::Granted { valid_ms, .. }, .. })) = self.next().await {
+                renewed.send_replace(self.valid_until(valid_ms));
+            }
+        });
+        Kept { token, valid, reader }
+    }
+}
+
+/// A lock that is held until this is dropped.
+pub(in crate::client) struct Kept {
+    token: u64,
+    valid: watch::Receiver<Instant>,
+    reader: JoinHandle<()>,
+}
+
+impl Kept {
+    /// The fencing token, while the lease runs.
+    pub(in crate::client) fn token(&self) -> Option<u64> {
+        (!self.reader.is_finished() && *self.valid.borrow() > now()).then_some(self.token)
+    }
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        self.reader.abort();
+    }
 }
 
 impl Wish<'_> {
-    /// Makes a claim, and waits until the committee has put it in line.
-    pub(super) async fn claim(&self, limit: Option<Duration>) -> Result<Claim, Failure> {
+    /// Makes a claim, and waits until the committee has put it in line. `brief` is that of [`ClaimLock`].
+    pub(super) async fn claim(&self, limit: Option<Duration>, brief: bool) -> Result<Claim, Failure> {
         let timeout_ms = Some(millis(limit.unwrap_or(FOR_EVER)));
-        let request = ClaimLock { name: self.name.into(), role: self.is_role, note: self.note.clone(), timeout_ms };
+        let request =
+            ClaimLock { name: self.name.into(), role: self.is_role, note: self.note.clone(), brief, timeout_ms };
+        let ask = async {
+            match self.client.stream(&request).await {
+                // An agent of version 0.1.1 always lists all waiters.
+                Err(failure) if failure.message.contains("unknown field `brief`") => {
+                    self.client.stream(&ClaimLock { brief: false, ..request.clone() }).await
+                }
+                lines => lines,
+            }
+        };
         let mention = async {
             sleep(SLOW).await;
             let waits_for = if self.mode().await.is_some() { "a majority of the committee" } else { "the local agent" };
@@ -82,19 +125,19 @@ impl Wish<'_> {
             std::future::pending().await
         };
         let lines = tokio::select! {
-            lines = self.client.stream(&request) => lines?,
+            lines = ask => lines?,
             never = mention => never,
         };
         Ok(Claim { lines, written: now() })
     }
 
     /// Waits until the lock is granted, and returns the token and the time at which the holder has to stop.
-    pub(super) async fn granted(&self) -> Result<(Claim, u64, Instant), Failure> {
+    pub(in crate::client) async fn granted(&self) -> Result<(Claim, u64, Instant), Failure> {
         let limit = self.timeout.map(|limit| if limit.is_zero() { ONCE } else { limit });
         let (began, mut holder) = (Instant::now(), None);
         let wait = async {
             loop {
-                let mut claim = self.claim(limit.map(|limit| limit.saturating_sub(began.elapsed()))).await?;
+                let mut claim = self.claim(limit.map(|limit| limit.saturating_sub(began.elapsed())), true).await?;
                 match self.wait_in_line(&mut claim, &mut holder).await? {
                     Some((token, valid)) => return Ok((claim, token, valid)),
                     // The agent has missed its lease, and the claim its place. It lines up again.
@@ -117,9 +160,10 @@ impl Wish<'_> {
                 ClaimLine::Granted { token, valid_ms, .. } if claim.valid_until(valid_ms) > now() => {
                     return Ok(Some((token, claim.valid_until(valid_ms))));
                 }
-                ClaimLine::Granted { .. } | ClaimLine::Waiting { lock: None, .. } | ClaimLine::Unknown => {}
-                ClaimLine::Waiting { lock: Some(lock), .. } => {
-                    let other = printable(&lock.holder.unwrap_or_default());
+                ClaimLine::Granted { .. } | ClaimLine::Unknown => {}
+                ClaimLine::Waiting { lock, holder: other, .. } => {
+                    let Some(other) = other.or(lock.and_then(|lock| lock.holder)) else { continue };
+                    let other = printable(&other);
                     if self.timeout == Some(Duration::ZERO) {
                         return Err(self.held_by(&other));
                     }

@@ -36,7 +36,7 @@ pub(in crate::client) async fn elect(client: &Client, args: &ElectArgs, json: bo
     if !args.command.is_empty() {
         match run(&wish, &args.hold, &args.command).await? {}
     }
-    let (mut claim, mut token) = (wish.claim(None).await?, None);
+    let (mut claim, mut token) = (wish.claim(None, false).await?, None);
     while let Some(line) = claim.next().await? {
         let (leader, current) = match &line.typed {
             ClaimLine::Granted { token, .. } => ("this member".to_owned(), *token),

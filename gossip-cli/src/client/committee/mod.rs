@@ -1,7 +1,7 @@
 //! Commands that need decisions of the cluster's committee.
 
 pub(super) mod agreed;
-mod claim;
+pub(super) mod claim;
 mod lock;
 mod show;
 mod votes;

@@ -27,7 +27,7 @@ pub(in crate::client) async fn committee(client: &Client, args: CommitteeArgs, j
     Ok(())
 }
 
-fn print(Committee { members, liars, .. }: &Committee) -> Result<(), Failure> {
+fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Failure> {
     if members.is_empty() {
         return output::line("this cluster has no committee: `gossip committee NAME NAME NAME` founds one");
     }
@@ -38,9 +38,13 @@ fn print(Committee { members, liars, .. }: &Committee) -> Result<(), Failure> {
             _ => "joining",
         };
         let live = if member.live { "yes" } else { "no" };
-        vec![member.name.clone(), seat.to_owned(), live.to_owned()]
+        let voted = member.participation.map(|share| format!("{:.0} %", 100.0 * share));
+        vec![member.name.clone(), seat.to_owned(), live.to_owned(), voted.unwrap_or_else(|| "-".into())]
     };
-    output::table(&["MEMBER", "SEAT", "LIVE"], &[], &members.iter().map(row).collect::<Vec<_>>())?;
+    output::table(&["MEMBER", "SEAT", "LIVE", "VOTED"], &["VOTED"], &members.iter().map(row).collect::<Vec<_>>())?;
+    if let Some(spare) = spare {
+        output::note(&format!("seats that may still fail: {spare}"));
+    }
     for Liar { name, height } in liars {
         let name = printable(name);
         output::warn(&format!("{name} lies: it has signed two votes about decision {height} that exclude each other"));

@@ -15,15 +15,17 @@ pub(in crate::client) async fn propose(client: &Client, args: &ProposeArgs, json
         return Err(Failure::input("the proposal is not text in UTF-8"));
     };
     let (open_ms, timeout_ms) = (Some(millis(args.open)), Some(millis(args.limit.timeout)));
-    let percent = match args.threshold {
-        Share::Percent(percent) => percent.into(),
-        // The committee counts in whole percents, and rounds the number of votes up.
-        Share::Fraction(part, whole) => {
+    let (voters, tags) = (args.voter.clone(), args.tag.clone());
+    let (percent, fraction) = match args.threshold {
+        Share::Percent(percent) => (Some(percent.into()), None),
+        // An agent of version 0.1.1 takes only whole percents, and rounds the number of votes up.
+        Share::Fraction(part, whole) if voters.is_empty() && tags.is_empty() => {
             let seats = client.call(&GetCommittee).await?.members.iter().filter(|member| member.seat).count().max(1);
-            100 * (seats * usize::from(part)).div_ceil(whole.into()) / seats
+            (Some((100 * (seats * usize::from(part)).div_ceil(whole.into()) / seats) as u64), None)
         }
+        Share::Fraction(part, whole) => (None, Some(format!("{part}/{whole}"))),
     };
-    let proposed = client.call(&Propose { text, percent: Some(percent as u64), open_ms, timeout_ms }).await?;
+    let proposed = client.call(&Propose { text, voters, tags, fraction, percent, open_ms, timeout_ms }).await?;
     let id = proposed.id;
     let Some(wait) = args.wait else { return proposed.show(json, |_| output::line(&format!("proposal {id}"))) };
     output::note(&format!("proposal {id}: waiting for votes"));

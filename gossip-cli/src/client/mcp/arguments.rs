@@ -155,3 +155,67 @@ pub(super) struct FinishTask {
     /// The reason why the task could not be done. It may be tried by another worker.
     pub(super) error: Option<String>,
 }
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Health {
+    /// Name of an aggregate, to show it instead.
+    pub(super) aggregate: Option<String>,
+    /// Show the aggregate also for each value of this tag.
+    pub(super) by: Option<String>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Propose {
+    /// The proposal, at most 8192 bytes.
+    pub(super) text: String,
+    /// Names of the voters. Without voters and tags, the members of the committee vote.
+    #[serde(default)]
+    pub(super) voters: Vec<String>,
+    /// Members with all of these tags vote too, each as KEY=VALUE.
+    #[serde(default)]
+    pub(super) tags: Vec<String>,
+    /// Fraction of the voters that has to agree. Default 2/3.
+    pub(super) threshold: Option<String>,
+    /// Seconds until it expires. Default: a day.
+    pub(super) open_seconds: Option<u64>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Vote {
+    /// The proposal's id.
+    pub(super) id: u64,
+    /// Whether you agree.
+    pub(super) yes: bool,
+    /// Your reason, which all can read. At most 512 bytes.
+    #[serde(default)]
+    pub(super) reason: String,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ReadDecisions {
+    /// Only this proposal.
+    pub(super) id: Option<u64>,
+    /// Seconds to wait for the outcome of that proposal: 0 to 50. Default 0.
+    #[serde(default)]
+    pub(super) wait_seconds: u64,
+    /// Number of proposals to skip, if an answer says that there are more.
+    #[serde(default)]
+    pub(super) offset: usize,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Lock {
+    /// Name of the lock.
+    pub(super) name: String,
+    /// Give the lock back.
+    #[serde(default)]
+    pub(super) release: bool,
+    /// Seconds to wait if another client has it: 0 to 50. Default 0.
+    #[serde(default)]
+    pub(super) wait_seconds: u64,
+}

@@ -9,6 +9,7 @@ use rmcp::handler::server::router::tool::ToolRouter;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
+use super::super::committee::claim::Kept;
 use super::super::http::Client;
 use super::super::reply::Reply;
 use super::calls::Calls;
@@ -24,6 +25,8 @@ pub(super) struct Mesh {
     pub(super) mail: Mail,
     /// The tasks that the AI agent works on.
     pub(super) taken: Arc<Mutex<HashMap<String, Taken>>>,
+    /// The locks that the AI agent has taken, by name.
+    pub(super) locks: Arc<Mutex<HashMap<String, Kept>>>,
     pub(super) tools: ToolRouter<Self>,
 }
 
@@ -37,7 +40,14 @@ pub(super) struct Taken {
 
 impl Mesh {
     pub(super) fn new(socket: Option<PathBuf>, tools: ToolRouter<Self>) -> Self {
-        Self { socket, calls: Arc::default(), mail: Mail::default(), taken: Arc::default(), tools }
+        Self {
+            socket,
+            calls: Arc::default(),
+            mail: Mail::default(),
+            taken: Arc::default(),
+            locks: Arc::default(),
+            tools,
+        }
     }
 
     /// Looks for the socket on each call, since the agent may start after the session.

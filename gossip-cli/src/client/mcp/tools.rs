@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::super::reply::Reply;
 use super::answer::{ITEMS, List, Outcome, answer};
-use super::arguments::{Ask, Members, Publish, ReadKeys, ReceiveMessages, SendMessage, WriteKey};
+use super::arguments::{Ask, Health, Members, Publish, ReadKeys, ReceiveMessages, SendMessage, WriteKey};
 use super::calls::deadline;
 use super::mesh::Mesh;
 use crate::exit::Failure;
@@ -23,7 +23,7 @@ const SPREADING_MS: u64 = 1000;
 #[tool_router(vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Lists the members of the cluster: other agents and services, with their tags, which say what they are and can do. Members are found and lost by gossip, so the list is current within seconds.",
+        description = "Lists the members of the cluster, or finds those with a skill: other agents and services, with their tags. Members are found and lost by gossip, so the list is current within seconds.",
         annotations(read_only_hint = true)
     )]
     async fn members(&self, Parameters(args): Parameters<Members>) -> CallToolResult {
@@ -33,6 +33,24 @@ impl Mesh {
             let list = List::of(found.json.get("members"), offset);
             (list.note("members", offset), json!({ "members": list.items, "more": list.more }))
         }))
+    }
+
+    #[tool(
+        description = "Shows the cluster's health, its problems and the names of its aggregates, or one aggregate: statistics over the values that members contribute.",
+        annotations(read_only_hint = true)
+    )]
+    async fn health(&self, Parameters(Health { aggregate: name, by }): Parameters<Health>) -> CallToolResult {
+        let read = async {
+            let request = api::GetAggregates { name, by, ..api::GetAggregates::default() };
+            let mut aggregates = self.request(&request).await?.json;
+            if request.name.is_some() {
+                return Ok(("The aggregate is over the live members.".into(), aggregates));
+            }
+            let mut health = self.request(&api::GetStatus).await?;
+            health.json["aggregates"] = aggregates["aggregates"].take();
+            Ok((format!("Status: {}. Problems: {}.", health.status, health.problems.len()), health.json))
+        };
+        answer(read.await)
     }
 
     #[tool(
@@ -56,7 +74,7 @@ impl Mesh {
     }
 
     #[tool(
-        description = "Writes or deletes a key of the key-value store that all members share. Everybody sees the change within a second. Two writes at the same time are both kept until one is chosen, so use if_version or if_absent to notice others, and do not build locks on it.",
+        description = "Writes or deletes a key of the key-value store that all members share. Everybody sees the change within a second. Two writes at the same time are both kept until one is chosen, so use if_version or if_absent to notice others, or take a `lock`.",
         annotations(destructive_hint = true)
     )]
     async fn write_key(&self, Parameters(args): Parameters<WriteKey>) -> CallToolResult {

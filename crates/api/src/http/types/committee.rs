@@ -81,16 +81,27 @@ bodies! {
         /// A note for people, of at most 256 bytes.
         #[serde(default)]
         pub note: String,
+        /// A waiter gets `holder` and `place` instead of `lock`, which lists all waiters. It is much cheaper.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub brief: bool,
         /// Maximum time to wait. Without it there is no limit.
         #[serde(default, deserialize_with = "whole")]
         pub timeout_ms: Option<u64>,
     }
 
-    /// Put a text to the vote of the committee.
+    /// Put a text to the vote. The voters are fixed from now on, and the committee counts.
     pub struct Propose {
         /// At most 8192 bytes.
         pub text: String,
-        /// Share of the committee that has to agree.
+        /// Names or ids of voters. Without `voters` and `tags`, the seats of the committee vote. At most 64 in all.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub voters: Vec<String>,
+        /// The live members with all these tags vote too. Each is KEY=VALUE.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub tags: Vec<String>,
+        /// Instead of `percent`: a fraction, such as `3/4`.
+        pub fraction: Option<String>,
+        /// Share of the voters that has to agree.
         #[serde(default, deserialize_with = "whole")]
         #[schemars(range(min = 1, max = 100), extend("default" = 66))]
         pub percent: Option<u64>,
@@ -164,8 +175,14 @@ variants! {
     #[serde(tag = "event", rename_all = "lowercase")]
     pub enum ClaimLine {
         Waiting {
-            /// The lock and its holder.
+            /// The lock and its holder. Null with `brief`.
             lock: Option<Lock>,
+            /// With `brief`: the member that has the lock.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            holder: Option<String>,
+            /// With `brief`: the place in the queue. 1 is next.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            place: Option<usize>,
             #[serde(skip_serializing_if = "Option::is_none")]
             since_ms: Option<u64>,
         },
@@ -204,6 +221,14 @@ answers! {
         pub byzantine: bool,
         /// Members that are proved to have lied.
         pub liars: Vec<Liar>,
+        /// Number of seats that may still fail. Null without a majority.
+        pub spare: Option<usize>,
+        /// Number of decisions that this agent took part in since its start.
+        pub decisions: u64,
+        /// Number of their rounds.
+        pub rounds: u64,
+        /// Their mean time.
+        pub decide_ms: Option<f64>,
     }
 
     pub struct CommitteeMember {
@@ -214,6 +239,8 @@ answers! {
         /// Whether it shall have a seat. If it has one nevertheless, it leaves once the new members have joined.
         pub wanted: bool,
         pub live: bool,
+        /// Share of the last decisions for which its vote came, if it was needed. Only a seat can tell.
+        pub participation: Option<f64>,
     }
 
     pub struct Liar {
@@ -245,6 +272,10 @@ answers! {
 
     pub struct Proposed {
         pub id: u64,
+        /// Names of the voters.
+        pub voters: Vec<String>,
+        /// Number of them that have to agree.
+        pub needed: usize,
     }
 
     pub struct Voted {

@@ -44,15 +44,14 @@ impl Workload for AgreedKeys {
         let key = cx.facts.random.below(work.names);
         let floor = self.keys.entry(key).or_default().last_key_value().map_or(0, |(version, _)| *version);
         let (name, mut call) = (format!("a{key}"), Call { key, at: cx.stage.now, floor, value: None, expects: None });
-        let command = if cx.facts.random.chance(0.3) {
-            Command::Read { key: name }
+        let ticket = if cx.facts.random.chance(0.3) {
+            cx.with(node, |services, core, now| services.committee().read(core, now, &name).ok()).flatten()
         } else {
             let (serial, value) = cx.value(work.bytes);
             (call.value, call.expects) = (Some(serial), cx.facts.random.chance(0.5).then_some(floor));
             let condition = call.expects.map_or(Condition::Always, Condition::Version);
-            Command::Write { key: name, value: Some(value), condition }
+            cx.ask(node, &Command::Write { key: name, value: Some(value), condition })
         };
-        let ticket = cx.ask(node, &command);
         ticket.map(|ticket| self.calls.insert((node, cx.life(node), ticket), call)).is_some()
     }
 

@@ -19,10 +19,7 @@ pub(crate) async fn get(state: &State, request: GetAgreed) -> Result<api::Agreed
     let found = if request.local {
         state.committee.read(timeout, |registry, _| registry.keys.get(key).cloned()).await?.flatten()
     } else {
-        match state.committee.decide(&Command::Read { key: key.into() }, timeout).await? {
-            Reply::Value(found) => Some(found),
-            _ => None,
-        }
+        state.committee.get_within(key, timeout).await?
     };
     let found = found.ok_or_else(|| unknown(key))?;
     Ok(state.handle.with(|node, _| row(key, &found, &node.members())))
@@ -45,7 +42,7 @@ pub(crate) async fn delete(state: &State, request: DeleteAgreed) -> Result<Agree
 pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<AgreedKeys, ApiError> {
     let prefix = request.prefix.as_deref().unwrap_or_default();
     let rows = state.committee.read(time(None), |registry, members| {
-        let keys = registry.keys.iter().filter(|(key, _)| key.starts_with(prefix));
+        let keys = registry.keys.iter_from(prefix).take_while(|(key, _)| key.starts_with(prefix));
         keys.map(|(key, agreed)| row(key, agreed, members)).collect::<Vec<_>>()
     });
     Ok(AgreedKeys { entries: rows.await?.unwrap_or_default() })
@@ -64,7 +61,10 @@ async fn write(
         Reply::Done(version) => Ok(AgreedWrite { key, version }),
         Reply::Conflict(version) => Err(conflict(&key, version)),
         Reply::Unknown => Err(unknown(&key)),
-        Reply::Full => Err(ApiError::failed("the agreed keys take more than 4 MiB").hint("delete some of them")),
+        Reply::Full => Err(ApiError::failed("the agreed keys have reached their limit").hint(
+            "delete some of them; the limit is 4 MiB until all seats and their followers are known to be later than \
+             0.1.1, then 256 MiB or a million keys",
+        )),
         _ => Err(ApiError::input("an agreed key has 1 to 256 bytes, and its value at most 8192")
             .hint("store the rest elsewhere, and agree on its place")),
     }

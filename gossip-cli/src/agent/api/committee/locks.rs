@@ -1,0 +1,155 @@
+//! Locks and elections.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_api::{self as api, ClaimLine, ClaimLock, Locks, Waiter, millis};
+use gossip_committee::registry::{ClaimId, Kind, Lock, Name};
+use gossip_committee_handle::{Claim, Held};
+use gossip_core::Members;
+use gossip_mesh::committee::Committee;
+use tokio::time::Instant;
+
+use super::seats::time;
+use crate::agent::api::error::ApiError;
+use crate::agent::api::http::stream::{self, Sender, Stream};
+use crate::agent::api::names::name_of;
+use crate::agent::api::state::State;
+use crate::task;
+
+/// Shortest time between two looks at a waiter's lock: for a brief report, and for a full one.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(250));
+/// Maximum number of lines that wait for a reader.
+const WAITING: usize = 16;
+/// Time that remains of a lease when the holder is told to stop: it needs some to end its work.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// Lists locks and roles, with those that have them and those that wait.
+pub(crate) async fn locks(state: &State) -> Result<Locks, ApiError> {
+    let locks = state.committee.read(time(None), |registry, members| {
+        registry.locks.iter().map(|(name, lock)| described(name, lock, members)).collect::<Vec<_>>()
+    });
+    Ok(Locks { locks: locks.await?.unwrap_or_default() })
+}
+
+fn described(name: &Name, lock: &Lock, members: &Members<'_, SocketAddr>) -> api::Lock {
+    let claim = |id: &ClaimId| name_of(members, id.member);
+    let waiting = lock.claims.iter().skip(1);
+    api::Lock {
+        name: name.text.clone(),
+        role: name.kind == Kind::Role,
+        token: lock.token,
+        holder: lock.claims.front().map(|first| claim(&first.id)),
+        note: lock.claims.front().map(|first| first.note.clone()),
+        waiting: waiting.map(|other| Waiter { member: claim(&other.id), note: other.note.clone() }).collect(),
+    }
+}
+
+/// Claims a lock or a role, and streams what becomes of it. The claim ends with the request.
+pub(crate) async fn lock(state: &State, request: ClaimLock) -> Result<Stream<ClaimLine>, ApiError> {
+    let ClaimLock { name, role, note, brief, timeout_ms } = request;
+    if name.is_empty() {
+        return Err(ApiError::input("the name is empty"));
+    }
+    let deadline = timeout_ms.map(|limit| Instant::now() + Duration::from_millis(limit));
+    let name = Name { kind: if role { Kind::Role } else { Kind::Lock }, text: name };
+    let limit = timeout_ms.map_or(Duration::MAX, Duration::from_millis);
+    let claim = state.committee.claim_for(name.clone(), note, limit).await?;
+    let (to, lines) = stream::channel(WAITING);
+    task::spawn(report(state.committee.clone(), name, claim, brief, deadline, to));
+    Ok(lines)
+}
+
+/// Calls `f` with the lock of a claim, if another claim holds it.
+fn ahead<R>(
+    committee: &Committee,
+    name: &Name,
+    claim: &Claim<SocketAddr>,
+    f: impl FnOnce(&Lock, &Members<'_, SocketAddr>) -> R,
+) -> Option<R> {
+    committee.with(|layer, node, _| {
+        layer.machine()?.locks.get(name).filter(|lock| !claim.is_first(lock)).map(|lock| f(lock, &node.members()))
+    })
+}
+
+/// Tells a program about its claim, until the claim ends or the program goes away.
+async fn report(
+    committee: Committee,
+    name: Name,
+    mut claim: Claim<SocketAddr>,
+    brief: bool,
+    deadline: Option<Instant>,
+    to: Sender<ClaimLine>,
+) {
+    // Candidates with a full report show each leader.
+    let pause = match (brief, name.kind) {
+        (true, _) => PAUSE.0,
+        (false, Kind::Lock) => PAUSE.1,
+        (false, Kind::Role) => Duration::ZERO,
+    };
+    let mut changes = committee.changes();
+    let now = || Instant::now() + gossip_committee_handle::suspended();
+    let (mut told, mut written) = (None, now());
+    loop {
+        let held = claim.state();
+        // A new holder is news for those that wait, and a longer lease for the holder. Others that come and go are not.
+        let news = Some(match held {
+            Held::Waiting => (
+                held,
+                None,
+                ahead(&committee, &name, &claim, |lock, _| (lock.token, claim.place(lock).filter(|_| brief))),
+            ),
+            _ => (held, claim.valid_until(), None),
+        });
+        if told != news {
+            told = news;
+            // An agent that stops ends its claims first, and the changes right after.
+            let closed = async { while changes.next().await {} };
+            let stopping = held == Held::Ended && tokio::time::timeout(Duration::from_millis(50), closed).await.is_ok();
+            // The time is taken before the lease is read, so that a reader never counts on more than is left.
+            let before = std::mem::replace(&mut written, now());
+            let since_ms = Some(millis(written.saturating_duration_since(before)));
+            let line = match held {
+                Held::Granted(token) => {
+                    let left =
+                        claim.valid_until().map(|until| until.saturating_duration_since(std::time::Instant::now()));
+                    ClaimLine::Granted {
+                        token,
+                        valid_ms: millis(left.unwrap_or_default().saturating_sub(GRACE)),
+                        since_ms,
+                    }
+                }
+                Held::Ended => ClaimLine::Lost { stopping, since_ms },
+                Held::Waiting if brief => {
+                    let first = |lock: &Lock, members: &Members<'_, SocketAddr>| {
+                        Some((name_of(members, lock.claims.front()?.id.member), claim.place(lock)?))
+                    };
+                    let (holder, place) = ahead(&committee, &name, &claim, first).flatten().unzip();
+                    ClaimLine::Waiting { lock: None, holder, place, since_ms }
+                }
+                Held::Waiting => {
+                    let lock = ahead(&committee, &name, &claim, |lock, members| described(&name, lock, members));
+                    ClaimLine::Waiting { lock, holder: None, place: None, since_ms }
+                }
+            };
+            if !to.send(&line).await || held == Held::Ended {
+                return;
+            }
+        }
+        let is_waiting = held == Held::Waiting;
+        // Without the pause each hand-over would wake all waiters.
+        let decided = async {
+            tokio::time::sleep(pause).await;
+            changes.next().await
+        };
+        tokio::select! {
+            () = claim.changed() => {}
+            _ = decided, if is_waiting => {}
+            () = to.closed() => return,
+            () = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now)), if is_waiting && deadline.is_some() => {
+                to.send(&ClaimLine::Timeout).await;
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Proposals and votes.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use gossip_api::{Ballot, Choice, Decision, Decisions, ListDecisions, Propose, Proposed, Vote, Voted};
+use gossip_committee::registry::{Command, Outcome, Poll, Reply};
+use gossip_core::Members;
+use gossip_mesh::committee::Mode;
+use tokio::time::Instant;
+
+use super::seats::time;
+use crate::agent::api::error::ApiError;
+use crate::agent::api::names::{name_of, names_of};
+use crate::agent::api::state::State;
+use crate::agent::committee::outcome_name;
+use crate::profile::parse_tags;
+
+/// Default share of the voters that has to agree to a proposal, in percent: two thirds of up to 49 members.
+const PERCENT: u64 = 66;
+/// Default time for which a proposal is open: a day.
+const OPEN_MS: u64 = 86_400_000;
+/// Maximum time that a request for decisions may wait.
+const LONGEST_WAIT_MS: u64 = 60_000;
+/// Maximum time to learn the newest votes.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
+/// Puts a text to the vote.
+pub(crate) async fn propose(state: &State, request: Propose) -> Result<Proposed, ApiError> {
+    let Propose { text, voters, tags, fraction, percent, open_ms, timeout_ms } = request;
+    let voters = state.committee.voters(&voters, &parse_tags(&tags)?)?;
+    let percent = match (fraction, percent) {
+        (Some(fraction), None) => percent_of(&fraction, voters.len().max(1))
+            .ok_or_else(|| ApiError::input(format!("{fraction:?} is no fraction from 0 to 1, such as 2/3")))?,
+        (None, percent) => u8::try_from(percent.unwrap_or(PERCENT)).unwrap_or(u8::MAX),
+        _ => return Err(ApiError::input("`fraction` cannot be used with `percent`")),
+    };
+    let names = state.handle.with(|node, _| names_of(&node.members(), &voters));
+    let needed = (voters.len() * usize::from(percent)).div_ceil(100);
+    let proposal = Command::Propose { text, percent, time: open_ms.unwrap_or(OPEN_MS), voters };
+    match state.committee.decide(&proposal, time(timeout_ms)).await? {
+        Reply::Done(id) => Ok(Proposed { id, voters: names, needed }),
+        Reply::Full => Err(ApiError::failed("too many proposals are open").hint("`gossip decisions` lists them")),
+        _ => Err(ApiError::input("a proposal has at most 8192 bytes, and a threshold from 1 to 100 percent")),
+    }
+}
+
+/// The whole percentage that needs as many of these voters as a fraction does.
+fn percent_of(fraction: &str, voters: usize) -> Option<u8> {
+    let (part, whole) = fraction.split_once('/')?;
+    let (part, whole): (u16, u16) = (part.trim().parse().ok()?, whole.trim().parse().ok()?);
+    let needed = (1..=whole).contains(&part).then(|| (voters * usize::from(part)).div_ceil(whole.into()))?;
+    u8::try_from(100 * needed / voters).ok()
+}
+
+/// Votes for this agent.
+pub(crate) async fn vote(state: &State, request: Vote) -> Result<Voted, ApiError> {
+    let Vote { id, yes, reason, timeout_ms } = request;
+    match state.committee.decide(&Command::Vote { id, yes, reason }, time(timeout_ms)).await? {
+        Reply::Done(_) => Ok(Voted { id, vote: choice(yes) }),
+        Reply::Unknown => Err(no_proposal(id)),
+        Reply::Closed => {
+            Err(ApiError::failed(format!("proposal {id} is decided, or this member may not vote about it"))
+                .hint("`gossip decisions` shows its outcome and its voters"))
+        }
+        _ => Err(ApiError::input("a reason has at most 512 bytes")),
+    }
+}
+
+/// Lists proposals. With `id` only that one; with `wait_ms` once it has an outcome, or after that time.
+pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Decisions, ApiError> {
+    let (id, wait) = (request.id, request.wait_ms.unwrap_or(0).min(LONGEST_WAIT_MS));
+    let deadline = Instant::now() + Duration::from_millis(wait);
+    if id.is_some() && state.committee.mode() == Mode::Normal {
+        // After a read this agent knows all earlier votes. Without a majority it shows those that it has.
+        _ = state.committee.get_within("", CATCH_UP).await;
+    }
+    let mut changes = state.committee.changes();
+    loop {
+        let known = state.committee.read(time(None), |registry, members| {
+            let chosen: Vec<_> = registry.polls.iter().filter(|(other, _)| id.is_none_or(|id| id == *other)).collect();
+            let is_open = chosen.iter().any(|(_, poll)| poll.outcome == Outcome::Open);
+            (chosen.into_iter().map(|(id, poll)| decision(id, poll, members)).collect::<Vec<_>>(), is_open)
+        });
+        let (found, is_open) = known.await?.unwrap_or_default();
+        let ends = !is_open && !found.is_empty();
+        if ends || tokio::time::timeout_at(deadline, changes.next()).await.is_err() {
+            return match id {
+                Some(id) if found.is_empty() => Err(no_proposal(id)),
+                _ => Ok(Decisions { decisions: found }),
+            };
+        }
+    }
+}
+
+fn no_proposal(id: u64) -> ApiError {
+    ApiError::not_found(format!("there is no proposal {id}")).hint("`gossip decisions` lists the last ones")
+}
+
+fn choice(yes: bool) -> Choice {
+    if yes { Choice::Yes } else { Choice::No }
+}
+
+fn decision(id: u64, poll: &Poll, members: &Members<'_, SocketAddr>) -> Decision {
+    let votes = poll.votes.iter().map(|(voter, ballot)| Ballot {
+        member: name_of(members, *voter),
+        vote: ballot.as_ref().map(|ballot| choice(ballot.yes)),
+        reason: ballot.as_ref().map(|ballot| ballot.reason.clone()),
+    });
+    let (by, outcome) = (name_of(members, poll.by), outcome_name(poll.outcome));
+    Decision { id, by, text: poll.text.clone(), outcome, needed: poll.needed(), votes: votes.collect() }
+}

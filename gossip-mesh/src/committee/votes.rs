@@ -1,0 +1,49 @@
+//! The voters of a proposal.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gossip_committee::registry::MAX_VOTERS;
+use gossip_core::NodeId;
+use gossip_member::Profile;
+
+use super::Committee;
+use crate::error::{Error, ErrorKind, Result};
+use crate::transport::Address;
+
+impl<P: Address> Committee<P> {
+    /// Chooses voters for [`propose_to`](gossip_committee_handle::CommitteeHandle::propose_to): the members with these
+    /// names or ids, and the live members that have all these tags. Without either they are the seats.
+    ///
+    /// # Errors
+    /// If a name is unknown, no live member has the tags, or there are more than 64 voters.
+    pub fn voters(&self, names: &[impl AsRef<str>], tags: &BTreeMap<String, String>) -> Result<Vec<NodeId>> {
+        if names.is_empty() && tags.is_empty() {
+            return Ok(self.with(|layer, _, _| layer.seats()));
+        }
+        let members: Vec<_> = self.with(|_, node, _| {
+            node.members().iter().map(|it| (it.id, it.status.is_live(), Profile::decode(it.id, it.metadata))).collect()
+        });
+        let has_tags =
+            |it: &Profile| !tags.is_empty() && tags.iter().all(|(key, value)| it.tags.get(key) == Some(value));
+        let mut voters: BTreeSet<NodeId> =
+            members.iter().filter(|(_, is_live, it)| *is_live && has_tags(it)).map(|(id, ..)| *id).collect();
+        if voters.is_empty() && !tags.is_empty() {
+            return Err(Error::invalid("no live member has the tags of the voters").hint("`gossip members` shows tags"));
+        }
+        for name in names.iter().map(AsRef::as_ref) {
+            let id = name.parse::<NodeId>().ok();
+            let named = members.iter().filter(|(other, _, it)| it.name == name || id == Some(*other));
+            // A member that came back with a new key pair has its name twice.
+            let Some((id, ..)) = named.max_by_key(|(_, is_live, _)| *is_live) else {
+                return Err(Error::new(ErrorKind::NotFound, format!("no member {name:?} is known"))
+                    .hint("`gossip members --all` shows names and ids"));
+            };
+            voters.insert(*id);
+        }
+        if voters.len() > MAX_VOTERS {
+            return Err(Error::invalid(format!("these are {} voters, but the limit is {MAX_VOTERS}", voters.len()))
+                .hint("choose fewer, with one more tag"));
+        }
+        Ok(voters.into_iter().collect())
+    }
+}
