@@ -10,7 +10,7 @@ use gossip_core::{Config, Event};
 
 use crate::cluster::{Cluster, id, is_lost};
 
-fn linked(count: u64, bulk_bytes: usize, change: impl Fn(&mut Config)) -> Cluster {
+pub(crate) fn linked(count: u64, bulk_bytes: usize, change: impl Fn(&mut Config)) -> Cluster {
     let mut config = Config::lan();
     config.broadcast.bulk_bytes = bulk_bytes;
     change(&mut config);
@@ -21,7 +21,7 @@ fn linked(count: u64, bulk_bytes: usize, change: impl Fn(&mut Config)) -> Cluste
 }
 
 /// Sends up to `most` messages, until the node refuses.
-fn burst(cluster: &mut Cluster, from: u64, len: usize, most: usize) -> Vec<MessageId> {
+pub(crate) fn burst(cluster: &mut Cluster, from: u64, len: usize, most: usize) -> Vec<MessageId> {
     let (now, payload) = (cluster.now, vec![from as u8; len]);
     let send = |_| match cluster.node(from).broadcasts_mut(now).send(b"t", &payload) {
         Err(BroadcastError::Busy { .. }) => None,
@@ -41,7 +41,7 @@ fn flood(cluster: &mut Cluster, senders: &[u64], len: usize, seconds: u64) -> Ve
 }
 
 /// Returns how many messages of others were not delivered at a node, and how many of those lie in no gap.
-fn missing(cluster: &Cluster, at: u64, accepted: &[MessageId]) -> (usize, usize) {
+pub(crate) fn missing(cluster: &Cluster, at: u64, accepted: &[MessageId]) -> (usize, usize) {
     let (mut delivered, mut told) = (BTreeSet::new(), BTreeSet::new());
     for event in &cluster.events[&at] {
         match event {
@@ -54,7 +54,7 @@ fn missing(cluster: &Cluster, at: u64, accepted: &[MessageId]) -> (usize, usize)
     (lost().count(), lost().filter(|one| !told.contains(&(one.origin, one.sequence))).count())
 }
 
-fn all_arrive(cluster: &mut Cluster, accepted: &[MessageId], seconds: u64) {
+pub(crate) fn all_arrive(cluster: &mut Cluster, accepted: &[MessageId], seconds: u64) {
     let lost = |cluster: &Cluster| cluster.nodes.keys().map(|at| missing(cluster, *at, accepted).0).sum::<usize>();
     for _ in 0..seconds {
         if lost(cluster) > 0 {

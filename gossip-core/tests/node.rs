@@ -40,6 +40,7 @@ mod partition;
 mod restart;
 mod sealed;
 mod stream_lane;
+mod streamed;
 mod topics;
 mod upgrade;
 mod vectors;

@@ -9,7 +9,7 @@ use super::log::{Accepted, Incoming, Keeping};
 use super::message::{Held, MessagePlace};
 use super::overlay::slots::{LinkSlot, Slots};
 use super::tree::MANY_MEMBERS;
-use super::{Broadcast, Intent, MessageId, timing};
+use super::{Broadcast, Intent, Message, MessageId, timing};
 use crate::config::BroadcastMode;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
@@ -69,6 +69,10 @@ impl<P: Peer> Broadcast<P> {
         if cx.config.broadcast.mode != BroadcastMode::Tree {
             self.keep_spreading(cx, placed.place, age);
         } else if self.links.len() > 0 {
+            if self.is_manifest(placed.place) {
+                let bearer = came.filter(|came| came.pushed).and_then(|came| came.slot);
+                self.bulk.collect(cx, named, bearer, self.tree.branches(&self.links));
+            }
             if settled {
                 // The neighbours had time to get it. Most have it, unless a partition has just ended.
                 self.offer(cx, placed.place, have);
@@ -88,6 +92,11 @@ impl<P: Peer> Broadcast<P> {
             self.watch(cx, id, placed.place);
         }
         Some(placed.place)
+    }
+
+    /// Whether a message has a payload that is sent in parts.
+    pub(super) fn is_manifest(&self, place: MessagePlace) -> bool {
+        self.log.history.get(place).is_some_and(Message::is_in_parts)
     }
 
     /// Sends an own message straight to the root, too, as PIM-SM does (RFC 7761 §3.1). That saves the hops up the tree

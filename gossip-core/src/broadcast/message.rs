@@ -69,6 +69,18 @@ enum Storage {
 const _: () = assert!(size_of::<Storage>() == size_of::<Arc<[u8]>>());
 
 impl Storage {
+    fn joined(pieces: [&[u8]; 4]) -> Self {
+        // The length of this iterator is known exactly, so `collect` allocates once.
+        let mut all: Arc<[u8]> = core::iter::repeat_n(0, pieces.iter().map(|piece| piece.len()).sum()).collect();
+        let mut rest = Arc::get_mut(&mut all).unwrap_or_default();
+        for piece in pieces {
+            let Some((head, tail)) = rest.split_at_mut_checked(piece.len()) else { break };
+            head.copy_from_slice(piece);
+            rest = tail;
+        }
+        Self::Joined(all)
+    }
+
     fn chunks(&self) -> [&[u8]; 2] {
         match self {
             Self::Joined(both) => [both, &[]],
@@ -94,8 +106,7 @@ impl Message {
     pub(crate) fn new(id: MessageId, class: Class, content: &Content<'_>) -> Self {
         let Content { key, order, hops, in_parts, topic, payload, .. } = *content;
         let after = order.map_or(&[][..], |order| order.after);
-        // The length of this iterator is known exactly, so `collect` allocates once.
-        let body = Storage::Joined(topic.iter().chain(key).chain(after).chain(payload).copied().collect());
+        let body = Storage::joined([topic, key, after, payload]);
         let [topic_len, key_len, after_len] = [topic, key, after].map(|part| part.len() as u8);
         let previous = order.map(|order| order.previous);
         Self { id, class, hops, in_parts, previous, topic_len, key_len, after_len, body }

@@ -73,6 +73,7 @@ impl<P: Peer> Broadcast<P> {
             return Err(BroadcastError::TooLarge { max });
         }
         self.bulk.make_own_room(cx, payload.len()).map_err(|retry_after| busy(cx, retry_after))?;
+        self.skip_taken_ids(cx, options.class);
         let manifest = Manifest::of(cx.hashes, part, &payload);
         let id = self.send(cx, options, topic, &manifest.encode(), true);
         if let Some(head) = self.find(id).cloned() {
@@ -80,6 +81,14 @@ impl<P: Peer> Broadcast<P> {
             self.bulk.publish(cx, short, head, manifest, payload.into_bytes());
         }
         Ok(id)
+    }
+
+    /// Uses up sequence numbers whose short ids belong to other payloads, because the store is keyed by short ids.
+    fn skip_taken_ids(&mut self, cx: &mut Cx<'_, P>, class: Class) {
+        while self.bulk.knows(ShortId::of(cx.hashes.short(*cx.me), self.next_sequence(cx))) {
+            let id = self.next_id(cx);
+            self.accept_message(cx, Held::Withdrawn { id, class, back: 0 }, 0, None);
+        }
     }
 
     fn send(
@@ -123,8 +132,12 @@ impl<P: Peer> Broadcast<P> {
         kept.map_or(0, |last| id.sequence - last.sequence)
     }
 
+    fn next_sequence(&self, cx: &Cx<'_, P>) -> u64 {
+        if self.sent.0 == cx.me.generation { self.sent.1 + 1 } else { 1 }
+    }
+
     fn next_id(&mut self, cx: &Cx<'_, P>) -> MessageId {
-        let sequence = if self.sent.0 == cx.me.generation { self.sent.1 + 1 } else { 1 };
+        let sequence = self.next_sequence(cx);
         self.sent = (cx.me.generation, sequence);
         MessageId::new(*cx.me, sequence)
     }

@@ -401,6 +401,10 @@ impl<P: Peer> Node<P> {
             Section::Broadcast(section) => self.broadcast.handle(cx, source, section),
             #[cfg(feature = "broadcast")]
             Section::Bulk(section) => self.broadcast.handle_bulk(cx, source, section),
+            #[cfg(feature = "broadcast")]
+            Section::Unknown(tag @ tag::BODY_STATUS..=tag::BODY_SPAN, body) => {
+                self.broadcast.handle_streamed(cx, source, tag, body);
+            }
             #[cfg(feature = "kv")]
             Section::Kv(section) => {
                 if let crate::wire::kv::Section::Summary(fingerprint) = section {

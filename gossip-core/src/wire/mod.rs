@@ -28,6 +28,8 @@ pub mod progress;
 mod receipt;
 #[cfg(feature = "identities")]
 mod signature;
+#[cfg(feature = "broadcast")]
+pub mod streamed;
 #[cfg(all(test, feature = "broadcast", feature = "kv"))]
 mod tests;
 mod writer;
@@ -181,6 +183,12 @@ pub mod tag {
     pub const BODY_GET: u8 = 42;
     /// A part of a body: [`super::bulk::Part`].
     pub const BODY_PART: u8 = 43;
+    /// Confirms bodies to a neighbour, or asks for that: a kind (1 byte), then short ids.
+    pub const BODY_STATUS: u8 = 44;
+    /// Orders runs of parts from a neighbour. The answers are `BODY_SPAN`s in frames.
+    pub const BODY_ORDER: u8 = 45;
+    /// Consecutive parts of a body, or the refusal of an order.
+    pub const BODY_SPAN: u8 = 46;
     /// A direct message: [`super::direct::Message`].
     pub const DIRECT: u8 = 48;
     /// Acknowledges or refuses direct messages: [`super::direct::Answers`].

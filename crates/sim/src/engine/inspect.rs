@@ -7,15 +7,23 @@ use gossip_core::NodeId;
 use gossip_core::broadcast::MessageId;
 use gossip_core::wire::broadcast::{Body, Message, Section as BroadcastSection, ShortId};
 use gossip_core::wire::bulk::Section as BulkSection;
-use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, tag};
+use gossip_core::wire::{ClusterKey, Packet, Section, section_sizes, streamed, tag};
 
 /// Tags of broadcast, reserved ones included, and of the exchange of parts.
 const BROADCAST: RangeInclusive<u8> = 16..=31;
 const BROADCAST_TOO: RangeInclusive<u8> = tag::RUMOURS..=tag::INTERESTS;
-const BULK: RangeInclusive<u8> = tag::BODY_WANT..=tag::BODY_PART;
+const BULK: RangeInclusive<u8> = tag::BODY_WANT..=tag::BODY_SPAN;
 /// Tags of sections that carry content, and not only information about it.
-const CONTENT: [u8; 7] =
-    [tag::MESSAGES, tag::PUSH, tag::BODY_PART, tag::KV_ENTRIES, tag::KV_DELTA, tag::KV_STATES, tag::KV_PART];
+const CONTENT: [u8; 8] = [
+    tag::MESSAGES,
+    tag::PUSH,
+    tag::BODY_PART,
+    tag::BODY_SPAN,
+    tag::KV_ENTRIES,
+    tag::KV_DELTA,
+    tag::KV_STATES,
+    tag::KV_PART,
+];
 /// Size of an id in the list at the end of a packet.
 const ID_BYTES: usize = 16;
 
@@ -59,6 +67,12 @@ pub(super) fn broadcast(key: &ClusterKey, sender: NodeId, packet: &[u8], mut eac
             Section::Broadcast(section) => section,
             Section::Bulk(BulkSection::Part(part)) => {
                 each(Name::Part(part.body), part.bytes.len());
+                continue;
+            }
+            Section::Unknown(tag::BODY_SPAN, body) => {
+                if let Ok(streamed::Section::Span(span)) = streamed::Section::read(tag::BODY_SPAN, body) {
+                    each(Name::Part(span.body), span.bytes.len());
+                }
                 continue;
             }
             _ => continue,

@@ -1,5 +1,6 @@
 //! Fetches payloads: chooses the members to ask, the parts to ask for, and how many at a time.
 
+use core::ops::Range;
 use core::time::Duration;
 
 use gossip_collections::SmallVec;
@@ -157,23 +158,23 @@ impl<P: Peer> Bulk<P> {
     }
 
     /// Chooses parts to request from a partner, as many as its window has room for. Unless `now` is set, a few parts
-    /// wait until there are more.
+    /// wait until there are more, and payloads that had nothing to request the last time are skipped.
     pub(super) fn ask_more(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, now: bool) {
         let Some(partner) = self.partners.get_mut(slot).filter(|partner| partner.mine) else { return };
         let mut room = partner.room();
-        for at in 0..self.bodies.unsettled_len() {
-            if room == 0 {
-                break;
-            }
-            let Some((short, body)) = self.bodies.unsettled_mut(at).filter(|(_, body)| body.may_ask(slot)) else {
-                continue;
-            };
-            while room > 0 {
-                let start = cx.rng.below(body.have.words().len().max(1) * 64);
-                let Some(part) = body.choose(slot, start) else { break };
-                body.asked.insert(part);
-                partner.to_get.push((short, part));
-                room -= 1;
+        if now {
+            partner.cursor = 0;
+        }
+        while room > 0 {
+            let Some((short, body)) = self.bodies.unsettled_mut(partner.cursor) else { break };
+            let start = body.may_ask(slot).then(|| cx.rng.below(body.have.words().len().max(1) * 64));
+            match start.and_then(|start| body.choose(slot, start)) {
+                Some(part) => {
+                    body.asked.insert(part);
+                    partner.to_get.push((short, part));
+                    room -= 1;
+                }
+                None => partner.cursor += 1,
             }
         }
         let enough = partner.to_get.len() >= REQUEST_BATCH.min(partner.window.parts().div_ceil(2));
@@ -204,6 +205,7 @@ impl<P: Peer> Bulk<P> {
         partner.ask_at = cx.now + cx.table.typical_patience() * POLL_WAITS;
         let held = held.get_or_insert_with(|| Bits::new(parts));
         have.ranges().for_each(|range| held.insert_range(range.start..range.end.min(parts)));
+        partner.cursor = self.bodies.position(have.body).map_or(partner.cursor, |at| at.min(partner.cursor));
         self.ask_more(cx, slot, false);
     }
 
@@ -221,7 +223,7 @@ impl<P: Peer> Bulk<P> {
         let Part { body: short, number, sent, bytes } = *part;
         let (Some(partner), Some(body)) = (self.partners.get_mut(slot), self.bodies.get_mut(short)) else { return };
         let pushed = is_pushed(&body.manifest);
-        if !(partner.mine || pushed) || !body.fits(number, bytes) {
+        if !(partner.mine || pushed) || body.count(number, bytes) != Some(1) {
             cx.stats.bulk_unasked += 1;
             return;
         }
@@ -261,24 +263,33 @@ impl<P: Peer> Bulk<P> {
             if cx.now < body.ask_at {
                 body.ask_at = cx.now + alone(cx);
             }
-            let completion = body.put(cx.now, cx.hashes, number, bytes);
-            self.took(cx, slot, short, number, completion);
+            let completion = body.put(cx.now, cx.hashes, number..number + 1, bytes);
+            if matches!(completion, Completion::Spoiled) && body.only.take().is_some_and(|(only, _)| only == slot) {
+                body.spoilers.push(partner.row);
+            }
+            self.took(cx, short, number..number + 1, completion);
         }
         self.ask_more(cx, slot, false);
     }
 
-    fn took(&mut self, cx: &mut Cx<'_, P>, slot: PartnerSlot, short: ShortId, number: u32, completion: Completion) {
+    /// Passes new parts on, and delivers their payload if it is complete.
+    pub(super) fn took(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>, completion: Completion) {
         match completion {
             Completion::Missing => {
-                self.add_news(short, number);
-                self.pass_on(cx, short, number);
+                if self.is_busy() {
+                    parts.clone().for_each(|number| self.add_news(short, number));
+                }
+                self.pass_on(cx, short, parts);
             }
             Completion::Whole(message) => {
-                self.add_news(short, ALL);
-                self.pass_on(cx, short, number);
+                if self.is_busy() {
+                    self.add_news(short, ALL);
+                }
+                self.pass_on(cx, short, parts);
                 self.bodies.cache(short);
                 self.awaited.remove(&message.id);
                 self.complete.push(message);
+                self.confirmations.changed.push(short);
                 self.lenience.was_complete();
                 self.tell_news(cx);
             }
@@ -288,17 +299,13 @@ impl<P: Peer> Bulk<P> {
                     partner.asked.retain(|asked| asked.body != short);
                     partner.to_get.retain(|(body, _)| *body != short);
                 }
-                let (Some(body), Some(partner)) = (self.bodies.get_mut(short), self.partners.get_mut(slot)) else {
-                    return;
-                };
-                if body.only.take().is_some_and(|(only, _)| only == slot) {
-                    body.spoilers.push(partner.row);
-                }
-                if body.spoilers.len() >= MAX_SPOILERS {
+                self.orphans.push(short);
+                if self.bodies.get(short).is_some_and(|body| body.spoilers.len() >= MAX_SPOILERS) {
                     self.remove(short).into_iter().for_each(|id| self.lose(cx, id));
                 }
             }
         }
+        self.resume_supply(cx);
     }
 
     /// Writes which payloads are wanted, and requests the chosen parts.

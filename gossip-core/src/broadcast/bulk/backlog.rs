@@ -3,6 +3,7 @@
 use gossip_collections::BTreeMap;
 
 use crate::broadcast::message::Message;
+use crate::broadcast::overlay::slots::LinkSlot;
 use crate::time::Instant;
 use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Manifest;
@@ -18,6 +19,8 @@ pub(super) struct Deferred {
     pub(super) manifest: Manifest,
     /// When the manifest or the last part came.
     pub(super) progress: Instant,
+    /// The neighbour to order it from.
+    pub(super) supplier: Option<LinkSlot>,
 }
 
 /// Whether a payload may be gone everywhere, and its number in the order of arrival. Such payloads come last.

@@ -1,18 +1,19 @@
 //! A set of parts of a payload.
 
-use alloc::vec;
-use alloc::vec::Vec;
+use gossip_collections::SmallVec;
 
 #[derive(Clone, Debug)]
 pub(super) struct Bits {
-    words: Vec<u64>,
+    words: SmallVec<[u64; 2]>,
     len: u32,
     ones: u32,
 }
 
 impl Bits {
     pub(super) fn new(len: u32) -> Self {
-        Self { words: vec![0; len.div_ceil(64) as usize], len, ones: 0 }
+        let mut words = SmallVec::new();
+        words.resize(len.div_ceil(64) as usize, 0);
+        Self { words, len, ones: 0 }
     }
 
     pub(super) fn full(len: u32) -> Self {

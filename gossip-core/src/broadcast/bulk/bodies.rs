@@ -1,7 +1,7 @@
 //! Payloads that are here or being fetched, by the short ids of their messages.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use gossip_collections::{BTreeMap, BTreeSet};
 
@@ -16,14 +16,17 @@ const MAX_OWN: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(super) struct Bodies {
-    all: BTreeMap<ShortId, Body>,
-    /// Payloads with missing parts, and own ones that are not open to all yet. Only these need work for each packet.
+    all: BTreeMap<ShortId, Box<Body>>,
+    /// Payloads that are fetched from partners, and own ones that are not open to all yet.
     unsettled: Vec<ShortId>,
     /// Own payloads, in the order of their messages.
     own: BTreeSet<(u64, ShortId)>,
     published: u64,
-    /// Whole payloads of others, by a time at which they were used. They may have been used again since.
-    cached: BTreeSet<(u64, ShortId)>,
+    /// Whole payloads of others, by a time at which they were used. They may have been used again since. The confirmed
+    /// ones are in the second set.
+    cached: [BTreeSet<(u64, ShortId)>; 2],
+    /// Number of payloads that are ordered from neighbours.
+    ordered: usize,
     /// Total length of all payloads, and of own ones.
     bytes: usize,
     own_bytes: usize,
@@ -52,17 +55,17 @@ impl Bodies {
         self.own.len() == self.all.len()
     }
 
-    /// Number of payloads with missing parts.
+    /// Number of payloads that are fetched from partners.
     pub(super) fn fetching(&self) -> usize {
-        self.all.len() - self.own.len() - self.cached.len()
+        self.all.len() - self.own.len() - self.cached[0].len() - self.cached[1].len() - self.ordered
     }
 
     pub(super) fn get(&self, short: ShortId) -> Option<&Body> {
-        self.all.get(&short)
+        self.all.get(&short).map(|body| &**body)
     }
 
     pub(super) fn get_mut(&mut self, short: ShortId) -> Option<&mut Body> {
-        self.all.get_mut(&short)
+        self.all.get_mut(&short).map(|body| &mut **body)
     }
 
     /// Inserts a payload whose short id is free. Only own payloads are whole from the start.
@@ -74,33 +77,78 @@ impl Bodies {
             self.own_bytes += body.manifest.len as usize;
         }
         self.bytes += body.manifest.len as usize;
+        self.ordered += usize::from(body.is_ordered);
+        body.is_listed = if body.is_whole() { !body.open } else { !body.is_ordered };
+        self.unsettled.extend(body.is_listed.then_some(short));
+        self.all.insert(short, Box::new(body));
+    }
+
+    /// Leaves an ordered payload to the partners.
+    pub(super) fn cancel_order(&mut self, now: Instant, short: ShortId) {
+        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_ordered) else { return };
+        (body.is_ordered, body.is_listed, body.touched) = (false, true, now);
+        self.ordered -= 1;
         self.unsettled.push(short);
-        self.all.insert(short, body);
     }
 
     /// Enters a whole payload of another member into the cache, or moves it to the time of its last use.
     pub(super) fn cache(&mut self, short: ShortId) {
         let Some(body) = self.all.get_mut(&short) else { return };
-        self.cached.remove(&(body.rank, short));
+        self.ordered -= usize::from(core::mem::take(&mut body.is_ordered));
+        let cached = &mut self.cached[usize::from(body.is_confirmed)];
+        cached.remove(&(body.rank, short));
         body.rank = body.touched.as_micros();
-        self.cached.insert((body.rank, short));
+        cached.insert((body.rank, short));
+    }
+
+    /// Notes that all members behind this one have a payload.
+    pub(super) fn confirm(&mut self, now: Instant, short: ShortId) {
+        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_whole()) else { return };
+        (body.is_confirmed, body.open, body.touched) = (true, true, now);
+        if self.cached[0].remove(&(body.rank, short)) {
+            body.rank = now.as_micros();
+            self.cached[1].insert((body.rank, short));
+        }
+    }
+
+    /// Notes that a member lacks a payload. Returns whether it is here.
+    pub(super) fn remind(&mut self, now: Instant, short: ShortId) -> bool {
+        let Some(body) = self.all.get_mut(&short).filter(|body| body.is_whole()) else { return false };
+        (body.is_confirmed, body.touched) = (false, now);
+        if self.cached[1].remove(&(body.rank, short)) {
+            self.cached[0].insert((body.rank, short));
+        }
+        true
     }
 
     pub(super) fn remove(&mut self, short: ShortId) -> Option<Body> {
         let body = self.all.remove(&short)?;
         self.bytes -= body.manifest.len as usize;
+        self.ordered -= usize::from(body.is_ordered);
         if self.own.remove(&(body.rank, short)) {
             self.own_bytes -= body.manifest.len as usize;
         }
-        self.cached.remove(&(body.rank, short));
-        self.unsettled.retain(|unsettled| *unsettled != short);
-        Some(body)
+        self.cached[usize::from(body.is_confirmed)].remove(&(body.rank, short));
+        if let Some(at) = body.is_listed.then(|| self.position(short)).flatten() {
+            self.unsettled.remove(at);
+        }
+        Some(*body)
     }
 
     /// Removes payloads from `unsettled` that are whole and open to all.
     pub(super) fn settle(&mut self) {
-        let all = &self.all;
-        self.unsettled.retain(|short| all.get(short).is_some_and(|body| !body.is_whole() || !body.open));
+        let all = &mut self.all;
+        self.unsettled.retain(|short| {
+            all.get_mut(short).is_some_and(|body| {
+                body.is_listed = !body.is_whole() || !body.open;
+                body.is_listed
+            })
+        });
+    }
+
+    /// Returns the index of an unsettled payload.
+    pub(super) fn position(&self, short: ShortId) -> Option<usize> {
+        self.unsettled.iter().position(|unsettled| *unsettled == short)
     }
 
     /// Number of unsettled payloads. [`Self::unsettled_mut`] takes an index below it.
@@ -110,27 +158,27 @@ impl Bodies {
 
     pub(super) fn unsettled_mut(&mut self, at: usize) -> Option<(ShortId, &mut Body)> {
         let short = *self.unsettled.get(at)?;
-        self.all.get_mut(&short).map(|body| (short, body))
+        self.get_mut(short).map(|body| (short, body))
     }
 
     pub(super) fn unsettled(&self) -> impl Iterator<Item = (ShortId, &Body)> {
-        self.unsettled.iter().filter_map(|short| Some((*short, self.all.get(short)?)))
+        self.unsettled.iter().filter_map(|short| Some((*short, self.get(*short)?)))
     }
 
-    /// Returns the oldest own payload, if it was not used for `idle`. A member that asks for one payload may lack all
-    /// later ones, so none of those goes before it.
-    pub(super) fn idle_own(&self, now: Instant, idle: Duration) -> Option<ShortId> {
+    /// Returns the oldest own payload. A member that asks for one payload may lack all later ones, so none of those goes
+    /// before it.
+    pub(super) fn oldest_own(&self) -> Option<(ShortId, &Body)> {
         let (_, short) = *self.own.first()?;
-        (now >= self.all.get(&short)?.touched + idle).then_some(short)
+        Some((short, self.get(short)?))
     }
 
-    /// Returns the least recently used payload in the cache, if it was not used for `idle`.
-    pub(super) fn idle_cached(&mut self, now: Instant, idle: Duration) -> Option<ShortId> {
+    /// Returns the least recently used payload among the confirmed or the other ones in the cache, and its last use.
+    pub(super) fn oldest_cached(&mut self, is_confirmed: bool) -> Option<(ShortId, Instant)> {
         loop {
-            let (rank, short) = *self.cached.first()?;
+            let (rank, short) = *self.cached[usize::from(is_confirmed)].first()?;
             let touched = self.all.get(&short)?.touched;
             if rank == touched.as_micros() {
-                return (now >= touched + idle).then_some(short);
+                return Some((short, touched));
             }
             self.cache(short);
         }

@@ -1,7 +1,7 @@
 //! A payload that is sent in parts, as far as it is here.
 
-use alloc::vec;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use bytes::Bytes;
 use gossip_collections::SmallVec;
@@ -32,6 +32,14 @@ pub(super) struct Body {
     pub(super) head: Message,
     pub(super) manifest: Manifest,
     content: Content,
+    /// Whether it is expected from a neighbour in frames. Partners are not asked for it then.
+    pub(super) is_ordered: bool,
+    /// Whether all members that depend on this one for it have it.
+    pub(super) is_confirmed: bool,
+    /// Whether it is listed as unsettled.
+    pub(super) is_listed: bool,
+    /// Number of parts that were sent in frames.
+    pub(super) streamed: u32,
     pub(super) have: Bits,
     /// Parts that were requested from a partner. For an own payload, the parts that were requested from this node.
     pub(super) asked: Bits,
@@ -84,6 +92,10 @@ impl Body {
             head,
             manifest,
             content,
+            is_ordered: false,
+            is_confirmed: false,
+            is_listed: false,
+            streamed: 0,
             have,
             asked,
             lost,
@@ -121,38 +133,47 @@ impl Body {
         self.manifest.parts()
     }
 
-    fn range(&self, part: u32) -> core::ops::Range<usize> {
-        let each = usize::from(self.manifest.part);
-        let first = part as usize * each;
-        first..(first + each).min(self.manifest.len as usize)
+    /// Returns the place of `count` parts in the payload.
+    pub(super) fn range(&self, first: u32, count: u32) -> Range<usize> {
+        let at = |part: u32| (u64::from(part) * u64::from(self.manifest.part)).min(self.manifest.len.into()) as usize;
+        at(first)..at(first + count)
+    }
+
+    /// Returns the bytes of `count` parts, which must be here.
+    pub(super) fn bytes(&self, first: u32, count: u32) -> Option<&[u8]> {
+        match &self.content {
+            Content::Nothing => None,
+            Content::Some(bytes) => bytes.get(self.range(first, count)),
+            Content::Whole(message) => message.payload().get(self.range(first, count)),
+        }
     }
 
     /// Returns the bytes of a part, if they are here.
     pub(super) fn part(&self, part: u32) -> Option<&[u8]> {
-        if !self.have.contains(part) {
-            return None;
-        }
-        match &self.content {
-            Content::Nothing => None,
-            Content::Some(bytes) => bytes.get(self.range(part)),
-            Content::Whole(message) => message.payload().get(self.range(part)),
-        }
+        self.have.contains(part).then(|| self.bytes(part, 1)).flatten()
     }
 
-    /// Whether the payload has a part with this number and length.
-    pub(super) fn fits(&self, part: u32, bytes: &[u8]) -> bool {
-        part < self.parts() && self.range(part).len() == bytes.len()
+    /// Returns the number of parts that these bytes are, if they are whole parts from `first` on.
+    pub(super) fn count(&self, first: u32, bytes: &[u8]) -> Option<u32> {
+        let count = bytes.len().div_ceil(self.manifest.part.into()) as u32;
+        (count > 0 && self.range(first, count).len() == bytes.len()).then_some(count)
     }
 
-    /// Adds a part that fits and is missing.
-    pub(super) fn put(&mut self, now: Instant, key: &ClusterKey, part: u32, bytes: &[u8]) -> Completion {
-        let range = self.range(part);
+    /// Adds parts that [`Self::count`] has accepted.
+    pub(super) fn put(&mut self, now: Instant, key: &ClusterKey, parts: Range<u32>, bytes: &[u8]) -> Completion {
+        let range = self.range(parts.start, parts.end - parts.start);
         if matches!(self.content, Content::Nothing) {
-            self.content = Content::Some(vec![0; self.manifest.len as usize]);
+            self.content = Content::Some(Vec::with_capacity(self.manifest.len as usize));
         }
         let Content::Some(content) = &mut self.content else { return Completion::Missing };
-        content[range].copy_from_slice(bytes);
-        self.have.insert(part);
+        if range.start >= content.len() {
+            content.resize(range.start, 0);
+            content.extend_from_slice(bytes);
+        } else {
+            content.resize(content.len().max(range.end), 0);
+            content[range].copy_from_slice(bytes);
+        }
+        self.have.insert_range(parts);
         (self.touched, self.progress) = (now, now);
         if !self.have.is_full() {
             return Completion::Missing;
@@ -170,7 +191,7 @@ impl Body {
     }
 
     /// Returns the next parts that were not offered to any partner.
-    pub(super) fn show(&mut self) -> Option<core::ops::Range<u32>> {
+    pub(super) fn show(&mut self) -> Option<Range<u32>> {
         let block = self.shown..(self.shown + BLOCK).min(self.parts());
         self.shown = block.end;
         (!block.is_empty()).then_some(block)

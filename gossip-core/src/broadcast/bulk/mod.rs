@@ -2,21 +2,25 @@
 //! parts that they lack. They ask several partners at a time, for the rarest parts first, and pass parts on before they
 //! have all of them (BitTorrent, Cohen, P2PEcon 2003). The origin offers each part to one partner first
 //! ("super-seeding"), so that it sends little more than one copy. A congestion window limits the parts on their way by
-//! the delay that they cause (`window`).
+//! the delay that they cause. `asking` fetches payloads in this way, and `telling` serves them to others.
 //!
-//! Payloads of a few parts are pushed along the tree instead (`pushed`).
+//! Payloads of a few parts are pushed along the tree instead (`pushed`). Between near neighbours with a stream lane all
+//! payloads follow the tree, in frames (`stream`).
 //!
-//! `asking` fetches payloads, `telling` serves them to others, and `room` decides which are kept.
+//! `confirm` finds out when all members have a payload, and `room` decides which are kept.
 
 mod asking;
 mod backlog;
 mod bits;
 mod bodies;
 mod body;
+mod confirm;
+mod neighbours;
 mod partners;
 mod payloads;
 mod pushed;
 mod room;
+pub(super) mod stream;
 mod telling;
 mod waits;
 
@@ -29,12 +33,15 @@ use gossip_collections::{BTreeMap, VecDeque};
 use self::backlog::{Backlog, Deferred};
 use self::bodies::Bodies;
 use self::body::Body;
+use self::confirm::Confirmations;
+use self::neighbours::Neighbours;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
 use self::room::{IDLE, MAX_FETCHING};
 use self::waits::{Jitter, Lenience, Slack};
 use super::message::{Message, MessageId};
 use super::overlay::estimate::Path;
+use super::overlay::slots::LinkSlot;
 use crate::congestion::fetch_window::Window;
 #[cfg(feature = "kv")]
 use crate::identity::NodeId;
@@ -68,12 +75,18 @@ pub(crate) enum Intent {
     Part(PartnerSlot),
     /// A reminder for the origin of a payload.
     Keep(ShortId),
+    /// Confirmations for a neighbour. A frame also has orders and spans.
+    Neighbour(LinkSlot),
 }
 
 /// The circumstances in which a manifest came.
 pub(super) struct Circumstances {
     /// The neighbour that sent it.
-    pub(super) bearer: Option<(MemberIndex, Path)>,
+    pub(super) bearer: Option<(LinkSlot, MemberIndex, Path)>,
+    /// Whether the neighbour may lack the payload, because it does not want the topic.
+    pub(super) is_filtered: bool,
+    /// Whether many messages come.
+    pub(super) is_busy: bool,
     /// When the message was sent.
     pub(super) born: Instant,
     /// Whether the application has to get the message, or else a gap.
@@ -83,7 +96,7 @@ pub(super) struct Circumstances {
 impl Urgency for Intent {
     fn rank(&self) -> usize {
         match self {
-            Self::Talk(_) | Self::Keep(_) => 1,
+            Self::Talk(_) | Self::Keep(_) | Self::Neighbour(_) => 1,
             Self::Part(_) => 2,
         }
     }
@@ -95,6 +108,12 @@ pub(super) struct Bulk<P> {
     intents: Intents<P, Intent>,
     bodies: Bodies,
     backlog: Backlog,
+    /// Whether the last payload of another member found no room.
+    is_cramped: bool,
+    neighbours: Neighbours<P>,
+    confirmations: Confirmations,
+    /// Payloads whose orders were given up, and that are to be fetched from partners.
+    orphans: Vec<ShortId>,
     /// Messages for the application whose payloads are incomplete or in the backlog, and when their manifests came.
     awaited: BTreeMap<MessageId, (ShortId, Instant)>,
     review_at: Instant,
@@ -124,6 +143,10 @@ impl<P: Peer> Bulk<P> {
             intents: Intents::new(MAX_INTENTS),
             bodies: Bodies::default(),
             backlog: Backlog::default(),
+            is_cramped: false,
+            neighbours: Neighbours::new(),
+            confirmations: Confirmations::default(),
+            orphans: Vec::new(),
             awaited: BTreeMap::default(),
             review_at: Instant::ZERO,
             remind_at: Instant::ZERO,
@@ -153,7 +176,9 @@ impl<P: Peer> Bulk<P> {
         let stalled = cx.table.typical_patience() * STALL;
         let is_this = |body: &Body| body.head.id.origin == origin && body.head.topic() == topic;
         let mut arriving = self.bodies.unsettled().map(|(_, body)| body).filter(|body| !body.is_whole());
+        let ordered = self.neighbours.iter().flat_map(|(_, neighbour)| neighbour.orders.bodies());
         arriving.any(|body| is_this(body) && cx.now < body.touched + stalled)
+            || ordered.filter_map(|short| self.bodies.get(short)).any(|body| body.is_ordered && is_this(body))
     }
 
     /// Whether parts were exchanged in the last seconds.
@@ -161,7 +186,12 @@ impl<P: Peer> Bulk<P> {
         self.partners.iter().next().is_some()
     }
 
-    /// Offers a payload of this node. Call [`Self::make_own_room`] first.
+    /// Whether a payload with this short id is in the store or the backlog.
+    pub(super) fn knows(&self, short: ShortId) -> bool {
+        self.bodies.get(short).is_some() || self.backlog.contains(short)
+    }
+
+    /// Offers a payload of this node, whose short id is free. Call [`Self::make_own_room`] first.
     pub(super) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -170,8 +200,6 @@ impl<P: Peer> Bulk<P> {
         manifest: Manifest,
         payload: Bytes,
     ) {
-        // Two messages may share a short id.
-        self.remove(short).into_iter().for_each(|other| self.lose(cx, other));
         self.bodies.insert(short, Body::own(cx.now, head, manifest, payload));
         self.tick_soon(cx);
     }
@@ -188,17 +216,20 @@ impl<P: Peer> Bulk<P> {
         }
         for short in withdrawn {
             self.remove(short).into_iter().for_each(|id| _ = self.awaited.remove(&id));
+            self.confirmations.remove(short);
         }
+        self.adopt_orphans(cx);
+        self.confirm(cx.now);
         self.update_loss_deadline(cx);
     }
 
-    /// Begins to fetch a payload, or puts it into the backlog. If the neighbour that sent the manifest pushes the parts
-    /// as well, waits for them. Otherwise asks the members in `near`, and others.
+    /// Begins to fetch a payload, or puts it into the backlog. If the neighbour that sent the manifest streams or
+    /// pushes the parts, waits for them. Otherwise asks the members in `near`, and others.
     pub(super) fn begin(
         &mut self,
         cx: &mut Cx<'_, P>,
         head: Message,
-        Circumstances { bearer, born, awaited }: Circumstances,
+        Circumstances { bearer, is_filtered, is_busy, born, awaited }: Circumstances,
         near: impl Iterator<Item = MemberIndex>,
     ) {
         let short = ShortId::of(cx.hashes.short(head.id.origin()), head.id.sequence);
@@ -207,20 +238,34 @@ impl<P: Peer> Bulk<P> {
         }
         // Senders limit their payloads to half of their own limit.
         let max = cx.config.broadcast.bulk_bytes / 2;
-        let is_free = self.bodies.get(short).is_none() && !self.backlog.contains(short);
+        if self.bodies.get(short).is_some_and(|other| other.is_confirmed && other.head.id != head.id) {
+            // Two messages may share a short id.
+            self.forget(short);
+        }
+        let is_free = !self.knows(short);
         let manifest = Manifest::decode(head.payload()).ok();
         let Some(manifest) = manifest.filter(|manifest| is_free && manifest.len as usize <= max) else {
             cx.stats.bulk_refused += 1;
             return self.lose(cx, head.id);
         };
         let stale = cx.now >= born + IDLE;
-        let bearer = bearer.filter(|_| is_pushed(&manifest));
+        let supplier = bearer.filter(|(slot, _, path)| {
+            !stale && self.prefers_stream(cx, (*slot, path.round_trip), is_pushed(&manifest) && !is_busy)
+        });
+        let supplier = supplier.map(|(slot, ..)| slot);
+        let bearer = bearer.filter(|_| is_pushed(&manifest) && !is_filtered && supplier.is_none());
+        let bearer = bearer.map(|(_, row, path)| (row, path));
         // Pushed parts are on their way already, so they pass the backlog.
         let is_next = if stale { self.backlog.is_empty() } else { bearer.is_some() || !self.backlog.has_fresh() };
         let most = if stale { MAX_FETCHING } else { 2 * MAX_FETCHING };
-        if !(is_next && self.bodies.fetching() < most && self.make_room(cx, manifest.len as usize)) {
+        let has_turn = is_next && (supplier.is_some() || self.bodies.fetching() < most);
+        if !(has_turn && self.make_room(cx, manifest.len as usize)) {
             cx.stats.bulk_refused += 1;
-            return self.defer(cx, Deferred { short, head, manifest, progress: cx.now }, stale);
+            return self.defer(cx, Deferred { short, head, manifest, progress: cx.now, supplier }, stale);
+        }
+        if let Some(supplier) = supplier {
+            self.order(cx, supplier, short, Body::wanted(cx.now, head, manifest));
+            return self.tick_soon(cx);
         }
         self.bodies.insert(short, Body::wanted(cx.now, head, manifest));
         if let Some(bearer) = bearer {
@@ -285,19 +330,6 @@ impl<P: Peer> Bulk<P> {
             if busy { Some(cx.now + Self::period(cx)) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
 
-    /// Forgets whole payloads that were not used for as long as messages are kept. Checks this only now and then.
-    fn forget_old(&mut self, cx: &Cx<'_, P>) {
-        if cx.now < self.forget_at {
-            return;
-        }
-        let history = cx.config.broadcast.history;
-        self.forget_at = cx.now + (history / 16).max(SHORTEST_TICK);
-        while let Some(old) = self.bodies.idle_own(cx.now, history).or_else(|| self.bodies.idle_cached(cx.now, history))
-        {
-            self.forget(old);
-        }
-    }
-
     fn add_news(&mut self, short: ShortId, part: u32) {
         if self.news.len() == MAX_NEWS {
             self.news.pop_front();
@@ -357,7 +389,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
         match (section, slot) {
             (Section::Want(bodies), _) => self.handle_want(cx, row, bodies),
             (Section::Have(have), Some(slot)) => self.handle_have(cx, slot, &have),
-            (Section::Get(get), _) if get.runs.bytes() == 0 && self.keep(cx, get.body) => (),
+            (Section::Get(get), _) if get.runs.bytes() == 0 && self.bodies.remind(cx.now, get.body) => (),
             (Section::Get(get), Some(slot)) => self.handle_get(cx, slot, &get),
             (Section::Part(part), _) => self.take_part(cx, row, &part),
             (_, None) => cx.stats.bulk_strangers += 1,
@@ -367,6 +399,8 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
         self.replace_lost(cx);
+        self.tend_neighbours(cx);
+        self.adopt_orphans(cx);
         if self.next_tick.is_some_and(|at| at <= cx.now) {
             self.tick(cx);
         }
@@ -374,7 +408,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.next_tick, self.lost_at])
+        earliest([self.next_tick, self.lost_at, self.neighbours.flush_at, self.neighbours.review_at])
     }
 
     fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
@@ -391,6 +425,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
             Intent::Talk(slot) if is_partner(slot) => self.write_talk(cx, slot, packet),
             Intent::Part(slot) if is_partner(slot) => self.write_part(cx, slot, packet),
             Intent::Talk(_) | Intent::Part(_) => return,
+            Intent::Neighbour(slot) => return self.write_to_neighbour(cx, to, slot, packet),
             Intent::Keep(short) => _ = packet.section(tag::BODY_GET, |w| short.write(w)),
         }
         self.update_loss_deadline(cx);

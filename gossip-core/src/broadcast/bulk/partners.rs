@@ -81,6 +81,8 @@ pub(super) struct Partner<P> {
     pub(super) asked: VecDeque<Asked>,
     pub(super) to_get: Vec<(ShortId, u32)>,
     pub(super) to_want: bool,
+    /// Index of the first unsettled payload of which the partner may have parts to request.
+    pub(super) cursor: usize,
     /// Payloads to report in full, and the part from which to go on.
     pub(super) to_tell: VecDeque<(ShortId, u32)>,
     /// Blocks of own payloads that are offered to the partner. The last `to_show` of them are still to be sent.
@@ -124,6 +126,7 @@ impl<P: Peer> Partner<P> {
             asked: VecDeque::new(),
             to_get: Vec::new(),
             to_want: false,
+            cursor: 0,
             to_tell: VecDeque::new(),
             blocks: VecDeque::new(),
             to_show: 0,

@@ -3,12 +3,14 @@
 use super::Circumstances;
 use crate::broadcast::log::gaps::report_gap;
 use crate::broadcast::overlay::estimate::Path;
+use crate::broadcast::overlay::slots::LinkSlot;
 use crate::broadcast::{Broadcast, Intent, MessageId};
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _, Source, Target};
 use crate::wire::bulk::Section;
+use crate::wire::streamed::{self, Status};
 
 impl<P: Peer> Broadcast<P> {
     /// Handles a section about payloads in parts.
@@ -19,6 +21,37 @@ impl<P: Peer> Broadcast<P> {
         }
         self.bulk.handle(cx, from, section);
         self.report_complete(cx);
+    }
+
+    /// Handles a section with which a neighbour confirms, orders or streams payloads.
+    pub(crate) fn handle_streamed(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
+        let row = from.row.filter(|row| from.is_known() && cx.table.is_live_at(*row, from.addr));
+        let slot = row.and_then(|row| self.links.find(row));
+        let link = slot.and_then(|slot| self.links.get_mut(slot));
+        let (Some(slot), Some(link), Ok(section)) = (slot, link, streamed::Section::read(tag, body)) else {
+            cx.stats.bulk_strangers += u64::from(row.is_none());
+            return;
+        };
+        link.heard = cx.now;
+        let orders = &mut self.bulk.neighbours.meet(slot, link.row, &link.addr).orders;
+        if from.lane == Lane::Stream {
+            orders.hear(cx.now);
+        }
+        match section {
+            streamed::Section::Status(status @ (Status::Confirms | Status::Supplies), _) => {
+                orders.are_taken = status == Status::Supplies;
+            }
+            streamed::Section::Status(Status::Question, ids) => {
+                for short in ids.iter().filter(|short| self.log.history.find_short(*short).is_some()) {
+                    self.bulk.handle_question(cx.now, slot, short);
+                }
+            }
+            streamed::Section::Status(status, ids) => {
+                ids.iter().for_each(|short| self.bulk.handle_confirmation(slot, short, status == Status::Doubtful));
+            }
+            streamed::Section::Orders(orders) => self.bulk.handle_orders(cx, slot, orders),
+            streamed::Section::Span(span) => self.bulk.handle_span(cx, slot, &span),
+        }
     }
 
     /// Takes an intent about payloads in parts. The node sends them after the intents of all protocols, because large
@@ -32,23 +65,25 @@ impl<P: Peer> Broadcast<P> {
         for head in core::mem::take(&mut self.manifests) {
             // If messages go only to members that want the topic, the neighbours may have no part. The origin has all.
             let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active());
-            let bearer = self.bearer(head.id).filter(|_| origin.is_none());
+            let bearer = self.bearer(head.id);
+            let (is_filtered, is_busy) = (origin.is_some(), self.flights.is_busy(cx.now));
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
             let born = self.log.history.find(head.id).and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
             // Anti-entropy repairs the messages of the key-value store.
             let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
-            self.bulk.begin(cx, head, Circumstances { bearer, born, awaited }, near);
+            self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
         }
         self.bulk.follow(cx, core::mem::take(&mut self.heralded), self.log.history.take_bodiless());
         self.report_complete(cx);
     }
 
     /// Returns the neighbour that delivered a message, if it came over a link.
-    fn bearer(&mut self, id: MessageId) -> Option<(MemberIndex, Path)> {
+    fn bearer(&mut self, id: MessageId) -> Option<(LinkSlot, MemberIndex, Path)> {
         let have = self.flights.get_mut(self.log.history.find(id)?)?.have;
-        let links = have.iter().filter_map(|slot| self.links.get(slot));
+        let links = have.iter().filter_map(|slot| Some((slot, self.links.get(slot)?)));
         // A neighbour that is the origin counts as having its own message, so any other neighbour comes first.
-        links.min_by_key(|link| link.member.id == id.origin).map(|link| (link.row, Path::of(&link.way)))
+        let (slot, link) = links.min_by_key(|(_, link)| link.member.id == id.origin)?;
+        Some((slot, link.row, Path::of(&link.way)))
     }
 
     /// Delivers messages whose payload is complete, and reports those whose payload is lost.

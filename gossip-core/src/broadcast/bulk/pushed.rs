@@ -3,6 +3,7 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::ops::Range;
 use core::time::Duration;
 
 use super::Bulk;
@@ -65,11 +66,13 @@ impl<P: Peer> Bulk<P> {
         }
     }
 
-    /// Passes a new part on to the neighbours that were sent the manifest.
-    pub(super) fn pass_on(&mut self, cx: &mut Cx<'_, P>, short: ShortId, number: u32) {
-        let pushed_to = self.bodies.get(short).map_or(0, |body| body.pushed_to);
-        for slot in (0..PartnerSlot::try_from(u32::BITS).unwrap_or(0)).filter(|slot| pushed_to >> slot & 1 == 1) {
-            self.push_part(cx, short, number, slot);
+    /// Passes new parts on to the neighbours that were sent the manifest.
+    pub(super) fn pass_on(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>) {
+        let mut pushed_to = self.bodies.get(short).map_or(0, |body| body.pushed_to);
+        while pushed_to != 0 {
+            let slot = pushed_to.trailing_zeros() as PartnerSlot;
+            pushed_to &= pushed_to - 1;
+            parts.clone().for_each(|number| self.push_part(cx, short, number, slot));
         }
     }
 

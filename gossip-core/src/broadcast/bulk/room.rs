@@ -1,6 +1,7 @@
-//! Flow control. The origin keeps a payload until no member has asked for it, or for an earlier one, for ten seconds. It
-//! refuses new messages instead of dropping it. Other members only cache payloads. A receiver without room keeps the
-//! manifest, reminds the origin, and fetches the payload later.
+//! Flow control. The origin keeps a payload until all members have confirmed it. Without a confirmation it keeps it until
+//! no member has asked for it, or for an earlier one, for ten seconds. It refuses new messages instead of dropping it.
+//! Other members only cache payloads. A receiver without room keeps the manifest, reminds the origin, and fetches the
+//! payload later.
 
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -8,7 +9,7 @@ use core::time::Duration;
 
 use super::backlog::Deferred;
 use super::body::Body;
-use super::{Bulk, Intent, STALL, USELESS};
+use super::{Bulk, Intent, SHORTEST_TICK, STALL, USELESS};
 use crate::broadcast::MessageId;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
@@ -22,9 +23,13 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) const MAX_FETCHING: usize = 256;
 /// Time without a request after which a cached payload may be dropped to make room, in units of [`patience`].
 const CACHED_IDLE_WAITS: u32 = 4;
+/// The same for a payload that a neighbour has yet to confirm.
+const AWAITED_IDLE_WAITS: u32 = 20;
+/// Time after which a sender that waits for confirmations should try again.
+const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// Returns the typical wait for an answer, but no less than a busy machine needs.
-fn patience<P: Peer>(cx: &Cx<'_, P>) -> Duration {
+pub(super) fn patience<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     cx.table.typical_patience().max(Duration::from_millis(100))
 }
 
@@ -33,30 +38,78 @@ impl<P: Peer> Bulk<P> {
     pub(in crate::broadcast) fn make_own_room(&mut self, cx: &mut Cx<'_, P>, len: usize) -> Result<(), Duration> {
         let max = cx.config.broadcast.bulk_bytes;
         while !self.bodies.has_own_room(max) {
-            let oldest = self.bodies.idle_own(cx.now, IDLE).ok_or(IDLE)?;
+            let oldest = self.unused_own(cx).ok_or_else(|| self.own_retry_after())?;
             self.forget(oldest);
+        }
+        if self.is_cramped && self.backlog.has_fresh() && !self.bodies.has_room(len, max) {
+            // Payloads of others have waited longer for the next room.
+            return Err(RETRY_AFTER);
         }
         if !self.evict(cx, len) {
             self.review_stalled(cx, true);
         }
-        let retry_after = if self.bodies.has_only_own() { IDLE } else { patience(cx) * CACHED_IDLE_WAITS };
+        let retry_after = if self.bodies.has_only_own() { self.own_retry_after() } else { patience(cx) };
         if self.bodies.has_room(len, max) { Ok(()) } else { Err(retry_after) }
+    }
+
+    /// Returns how long it may take until the oldest own payload can be dropped.
+    fn own_retry_after(&self) -> Duration {
+        let is_soon = |(short, body): (ShortId, &Body)| body.is_confirmed || self.confirmations.is_awaited(short);
+        if self.bodies.oldest_own().is_some_and(is_soon) { RETRY_AFTER } else { IDLE }
+    }
+
+    /// Returns the oldest own payload, if it may be dropped. A confirmed one stays for a moment, for members that change
+    /// their place in the tree.
+    fn unused_own(&self, cx: &Cx<'_, P>) -> Option<ShortId> {
+        let (short, body) = self.bodies.oldest_own()?;
+        let idle = if body.is_confirmed { patience(cx) } else { IDLE };
+        (cx.now >= body.touched + idle && !self.confirmations.is_awaited(short)).then_some(short)
+    }
+
+    /// Returns a payload of another member that may be dropped.
+    fn unused_cached(&mut self, cx: &Cx<'_, P>) -> Option<ShortId> {
+        [true, false].into_iter().find_map(|is_confirmed| {
+            let (short, touched) = self.bodies.oldest_cached(is_confirmed)?;
+            let waits = match is_confirmed {
+                true => 1,
+                false if self.confirmations.is_awaited(short) => AWAITED_IDLE_WAITS,
+                false => CACHED_IDLE_WAITS,
+            };
+            (cx.now >= touched + patience(cx) * waits).then_some(short)
+        })
     }
 
     /// Makes room for a payload of another member. One always fits beside own ones, or two senders with full stores
     /// would wait for each other.
     pub(super) fn make_room(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
-        self.evict(cx, len) || self.bodies.has_only_own()
+        self.is_cramped = !self.evict(cx, len) && !self.bodies.has_only_own();
+        !self.is_cramped
     }
 
     /// Drops unused payloads until one of this length fits. Returns whether it does.
     fn evict(&mut self, cx: &Cx<'_, P>, len: usize) -> bool {
         while !self.bodies.has_room(len, cx.config.broadcast.bulk_bytes) {
-            let cached = self.bodies.idle_cached(cx.now, patience(cx) * CACHED_IDLE_WAITS);
-            let Some(unused) = cached.or_else(|| self.bodies.idle_own(cx.now, IDLE)) else { return false };
+            let Some(unused) = self.unused_cached(cx).or_else(|| self.unused_own(cx)) else { return false };
             self.forget(unused);
         }
         true
+    }
+
+    /// Forgets whole payloads that were not used for as long as messages are kept. Checks this only now and then.
+    pub(super) fn forget_old(&mut self, cx: &Cx<'_, P>) {
+        if cx.now < self.forget_at {
+            return;
+        }
+        let history = cx.config.broadcast.history;
+        self.forget_at = cx.now + (history / 16).max(SHORTEST_TICK);
+        loop {
+            let own = self.bodies.oldest_own().map(|(short, body)| (short, body.touched));
+            let oldest = [own, self.bodies.oldest_cached(true), self.bodies.oldest_cached(false)];
+            let Some((old, _)) = oldest.into_iter().flatten().find(|(_, used)| cx.now >= *used + history) else {
+                return;
+            };
+            self.forget(old);
+        }
     }
 
     /// Puts a payload into the backlog. `stale` ones come after all others.
@@ -92,17 +145,23 @@ impl<P: Peer> Bulk<P> {
     /// Begins to fetch payloads of the backlog, as many as there is room for.
     fn admit(&mut self, cx: &mut Cx<'_, P>) {
         let mut last = None;
-        while let Some((short, len)) = self.backlog.first().map(|first| (first.short, first.manifest.len as usize)) {
-            if self.bodies.fetching() >= MAX_FETCHING || !self.make_room(cx, len) {
+        while let Some(first) = self.backlog.first() {
+            let (short, len) = (first.short, first.manifest.len as usize);
+            let supplier = first.supplier.filter(|slot| self.may_order(cx, *slot));
+            if (supplier.is_none() && self.bodies.fetching() >= MAX_FETCHING) || !self.make_room(cx, len) {
                 break;
             }
             let Some(Deferred { head, manifest, progress, .. }) = self.backlog.remove(short) else { break };
-            // The caches of other members may have dropped it by now.
-            if last.replace(head.id.origin) != Some(head.id.origin) {
-                self.engage_origin(cx, head.id.origin, patience(cx) * STALL);
-            }
-            let mut body = Body::wanted(cx.now, head, manifest);
+            let (origin, mut body) = (head.id.origin, Body::wanted(cx.now, head, manifest));
             body.progress = progress;
+            if let Some(supplier) = supplier {
+                self.order(cx, supplier, short, body);
+                continue;
+            }
+            // The caches of other members may have dropped it by now.
+            if last.replace(origin) != Some(origin) {
+                self.engage_origin(cx, origin, patience(cx) * STALL);
+            }
             self.bodies.insert(short, body);
         }
         if last.is_some() {
@@ -121,7 +180,7 @@ impl<P: Peer> Bulk<P> {
             if gone {
                 self.lose(cx, head.id);
             } else {
-                self.defer(cx, Deferred { short, head, manifest, progress }, true);
+                self.defer(cx, Deferred { short, head, manifest, progress, supplier: None }, true);
             }
         }
     }
@@ -153,10 +212,5 @@ impl<P: Peer> Bulk<P> {
                 self.engage_origin(cx, id.origin, patience(cx) * STALL);
             }
         }
-    }
-
-    /// Handles a reminder. Returns whether the payload is here.
-    pub(super) fn keep(&mut self, cx: &Cx<'_, P>, short: ShortId) -> bool {
-        self.bodies.get_mut(short).filter(|body| body.is_whole()).map(|body| body.touched = cx.now).is_some()
     }
 }

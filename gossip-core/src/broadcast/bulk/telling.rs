@@ -256,7 +256,11 @@ impl<P: Peer> Bulk<P> {
             }
             partner.note_sent(cx.uplink.backlog.leaves_at(cx.now, bytes.len()), short, number);
             cx.stats.bulk_served += 1;
-            self.keep(cx, short);
+            self.bodies
+                .get_mut(short)
+                .filter(|body| body.is_whole())
+                .into_iter()
+                .for_each(|body| body.touched = cx.now);
             break;
         }
         self.serve(cx, slot);

@@ -348,6 +348,7 @@ impl<P: Peer> Broadcast<P> {
         self.lazy.forget_link(slot);
         self.fetches.forget_link(slot);
         self.tree.forget_link(slot);
+        self.bulk.forget_link(slot);
     }
 
     /// Asks a neighbour whether the link still exists, unless that question is open.

@@ -17,7 +17,7 @@ use self::flights::Due;
 use super::message::MessagePlace;
 use super::overlay::estimate::Path;
 use super::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
-use super::{Broadcast, Intent, Message};
+use super::{Broadcast, Intent};
 use crate::congestion::send_window::Measured;
 use crate::lane::Lane;
 use crate::membership::SHORT;
@@ -80,17 +80,19 @@ impl<P: Peer> Broadcast<P> {
 
     /// Pushes a message to a neighbour, which has to acknowledge it.
     pub(super) fn push_to(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) {
+        let manifest = self.is_manifest(place).then(|| self.log.history.short(place)).flatten();
+        manifest.into_iter().for_each(|short| self.bulk.await_confirmation(short, slot));
         if self.enqueue(cx, slot, class, place) {
-            self.herald(slot, place);
+            if manifest.is_some() && !self.bulk.will_order(cx.now, slot, self.flights.is_busy(cx.now)) {
+                self.herald(slot, place);
+            }
             self.flush(cx, slot);
         }
     }
 
     /// Notes a manifest that goes to a neighbour for the first time. Parts of the payload may follow it.
     fn herald(&mut self, slot: LinkSlot, place: MessagePlace) {
-        let in_parts = self.log.history.get(place).is_some_and(Message::is_in_parts);
-        let Some(flight) = self.flights.get_mut(place).filter(|_| in_parts) else { return };
-        if flight.tries[usize::from(slot)] == 1 {
+        if let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.tries[usize::from(slot)] == 1) {
             self.heralded.extend(self.links.get(slot).map(|link| (flight.short, (link.row, Path::of(&link.way)))));
         }
     }

@@ -21,7 +21,10 @@ impl<P: Peer> Broadcast<P> {
         for wire in pushed.iter() {
             let short = ShortId::of(wire.origin, wire.sequence);
             // The look-up comes before the payload is touched, so that a copy costs little.
-            if let Some(place) = self.log.history.find_short(short) {
+            // Among many thousands of messages two may share a short id.
+            let is_same =
+                |place: &MessagePlace| self.log.history.id(*place).is_some_and(|id| id.sequence == wire.sequence);
+            if let Some(place) = self.log.history.find_short(short).filter(is_same) {
                 if self.log.history.left_out(place).is_some() && self.fill(cx, place, &wire, slot) {
                     slot.into_iter().for_each(|slot| self.acknowledge(cx, slot, tag::PUSH_ACK, short));
                     continue;
@@ -50,6 +53,9 @@ impl<P: Peer> Broadcast<P> {
     fn handle_copy(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace, short: ShortId) {
         cx.stats.broadcast_duplicates += 1;
         self.lazy.came_again(cx.now, short);
+        if self.is_manifest(place) {
+            self.bulk.handle_question(cx.now, slot, short);
+        }
         let mut again = false;
         if let Some(flight) = self.flights.get_mut(place) {
             again = flight.have.contains(slot) && !flight.pending.contains(slot);

@@ -1,0 +1,166 @@
+//! Neighbours that confirm payloads and may stream them, and the packets for them. Members of older versions do neither.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::room::patience;
+use super::stream::{Orders, Supply};
+use super::{Bulk, Intent};
+use crate::broadcast::overlay::slots::{LinkSlot, Slots};
+use crate::lane::Lane;
+use crate::membership::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::time::Instant;
+use crate::wire::Writer;
+use crate::wire::broadcast::ShortId;
+use crate::wire::streamed::Status;
+
+/// The kinds of notes, in the order in which they are written.
+const NOTES: [Status; 3] = [Status::Confirmed, Status::Doubtful, Status::Question];
+/// Maximum number of notes of each kind queued for a neighbour.
+const MAX_NOTES: usize = 8192;
+/// Time for which notes are collected.
+const NOTE_DELAY: Duration = Duration::from_millis(10);
+
+#[derive(Debug)]
+pub(super) struct Neighbour<P> {
+    pub(super) row: MemberIndex,
+    addr: P,
+    /// This node's orders to the neighbour, and the neighbour's to this node.
+    pub(super) orders: Orders,
+    pub(super) supply: Supply,
+    /// When a manifest last found the link in the tree.
+    pub(super) was_branch: Option<Instant>,
+    notes: [Vec<ShortId>; NOTES.len()],
+    /// Whether a packet is queued, by lane.
+    queued: [bool; 2],
+}
+
+/// The neighbours, by the slots of their links.
+#[derive(Debug)]
+pub(super) struct Neighbours<P> {
+    slots: Vec<Option<Neighbour<P>>>,
+    /// When the collected notes are sent.
+    pub(super) flush_at: Option<Instant>,
+    /// When overdue orders and confirmations are looked after.
+    pub(super) review_at: Option<Instant>,
+}
+
+impl<P: Peer> Neighbours<P> {
+    pub(super) fn new() -> Self {
+        Self { slots: Vec::new(), flush_at: None, review_at: None }
+    }
+
+    pub(super) fn get(&self, slot: LinkSlot) -> Option<&Neighbour<P>> {
+        self.slots.get(usize::from(slot))?.as_ref()
+    }
+
+    pub(super) fn get_mut(&mut self, slot: LinkSlot) -> Option<&mut Neighbour<P>> {
+        self.slots.get_mut(usize::from(slot))?.as_mut()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (LinkSlot, &Neighbour<P>)> {
+        (0..).zip(&self.slots).filter_map(|(slot, neighbour)| Some((slot, neighbour.as_ref()?)))
+    }
+
+    pub(super) fn all(&self) -> Slots {
+        self.iter().map(|(slot, _)| slot).collect()
+    }
+
+    /// Returns the neighbour of a link, and adds it if it is new.
+    pub(super) fn meet(&mut self, slot: LinkSlot, row: MemberIndex, addr: &P) -> &mut Neighbour<P> {
+        let at = usize::from(slot);
+        if at >= self.slots.len() {
+            self.slots.resize_with(at + 1, || None);
+        }
+        self.slots[at].get_or_insert_with(|| Neighbour {
+            row,
+            addr: addr.clone(),
+            orders: Orders::new(),
+            supply: Supply::default(),
+            was_branch: None,
+            notes: Default::default(),
+            queued: [false; 2],
+        })
+    }
+
+    /// Queues a short id for a neighbour. A note without room is repeated on request, like a lost one.
+    pub(super) fn note(&mut self, now: Instant, slot: LinkSlot, status: Status, short: ShortId) {
+        let Some(neighbour) = self.get_mut(slot) else { return };
+        let notes = NOTES.iter().zip(&mut neighbour.notes).find(|(of, _)| **of == status);
+        if let Some((_, notes)) = notes.filter(|(_, notes)| notes.len() < MAX_NOTES) {
+            notes.push(short);
+            self.flush_at.get_or_insert(now + NOTE_DELAY);
+        }
+    }
+
+    pub(super) fn review_by(&mut self, at: Instant) {
+        self.review_at = Some(self.review_at.map_or(at, |due| due.min(at)));
+    }
+}
+
+impl<P> Neighbour<P> {
+    fn has_notes(&self) -> bool {
+        self.notes.iter().any(|notes| !notes.is_empty())
+    }
+}
+
+impl<P: Peer> Bulk<P> {
+    /// Queues a packet for a neighbour, unless one is queued.
+    pub(super) fn flush(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, lane: Lane) {
+        let Some(neighbour) = self.neighbours.get_mut(slot).filter(|_| !self.intents.is_full(lane)) else { return };
+        if !core::mem::replace(&mut neighbour.queued[lane as usize], true) {
+            let to = Target { lane, row: Some(neighbour.row), ..Target::to(neighbour.addr.clone()) };
+            self.intents.push(cx.stats, to, Intent::Neighbour(slot));
+        }
+    }
+
+    pub(super) fn write_to_neighbour(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        to: &Target<P>,
+        slot: LinkSlot,
+        packet: &mut Writer<'_>,
+    ) {
+        let Some(neighbour) = self.neighbours.get_mut(slot).filter(|one| one.addr == to.addr) else { return };
+        neighbour.queued[to.lane as usize] = false;
+        let header = packet.len();
+        for (status, notes) in NOTES.iter().zip(&mut neighbour.notes).filter(|(_, notes)| !notes.is_empty()) {
+            notes.drain(..status.write(notes, packet));
+        }
+        let mut has_more = neighbour.has_notes();
+        if to.lane == Lane::Stream {
+            has_more |= self.write_orders(cx, slot, packet);
+            has_more |= self.write_spans(cx, slot, header, packet);
+        }
+        if has_more && packet.len() > header {
+            self.flush(cx, slot, to.lane);
+        }
+    }
+
+    /// Acts on the deadlines of the neighbours.
+    pub(super) fn tend_neighbours(&mut self, cx: &mut Cx<'_, P>) {
+        if self.neighbours.review_at.take_if(|at| *at <= cx.now).is_some() {
+            let mut is_streaming = false;
+            for slot in self.neighbours.all().iter() {
+                is_streaming |= self.review_orders(cx, slot);
+                is_streaming |= self.review_supply(cx, slot);
+            }
+            let (soon, next) = (cx.now + patience(cx), self.review_confirmations(cx));
+            self.neighbours.review_at = if is_streaming { Some(soon) } else { next.map(|next| next.max(soon)) };
+        }
+        if self.neighbours.flush_at.take_if(|at| *at <= cx.now).is_some() {
+            let waiting: Slots = self.neighbours.iter().filter(|(_, one)| one.has_notes()).map(|(at, _)| at).collect();
+            waiting.iter().for_each(|slot| self.flush(cx, slot, Lane::Datagram));
+        }
+    }
+
+    /// Forgets a link, whose slot another one may get.
+    pub(in crate::broadcast) fn forget_link(&mut self, slot: LinkSlot) {
+        if let Some(neighbour) = self.neighbours.slots.get_mut(usize::from(slot)).and_then(Option::take) {
+            self.orphans.extend(neighbour.orders.bodies());
+        }
+        self.confirmations.forget_link(slot);
+    }
+}

@@ -1,0 +1,284 @@
+//! Orders payloads from a neighbour, and takes the spans that it sends.
+
+use core::time::Duration;
+
+use gossip_collections::VecDeque;
+
+use super::{MAX_ORDERS, STREAMING_FOR, streams};
+use crate::broadcast::bulk::Bulk;
+use crate::broadcast::bulk::backlog::Deferred;
+use crate::broadcast::bulk::body::Body;
+use crate::broadcast::bulk::pushed::is_pushed;
+use crate::broadcast::bulk::room::{IDLE, MAX_FETCHING, patience};
+use crate::broadcast::overlay::slots::LinkSlot;
+use crate::lane::Lane;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+use crate::wire::broadcast::ShortId;
+use crate::wire::streamed::{Order, Span};
+use crate::wire::{Item as _, Writer, tag};
+
+/// Longest round trip of a link that streams. On longer paths partners are faster, and TCP suffers more from loss.
+const NEAR: Duration = Duration::from_millis(10);
+/// Initial and maximum number of ordered bytes that have not come. Transports queue 1 MiB for a peer.
+const INITIAL_WINDOW: usize = 16 << 10;
+const MAX_WINDOW: usize = 768 << 10;
+/// An order that is filled within this time shows that the link carries all bytes that were open. The window grows to
+/// `GROWTH` times as many. So a link with the maximum window has carried about 4 MB/s, and counts as fast.
+const PROMPT: Duration = Duration::from_millis(50);
+const GROWTH: usize = 4;
+/// Number of late orders without any growth after which a link that is not known to be fast counts as slow.
+const MAX_LATE: u8 = 4;
+/// Time without a frame after which the orders are given up, in units of [`patience`]: before the first frame, and later.
+const FIRST_WAITS: u32 = 5;
+const STALL_WAITS: u32 = 20;
+/// Time without orders to a neighbour whose frames did not come.
+const PAUSE: Duration = Duration::from_secs(30);
+
+/// An order that is not filled yet.
+#[derive(Clone, Copy, Debug)]
+struct Open {
+    /// The parts that are still to come, and their length.
+    rest: Order,
+    bytes: usize,
+    at: Instant,
+    /// Number of bytes that were open when it was placed, its own included.
+    depth: usize,
+}
+
+/// This node's orders to a neighbour.
+#[derive(Debug)]
+pub(in crate::broadcast::bulk) struct Orders {
+    /// Whether the neighbour takes orders.
+    pub(in crate::broadcast::bulk) are_taken: bool,
+    /// Whether any round trip was short. Later ones may include queues.
+    is_near: bool,
+    /// Payloads to order, each with its next part.
+    wanted: VecDeque<(ShortId, u32)>,
+    open: VecDeque<Open>,
+    open_bytes: usize,
+    window: usize,
+    late: u8,
+    last: Option<Instant>,
+    /// Whether any frame came, and since when the next one is awaited.
+    has_flowed: bool,
+    waits_since: Instant,
+    paused_until: Instant,
+}
+
+impl Orders {
+    pub(in crate::broadcast::bulk) fn new() -> Self {
+        Self {
+            are_taken: false,
+            is_near: false,
+            wanted: VecDeque::new(),
+            open: VecDeque::new(),
+            open_bytes: 0,
+            window: INITIAL_WINDOW,
+            late: 0,
+            last: None,
+            has_flowed: false,
+            waits_since: Instant::ZERO,
+            paused_until: Instant::ZERO,
+        }
+    }
+
+    /// Returns the payloads that are expected from the neighbour, some more than once.
+    pub(in crate::broadcast::bulk) fn bodies(&self) -> impl Iterator<Item = ShortId> {
+        self.open.iter().map(|open| open.rest.body).chain(self.wanted.iter().map(|(short, _)| *short))
+    }
+
+    /// Notes that a frame came.
+    pub(in crate::broadcast::bulk) fn hear(&mut self, now: Instant) {
+        if !self.has_flowed || self.window == MAX_WINDOW {
+            // The lane was slow to open, or a process was held up.
+            self.paused_until = Instant::ZERO;
+        }
+        (self.has_flowed, self.waits_since) = (true, now);
+    }
+
+    /// Whether enough of the window is free for a frame with orders.
+    fn are_due(&self) -> bool {
+        !self.wanted.is_empty() && self.open_bytes <= self.window / 4 * 3 && self.open.len() < MAX_ORDERS
+    }
+
+    /// Learns from an order that was filled. Returns whether the link is too slow for large payloads.
+    fn judge(&mut self, now: Instant, filled: &Open) -> bool {
+        let grown = (filled.depth * GROWTH).min(MAX_WINDOW);
+        if now > filled.at + PROMPT {
+            self.late = self.late.saturating_add(1);
+            return self.late >= MAX_LATE && self.window < MAX_WINDOW;
+        }
+        if grown > self.window + self.window / 2 {
+            self.late = 0;
+        }
+        self.window = self.window.max(grown);
+        false
+    }
+}
+
+impl<P: Peer> Bulk<P> {
+    /// Whether to order a payload from the neighbour that sent its manifest. One of a few parts comes sooner if it is
+    /// pushed, so it is only ordered while many messages come.
+    pub(in crate::broadcast::bulk) fn prefers_stream(
+        &mut self,
+        cx: &Cx<'_, P>,
+        (slot, round_trip): (LinkSlot, Duration),
+        is_pushed: bool,
+    ) -> bool {
+        let Some(orders) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.orders) else { return false };
+        orders.is_near |= round_trip <= NEAR;
+        (!is_pushed || orders.last.is_some_and(|at| cx.now < at + STREAMING_FOR)) && self.may_order(cx, slot)
+    }
+
+    pub(in crate::broadcast::bulk) fn may_order(&self, cx: &Cx<'_, P>, slot: LinkSlot) -> bool {
+        self.neighbours.get(slot).is_some_and(|neighbour| {
+            let Orders { are_taken, is_near, paused_until, .. } = neighbour.orders;
+            let has_lane = streams(cx.config) && cx.table.takes_frames(neighbour.row, cx.now);
+            are_taken && is_near && has_lane && cx.now >= paused_until
+        })
+    }
+
+    /// Adds a payload to the store, and orders it when the window has room.
+    pub(in crate::broadcast::bulk) fn order(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        slot: LinkSlot,
+        short: ShortId,
+        mut body: Body,
+    ) {
+        body.is_ordered = true;
+        self.bodies.insert(short, body);
+        let Some(orders) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.orders) else { return };
+        if orders.open.is_empty() && orders.wanted.is_empty() {
+            orders.waits_since = cx.now;
+        }
+        orders.wanted.push_back((short, 0));
+        orders.last = Some(cx.now);
+        if orders.are_due() {
+            self.flush(cx, slot, Lane::Stream);
+        }
+        self.neighbours.review_by(cx.now + patience(cx));
+    }
+
+    /// Writes as many orders as the window has room for. Returns whether some did not fit into the frame.
+    pub(in crate::broadcast::bulk) fn write_orders(
+        &mut self,
+        cx: &Cx<'_, P>,
+        slot: LinkSlot,
+        packet: &mut Writer<'_>,
+    ) -> bool {
+        let orders = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.orders);
+        let Some(orders) = orders.filter(|orders| orders.are_due()) else { return false };
+        packet.list(tag::BODY_ORDER, |w| {
+            while orders.open_bytes < orders.window && orders.open.len() < MAX_ORDERS {
+                let Some((short, first)) = orders.wanted.front().copied() else { break };
+                let Some(body) = self.bodies.get(short).filter(|body| body.is_ordered && first < body.parts()) else {
+                    orders.wanted.pop_front();
+                    continue;
+                };
+                let room = (orders.window - orders.open_bytes).min(orders.window / 2);
+                let count = room.div_ceil(body.manifest.part.into()) as u32;
+                let rest = Order { body: short, first, count: count.min(body.parts() - first) };
+                rest.write(w)?;
+                let bytes = body.range(first, rest.count).len();
+                orders.open_bytes += bytes;
+                orders.open.push_back(Open { rest, bytes, at: cx.now, depth: orders.open_bytes });
+                orders.last = Some(cx.now);
+                orders.wanted.pop_front();
+                if first + rest.count < body.parts() {
+                    orders.wanted.push_front((short, first + rest.count));
+                }
+                return Ok(true);
+            }
+            Ok(false)
+        });
+        orders.are_due()
+    }
+
+    pub(in crate::broadcast::bulk) fn handle_span(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, span: &Span<'_>) {
+        let Some(orders) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.orders) else { return };
+        let Span { body: short, first, bytes } = *span;
+        let Some(at) = orders.open.iter().position(|open| (open.rest.body, open.rest.first) == (short, first)) else {
+            cx.stats.bulk_unasked += 1;
+            return;
+        };
+        let open = &mut orders.open[at];
+        let body = self.bodies.get_mut(short).filter(|body| body.is_ordered);
+        let count = body.as_ref().and_then(|body| body.count(first, bytes)).filter(|_| bytes.len() <= open.bytes);
+        // A refusal ends the order, and so does a span that is wrong or no longer needed.
+        let filled = if count.is_some() { bytes.len() } else { open.bytes };
+        open.bytes -= filled;
+        open.rest.first += count.unwrap_or(0);
+        orders.open_bytes -= filled;
+        let ended = if open.bytes == 0 { orders.open.remove(at) } else { None };
+        let is_slow = ended.is_some_and(|ended| count.is_some() && orders.judge(cx.now, &ended));
+        let is_due = orders.are_due();
+        match body.zip(count) {
+            Some((body, count)) => {
+                cx.stats.bulk_parts += u64::from(count);
+                let completion = body.put(cx.now, cx.hashes, first..first + count, bytes);
+                self.took(cx, short, first..first + count, completion);
+            }
+            None => self.orphans.push(short),
+        }
+        if is_slow {
+            let wanted = self.neighbours.get(slot).into_iter().flat_map(|neighbour| neighbour.orders.wanted.iter());
+            let is_large = |short: &ShortId| self.bodies.get(*short).is_some_and(|body| !is_pushed(&body.manifest));
+            self.orphans.extend(wanted.map(|(short, _)| *short).filter(is_large));
+        }
+        if is_due {
+            self.flush(cx, slot, Lane::Stream);
+        }
+    }
+
+    /// Gives up orders that are overdue. Returns whether others are left.
+    pub(in crate::broadcast::bulk) fn review_orders(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) -> bool {
+        let Some(neighbour) = self.neighbours.get_mut(slot) else { return false };
+        let (has_lane, orders) = (cx.table.takes_frames(neighbour.row, cx.now), &mut neighbour.orders);
+        if orders.open.is_empty() && orders.wanted.is_empty() {
+            return false;
+        }
+        let waits = if orders.has_flowed { STALL_WAITS } else { FIRST_WAITS };
+        if !has_lane || cx.now >= orders.waits_since + patience(cx) * waits {
+            self.orphans.extend(orders.bodies());
+            orders.open.clear();
+            orders.wanted.clear();
+            (orders.open_bytes, orders.paused_until) = (0, cx.now + PAUSE);
+            return false;
+        }
+        // A single frame is lost if the transport's queue is full, or the connection is replaced.
+        while let Some(lost) = orders.open.front().copied().filter(|open| cx.now >= open.at + IDLE) {
+            orders.open.pop_front();
+            orders.open_bytes -= lost.bytes;
+            self.orphans.push(lost.rest.body);
+        }
+        if orders.are_due() {
+            self.flush(cx, slot, Lane::Stream);
+        }
+        true
+    }
+
+    /// Fetches the payloads from partners whose orders were given up.
+    pub(in crate::broadcast::bulk) fn adopt_orphans(&mut self, cx: &mut Cx<'_, P>) {
+        let mut origin = None;
+        for short in core::mem::take(&mut self.orphans) {
+            let Some(body) = self.bodies.get(short).filter(|body| body.is_ordered) else { continue };
+            origin = Some(body.head.id.origin);
+            if !body.have.is_empty() || self.bodies.fetching() < MAX_FETCHING {
+                self.bodies.cancel_order(cx.now, short);
+            } else if let Some(Body { head, manifest, progress, .. }) = self.forget(short) {
+                self.defer(cx, Deferred { short, head, manifest, progress, supplier: None }, false);
+            }
+        }
+        let Some(origin) = origin else { return };
+        self.engage_origin(cx, origin, patience(cx));
+        for slot in self.neighbours.all().iter() {
+            self.neighbours.get(slot).map(|one| one.row).into_iter().for_each(|row| self.engage(cx, row));
+        }
+        self.partners.iter_mut().for_each(|(_, partner)| partner.ask_at = cx.now);
+        self.tick_soon(cx);
+        self.resume_supply(cx);
+    }
+}
