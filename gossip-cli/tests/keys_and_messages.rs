@@ -85,6 +85,35 @@ fn a_message_reaches_subscribers_here_and_elsewhere() {
 }
 
 #[test]
+fn each_line_is_a_message_whatever_its_length_and_bytes() {
+    let site = Site::new();
+    let (a, b) = two(&site);
+    let readers = [a.stream(&["subscribe", "log"]), b.stream(&["subscribe", "log"])];
+    for reader in &readers {
+        reader.next("the start", |line| line["event"] == "start");
+    }
+    // They are more than the batches that may wait for a local reader, and some are chunks of their own.
+    let mut lines: Vec<String> = (0..600).map(|number| format!("{number} \"{}\"", "ä".repeat(number))).collect();
+    lines.extend(["x".repeat(200_000), "\\".repeat(70_000)]);
+    let input = [lines.join("\n").as_bytes(), b"\n\n\xff\x00"].concat();
+    assert_eq!(a.run_with_input(&["publish", "log", "--each-line"], input).ok().stdout, "603\n");
+    lines.push("ff00".into());
+    lines.sort();
+    for reader in &readers {
+        let next = |_| {
+            let message = reader.next("a message", |line| line["event"] == "message");
+            message["payload"].as_str().or(message["payload_hex"].as_str()).unwrap().to_owned()
+        };
+        let mut received: Vec<String> = (0..lines.len()).map(next).collect();
+        received.sort();
+        assert!(received == lines);
+    }
+    let too_long = format!("first\n{}\nthird", "x".repeat(2000));
+    a.run_with_input(&["publish", "log", "--each-line", "--ordered"], too_long)
+        .refused(2, &["1 messages were published"]);
+}
+
+#[test]
 fn events_tell_of_members_and_keys() {
     let site = Site::new();
     let a = site.start("a", &[]);

@@ -41,6 +41,7 @@ fn every_answer_fits_its_schema() {
         ("post", "/v1/key", "", json!({ "key": "q", "change": { "type": "sketch", "value": 7 } })),
         ("post", "/v1/keys", "", entries),
         ("post", "/v1/publish", "", json!({ "topic": "t", "payload": "p" })),
+        ("post", "/v1/messages", "", json!({ "topic": "t", "payloads": ["p", "q"] })),
         ("post", "/v1/send", "", json!({ "to": "a", "data_hex": "00ff" })),
         ("post", "/v1/reachability", "", json!({})),
         ("post", "/v1/diff", "", json!({ "member": "b" })),

@@ -14,7 +14,7 @@ use tokio::sync::broadcast::error::RecvError;
 use crate::lock;
 use crate::members::Arrivals;
 use crate::mesh::{Mesh, Shared};
-use crate::messages::{Backlog, Kept, Message};
+use crate::messages::{Backlog, Kept, Message, Own};
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
@@ -46,7 +46,9 @@ impl<P: Address> Mesh<P> {
 pub(crate) struct Events<P: Address> {
     pub(crate) shared: Arc<Shared<P>>,
     node: gossip_handle::Events<P>,
-    own: Receiver<Kept>,
+    own: Receiver<Own>,
+    /// Number of own messages before the next expected one.
+    own_count: u64,
     arrivals: Arrivals<P>,
     /// Messages that wait for older ones. Only a subscription with history has a backlog.
     backlog: Option<Backlog<Kept>>,
@@ -56,17 +58,19 @@ pub(crate) struct Events<P: Address> {
 }
 
 enum Woken<P> {
-    Own(Result<Kept, RecvError>),
+    Own(Result<Own, RecvError>),
     Node(Option<gossip_core::Event<P>>),
     Due,
 }
 
 impl<P: Address> Events<P> {
     pub(crate) fn new(shared: &Arc<Shared<P>>, has_history: bool) -> Self {
+        let (own, own_count) = shared.topics.subscribe_own();
         let mut events = Self {
             shared: Arc::clone(shared),
             node: shared.handle.events(),
-            own: shared.topics.own.subscribe(),
+            own,
+            own_count,
             arrivals: Arrivals::new(),
             backlog: has_history.then(Backlog::new),
             listed: HashSet::new(),
@@ -106,8 +110,20 @@ impl<P: Address> Events<P> {
         });
     }
 
+    fn take_own(&mut self, (before, messages): Own) {
+        if before > self.own_count {
+            self.ready.push_back(Event::Node(gossip_core::Event::Lagged(before - self.own_count)));
+        }
+        self.own_count = before + messages.len() as u64;
+        for kept in messages.iter() {
+            if self.listed.is_empty() || !self.listed.remove(&kept.id) {
+                self.report(kept.clone());
+            }
+        }
+    }
+
     fn take_message(&mut self, message: &gossip_core::broadcast::Message) {
-        if self.listed.remove(&message.id) || message.topic().starts_with(PREFIX) {
+        if (!self.listed.is_empty() && self.listed.remove(&message.id)) || message.topic().starts_with(PREFIX) {
             return;
         }
         let (kept, is_new) = self.shared.receive(message);
@@ -146,11 +162,9 @@ impl<P: Address> Source for Events<P> {
     async fn next(&mut self) -> Option<Event<P>> {
         while self.ready.is_empty() {
             match self.wait().await {
-                Woken::Own(Ok(kept)) if self.listed.remove(&kept.id) => {}
-                Woken::Own(Ok(kept)) => self.report(kept),
-                Woken::Own(Err(RecvError::Lagged(missed))) => {
-                    return Some(Event::Node(gossip_core::Event::Lagged(missed)));
-                }
+                Woken::Own(Ok(own)) => self.take_own(own),
+                // The next batch shows how many messages were missed.
+                Woken::Own(Err(RecvError::Lagged(_))) => {}
                 Woken::Own(Err(RecvError::Closed)) | Woken::Node(None) => return None,
                 Woken::Node(Some(gossip_core::Event::Members(changes))) => self.take_members(changes),
                 Woken::Node(Some(gossip_core::Event::Broadcast(message))) => self.take_message(&message),

@@ -107,11 +107,11 @@ impl<P: Address> Shared<P> {
     }
 
     pub(crate) fn now(&self) -> Instant {
-        self.handle.with(|_, now| now)
+        self.handle.inspect(|_, now| now)
     }
 
     pub(crate) fn name_of(&self, id: NodeId) -> String {
-        self.handle.with(|node, _| Profile::of(&node.members(), id).name)
+        self.handle.inspect(|node, _| Profile::of(&node.members(), id).name)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Topics, also across restarts.
 
-use gossip_mesh::messages::Message;
+use gossip_mesh::messages::{Message, SendOptions};
 use gossip_mesh::testing::Network;
-use gossip_mesh::{Bytes, Config, ErrorKind, Result, Subscription};
+use gossip_mesh::{Bytes, Config, ErrorKind, Event, Result, Subscription};
 
 use crate::S;
 
@@ -36,6 +36,29 @@ fn topics_do_not_disturb_each_other() {
         let reserved = a.topic("@gossip/query");
         assert_eq!(reserved.publish("").await.unwrap_err().kind, ErrorKind::Invalid);
         assert_eq!(reserved.subscribe().next().await.unwrap().unwrap_err().kind, ErrorKind::Invalid);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_batch_of_many_times_the_store_waits_for_room_and_reaches_all() {
+    Network::run(4, async |net| {
+        let mut config = Config::lan();
+        config.broadcast.bulk_bytes = 100_000;
+        let [a] = net.start(["a"]).await?;
+        let b = net.member("b").config(config).start().await?;
+        net.sleep(5 * S).await;
+        let (mut there, mut events) = (a.topic("t").subscribe(), b.events());
+        let (topic, payloads) = (b.topic("t"), (0..400).map(|number| format!("{number:2000}")));
+        let sent = tokio::time::timeout(8 * S, topic.publish_many(SendOptions::new(), payloads)).await;
+        assert_eq!(sent.expect("confirmations make room")?.len(), 400);
+        assert_eq!(drain(&mut there).await.len(), 400);
+        let mut own = 0;
+        while own < 400 {
+            let event = events.next().await.unwrap();
+            assert!(!matches!(event, Event::Node(gossip_core::Event::Lagged(_))));
+            own += usize::from(matches!(event, Event::Message(_)));
+        }
         Ok(())
     });
 }

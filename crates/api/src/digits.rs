@@ -2,15 +2,22 @@
 
 /// Encodes bytes.
 pub fn write(bytes: &[u8]) -> String {
+    let mut digits = Vec::new();
+    append(bytes, &mut digits);
+    String::from_utf8(digits).unwrap_or_default()
+}
+
+/// Encodes bytes at the end of a buffer.
+pub fn append(bytes: &[u8], to: &mut Vec<u8>) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     // Plain loops are fast at the low optimisation of this crate, and an input of a task has up to 16 MiB.
-    let mut digits = vec![0; 2 * bytes.len()];
-    let (place, mut at) = (digits.as_mut_slice(), 0);
+    let start = to.len();
+    to.resize(start + 2 * bytes.len(), 0);
+    let (place, mut at) = (&mut to[start..], 0);
     while at < bytes.len() {
         (place[2 * at], place[2 * at + 1]) = (DIGITS[bytes[at] as usize >> 4], DIGITS[bytes[at] as usize & 15]);
         at += 1;
     }
-    String::from_utf8(digits).unwrap_or_default()
 }
 
 /// The value of each digit, and 16 for any other byte.

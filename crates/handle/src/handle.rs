@@ -45,6 +45,11 @@ impl<P: Peer> Handle<P> {
         self.run(|state, now| f(state.node.node_mut(), now))
     }
 
+    /// Like [`Handle::with`], for reading only. It costs less, because it does not wake the adapter.
+    pub fn inspect<R>(&self, f: impl FnOnce(&Node<P>, Instant) -> R) -> R {
+        self.shared.read(|state| f(state.node.node(), self.shared.now()))
+    }
+
     /// Joins the cluster through `contact`. Returns the number of live members that the contact knows, including itself
     /// and this node.
     ///
@@ -237,6 +242,31 @@ impl<P: Peer> Handle<P> {
         self.run(|state, now| {
             state.writable(BroadcastError::Leaving)?;
             state.node.publish_bytes(now, options, topic, payload)
+        })
+    }
+
+    /// Like [`Handle::publish_bytes`] for each payload, under one lock, so that the messages share packets. Stops at the
+    /// first one that is refused, and returns the ids of those before it.
+    ///
+    /// # Errors
+    /// If the first payload is refused.
+    pub fn publish_many(
+        &self,
+        options: SendOptions<'_>,
+        topic: &[u8],
+        payloads: &[Bytes],
+    ) -> Result<Vec<MessageId>, BroadcastError> {
+        self.run(|state, now| {
+            state.writable(BroadcastError::Leaving)?;
+            let mut ids = Vec::with_capacity(payloads.len());
+            for payload in payloads {
+                match state.node.publish_bytes(now, options, topic, payload.clone()) {
+                    Ok(id) => ids.push(id),
+                    Err(error) if ids.is_empty() => return Err(error),
+                    Err(_) => break,
+                }
+            }
+            Ok(ids)
         })
     }
 

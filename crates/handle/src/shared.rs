@@ -105,6 +105,10 @@ impl<P: Peer> Shared<P> {
         used
     }
 
+    pub(crate) fn now(&self) -> Instant {
+        self.read_clock.as_ref().map_or_else(|| self.clock.now(), |read| read().0)
+    }
+
     /// Reads without a change, so there are no events to publish.
     pub(crate) fn read<R>(&self, f: impl FnOnce(&State<P>) -> R) -> R {
         f(&self.lock())

@@ -31,6 +31,12 @@ pub(super) struct Subscription {
     local: Receiver<Line>,
 }
 
+/// An event. A message is not yet JSON, because streams have a faster way to write it.
+pub(super) enum Item {
+    Message(gossip_mesh::messages::Message),
+    Line(Line),
+}
+
 impl Feed {
     pub(super) fn new(mesh: &Mesh) -> Self {
         Self { mesh: mesh.clone(), local: channel(LOCAL).0 }
@@ -52,6 +58,14 @@ impl Feed {
 impl Subscription {
     /// Waits for the next event of a `wanted` kind. `None` means that the node has ended. Cancel safe.
     pub(super) async fn next(&mut self, wanted: impl Fn(EventKind) -> bool) -> Option<Line> {
+        Some(match self.next_item(wanted).await? {
+            Item::Message(message) => message_line(&message),
+            Item::Line(line) => line,
+        })
+    }
+
+    /// As [`Self::next`], without converting messages.
+    pub(super) async fn next_item(&mut self, wanted: impl Fn(EventKind) -> bool) -> Option<Item> {
         loop {
             let line = tokio::select! {
                 // Local lines come first, so that those from before the node's end are not lost.
@@ -63,15 +77,17 @@ impl Subscription {
                 },
                 event = self.events.next() => match event? {
                     gossip_mesh::Event::Member(event) => Some(self.member(&event)),
-                    // Keys and messages are many, so their lines are only made for a reader.
-                    gossip_mesh::Event::Message(message) => wanted(EventKind::Message).then(|| message_line(&message)),
+                    gossip_mesh::Event::Message(message) if wanted(EventKind::Message) => {
+                        return Some(Item::Message(message));
+                    }
+                    // Keys are many, so their lines are only made for a reader.
                     gossip_mesh::Event::Node(Event::Kv(_)) if !wanted(EventKind::Key) => None,
                     gossip_mesh::Event::Node(event) => self.line(&event),
                     _ => None,
                 },
             };
             match line.filter(|line| wanted(line.kind)) {
-                Some(line) => return Some(line),
+                Some(line) => return Some(Item::Line(line)),
                 None => tokio::task::coop::consume_budget().await,
             }
         }

@@ -69,6 +69,7 @@ Examples:
   tar c site | gossip publish site --class bulk
   gossip publish alarm --text fire --class urgent
   gossip publish load --text 0.7 --key web-1 --expires 10s
+  tail -f app.log | gossip publish log --each-line
 
 A message can be any bytes. Subscribers see bytes that are not UTF-8 text as hexadecimal digits.
 
@@ -78,8 +79,9 @@ with more of them, no share above 0.996 can be confirmed. A large payload counts
 announcement has arrived. After --timeout the command ends with exit code 4, and the message goes on
 spreading.
 
-If too much waits to be sent, nothing is published and the exit code is 6. An ordered message must fit
-one datagram. Other messages may have up to 32 MiB by default.";
+If too much waits to be sent, nothing is published and the exit code is 6. With --each-line the command
+waits for room instead, and prints the number of messages at the end. An ordered message must fit one
+datagram. Other messages may have up to 32 MiB by default.";
 const CANCEL_EXAMPLES: &str = "\
 Examples:
   gossip cancel 6e87284d.1763700000000.5
@@ -296,6 +298,9 @@ pub(crate) struct PublishArgs {
     /// Text of the message, instead of a file
     #[arg(long, value_name = "TEXT", conflicts_with = "file", allow_hyphen_values = true)]
     pub(crate) text: Option<String>,
+    /// Publish each line of the input as a message of its own, except for blank lines
+    #[arg(long, conflicts_with_all = ["text", "key", "wait_coverage"])]
+    pub(crate) each_line: bool,
     /// Urgency: urgent messages use more links, bulk messages are sent when nothing else waits
     #[arg(long, value_name = "CLASS", default_value = "normal", value_parser = ["urgent", "normal", "bulk"])]
     pub(crate) class: String,

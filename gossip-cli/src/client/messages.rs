@@ -1,14 +1,41 @@
 //! Commands `publish` and `cancel`.
 
-use gossip_api::{CancelMessage, Class, Coverage, Publish, millis};
+use std::sync::Arc;
 
-use super::http::Client;
-use super::input::{Kind, file_or_stdin, text_or_hex};
+use gossip_api::{CancelMessage, Class, Coverage, Publish, PublishMany, millis};
+use serde_json::json;
+use tokio::sync::{Semaphore, mpsc};
+
+use super::http::{Client, is_unknown_request};
+use super::input::{Kind, Limit, file_or_stdin, text_or_hex};
 use crate::args::{CancelArgs, PublishArgs};
-use crate::exit::Failure;
-use crate::output;
+use crate::exit::{Code, Failure};
+use crate::input::Input;
+use crate::lines::Lines;
+use crate::{digits, output};
+
+/// Number of lines, and of their bytes, at which a request is full.
+const BATCH: usize = 4096;
+const BATCH_BYTES: usize = 1 << 20;
+
+fn class(args: &PublishArgs) -> Class {
+    match args.class.as_str() {
+        "urgent" => Class::Urgent,
+        "bulk" => Class::Bulk,
+        _ => Class::Normal,
+    }
+}
 
 pub(super) async fn publish(client: &Client, args: PublishArgs, json: bool) -> Result<(), Failure> {
+    if args.each_line {
+        let mut published = 0;
+        return match publish_lines(client, &args, &mut published).await {
+            Ok(()) if json => output::json(&json!({ "topic": args.topic, "published": published })),
+            Ok(()) => output::line(&published.to_string()),
+            Err(failure) => Err(failure.suffixed(&format!("; {published} messages were published before"))),
+        };
+    }
+    let class = class(&args);
     let (payload, payload_hex) = text_or_hex(match args.text {
         Some(text) => text.into_bytes(),
         None => file_or_stdin(client, &args.file, Kind::Message).await.map_err(|failure| match failure.hint {
@@ -16,17 +43,78 @@ pub(super) async fn publish(client: &Client, args: PublishArgs, json: bool) -> R
             None => failure.hint("to publish a text instead of a file, use --text TEXT"),
         })?,
     });
-    let class = match args.class.as_str() {
-        "urgent" => Class::Urgent,
-        "bulk" => Class::Bulk,
-        _ => Class::Normal,
-    };
     let (expires_ms, timeout_ms) = (args.expires.map(millis), args.timeout.map(millis));
     let PublishArgs { topic, key, ordered, wait_coverage, .. } = args;
     let request = Publish { topic, payload, payload_hex, class, expires_ms, key, ordered, wait_coverage, timeout_ms };
     let answer = client.call(&request).await?;
     answer.show(json, |published| output::line(&published.version))?;
     answer.coverage.as_ref().map_or(Ok(()), |coverage| covered(coverage, json))
+}
+
+/// Publishes all lines that have been read in one request, and reads on meanwhile.
+async fn publish_lines(client: &Client, args: &PublishArgs, published: &mut usize) -> Result<(), Failure> {
+    let input = Input::file_or_stdin(&args.file)?;
+    let Limit { max, what, hint } = Kind::Message.limit(client).await?;
+    let (to, mut lines) = mpsc::unbounded_channel();
+    // Each line holds permits for its bytes until it joins a request, so that little is read ahead.
+    let (room, runtime) = (Arc::new(Semaphore::new(2 * BATCH_BYTES)), tokio::runtime::Handle::current());
+    std::thread::spawn(move || match Lines::new(input, max, what) {
+        Ok(mut lines) => {
+            _ = lines.try_for_each(|line| {
+                let len = line.as_ref().map_or(0, |(_, line)| line.len());
+                let weight = len.clamp(BATCH_BYTES / BATCH, BATCH_BYTES) as u32;
+                let permit = runtime.block_on(Arc::clone(&room).acquire_many_owned(weight)).ok();
+                to.send(line.map(|(_, line)| (line, permit)).map_err(|failure| failure.hint(&hint))).map_err(drop)
+            });
+        }
+        Err(failure) => _ = to.send(Err(failure)),
+    });
+    while let Some(first) = lines.recv().await {
+        let (mut batch, mut bytes, mut next) = (Vec::new(), 0, Some(first));
+        while let Some(Ok((line, _))) = next.take_if(|next| next.is_ok()) {
+            bytes += line.len();
+            batch.push(line);
+            next = (batch.len() < BATCH && bytes < BATCH_BYTES).then(|| lines.try_recv().ok()).flatten();
+        }
+        publish_batch(client, args, &batch, published).await?;
+        next.transpose()?;
+    }
+    Ok(())
+}
+
+/// Publishes payloads, however long the agent has no room.
+async fn publish_batch(
+    client: &Client,
+    args: &PublishArgs,
+    mut rest: &[Vec<u8>],
+    published: &mut usize,
+) -> Result<(), Failure> {
+    while !rest.is_empty() {
+        let payloads: Option<Vec<String>> = rest.iter().map(|line| text_or_hex(line.clone()).0).collect();
+        let request = PublishMany {
+            topic: args.topic.clone(),
+            payloads_hex: payloads.is_none().then(|| rest.iter().map(|line| digits::write(line)).collect()),
+            payloads,
+            class: class(args),
+            expires_ms: args.expires.map(millis),
+            ordered: args.ordered,
+            timeout_ms: None,
+        };
+        match client.call(&request).await {
+            Ok(answer) => {
+                *published += answer.published;
+                rest = rest.get(answer.published..).unwrap_or_default();
+            }
+            Err(failure) if failure.code == Code::Busy => {
+                output::warn("the cluster has no room for more messages; waiting")
+            }
+            Err(failure) if is_unknown_request(&failure) => {
+                return Err(failure.hint("the agent is too old for --each-line: upgrade it"));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
 }
 
 pub(super) async fn cancel(client: &Client, args: CancelArgs, json: bool) -> Result<(), Failure> {

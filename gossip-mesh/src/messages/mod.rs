@@ -21,10 +21,15 @@ use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 pub(crate) use backlog::Backlog;
 pub(crate) use past::{Kept, Past};
-pub(crate) use topics::{FIRST_SUBSCRIPTION, Topics};
+pub(crate) use topics::{FIRST_SUBSCRIPTION, Own, Topics};
 
 /// Pause before a message is offered again to a node that has no room for it.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// Number of messages, and of their bytes, after which a batch lets other tasks have the node.
+const BATCH: usize = 256;
+const BATCH_BYTES: usize = 1 << 20;
+/// Maximum number of senders whose names are remembered.
+const MAX_SENDERS: usize = 1024;
 
 /// A received message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,16 +69,44 @@ impl<P: Address> Mesh<P> {
         topic: Bytes,
         payload: Bytes,
     ) -> Result<MessageId, BroadcastError> {
+        self.try_publish_many(options, topic, &[payload]).map(|ids| ids[0])
+    }
+
+    /// As [`Mesh::try_publish`], for the first payloads of a list: as many as there is room for, up to 256 or 1 MiB.
+    /// Returns their ids. The caller offers the rest again.
+    ///
+    /// # Errors
+    /// If the first payload is refused. See [`BroadcastError`].
+    #[allow(clippy::needless_pass_by_value, reason = "the same arguments as `try_publish`")]
+    pub fn try_publish_many(
+        &self,
+        options: SendOptions<'_>,
+        topic: Bytes,
+        payloads: &[Bytes],
+    ) -> Result<Vec<MessageId>, BroadcastError> {
         if topic.starts_with(PREFIX) {
             return Err(BroadcastError::ReservedTopic);
         }
-        let id = self.handle().publish_bytes(options, &topic, payload.clone())?;
-        let message = Kept { id, sent: self.shared.now(), topic, payload };
-        lock(&self.shared.past).keep(message.clone());
-        // This fails only if nobody reads all events.
-        _ = self.shared.topics.own.send(message.clone());
-        self.shared.topics.deliver(message, true);
-        Ok(id)
+        let mut bytes = 0;
+        let has_room = |payload: &&Bytes| {
+            bytes += payload.len();
+            bytes - payload.len() < BATCH_BYTES
+        };
+        let count = payloads.iter().take(BATCH).take_while(has_room).count();
+        let ids = self.handle().publish_many(options, &topic, &payloads[..count])?;
+        let sent = self.shared.now();
+        let kept = |(id, payload): (&MessageId, &Bytes)| Kept {
+            id: *id,
+            sent,
+            topic: topic.clone(),
+            payload: payload.clone(),
+        };
+        let messages: Arc<[Kept]> = ids.iter().zip(payloads).map(kept).collect();
+        let mut past = lock(&self.shared.past);
+        messages.iter().for_each(|message| past.keep(message.clone()));
+        drop(past);
+        self.shared.topics.deliver_own(messages);
+        Ok(ids)
     }
 }
 
@@ -98,6 +131,34 @@ impl<P: Address> Topic<P> {
                 sent => return sent.map_err(|error| self.refused(error)),
             }
         }
+    }
+
+    /// As [`Topic::publish_with`] for each payload, in order. It costs much less for each message.
+    ///
+    /// # Errors
+    /// As [`Topic::publish`]. The payloads before the refused one are sent, and the error says how many they are.
+    pub async fn publish_many(
+        &self,
+        options: SendOptions<'_>,
+        payloads: impl IntoIterator<Item = impl Into<Bytes>>,
+    ) -> Result<Vec<MessageId>> {
+        let payloads: Vec<Bytes> = payloads.into_iter().map(Into::into).collect();
+        let mut ids = Vec::with_capacity(payloads.len());
+        while ids.len() < payloads.len() {
+            match self.mesh.try_publish_many(options, self.name.clone(), &payloads[ids.len()..]) {
+                Ok(sent) => {
+                    ids.extend(sent);
+                    futures_lite::future::yield_now().await;
+                }
+                Err(BroadcastError::Busy { .. }) => self.mesh.sleep(RETRY_PAUSE).await,
+                Err(error) => {
+                    let (topic, sent) = (self.name.escape_ascii(), ids.len());
+                    let message = format!("the topic \"{topic}\", after {sent} messages were sent: {error}");
+                    return Err(Error::of_broadcast(message, error));
+                }
+            }
+        }
+        Ok(ids)
     }
 
     /// Subscribes to the messages from now on. Each comes once, also across restarts with a data directory.
@@ -152,7 +213,7 @@ impl<P: Address> Shared<P> {
                 *lock(&self.seen_at) = (observed != advertised).then(|| observed.clone());
             }
             Event::Broadcast(message) => match self.receive(message) {
-                (kept, true) if !kept.topic.starts_with(PREFIX) => self.topics.deliver(kept, false),
+                (kept, true) if !kept.topic.starts_with(PREFIX) => self.topics.deliver(kept),
                 _ => {}
             },
             Event::Gap { .. } | Event::Lagged(_) => self.topics.report_gap(),
@@ -162,7 +223,7 @@ impl<P: Address> Shared<P> {
 
     /// Records a message, and returns whether it is new to the application.
     pub(crate) fn receive(&self, message: &broadcast::Message) -> (Kept, bool) {
-        let (sent, now) = self.handle.with(|node, now| (node.broadcasts().sent_at(message.id).unwrap_or(now), now));
+        let (sent, now) = self.handle.inspect(|node, now| (node.broadcasts().sent_at(message.id).unwrap_or(now), now));
         let (topic, payload) = (Bytes::copy_from_slice(message.topic()), message.payload_bytes());
         let kept = Kept { id: message.id, sent, topic, payload };
         let is_new = lock(&self.past).receive(now, &kept);
@@ -170,6 +231,25 @@ impl<P: Address> Shared<P> {
     }
 
     pub(crate) fn named(&self, Kept { id, topic, payload, .. }: Kept) -> Message {
-        Message { id, from: self.name_of(id.origin), topic, payload }
+        Message { id, from: self.sender_of(id), topic, payload }
+    }
+
+    /// Returns the name of a message's sender. It is remembered, because each look-up decodes the member's profile.
+    fn sender_of(&self, id: MessageId) -> String {
+        let sender = (id.origin, id.generation);
+        if let Some(name) = lock(&self.topics.senders).get(&sender) {
+            return name.clone();
+        }
+        let is_named = |row: gossip_core::Member<'_, P>| row.generation == id.generation && !row.metadata.is_empty();
+        let is_final = self.handle.inspect(|node, _| node.members().get(id.origin).is_some_and(is_named));
+        let name = self.name_of(id.origin);
+        if is_final {
+            let mut senders = lock(&self.topics.senders);
+            if senders.len() >= MAX_SENDERS {
+                senders.clear();
+            }
+            senders.insert(sender, name.clone());
+        }
+        name
     }
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use gossip_core::NodeId;
 use tokio::sync::{broadcast, mpsc};
 
 use super::Kept;
@@ -15,20 +16,27 @@ use crate::lock;
 pub(crate) const FIRST_SUBSCRIPTION: Duration = Duration::from_secs(10);
 /// Maximum size of the unread messages of one subscriber, in bytes. One message always fits.
 const MAX_UNREAD: usize = 64 << 20;
-/// Maximum number of own messages that wait for a slow reader of all events.
+/// Maximum number of batches of own messages that wait for a slow reader of all events.
 const MAX_OWN: usize = 256;
 
 pub(crate) struct Topics {
     /// `None` once the node has ended.
     state: Mutex<Option<State>>,
     /// This member's messages, for the readers of all events.
-    pub(crate) own: broadcast::Sender<Kept>,
+    own: broadcast::Sender<Own>,
+    /// Names of senders, by id and generation.
+    pub(super) senders: Mutex<BTreeMap<(NodeId, u64), String>>,
 }
+
+/// Messages that this member sent together, and the number of those that it sent before.
+pub(crate) type Own = (u64, Arc<[Kept]>);
 
 struct State {
     subscribers: BTreeMap<Bytes, Vec<Subscriber>>,
     /// Messages from just after the start that had no subscriber, and their size.
     unclaimed: Option<(VecDeque<Kept>, usize)>,
+    /// Number of own messages.
+    sent: u64,
 }
 
 struct Subscriber {
@@ -46,8 +54,8 @@ pub(super) struct Queue {
 
 impl Default for Topics {
     fn default() -> Self {
-        let state = State { subscribers: BTreeMap::new(), unclaimed: Some(Default::default()) };
-        Self { state: Mutex::new(Some(state)), own: broadcast::Sender::new(MAX_OWN) }
+        let state = State { subscribers: BTreeMap::new(), unclaimed: Some(Default::default()), sent: 0 };
+        Self { state: Mutex::new(Some(state)), own: broadcast::Sender::new(MAX_OWN), senders: Mutex::default() }
     }
 }
 
@@ -69,12 +77,30 @@ impl Topics {
         Queue { messages, unread }
     }
 
-    pub(super) fn deliver(&self, message: Kept, is_own: bool) {
+    /// Subscribes to this member's messages. Also returns the number of those before.
+    pub(crate) fn subscribe_own(&self) -> (broadcast::Receiver<Own>, u64) {
+        let state = lock(&self.state);
+        (self.own.subscribe(), state.as_ref().map_or(0, |state| state.sent))
+    }
+
+    pub(super) fn deliver_own(&self, messages: Arc<[Kept]>) {
+        let mut state = lock(&self.state);
+        let Some(state) = state.as_mut() else { return };
+        for message in messages.iter() {
+            state.subscribers.get_mut(&message.topic).into_iter().flatten().for_each(|to| to.push(message));
+        }
+        let before = state.sent;
+        state.sent += messages.len() as u64;
+        // This fails only if nobody reads all events.
+        _ = self.own.send((before, messages));
+    }
+
+    pub(super) fn deliver(&self, message: Kept) {
         let mut state = lock(&self.state);
         let Some(state) = state.as_mut() else { return };
         match (state.subscribers.get_mut(&message.topic), &mut state.unclaimed) {
             (Some(all), _) => all.iter_mut().for_each(|subscriber| subscriber.push(&message)),
-            (None, Some((unclaimed, size))) if !is_own && *size < MAX_UNREAD => {
+            (None, Some((unclaimed, size))) if *size < MAX_UNREAD => {
                 *size += message.size();
                 unclaimed.push_back(message);
             }

@@ -109,6 +109,7 @@ routes! {
     GET "/v1/diff" as "showDiff": ShowDiff => Diff, JSON;
     POST "/v1/diff" as "diff": Compare => Diff, JSON;
     POST "/v1/publish" as "publish": Publish => Published, JSON;
+    POST "/v1/messages" as "publishMany": PublishMany => PublishedMany, JSON;
     POST "/v1/cancel" as "cancel": CancelMessage => Cancelled, JSON;
     POST "/v1/send" as "send": SendMessage => Delivered, JSON;
     GET "/v1/inbox" as "inbox": ReadInbox => Lines<Received>, LINES;

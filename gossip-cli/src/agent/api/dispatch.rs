@@ -61,6 +61,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         ShowDiff(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
         Compare(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
         Publish(request) => broadcast::publish(state, request).await?,
+        PublishMany(request) => broadcast::publish_many(state, request).await?,
         CancelMessage(request) => broadcast::cancel(state, request.version)?,
         SendMessage(request) => direct::send(state, request).await?,
         Query(request) => direct::query(state, request)?,

@@ -48,6 +48,32 @@ bodies! {
         pub timeout_ms: Option<u64>,
     }
 
+    /// Send many messages of one topic to all members.
+    ///
+    /// They are sent in order, and the request waits while the cluster has no room for the next one. The answer says how
+    /// many were sent. If not even the first one was, the answer is an error.
+    pub struct PublishMany {
+        /// At most 255 bytes.
+        pub topic: String,
+        /// 1 to 10000 payloads.
+        pub payloads: Option<Vec<String>>,
+        /// Payloads as pairs of hexadecimal digits, instead of `payloads`.
+        pub payloads_hex: Option<Vec<String>>,
+        #[serde(default)]
+        pub class: Class,
+        /// Time in milliseconds after which a message is no longer delivered.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 1))]
+        pub expires_ms: Option<u64>,
+        /// Deliver each message after earlier ordered messages of this agent, on every member.
+        #[serde(default)]
+        pub ordered: bool,
+        /// Maximum time to wait for room, in milliseconds.
+        #[serde(default, deserialize_with = "whole")]
+        #[schemars(range(min = 0, max = 60_000), extend("default" = 10_000))]
+        pub timeout_ms: Option<u64>,
+    }
+
     /// Stop a message of this agent from reaching members that do not have it yet.
     pub struct CancelMessage {
         /// Version of the message, as returned by /v1/publish.
@@ -230,6 +256,17 @@ answers! {
         pub version: String,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub coverage: Option<Coverage>,
+    }
+
+    pub struct PublishedMany {
+        pub topic: String,
+        /// Number of payloads that were sent, from the first one on.
+        pub published: usize,
+        /// Version of the last message that was sent.
+        pub last: String,
+        /// The reason why the next payload was not sent. Only if some are left.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub stopped: Option<String>,
     }
 
     /// Coverage of the message. Only with `wait_coverage`.

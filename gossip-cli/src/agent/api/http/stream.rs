@@ -53,6 +53,12 @@ impl<T: Json> Sender<T> {
         Some(move |line: &T| place.send(Bytes::from(text(line) + "\n")))
     }
 
+    /// Like [`Self::reserve`], for a piece of the answer's text: many lines, or a part of one.
+    pub(crate) async fn reserve_text(&self) -> Option<impl FnOnce(Bytes)> {
+        let place = self.0.reserve().await.ok()?;
+        Some(move |text| place.send(text))
+    }
+
     /// Waits until the reader has gone away.
     pub(crate) async fn closed(&self) {
         self.0.closed().await;

@@ -2,35 +2,46 @@
 
 use std::time::Duration;
 
-use gossip_api::{self as api, Cancelled, Coverage, Publish, Published};
+use gossip_api::{self as api, Cancelled, Coverage, Publish, PublishMany, Published, PublishedMany};
 use gossip_core::broadcast::{BroadcastError, Class, MessageId, SendOptions};
 use gossip_core::reserved;
+use gossip_mesh::Bytes;
+use tokio::time::Instant;
 
 use crate::agent::api::error::{ApiError, of_cancel, of_message, of_survey};
 use crate::agent::api::http::request::bytes;
 use crate::agent::api::state::State;
 use crate::agent::line::message_id;
 
-/// Default and maximum time to wait for coverage, in milliseconds.
+/// Default and maximum time to wait for coverage or for room, in milliseconds.
 const TIMEOUT_MS: u64 = 10_000;
 const MAX_TIMEOUT_MS: u64 = 60_000;
+/// Maximum number of payloads in a request.
+const MAX_PAYLOADS: usize = 10_000;
+/// Maximum pause before a payload is offered again to a node without room.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-fn options(publish: &Publish) -> Result<SendOptions<'_>, ApiError> {
-    let mut options = SendOptions::new().class(match publish.class {
+fn options(class: api::Class, expires_ms: Option<u64>, ordered: bool) -> Result<SendOptions<'static>, ApiError> {
+    let mut options = SendOptions::new().class(match class {
         api::Class::Urgent => Class::Urgent,
         api::Class::Normal => Class::Normal,
         api::Class::Bulk => Class::Bulk,
     });
-    if let Some(expires) = publish.expires_ms {
+    if let Some(expires) = expires_ms {
         if expires == 0 {
             return Err(ApiError::input("`expires_ms` must be at least 1"));
         }
         options = options.expires(Duration::from_millis(expires));
     }
-    if let Some(key) = &publish.key {
-        options = options.key(key.as_bytes());
+    Ok(if ordered { options.ordered() } else { options })
+}
+
+fn topic(name: &str) -> Result<Bytes, ApiError> {
+    if name.as_bytes().starts_with(reserved::topic::PREFIX) {
+        return Err(ApiError::input(format!("the topic {name:?} is reserved for agents"))
+            .hint("choose a topic that does not begin with @gossip/; to ask members, use `gossip query`"));
     }
-    Ok(if publish.ordered { options.ordered() } else { options })
+    Ok(Bytes::copy_from_slice(name.as_bytes()))
 }
 
 /// The share of members to wait for, and the time limit.
@@ -61,12 +72,9 @@ pub(crate) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
 
 pub(crate) async fn publish(state: &State, mut publish: Publish) -> Result<Published, ApiError> {
     let payload = bytes("payload", publish.payload.take(), publish.payload_hex.take())?;
-    let topic = gossip_mesh::Bytes::from(publish.topic.clone());
-    if topic.starts_with(reserved::topic::PREFIX) {
-        return Err(ApiError::input(format!("the topic {:?} is reserved for agents", publish.topic))
-            .hint("choose a topic that does not begin with @gossip/; to ask members, use `gossip query`"));
-    }
-    let (options, wait) = (options(&publish)?, wait(&publish)?);
+    let topic = topic(&publish.topic)?;
+    let (options, wait) = (options(publish.class, publish.expires_ms, publish.ordered)?, wait(&publish)?);
+    let options = publish.key.as_ref().map_or(options, |key| options.key(key.as_bytes()));
     let id = state.mesh.try_publish(options, topic, payload.into()).map_err(of_message)?;
     let mut answer = Published { topic: publish.topic, version: message_id(id), coverage: None };
     if let Some((share, within)) = wait {
@@ -84,6 +92,47 @@ pub(crate) async fn publish(state: &State, mut publish: Publish) -> Result<Publi
         });
     }
     Ok(answer)
+}
+
+fn payloads(texts: Option<Vec<String>>, digits: Option<Vec<String>>) -> Result<Vec<Bytes>, ApiError> {
+    let read = |digits| bytes("payloads", None, Some(digits)).map(Bytes::from);
+    let payloads: Vec<Bytes> = match (texts, digits) {
+        (Some(_), Some(_)) => return Err(ApiError::input("`payloads` and `payloads_hex` cannot be used together")),
+        (texts, None) => texts.into_iter().flatten().map(Bytes::from).collect(),
+        (None, Some(digits)) => digits.into_iter().map(read).collect::<Result<_, _>>()?,
+    };
+    if !(1..=MAX_PAYLOADS).contains(&payloads.len()) {
+        return Err(ApiError::input(format!("`payloads` must have 1 to {MAX_PAYLOADS} items, not {}", payloads.len())));
+    }
+    Ok(payloads)
+}
+
+pub(crate) async fn publish_many(state: &State, request: PublishMany) -> Result<PublishedMany, ApiError> {
+    let (topic, payloads) = (topic(&request.topic)?, payloads(request.payloads, request.payloads_hex)?);
+    let options = options(request.class, request.expires_ms, request.ordered)?;
+    let timeout = request.timeout_ms.unwrap_or(TIMEOUT_MS);
+    if timeout > MAX_TIMEOUT_MS {
+        return Err(ApiError::input(format!("`timeout_ms` must be 0 to {MAX_TIMEOUT_MS}, not {timeout}")));
+    }
+    let end = Instant::now() + Duration::from_millis(timeout);
+    let mut answer = PublishedMany { topic: request.topic, ..PublishedMany::default() };
+    loop {
+        match state.mesh.try_publish_many(options, topic.clone(), &payloads[answer.published..]) {
+            Ok(ids) => {
+                answer.published += ids.len();
+                answer.last = ids.last().copied().map(message_id).unwrap_or_default();
+                if answer.published == payloads.len() {
+                    return Ok(answer);
+                }
+                tokio::task::yield_now().await;
+            }
+            Err(BroadcastError::Busy { retry_after }) if Instant::now() < end => {
+                tokio::time::sleep_until(end.min(Instant::now() + retry_after.min(RETRY_PAUSE))).await;
+            }
+            Err(error) if answer.published == 0 => return Err(of_message(error)),
+            Err(error) => return Ok(PublishedMany { stopped: Some(error.to_string()), ..answer }),
+        }
+    }
 }
 
 pub(crate) fn cancel(state: &State, version: String) -> Result<Cancelled, ApiError> {

@@ -2,29 +2,44 @@
 
 use gossip_api::{Event, EventKind, WatchEvents};
 
-use crate::agent::api::http::stream::{Source, Stream, start};
+use super::chunks::Chunks;
+use crate::agent::api::http::stream::{Sender, Stream, channel};
 use crate::agent::api::state::State;
-use crate::agent::feed::Subscription;
+use crate::agent::feed::{Item, Subscription};
+use crate::task;
+
+/// Maximum number of chunks queued for the connection. A long payload takes three.
+const WAITING: usize = 8;
 
 /// Streams events of the kinds that were asked for. The first line says that the stream has begun.
 pub(crate) fn watch(state: &State, WatchEvents { kind: kinds, history }: WatchEvents) -> Stream<Event> {
     if kinds.is_empty() || kinds.iter().any(|kind| kind.is_of_committee()) {
         state.committee.follow();
     }
-    let source = state.feed.subscribe(history);
-    start(&Event::Start { name: state.name.clone() }, Events { source, kinds })
+    let (source, (to, stream), mut chunks) = (state.feed.subscribe(history), channel(WAITING), Chunks::default());
+    chunks.push(Item::Line(Event::Start { name: state.name.clone() }.into()));
+    task::spawn(forward(source, kinds, chunks, to));
+    stream
 }
 
-/// Events of these kinds, or of all kinds if none is given. `lagged` is always sent: wanted events may be missing.
-struct Events {
-    source: Subscription,
-    kinds: Vec<EventKind>,
-}
-
-impl Source for Events {
-    async fn next(&mut self) -> Option<Vec<String>> {
-        let kinds = &self.kinds;
-        let wanted = |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
-        Some(vec![self.source.next(wanted).await?.body.to_string()])
+/// Passes on events of these kinds, or of all kinds if none is given. `lagged` is always sent: wanted events may be
+/// missing. Events that are ready at the same time share a chunk.
+async fn forward(mut source: Subscription, kinds: Vec<EventKind>, mut chunks: Chunks, to: Sender<Event>) {
+    let wanted = |kind| kinds.is_empty() || kind == EventKind::Lagged || kinds.contains(&kind);
+    let mut has_ended = false;
+    while !(has_ended && chunks.is_empty()) {
+        let send = tokio::select! {
+            biased;
+            send = to.reserve_text(), if chunks.is_long() => send,
+            item = source.next_item(wanted), if !has_ended && chunks.has_room() => {
+                has_ended = item.map(|item| chunks.push(item)).is_none();
+                tokio::task::coop::consume_budget().await;
+                continue;
+            }
+            send = to.reserve_text(), if !chunks.is_empty() => send,
+            () = to.closed() => None,
+        };
+        let Some(send) = send else { return };
+        send(chunks.pop());
     }
 }

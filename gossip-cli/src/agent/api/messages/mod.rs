@@ -1,6 +1,7 @@
 //! Broadcast messages, direct messages, queries and events.
 
 pub(super) mod broadcast;
+mod chunks;
 pub(super) mod direct;
 pub(super) mod events;
 pub(super) mod inbox;
