@@ -83,10 +83,11 @@ async def syncs(cluster: Cluster, step: Step, turns: int) -> float:
 
 async def disk_kilobytes(cluster: Cluster, step: Step, turns: int) -> float:
     """Returns the kilobytes that all servers send to their disks for one operation."""
-    # The servers may still be saving what came before.
+    # The servers save some changes later: those from before must not count, and the last ones must.
     await asyncio.sleep(2)
     before = proc_sum(cluster, "io", "write_bytes")
     operations = await repeat([step], turns=turns)
+    await asyncio.sleep(2)
     if not (written := proc_sum(cluster, "io", "write_bytes") - before):
         raise OSError(f"no bytes were counted: {cluster.folder} is not on a disk")
     return written / operations / 1000

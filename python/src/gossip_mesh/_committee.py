@@ -88,23 +88,27 @@ class Committee(Session):
         holder = asyncio.current_task()
         assert holder
 
-        async def guard(lease: _Lease) -> LockLost:
-            reason = await lease.lost()
-            (interrupt or holder.cancel)()
-            return LockLost(f"lost {name!r}: {reason}", "another member may hold it now")
+        async def guard(lease: _Lease) -> None:
+            nonlocal reason
+            why = await lease.lost()
+            # Before Python 3.12, `wait_for` may swallow the cancellation at the end of the block.
+            if is_inside:
+                reason = why
+                (interrupt or holder.cancel)()
 
         async with contextlib.AsyncExitStack() as stack:
             token, lease = await self._claim(stack, name, role, timeout)
-            guarding, failure = asyncio.create_task(guard(lease)), None
+            is_inside, reason, failure = True, "", None
+            stack.callback(asyncio.create_task(guard(lease)).cancel)
             try:
                 yield token
             except BaseException as error:  # noqa: BLE001
                 # The block's own OSError must not pass for one of the connection.
                 failure = error
-            is_lost = not guarding.cancel() and not guarding.cancelled()
+            is_inside = False
         # From Python 3.11 on, a task knows whether somebody else has cancelled it too.
-        if is_lost and (interrupt or not getattr(holder, "uncancel", int)()):
-            raise guarding.result() from failure
+        if reason and (interrupt or not getattr(holder, "uncancel", int)()):
+            raise LockLost(f"lost {name!r}: {reason}", "another member may hold it now") from failure
         if failure:
             raise failure
 

@@ -78,17 +78,19 @@ class Submitter:
         return ticket
 
     def cancel(self, ticket: Ticket) -> None:
-        """A task whose id is not known yet is cancelled when it is accepted."""
         ticket.is_cancelled = True
-        if ticket.id and ticket.outcome is None and not self._client.is_closed:
-            self.cancelling.add(request := self._spawn(self._cancel(ticket.id)))
+        if ticket.outcome is None and not self._client.is_closed:
+            self.cancelling.add(request := self._spawn(self._cancel(ticket)))
             request.add_done_callback(self.cancelling.discard)
 
-    async def _cancel(self, task: str) -> None:
+    async def _cancel(self, ticket: Ticket) -> None:
+        # A task may run before its id is known here.
+        await ticket.until(lambda: ticket.id)
         try:
-            await self._client.call("POST /v1/tasks/cancel", task=task)
+            if ticket.outcome is None:
+                await self._client.call("POST /v1/tasks/cancel", task=ticket.id)
         except Error as error:
-            log.warning("task %s was not cancelled: %s", task, error)
+            log.warning("task %s was not cancelled: %s", ticket.id, error)
 
     def close(self) -> None:
         while self._waiting:
@@ -163,8 +165,6 @@ class Submitter:
     def _accept(self, ticket: Ticket, line: Json) -> None:
         ticket.id = line["task"]
         ticket.changed.set()
-        if ticket.is_cancelled:
-            self.cancel(ticket)
         problem = line.get("error") or line.get("warning")
         if problem and not self._has_warned:
             log.warning("task %s: %s", ticket.id, problem)

@@ -137,7 +137,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
         try:
             # The last results and cancellations get a moment to reach the agent.
             if last := {*self._submitter.cancelling, *(it.reporting for it in self._workers if it.reporting)}:
-                await asyncio.wait(last, timeout=2)
+                await asyncio.wait(last, timeout=5)
         finally:
             self.api.close()
             self._submitter.close()
