@@ -275,8 +275,7 @@ impl<P: Peer> Membership<P> {
         else {
             let late = self.checks.late_round_trip(cx.now, from.sender, number);
             if let Some(rtt) = late.filter(|_| from.lane == Lane::Datagram) {
-                cx.table.measured(index, rtt);
-                cx.answered(index, rtt);
+                self.measured(cx, index, rtt);
             }
             return late.is_some();
         };
@@ -289,14 +288,23 @@ impl<P: Peer> Membership<P> {
         }
         // The stream lane may have had to connect first, so its answers do not measure the path of datagrams.
         if from.lane == Lane::Datagram {
-            cx.table.measured(index, rtt);
-            cx.answered(index, rtt);
+            self.measured(cx, index, rtt);
             if fresh {
                 self.coordinates.measured(index);
             }
         }
         self.clear(cx, index, fresh);
         true
+    }
+
+    /// Takes in the round trip of a ping. If it ends a lag of this node, open checks stop waiting as long as that took.
+    fn measured(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
+        if cx.table.measured(cx.now, index, rtt) {
+            let soon = cx.now + cx.table.typical_patience() + cx.config.membership.probe_timeout;
+            self.checks.iter_mut().for_each(|check| check.until = check.until.min(soon));
+            self.checks.wake(soon);
+        }
+        cx.answered(index, rtt);
     }
 
     /// Handles a helper's report on the probe that it was asked for.

@@ -3,14 +3,17 @@
 #[cfg_attr(not(feature = "coordinates"), path = "coordinates_off.rs")]
 pub(super) mod coordinates;
 pub(super) mod frames;
+mod lag;
 pub(super) mod narrow;
 
 use core::time::Duration;
 
+use self::lag::{Answer, Lag};
 use crate::membership::table::Table;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::path::RoundTrip;
 use crate::peer::Peer;
+use crate::time::Instant;
 
 /// Round trip to a typical member.
 #[derive(Clone, Copy, Debug)]
@@ -25,13 +28,14 @@ pub(super) struct Typical {
     variation: Duration,
     /// Number of samples in that mean, of which the last 16 count.
     varied: u32,
+    lag: Lag,
 }
 
 impl Typical {
     /// Before any measurement, an answer is awaited for the configured timeout.
     pub(super) fn new(probe_timeout: Duration) -> Self {
         let (measured, start) = (RoundTrip::default(), RoundTrip::new(probe_timeout / 3));
-        Self { measured, prompt: measured, start, variation: Duration::ZERO, varied: 0 }
+        Self { measured, prompt: measured, start, variation: Duration::ZERO, varied: 0, lag: Lag::default() }
     }
 
     fn sample(&mut self, rtt: Duration) {
@@ -47,8 +51,31 @@ impl Typical {
 }
 
 impl<P: Peer> Table<P> {
-    /// Takes in the round trip of an answer from this member.
-    pub(super) fn measured(&mut self, index: MemberIndex, rtt: Duration) {
+    /// Takes in the round trip of an answer from this member. Returns whether it ends a lag of this node.
+    pub(super) fn measured(&mut self, now: Instant, index: MemberIndex, rtt: Duration) -> bool {
+        let answer = self.typical.lag.answered(now, rtt);
+        if let Answer::Recovered(longest) = answer {
+            self.forget_lag(longest);
+        }
+        if answer != Answer::Outdated {
+            self.sample_path(index, rtt);
+        }
+        matches!(answer, Answer::Recovered(_))
+    }
+
+    /// Drops the estimates that a lag made too long for answers within `rtt`. It scans all members, once for each lag.
+    fn forget_lag(&mut self, rtt: Duration) {
+        let typical = RoundTrip::new(rtt);
+        (self.typical.measured, self.typical.prompt) = (typical, typical);
+        for index in (0..self.peak() as u32).map(MemberIndex) {
+            let own = &mut self.notes_mut(index).rtt;
+            if own.timeout() > lag::LATE.max(rtt * lag::SPEEDUP) {
+                *own = RoundTrip::default();
+            }
+        }
+    }
+
+    fn sample_path(&mut self, index: MemberIndex, rtt: Duration) {
         let typical = self.typical.measured;
         self.typical.sample(rtt);
         let own = &mut self.notes_mut(index).rtt;
@@ -135,10 +162,10 @@ mod tests {
         });
         assert_eq!([table.patience(a), table.typical_patience()], [timeout; 2]);
         assert_eq!(table.round_trip(a), timeout / 3);
-        (0..50).for_each(|_| table.measured(a, Duration::from_millis(900)));
+        (0..50).for_each(|_| table.sample_path(a, Duration::from_millis(900)));
         assert_eq!([table.round_trip(b), table.typical_round_trip()], [Duration::from_millis(900); 2]);
         assert_eq!(table.patience(b), table.patience(a));
-        (0..50).for_each(|_| table.measured(b, Duration::from_micros(100)));
+        (0..50).for_each(|_| table.sample_path(b, Duration::from_micros(100)));
         assert_eq!(table.round_trip(b), Duration::from_micros(100));
         assert_eq!(table.round_trip(a), Duration::from_millis(900));
     }
