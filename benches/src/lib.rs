@@ -7,6 +7,7 @@ pub mod pair;
 #[cfg(feature = "peers")]
 pub mod peer_foca;
 pub mod samples;
+pub mod scripted;
 pub mod sets;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,8 +29,16 @@ pub fn identity(at: usize) -> Identity {
 
 /// Returns the address of member `at`.
 pub fn addr(at: usize) -> SocketAddr {
-    let [_, _, high, low] = (at as u32).to_be_bytes();
-    SocketAddr::from((Ipv4Addr::new(10, 0, high, low), 7946))
+    let [_, top, high, low] = (at as u32).to_be_bytes();
+    SocketAddr::from((Ipv4Addr::new(10, top, high, low), 7946))
+}
+
+/// Returns the number of the member at an address: the inverse of [`addr`].
+pub fn number(addr: SocketAddr) -> usize {
+    match addr {
+        SocketAddr::V4(addr) => (addr.ip().to_bits() & 0x00ff_ffff) as usize,
+        SocketAddr::V6(_) => 0,
+    }
 }
 
 /// Yields pseudorandom numbers below `bound`, which choose the members that packets are about or come from.

@@ -99,9 +99,10 @@ impl<P: Peer> Membership<P> {
     fn gossip(&mut self, cx: &mut Cx<'_, P>) {
         self.gossip_at = None;
         self.gossiped = cx.now;
-        let wanted = self.profiles.request(cx.table, cx.rng);
-        let profiles = wanted.is_some();
-        if let Some((peer, members)) = wanted {
+        let mut profiles = false;
+        for _ in 0..self.profiles.requests() {
+            let Some((peer, members)) = self.profiles.request(cx.table, cx.rng) else { break };
+            profiles = true;
             self.intents.push(cx.stats, Target::to(peer), Intent::ProfileRequest(members));
         }
         let updates = self.updates.len() + self.lazy.queue.len() > 0;

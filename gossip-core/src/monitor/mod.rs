@@ -193,8 +193,9 @@ impl MonitorState {
 
     /// Reports the silent members that lack writes.
     fn check_silent<P: Peer>(&mut self, cx: &Cx<'_, P>) {
-        if core::mem::replace(&mut self.revision, cx.table.revision()) != self.revision {
+        if self.revision != cx.table.revision() {
             self.find_silent(cx);
+            self.revision = cx.table.revision();
         }
         for (id, silent) in &mut self.silent {
             if silent.lacks.is_none() && silent.seen < self.seen.1 {
@@ -216,7 +217,10 @@ impl MonitorState {
             }
             stays
         });
-        for row in cx.table.rows().filter(|row| is_silent(row.status)) {
+        let changed = cx.table.changed_since(self.revision);
+        let all = changed.is_none().then(|| cx.table.rows());
+        let rows = changed.into_iter().flatten().map(|index| cx.table.row(index)).chain(all.into_iter().flatten());
+        for row in rows.filter(|row| is_silent(row.status)) {
             self.silent.entry(row.member.id).or_insert_with(|| Silent { seen: self.former[0], lacks: None });
         }
     }

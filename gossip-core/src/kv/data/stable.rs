@@ -101,9 +101,8 @@ impl<P: Peer> KvState<P> {
             stability.next = Some((stability.number, through.filter(|(_, through)| *through > 0).collect()));
         }
         let Some((number, _)) = &stability.next else { return };
-        let members = cx.table.rows().filter(|row| row.member.id != me && row.status != Status::Left);
-        let slowest = members.map(|row| stability.seen.get(&row.member).copied().unwrap_or(0)).min();
-        if slowest.is_none_or(|slowest| slowest >= *number) {
+        let mut members = cx.table.rows().filter(|row| row.member.id != me && row.status != Status::Left);
+        if members.all(|row| stability.seen.get(&row.member).is_some_and(|seen| seen >= number)) {
             if let Some((number, stable)) = stability.next.take() {
                 (stability.reached, stability.stable) = (number, stable);
             }

@@ -16,17 +16,44 @@ pub(in crate::membership) type Ranked = SmallVec<[MemberIndex; MAX_RANKED]>;
 /// Returns the first `count` observers of `subject` among the members that are alive, this node included. It scans all
 /// members, so it is for the few cases of doubt, not for each packet.
 pub(super) fn ranked<P: Peer>(table: &Table<P>, subject: MemberIndex, count: usize) -> Ranked {
+    best_of(table, subject, count, &mut table.live().iter().map(|at| MemberIndex(*at)))
+}
+
+/// Like [`ranked`], from its result at an earlier revision of the table. It scans all members only if one of those
+/// observers has changed, or very many rows.
+pub(super) fn ranked_again<P: Peer>(
+    table: &Table<P>,
+    subject: MemberIndex,
+    count: usize,
+    (revision, before): (u64, &[MemberIndex]),
+) -> Ranked {
+    let stay = table.changed_since(revision).is_some_and(|mut changed| !changed.any(|index| before.contains(&index)));
+    let stay = stay && before.iter().all(|index| table.get(*index).is_some());
+    match table.changed_since(revision).filter(|_| stay) {
+        Some(changed) => best_of(table, subject, count, &mut before.iter().copied().chain(changed)),
+        None => ranked(table, subject, count),
+    }
+}
+
+fn best_of<P: Peer>(
+    table: &Table<P>,
+    subject: MemberIndex,
+    count: usize,
+    members: &mut impl Iterator<Item = MemberIndex>,
+) -> Ranked {
     let count = count.min(MAX_RANKED);
     let mut best: SmallVec<[(u64, MemberIndex); MAX_RANKED]> = SmallVec::new();
     let position = u64::from(table.position(subject)) << 32;
-    for at in table.live() {
-        let index = MemberIndex(*at);
+    for index in members {
         let row = table.row(index);
         if index == subject || row.status != Status::Alive {
             continue;
         }
         let weight = mix(position | u64::from(table.position(index)));
         if best.len() == count && best.last().is_none_or(|(last, _)| *last >= weight) {
+            continue;
+        }
+        if best.contains(&(weight, index)) {
             continue;
         }
         let place = best.partition_point(|(other, _)| *other >= weight);
@@ -41,4 +68,41 @@ fn mix(value: u64) -> u64 {
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     value ^ (value >> 31)
+}
+
+#[cfg(test)]
+mod tests {
+    use core::time::Duration;
+
+    use super::*;
+    use crate::identity::{Identity, NodeId};
+    use crate::membership::ME;
+    use crate::random::Rng;
+    use crate::wire::ClusterKey;
+    use crate::wire::membership::{Claim, Record};
+
+    #[test]
+    fn observers_that_follow_the_changes_are_those_of_a_scan() {
+        let mut rng = Rng::new([1; 32]);
+        let identity = |at: u8| Identity::new(NodeId::from_bytes([at; 16]), 1);
+        let mut table = Table::new(ClusterKey::new(""), &mut rng, identity(0), 0_u64, Duration::ZERO);
+        let (mut revision, mut observers) = (0, Ranked::new());
+        for round in 0..2000 {
+            for _ in 0..if round % 50 == 0 { 100 } else { rng.below(4) } {
+                let at = 1 + rng.below(40) as u8;
+                let record =
+                    Record { member: identity(at), incarnation: 0, claim: Claim::Alive, addr: at.into(), profile: 0 };
+                match (table.find(record.member.id), rng.below(4)) {
+                    (None, _) => _ = table.insert(&record, Status::Alive),
+                    (Some(index), 0) if table.row(index).status == Status::Down => table.remove(index),
+                    (Some(index), 0) => table.update(index, &record, Status::Down),
+                    (Some(index), 1) => table.set_doubt(index, round % 2 == 0),
+                    (Some(index), _) => table.update(index, &record, Status::Alive),
+                }
+            }
+            observers = ranked_again(&table, ME, 5, (revision, &observers));
+            revision = table.revision();
+            assert_eq!(observers, ranked(&table, ME, 5), "round {round}");
+        }
+    }
 }

@@ -24,7 +24,7 @@ pub(in crate::membership) struct Schedule {
     /// Index of the observer that was pinged last.
     turn: usize,
     /// Revision of the table from which the observers were chosen.
-    revision: Option<u64>,
+    revision: u64,
     round: Vec<MemberIndex>,
     at: usize,
 }
@@ -38,7 +38,7 @@ impl Schedule {
             period: 0,
             observers: Ranked::new(),
             turn: 0,
-            revision: None,
+            revision: 0,
             round: Vec::new(),
             at: 0,
         }
@@ -80,9 +80,10 @@ impl Schedule {
         if self.period % RANDOM_EVERY == 0 {
             return self.random(table, rng).map(|index| (index, None));
         }
-        if self.revision != Some(table.revision()) {
-            self.revision = Some(table.revision());
-            self.observers = observers::ranked(table, ME, config.suspicion.observers);
+        if self.revision != table.revision() {
+            let before = (self.revision, self.observers.as_slice());
+            self.observers = observers::ranked_again(table, ME, config.suspicion.observers, before);
+            self.revision = table.revision();
         }
         self.turn = (self.turn + 1) % self.observers.len().max(1);
         let observer = *self.observers.get(self.turn)?;

@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 
 use crate::membership::Membership;
 use crate::membership::table::Table;
-use crate::membership::table::row::{ME, Status};
+use crate::membership::table::row::{ME, MemberIndex};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -15,6 +15,8 @@ use crate::time::Instant;
 const ASKED_AT_ONCE: usize = 8;
 /// Maximum number of down or absent members in a snapshot. As many of its live members are kept as absent.
 const MAX_SAVED: usize = 64;
+/// Maximum number of live members in a snapshot. One that answers is enough, and each change rewrites the list.
+const MAX_LIVE_SAVED: usize = 4096;
 
 #[derive(Debug)]
 pub(in crate::membership) struct Absent<P> {
@@ -42,8 +44,8 @@ impl<P: Peer> Membership<P> {
     /// Returns the addresses for a snapshot: live members, then those that failed last, then absent ones.
     pub(crate) fn to_remember<'a>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = &'a P> {
         let me = table.row(ME).member.id;
-        let live = table.rows().filter(move |row| row.status.is_live() && row.member.id != me);
-        let mut down: Vec<_> = table.indices().filter(|index| table.row(*index).status == Status::Down).collect();
+        let live = table.rows().filter(move |row| row.status.is_live() && row.member.id != me).take(MAX_LIVE_SAVED);
+        let mut down: Vec<_> = table.down().iter().map(|at| MemberIndex(*at)).collect();
         down.sort_unstable_by_key(|index| (Reverse(table.notes(*index).verdict().map(|verdict| verdict.at)), *index));
         let away = down.into_iter().map(|index| &table.row(index).addr).chain(&self.absent.addrs);
         live.map(|row| &row.addr).chain(away.filter(|addr| table.find_addr(addr).is_none()).take(MAX_SAVED))

@@ -28,6 +28,9 @@ use crate::wire::ClusterKey;
 /// Number of changed rows remembered for [`Table::newest`].
 const RECENT: usize = 10;
 
+/// Number of revisions remembered for [`Table::changed_since`].
+const REVISIONS: u64 = 64;
+
 /// All known members. Only membership changes the table.
 #[derive(Debug)]
 pub(crate) struct Table<P> {
@@ -46,6 +49,8 @@ pub(crate) struct Table<P> {
     pub(super) buckets: Box<[Bucket; 1 << LOG_BUCKETS]>,
     pub(super) fingerprint: u64,
     revision: u64,
+    /// Ring buffer of the row that each of the last revisions changed.
+    revised: [u32; REVISIONS as usize],
     /// Loss of first pings, as a measure of the network.
     pub(crate) loss: Loss,
     pub(super) typical: Typical,
@@ -75,6 +80,7 @@ impl<P: Peer> Table<P> {
             buckets: buckets::empty(),
             fingerprint: 0,
             revision: 0,
+            revised: [NONE; REVISIONS as usize],
             loss: Loss::default(),
             typical: Typical::new(probe_timeout),
             heaviest: 0,
@@ -160,7 +166,7 @@ impl<P: Peer> Table<P> {
         let row = self.row_mut(index);
         if row.status.is_live() {
             row.status = if doubt { Status::Suspect } else { Status::Alive };
-            self.revision += 1;
+            self.revise(index);
         }
     }
 
@@ -196,6 +202,11 @@ impl<P: Peer> Table<P> {
 
     /// Advances the revision after a change outside of the rows, such as a new profile.
     pub(super) fn touch(&mut self) {
+        self.revise(MemberIndex(NONE));
+    }
+
+    fn revise(&mut self, index: MemberIndex) {
+        self.revised[(self.revision % REVISIONS) as usize] = index.0;
         self.revision += 1;
     }
 
@@ -320,6 +331,12 @@ impl<P: Peer> Table<P> {
         self.revision
     }
 
+    /// Returns the rows that changed after a revision and still exist, some of them twice. `None` if too many changed.
+    pub(crate) fn changed_since(&self, revision: u64) -> Option<impl Iterator<Item = MemberIndex> + use<'_, P>> {
+        let changed = (revision..self.revision).map(|at| MemberIndex(self.revised[(at % REVISIONS) as usize]));
+        (self.revision - revision <= REVISIONS).then(|| changed.filter(|index| self.get(*index).is_some()))
+    }
+
     pub(crate) fn fingerprint(&self) -> u32 {
         self.fingerprint as u32
     }
@@ -348,7 +365,7 @@ impl<P: Peer> Table<P> {
 
     /// Adds a row to the sums, the indices, and the list of live or down members.
     fn link(&mut self, at: u32) {
-        self.revision += 1;
+        self.revise(MemberIndex(at));
         self.add_to_sums(at);
         let (rows, hasher) = (&self.rows, &self.hasher);
         let row = row_of(rows, at);

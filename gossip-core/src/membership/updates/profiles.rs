@@ -18,6 +18,9 @@ use crate::wire::{self, Item as _, List, Writer, tag};
 
 /// Maximum number of profiles requested in one packet.
 const MAX_ASKED: usize = 4;
+/// Each this many missing profiles add a request to a round of gossip, up to [`MAX_REQUESTS`].
+const MISSING_PER_REQUEST: usize = 64;
+const MAX_REQUESTS: usize = 16;
 
 /// Members whose profile is older than their record says.
 #[derive(Debug, Default)]
@@ -59,6 +62,11 @@ impl Profiles {
 
     pub(super) fn unwanted(&mut self, index: MemberIndex) {
         self.wanted.remove(&index);
+    }
+
+    /// Number of requests for one round of gossip. They go to different members.
+    pub(in crate::membership) fn requests(&self) -> usize {
+        self.wanted.len().div_ceil(MISSING_PER_REQUEST).min(MAX_REQUESTS)
     }
 
     /// Returns the members whose profiles to request, and the peer to ask: one of them, or a random member.
