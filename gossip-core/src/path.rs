@@ -87,6 +87,12 @@ impl RoundTrip {
         self.variation = Units::new(self.variation.get().max(needed));
     }
 
+    /// The time within which most answers come. Where many packets are lost, silence after it more likely means loss.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn short_timeout(&self) -> Duration {
+        self.smoothed.duration() + self.variation.duration().max(GRANULARITY)
+    }
+
     pub(crate) fn is_measured(&self) -> bool {
         self.smoothed.get() > 0
     }

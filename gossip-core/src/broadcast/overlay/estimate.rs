@@ -64,6 +64,12 @@ impl PathEstimate {
         rtt.as_micros() as i64 - usual as i64
     }
 
+    /// Returns how long to wait before a packet is sent again. Under high loss the full timeout, which covers all jitter,
+    /// would be spent on most hops of a message.
+    pub(crate) fn retry_after(&self, is_lossy: bool) -> Duration {
+        if is_lossy { self.path.short_timeout() } else { self.timeout() }
+    }
+
     /// Returns how long to wait for an answer.
     pub(crate) fn timeout(&self) -> Duration {
         self.path.timeout()

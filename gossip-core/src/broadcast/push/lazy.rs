@@ -127,7 +127,9 @@ impl Lazy {
 
     /// Returns how long to wait for an announced message before it is grafted.
     fn wait<P: Peer>(&self, table: &Table<P>) -> Duration {
-        if self.lag.is_measured() { self.lag.timeout() } else { table.typical_patience() * 2 }
+        let wait = if self.lag.is_measured() { self.lag.timeout() } else { table.typical_patience() * 2 };
+        // Under high loss the lag consists of repeats in the tree, and a graft is faster than those.
+        if table.loss.is_high() { wait.min(table.typical_round_trip()) } else { wait }
     }
 }
 
@@ -294,7 +296,8 @@ impl<P: Peer> Broadcast<P> {
                 for _ in 0..count {
                     let slot = missing.announcers[missing.next % missing.announcers.len()];
                     missing.next += 1;
-                    wait = wait.max(self.links.get(slot).map_or(wait, |link| link.way.timeout()));
+                    wait = wait
+                        .max(self.links.get(slot).map_or(wait, |link| link.way.retry_after(cx.table.loss.is_high())));
                     asked.push((slot, *id));
                 }
                 missing.due = cx.now + wait * (1 << missing.grafts);

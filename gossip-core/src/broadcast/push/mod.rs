@@ -108,7 +108,7 @@ impl<P: Peer> Broadcast<P> {
             return false;
         }
         self.outbox_peak = self.outbox_peak.max(link.outbox.waiting(class));
-        let due = cx.now + self.flights.repeats.patience(link.way.timeout());
+        let due = cx.now + self.flights.repeats.patience(link.way.retry_after(cx.table.loss.is_high()));
         let is_measured = self.flights.repeats.is_measured;
         let Some(flight) = self.flights.get_mut(place) else { return true };
         let waits = flight.pending.contains(slot);
@@ -133,6 +133,8 @@ impl<P: Peer> Broadcast<P> {
         let Some(place) = self.log.history.find_short(id) else { return };
         let Some(class) = self.log.history.class(place) else { return };
         if self.may_graft(cx, slot, place) && self.flights.repeats.spend() {
+            // The acknowledgement answers this copy, not an earlier question.
+            self.flights.repeats.note(cx.now, place, slot, None);
             // A copy that was on its way is lost.
             self.flights.give_up(place, slot);
             self.push_to(cx, slot, class, place);
@@ -238,7 +240,9 @@ impl<P: Peer> Broadcast<P> {
             // An acknowledgement does not show which copy it belongs to (Karn and Partridge, SIGCOMM 1987).
             let once = flight.tries[usize::from(slot)] == 1 && flight.grafts[usize::from(slot)] == 0;
             self.flights.repeats.earn();
-            if let Some(took) = self.flights.repeats.answered(cx.now, place, slot, &link.way) {
+            if let Some(took) =
+                self.flights.repeats.answered(cx.now, place, slot, &link.way, cx.uplink.backlog.jitter())
+            {
                 self.flights.repeats.was_hasty(took, link.way.timeout());
                 link.way.sample_queue(took);
             }
@@ -285,7 +289,7 @@ impl<P: Peer> Broadcast<P> {
     /// Sends a message again to a neighbour that has not acknowledged it, or asks whether it arrived.
     fn repeat_push(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        let timeout = self.flights.repeats.patience(link.way.timeout());
+        let timeout = self.flights.repeats.patience(link.way.retry_after(cx.table.loss.is_high()));
         let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
             flight.overdue.insert(slot);

@@ -87,11 +87,14 @@ impl Repeats {
         place: MessagePlace,
         slot: LinkSlot,
         way: &PathEstimate,
+        jitter: Duration,
     ) -> Option<Duration> {
         let at = self.last.iter().position(|repeat| (repeat.place, repeat.slot) == (place, slot))?;
         let [before, last] = self.last[at].tries;
-        let took = if now < last + way.shortest { now.since(before) } else { now.since(last) };
-        if now < last + way.shortest || took > way.timeout() {
+        // The shortest round trip is only a recent one, so jitter makes many answers come sooner.
+        let soonest = last + way.shortest.saturating_sub(jitter * 3);
+        let took = if now < soonest { now.since(before) } else { now.since(last) };
+        if now < soonest || took > way.timeout() {
             self.last.remove(at);
             return Some(took);
         }
@@ -120,12 +123,21 @@ mod tests {
         let took = |after: Duration| {
             let mut repeats = Repeats::new();
             repeats.note(again, 1, 3, Some(first));
-            assert_eq!(repeats.answered(again + after, 2, 3, &way), None);
-            repeats.answered(again + after, 1, 3, &way)
+            assert_eq!(repeats.answered(again + after, 2, 3, &way, Duration::ZERO), None);
+            repeats.answered(again + after, 1, 3, &way, Duration::ZERO)
         };
         assert_eq!(took(shortest / 2), Some(way.timeout() + shortest / 2), "it answers the first one");
         assert_eq!(took(shortest), None, "it answers the repeat");
         assert_eq!(took(way.timeout() * 3), Some(way.timeout() * 3), "it waited in a queue");
+    }
+
+    #[test]
+    fn an_answer_that_jitter_made_early_belongs_to_the_repeat() {
+        let ms = Duration::from_millis;
+        let (way, mut repeats) = (PathEstimate::new(ms(50)), Repeats::new());
+        let again = Instant::ZERO + way.timeout();
+        repeats.note(again, 1, 3, Some(Instant::ZERO));
+        assert_eq!(repeats.answered(again + ms(30), 1, 3, &way, ms(10)), None);
     }
 
     #[test]
@@ -136,7 +148,7 @@ mod tests {
         let mut repeats = Repeats::new();
         repeats.note(again, 1, 3, Some(first));
         assert_eq!(repeats.answered_again(1, 3), None, "no answer yet");
-        assert_eq!(repeats.answered(answered, 1, 3, &way), None);
+        assert_eq!(repeats.answered(answered, 1, 3, &way, Duration::ZERO), None);
         assert_eq!(repeats.answered_again(1, 3), Some(way.timeout() + way.shortest));
         assert_eq!(repeats.answered_again(1, 3), None);
     }

@@ -127,6 +127,12 @@ impl Backlog {
         }
     }
 
+    /// Returns the variation of round trips that no queue of this node explains.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn jitter(&self) -> Duration {
+        self.jitter
+    }
+
     /// Returns when a packet that is sent now will have left.
     pub(crate) fn leaves_at(&self, now: Instant, bytes: usize) -> Instant {
         (self.until.max(now) + self.time_for(bytes as u64)).min(now + MAX_QUEUE_TIME)
