@@ -19,7 +19,7 @@ fn floors(name: &str) -> &'static [(&'static str, f64)] {
         name if name.starts_with("kv") => &[("kv.resurrected", 0.0), ("kv.lost", 0.0), ("kv.diverged", 0.0)],
         "membership/churn" => &[],
         "sealed/changes" => &[("accuracy.live_killed", 0.0), ("kv.lost", 0.0)],
-        name if name.starts_with("cliffs/") => &[],
+        name if name.starts_with("cliffs/") || name.starts_with("congestion/") => &[],
         "membership/join" => &[("join.t100_s", 10.0)],
         "membership/split-three" | "membership/partition" => &[("heal_s", 20.0)],
         "membership/restart-all" | "membership/restart-old" => &[("restart.t100_s", 20.0)],
