@@ -129,7 +129,7 @@ impl Lazy {
     fn wait<P: Peer>(&self, table: &Table<P>) -> Duration {
         let wait = if self.lag.is_measured() { self.lag.timeout() } else { table.typical_patience() * 2 };
         // Under high loss the lag consists of repeats in the tree, and a graft is faster than those.
-        if table.loss.is_high() { wait.min(table.typical_round_trip()) } else { wait }
+        if table.loss.is_high() { wait.min(table.typical_round_trip() * 3 / 5) } else { wait }
     }
 }
 
@@ -157,7 +157,7 @@ impl<P: Peer> Broadcast<P> {
         if self.tree.load.is_high() {
             LOADED_DELAY.max(timing::reach(cx.table))
         } else {
-            cx.table.typical_round_trip() / 2
+            cx.table.typical_round_trip() / if cx.table.loss.is_high() { 4 } else { 2 }
         }
     }
 
