@@ -14,6 +14,7 @@ mod layers_have_both_lanes;
 mod long_values_arrive;
 mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;
+mod payloads_use_the_stream_lane;
 mod slow_uplinks_keep_members_alive;
 mod time_goes_in_rounds;
 mod whole_members_keep_their_promises;

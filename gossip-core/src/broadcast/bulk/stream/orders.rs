@@ -136,7 +136,8 @@ impl<P: Peer> Bulk<P> {
         self.neighbours.get(slot).is_some_and(|neighbour| {
             let Orders { are_taken, is_near, paused_until, .. } = neighbour.orders;
             let has_lane = streams(cx.config) && cx.table.takes_frames(neighbour.row, cx.now);
-            are_taken && is_near && has_lane && cx.now >= paused_until
+            // TCP takes loss for congestion, and partners do not.
+            are_taken && is_near && has_lane && !cx.table.loss.is_high() && cx.now >= paused_until
         })
     }
 
