@@ -14,7 +14,7 @@ Bus = Gossip | Nats
 Publish = Callable[[list[bytes]], Awaitable[object]]
 
 # A delivery counts as lost if nothing arrives for this long.
-_PATIENCE = 15
+_PATIENCE = 30
 _FLOOD, _FLOOD_BATCH = 3000, 50
 
 

@@ -87,6 +87,7 @@ class Committee(Session):
     ) -> AsyncIterator[int]:
         holder = asyncio.current_task()
         assert holder
+        is_inside, reason, failure = True, "", None
 
         async def guard(lease: _Lease) -> None:
             nonlocal reason
@@ -98,7 +99,6 @@ class Committee(Session):
 
         async with contextlib.AsyncExitStack() as stack:
             token, lease = await self._claim(stack, name, role, timeout)
-            is_inside, reason, failure = True, "", None
             stack.callback(asyncio.create_task(guard(lease)).cancel)
             try:
                 yield token
