@@ -82,9 +82,9 @@ impl Alone {
                 self.disk.tasks.extend(batches);
                 self.task_batches
             }
-            Write::TaskSnapshot { bytes, covered } => {
+            Write::TaskSnapshot { pieces, covered } => {
                 self.disk.tasks.drain(..self.disk.tasks.len() - (self.task_batches - covered) as usize);
-                self.disk.task_snapshot = Some(bytes);
+                self.disk.task_snapshot = Some(pieces.concat());
                 0
             }
             Write::Committee { .. } => unreachable!("there is no committee"),

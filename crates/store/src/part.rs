@@ -40,9 +40,10 @@ impl Part {
         atomic::create_folder(&folder).map_err(|error| Error::cannot("create", &folder, &error))?;
         let file = folder.join(STATE);
         let damaged = |reason: &str| Error::damaged(&file, reason).hint(hint(&folder));
-        let bytes = atomic::read(&file)?;
-        let snapshot = bytes.as_deref().map(decode).transpose().map_err(damaged)?;
-        let (covered, state) = snapshot.map_or((0, None), |(covered, state)| (covered, Some(state.to_vec())));
+        let snapshot =
+            atomic::read(&file)?.map(|bytes| decode(&bytes).map(|(covered, state)| (covered, state.to_vec())));
+        let (covered, state) =
+            snapshot.transpose().map_err(damaged)?.map_or((0, None), |(covered, state)| (covered, Some(state)));
         let (journal, _) = Journal::open(&folder)?;
         let (first, last) = journal.numbers();
         if first > 1 && state.is_none() {
@@ -71,10 +72,17 @@ impl Part {
 
     /// Replaces the snapshot by one that contains all batches up to this number.
     pub fn save(&mut self, state: &[u8], covered: u64) -> Result<(), Error> {
+        self.save_pieces(&[state], covered)
+    }
+
+    /// As [`Self::save`], for a snapshot in pieces.
+    pub fn save_pieces(&mut self, state: &[impl AsRef<[u8]>], covered: u64) -> Result<(), Error> {
         // A caller that has appended nothing yet does not know the number of the snapshot that it restored.
         let covered = covered.max(self.covered);
         let head = [MAGIC, &covered.to_be_bytes()].concat();
-        let pieces = [&head, state, &checksum(&[&head, state])];
+        let mut pieces: Vec<&[u8]> = std::iter::once(head.as_slice()).chain(state.iter().map(AsRef::as_ref)).collect();
+        let sum = checksum(&pieces);
+        pieces.push(&sum);
         let written =
             atomic::write_with(&self.folder, STATE, |file| pieces.iter().try_for_each(|it| file.write_all(it)));
         written.map_err(|error| Error::cannot("write", &self.folder.join(STATE), &error))?;

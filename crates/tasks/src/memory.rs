@@ -28,11 +28,11 @@ impl Tasks {
     /// Forgets old results, so that a new task with an input of this length fits. Returns false if that has to wait: large
     /// inputs are accepted only up to half of the memory.
     pub fn make_room_for_input(&mut self, len: usize) -> bool {
-        self.make_room(len, self.config.max_bytes / 2)
+        self.keeps_up(len) && self.make_room(len, self.config.max_bytes / 2)
     }
 
     pub(crate) fn make_room_for_copy(&mut self, len: usize) -> bool {
-        self.make_room(len, self.config.max_bytes / 4 * 3)
+        self.keeps_up(len) && self.make_room(len, self.config.max_bytes / 4 * 3)
     }
 
     /// Forgets old results, so that a new one of this length fits. Returns false if it should wait for a moment.
@@ -40,12 +40,15 @@ impl Tasks {
         // Waiting tasks may fill the memory, and only results make them end.
         let is_stuck =
             |tasks: &Self| tasks.store.ended_bytes() + tasks.transfers.bytes() + tasks.outbox.large_bytes() == 0;
-        self.make_room(len, usize::MAX) || is_stuck(self)
+        self.keeps_up(len) && (self.make_room(len, usize::MAX) || is_stuck(self))
     }
 
     /// The same for a result from another member. One at a time may exceed the limit, or two full members would wait for
     /// each other. A keeper can forget its copy at once. An owner first has to get rid of its earlier results.
     pub(crate) fn make_room_for_report(&mut self, id: TaskId, len: usize) -> bool {
+        if !self.keeps_up(len) {
+            return false;
+        }
         self.make_room(len, usize::MAX)
             || self.transfers.bytes() == 0
                 && if self.is_owner(id) {
@@ -53,6 +56,11 @@ impl Tasks {
                 } else {
                     self.outbox.large_bytes() <= self.config.max_bytes
                 }
+    }
+
+    /// Large data waits for a slow disk, because each write of the journal holds several copies of its bytes.
+    fn keeps_up(&self, len: usize) -> bool {
+        len <= LARGE || self.unsaved_large_bytes() <= self.config.max_bytes / 16
     }
 
     /// `share` limits the memory that cannot be freed by forgetting results.
@@ -64,19 +72,20 @@ impl Tasks {
         needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.forget_results(needed)
     }
 
-    /// Forgets the oldest results that nobody waits for, until `needed` bytes are free. Returns whether they are.
+    /// Forgets the oldest results that nobody waits for, until `needed` bytes and a quarter of the memory are free.
+    /// Returns whether the bytes are.
     fn forget_results(&mut self, needed: usize) -> bool {
-        while self.store.bytes().saturating_add(needed) > self.config.max_bytes {
+        while self.store.bytes().saturating_add(needed) > self.config.max_bytes / 4 * 3 {
             let is_fresh = |id: TaskId| {
                 id.origin.id == self.me.id
                     && self.store.get(id).is_some_and(|it| it.is_large() && it.since + FRESH > self.now)
             };
             // A keeper that misses the end would keep the task open.
             let is_awaited = |id| is_fresh(id) || self.transfers.is_copying(id) || self.outbox.is_copying(id);
-            let Some(oldest) = self.store.ended().find(|id| !is_awaited(*id)) else { return false };
+            let Some(oldest) = self.store.ended().find(|id| !is_awaited(*id)) else { break };
             self.store.remove(oldest);
         }
-        true
+        self.store.bytes().saturating_add(needed) <= self.config.max_bytes
     }
 
     /// Memory of large data outside the records: on its way, at workers, and in parts of results.
@@ -91,7 +100,7 @@ impl Tasks {
     pub(crate) fn trim(&mut self) {
         self.inputs.retain(|id, _| self.local_workers.running.contains_key(id));
         let needed = self.bytes_in_transit();
-        if needed > 0 || self.store.bytes() > self.config.max_bytes.saturating_add(LARGE) {
+        if needed > LARGE || self.store.bytes() > self.config.max_bytes.saturating_add(LARGE) {
             self.forget_results(needed);
         }
     }

@@ -9,6 +9,7 @@ use core::time::Duration;
 use gossip_core::{Instant, Node, Peer};
 
 use crate::memory::LARGE;
+use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Reader, Writer};
 
@@ -54,15 +55,28 @@ impl Tasks {
 
     /// Encodes all tasks.
     pub fn save(&self, now: Instant) -> Vec<u8> {
-        self.save_behind(now, Vec::new())
+        self.save_in_pieces(now).concat()
     }
 
-    /// Encodes all tasks behind other bytes.
-    pub fn save_behind(&self, now: Instant, bytes: Vec<u8>) -> Vec<u8> {
+    /// Encodes all tasks, in pieces that are to be joined. Large inputs and results are not copied.
+    pub fn save_in_pieces(&self, now: Instant) -> Vec<Arc<[u8]>> {
         let mut writer = Writer::new(now);
-        writer.bytes = bytes;
+        writer.pieces = Some(Vec::new());
         self.store.iter().for_each(|(id, record)| writer.saved(id, Some(record)));
-        writer.bytes
+        writer.pieces.into_iter().flatten().chain([writer.bytes.into()]).collect()
+    }
+
+    /// Memory of the large records whose data the next [`Tasks::save_changes`] will copy.
+    pub(crate) fn unsaved_large_bytes(&self) -> usize {
+        let is_new =
+            |id: &TaskId, record: &Record| record.task.payload.is_empty() || !self.store.saved_inputs.contains(id);
+        let records = self
+            .store
+            .unsaved
+            .iter()
+            .flatten()
+            .filter_map(|id| self.store.get(*id).filter(|it| it.is_large() && is_new(id, it)));
+        records.map(Record::size).sum()
     }
 
     /// Restores tasks that were saved some time ago. Later changes must be restored after earlier ones. Anything newer

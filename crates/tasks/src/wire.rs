@@ -10,6 +10,7 @@ use gossip_core::{Identity, Instant, NodeId};
 use siphasher::sip::SipHasher13;
 
 use crate::extras::Extras;
+use crate::memory::LARGE;
 use crate::task::{MAX_PROGRESS, Outcome, Record, Skill, State, Task, TaskId};
 
 /// A message between members.
@@ -298,11 +299,13 @@ pub(crate) struct Writer {
     now: Instant,
     /// Origin of the last id. It is not repeated.
     origin: Option<Identity>,
+    /// The pieces before `bytes`, if large data is shared and not copied.
+    pub(crate) pieces: Option<Vec<Arc<[u8]>>>,
 }
 
 impl Writer {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { bytes: Vec::new(), now, origin: None }
+        Self { bytes: Vec::new(), now, origin: None, pieces: None }
     }
 
     fn varint(&mut self, value: u64) {
@@ -312,6 +315,21 @@ impl Writer {
     fn blob(&mut self, bytes: &[u8]) {
         self.varint(bytes.len() as u64);
         self.bytes.extend(bytes);
+    }
+
+    /// An input or a result.
+    fn body(&mut self, body: &Arc<[u8]>) {
+        self.varint(body.len() as u64);
+        match &mut self.pieces {
+            Some(pieces) if body.len() > LARGE => {
+                pieces.extend([core::mem::take(&mut self.bytes).into(), Arc::clone(body)])
+            }
+            _ => {
+                // The fields behind it must not double the buffer.
+                self.bytes.reserve(body.len() + 128);
+                self.bytes.extend_from_slice(body);
+            }
+        }
     }
 
     fn identity(&mut self, member: Identity) {
@@ -349,7 +367,7 @@ impl Writer {
         self.bytes.extend([task.priority, task.retries, flags | if extras.is_empty() { 0 } else { HAS_EXTRAS }]);
         self.time(task.expires);
         self.time(task.timeout);
-        self.blob(&task.payload);
+        self.body(&task.payload);
         if !extras.is_empty() {
             self.blob(extras);
         }
@@ -379,7 +397,7 @@ impl Writer {
                 };
                 self.bytes.push(outcome | if record.is_final { FINAL } else { 0 });
                 self.bytes.extend(by.as_bytes());
-                self.blob(result);
+                self.body(result);
             }
         }
     }

@@ -172,8 +172,8 @@ impl Machine {
                 stored.cluster = cluster;
                 return stored.node.insert(self.member.node.snapshot().to_vec()).len() as u64;
             }
-            Write::TaskSnapshot { bytes, covered } => {
-                stored.task_snapshot = Some(bytes);
+            Write::TaskSnapshot { pieces, covered } => {
+                stored.task_snapshot = Some(pieces.concat());
                 stored.tasks.drain(..stored.tasks.len() - (self.last.1 - covered) as usize);
             }
             Write::Committee { bytes, replace } => {

@@ -105,7 +105,7 @@ impl Files {
                 saved.map(|()| len)
             }
             Write::Tasks { batches } => lock(&self.tasks).append(&entries(batches)),
-            Write::TaskSnapshot { bytes, covered } => lock(&self.tasks).save(&bytes, covered).map(|()| 0),
+            Write::TaskSnapshot { pieces, covered } => lock(&self.tasks).save_pieces(&pieces, covered).map(|()| 0),
             Write::Committee { bytes, replace } => lock(&self.committee).write(&bytes, replace).map(|()| 0),
         }
         .map_err(|error| error.message)

@@ -75,8 +75,8 @@ pub enum Write {
     },
     /// Replace the snapshot of the tasks atomically.
     TaskSnapshot {
-        /// The new content.
-        bytes: Vec<u8>,
+        /// The new content, in pieces.
+        pieces: Vec<std::sync::Arc<[u8]>>,
         /// The number of the last batch that the snapshot holds.
         covered: u64,
     },

@@ -67,9 +67,10 @@ impl TaskFiles {
     /// Returns the next write. An append takes all news of the tasks with it.
     pub(crate) fn poll_write(&mut self, tasks: &mut Tasks, now: Instant, unix_ms: u64) -> Option<Write> {
         if self.is_snapshot_due() {
-            let bytes = tasks.save_behind(now, unix_ms.to_be_bytes().into());
-            (self.is_saving, self.needs_snapshot, self.appended, self.snapshot_len) = (true, false, 0, bytes.len());
-            return Some(Write::TaskSnapshot { bytes, covered: self.journal.last });
+            let pieces = [vec![unix_ms.to_be_bytes().into()], tasks.save_in_pieces(now)].concat();
+            let len = pieces.iter().map(|piece| piece.len()).sum();
+            (self.is_saving, self.needs_snapshot, self.appended, self.snapshot_len) = (true, false, 0, len);
+            return Some(Write::TaskSnapshot { pieces, covered: self.journal.last });
         }
         if self.is_writing() {
             return None;

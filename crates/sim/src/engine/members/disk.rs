@@ -82,8 +82,8 @@ impl Disk {
                 (stored.cluster, stored.node) = (cluster, snapshot);
                 return stored.node.as_ref().map_or(0, Vec::len) as u64;
             }
-            Write::TaskSnapshot { bytes, covered } => {
-                stored.task_snapshot = Some(bytes);
+            Write::TaskSnapshot { pieces, covered } => {
+                stored.task_snapshot = Some(pieces.concat());
                 forget(&mut stored.tasks, self.last.1, covered);
             }
             Write::Committee { bytes, replace: true } => {
