@@ -164,3 +164,21 @@ fn two_members_with_key_pairs_that_have_declared_each_other_down_meet_again() {
         assert!(report.metrics["member.cluster_s"].unwrap().as_f64() < 30.0, "{report:?}");
     }
 }
+
+#[test]
+fn former_keepers_learn_how_their_tasks_have_ended() {
+    let text = r#"
+        name = "t"
+        nodes = 5
+        duration = "295s"
+        network = { latency = { uniform = ["3878us", "31022us"] } }
+        member = { disk = "2593us", drift = 0.0001 }
+        event = [
+            { at = "4s", task = { times = 56, every = "548570us", once = true } },
+            { at = "6s", committee = { seats = ["n4", "n3", "n0"] } },
+            { at = "10s", partition = { groups = [["n0", "n2"]], lasts = "20s" } },
+        ]
+    "#;
+    let report = run(&Scenario::parse(text, "t").unwrap(), 10, &mut |_| ()).unwrap();
+    assert!(report.metrics["member.tasks_s"].unwrap().as_f64() < 30.0, "{report:?}");
+}
