@@ -442,3 +442,55 @@ fn writes_made_before_joining_reach_all_at_once() {
     cluster.run_for(Duration::from_millis(400));
     assert!(cluster.nodes.values().all(|node| node.kv().get(SHARED, b"early").is_some()));
 }
+
+#[cfg(feature = "broadcast")]
+fn bytes_sent(cluster: &Cluster) -> u64 {
+    cluster.nodes.values().map(|node| node.stats().bytes_sent).sum()
+}
+
+#[cfg(feature = "broadcast")]
+#[test]
+fn frequent_writes_share_their_messages() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    cluster.run(5);
+    let before = bytes_sent(&cluster);
+    for key in 0..200_u8 {
+        let now = cluster.now;
+        cluster.node(1).kv_mut(now).set(SHARED, &[b'k', key], b"value").unwrap();
+        cluster.node(1).handle_timeout(now);
+    }
+    settle(&mut cluster, 200);
+    // The heads of a message alone take more.
+    let each = (bytes_sent(&cluster) - before) / 2 / 200;
+    assert!(each < 50, "{each} bytes for each write and receiver");
+}
+
+#[cfg(feature = "broadcast")]
+#[test]
+fn an_import_right_after_the_join_costs_each_member_little_more_than_its_bytes() {
+    let mut cluster = Cluster::joined(16, &Config::local());
+    let (before, now) = (bytes_sent(&cluster), cluster.now);
+    for key in 0..120_u8 {
+        cluster.node(1).kv_mut(now).set(SHARED, &[b'k', key], &[key; 300]).unwrap();
+    }
+    settle(&mut cluster, 120);
+    let each = (bytes_sent(&cluster) - before) / 16;
+    assert!(each < 120 * 300 * 16 / 10, "{each} bytes");
+}
+
+#[cfg(feature = "broadcast")]
+#[test]
+fn a_node_that_joins_after_an_import_does_not_fetch_its_messages_too() {
+    let mut cluster = Cluster::joined(8, &Config::lan());
+    let now = cluster.now;
+    for key in 0..200_u8 {
+        cluster.node(1).kv_mut(now).set(SHARED, &[b'k', key], &[key; 1000]).unwrap();
+    }
+    cluster.run(2);
+    cluster.start(9, 1, Config::lan());
+    let now = cluster.now;
+    cluster.node(9).join(now, 1).unwrap();
+    cluster.run(8);
+    let (keys, bytes) = (cluster.node(9).kv().len(), cluster.node(9).stats().bytes_received);
+    assert!(keys == 200 && bytes < 260_000, "{keys} keys in {bytes} bytes");
+}

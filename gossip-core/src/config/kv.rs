@@ -13,7 +13,7 @@ pub struct KvConfig {
     /// Number of random members that a new entry is pushed to when it is first received: 1 to 16, default 3. Only used
     /// if broadcast is off or its mode is not `tree`; otherwise writes travel as broadcast messages.
     pub fanout: usize,
-    /// Interval at which new writes are pushed; the writes made in between go out together. Default 10 ms.
+    /// Interval at which frequent writes are pushed together. Rare ones are broadcast at once. Default 10 ms.
     #[cfg_attr(feature = "serde", serde(with = "super::serde_duration"))]
     pub push_interval: Duration,
     /// Minimum time between two anti-entropy requests, unless the second continues the first. Default 300 ms.

@@ -49,7 +49,7 @@ impl<P: Peer> Node<P> {
     /// takes no commands meanwhile.
     pub fn leave(&mut self, now: Instant) {
         #[cfg(feature = "kv")]
-        self.kv.leave();
+        self.kv.leave(now);
         self.membership.leave(&mut self.shared.cx(now));
     }
 

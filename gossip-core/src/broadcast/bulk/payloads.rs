@@ -69,7 +69,10 @@ impl<P: Peer> Broadcast<P> {
             let (is_filtered, is_busy) = (origin.is_some(), self.flights.is_busy(cx.now));
             let near = origin.into_iter().chain(self.links.iter().map(|(_, link)| link.row));
             let born = self.log.history.find(head.id).and_then(|place| self.log.history.born(place)).unwrap_or(cx.now);
-            // Anti-entropy repairs the messages of the key-value store.
+            // Anti-entropy repairs the messages of the key-value store. It also brings a new member all earlier writes.
+            if head.topic() == crate::reserved::topic::KV && !self.was_member_at(born) {
+                continue;
+            }
             let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
             self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
         }

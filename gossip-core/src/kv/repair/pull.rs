@@ -165,8 +165,9 @@ impl<P: Peer> Pull<P> {
 
 impl<P: Peer> KvState<P> {
     /// Begins to hand over this node's writes before it leaves.
-    pub(crate) fn leave(&mut self) {
+    pub(crate) fn leave(&mut self, now: Instant) {
         (self.pull.is_leaving, self.pull.next) = (true, None);
+        self.push_at = self.push_at.map(|at| at.min(now));
     }
 
     /// Plans a request because a member's fingerprint differs. The missing writes are usually on their way, so the

@@ -72,9 +72,10 @@ impl Hot {
 
 impl<P: Peer> KvState<P> {
     pub(in crate::kv) fn push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
+        #[cfg(feature = "broadcast")]
         if Self::is_by_message(cx) {
             if version.writer() == self.writer(*cx.me) {
-                self.push_at.get_or_insert(cx.now);
+                self.push_at.get_or_insert(self.progress.next_turn(cx.now, cx.config.kv.push_interval));
             }
             return;
         }

@@ -1,8 +1,13 @@
 //! Sends new writes to all members as broadcast messages. A message is a packet with one delta, which holds this node's
 //! writes since the last message that were not replaced yet. Anti-entropy finds what members missed.
+//!
+//! A write leaves at once while writes are few. Frequent writes share a message, because each message costs every
+//! member far more than a write does. Many waiting writes go as one large message.
 
 use alloc::vec::Vec;
 use core::time::Duration;
+
+use gossip_crdt::Codec as _;
 
 use super::pending::PendingChanges;
 use crate::broadcast::{Broadcast, MessageId, SendOptions};
@@ -15,6 +20,7 @@ use crate::kv::repair::sync::Range;
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
+use crate::time::Instant;
 use crate::wire::kv::Section;
 use crate::wire::{self, Packet, Writer};
 
@@ -33,6 +39,13 @@ const HEAD: usize = 128;
 const MAX_MESSAGE_LEN: usize = 1 << 17;
 /// Maximum number of messages sent at once. Further ones wait for `kv.push_interval`.
 const AT_ONCE: usize = 16;
+/// Number of times in a row that writes leave without a pause. After that they leave once in each `kv.push_interval`.
+const BURST: u32 = 4;
+/// Waiting writes go as one large message if they are at least `MANY_WRITES`, and fill `MANY_DATAGRAMS`.
+const MANY_WRITES: u64 = 16;
+const MANY_DATAGRAMS: usize = 8;
+/// Maximum length of such a message. One leaves in two intervals, so an import leaves room for other payloads.
+const BATCH_LEN: usize = 1 << 16;
 /// Maximum number of writes that a node without other members keeps for broadcasting.
 const MOST_KEPT: u64 = 32;
 
@@ -42,11 +55,18 @@ pub(in crate::kv) struct BroadcastProgress {
     writer: Identity,
     through: u64,
     pending: PendingChanges,
+    /// Each sending moves this one interval ahead, as in the generic cell rate algorithm.
+    busy_until: Instant,
 }
 
 impl BroadcastProgress {
     pub(in crate::kv) fn new(writer: Identity) -> Self {
-        Self { writer, through: 0, pending: PendingChanges::default() }
+        Self { writer, through: 0, pending: PendingChanges::default(), busy_until: Instant::ZERO }
+    }
+
+    /// Returns when the next writes may leave.
+    pub(in crate::kv) fn next_turn(&self, now: Instant, interval: Duration) -> Instant {
+        now.max(self.busy_until.saturating_sub(interval * (BURST - 1)))
     }
 
     /// Starts anew if the node writes under another identity. Other members have its earlier writes or will find them.
@@ -79,21 +99,59 @@ impl<P: Peer> KvState<P> {
         if !Self::is_by_message(cx) || !self.is_message_due(cx) {
             return;
         }
+        let interval = cx.config.kv.push_interval;
+        self.progress.busy_until = self.progress.busy_until.max(cx.now) + interval;
+        if self.next_batch(cx).is_some_and(|batch| self.publish(cx, broadcast, batch)) {
+            self.push_at = Some(cx.now + interval * 2);
+            return;
+        }
         for _ in 0..AT_ONCE {
-            let Some((payload, through)) = self.next_message(cx) else { return };
-            let options = options(cx, payload.len());
-            let payload = if payload.len() > cx.config.transport.datagram_mtu {
-                // The buffer loses its spare capacity, because broadcast counts only its length.
-                Payload::Owned(payload.into_boxed_slice().into())
-            } else {
-                Payload::Borrowed(&payload)
-            };
-            if broadcast.publish(cx, &options, TOPIC, payload).is_err() {
+            let Some(message) = self.next_message(cx) else { return };
+            if !self.publish(cx, broadcast, message) {
                 break;
             }
+        }
+        self.push_at = Some(cx.now + interval);
+    }
+
+    /// Sends a message with the writes up to `through`. Returns whether broadcast took it.
+    fn publish(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        broadcast: &mut Broadcast<P>,
+        (payload, through): (Vec<u8>, u64),
+    ) -> bool {
+        let options = options(cx, payload.len());
+        let payload = if payload.len() > cx.config.transport.datagram_mtu {
+            // The buffer loses its spare capacity, because broadcast counts only its length.
+            Payload::Owned(payload.into_boxed_slice().into())
+        } else {
+            Payload::Borrowed(&payload)
+        };
+        let is_sent = broadcast.publish(cx, &options, TOPIC, payload).is_ok();
+        if is_sent {
             self.mark_broadcast(through);
         }
-        self.push_at = Some(cx.now + cx.config.kv.push_interval);
+        is_sent
+    }
+
+    /// Returns one large message, if many small writes wait.
+    fn next_batch(&self, cx: &Cx<'_, P>) -> Option<(Vec<u8>, u64)> {
+        let ((writer, last), through) = (self.counter, self.progress.through);
+        let (mtu, len) = (cx.config.transport.datagram_mtu, BATCH_LEN.min(cx.config.broadcast.bulk_bytes / 16));
+        // In a small cluster all members are a hop or two away, and parts would only race with anti-entropy.
+        let is_small = cx.table.live().len() <= cx.config.broadcast.fanout + 1;
+        if is_small || last.saturating_sub(through) < MANY_WRITES || len < MANY_DATAGRAMS * mtu {
+            return None;
+        }
+        // A key that fits no datagram has a message of its own.
+        let sizes = self.store.written(writer, through + 1, last).map(|(_, key, item)| key.name().len() + item.size());
+        let mut sum = 0;
+        let is_many = sizes.take_while(|size| *size < mtu).any(|size| {
+            sum += size;
+            sum >= MANY_DATAGRAMS * mtu
+        });
+        is_many.then(|| self.message_of(cx, (writer, through + 1, last), len))?
     }
 
     /// Whether new writes are to be broadcast now. A node that knows no other member, because it has just started, keeps a
