@@ -53,6 +53,7 @@ mod stream_lane;
 mod tasks;
 mod text_and_bytes;
 mod top;
+mod trust;
 mod tune;
 mod typed_keys;
 mod upgrade;

@@ -2,6 +2,7 @@
 
 mod large_tasks;
 mod rolling;
+mod routing;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -20,6 +20,8 @@ pub mod key {
     pub const COMMITTEE: &[u8] = b"_committee";
     /// Own key with the skills of a member's workers.
     pub const WORK: &[u8] = b"work";
+    /// Own key with a member's opinions on workers. Lists and watches of keys leave it out.
+    pub const OPINIONS: &[u8] = b"_gossip/opinions";
     /// Own key with a member's agent card.
     pub const CARD: &[u8] = b"card";
     /// Prefix of the own keys with a member's contributions to aggregates.

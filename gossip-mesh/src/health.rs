@@ -66,7 +66,10 @@ impl<P: Address> Mesh<P> {
         page.transport(&self.handle().transport());
         queries(&mut page, &self.query_stats());
         #[cfg(feature = "tasks")]
-        self.with(|services, _, _| tasks(&mut page, services.tasks()));
+        self.with(|services, _, now| {
+            tasks(&mut page, services.tasks());
+            load(&mut page, services.tasks(), now);
+        });
         #[cfg(feature = "committee")]
         self.committee().with(|layer, node, _| committee(&mut page, layer, layer.spare(node)));
         let problems = self.problems();
@@ -106,6 +109,21 @@ fn tasks(page: &mut Metrics, tasks: &gossip_tasks::Tasks) {
     for (result, count) in ended {
         page.sample("tasks_ended_total", &[("result", result)], count);
     }
+}
+
+#[cfg(feature = "tasks")]
+fn load(page: &mut Metrics, tasks: &mut gossip_tasks::Tasks, now: gossip_core::Instant) {
+    let load = tasks.load(now);
+    let used = (tasks.running() as f64 / f64::from(load.slots.max(1))).min(1.0);
+    page.gauge("task_slots", "Slots of the workers here.", load.slots);
+    page.gauge("task_slots_used_ratio", "Share of the slots here that have a task.", used);
+    let help = "Share of slots with tasks of this member at the busiest worker, minus that at the idlest one.";
+    page.gauge("task_slots_spread", help, load.spread);
+    page.gauge("task_workers", "Live members with a worker.", load.workers);
+    page.gauge("task_workers_hot", "Workers that take no tasks because of their processor load.", load.hot);
+    page.gauge("task_workers_avoided", "Workers that this member avoids for wrong results.", load.avoided);
+    let help = "Tasks of this member that started elsewhere while one of their workers was hot.";
+    page.counter("tasks_moved_total", help, tasks.counters().moved);
 }
 
 /// A cluster without a committee has none of these.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_mesh::tasks::{Extras, Task};
+use gossip_mesh::tasks::{Extras, Needs, Task, Verdict};
 use gossip_mesh::testing::Network;
 use gossip_mesh::{Bytes, ErrorKind};
 
@@ -112,6 +112,28 @@ fn parts_come_while_a_task_runs_and_begin_anew_with_its_next_attempt() {
         }
         assert_eq!(seen, ["1 0 one ", "1 4 two ", "2 0 one ", "2 4 two "]);
         assert!(task.result().await? == [&b"one two "[..], &input].concat());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_key_finds_its_owner_and_a_verdict_the_other_members() {
+    Network::run(9, async |net| {
+        let [a, b, c, d] = net.start(["a", "b", "c", "d"]).await?;
+        b.work("who", 1, |_| async { Ok("b") })?;
+        c.work("who", 1, |_| async { Ok("c") })?;
+        net.sleep(2 * S).await;
+        let mut needs = Needs::default();
+        needs.key = Some("customer-7".into());
+        let owner = d.workers_for("who", &needs)?.remove(0);
+        assert_eq!(a.owners("customer-7").iter().find(|it| ["b", "c"].contains(&&*it.name)), Some(&owner));
+        let task = a.submit_with(Task::new("who".parse()?, b""), &needs).await?;
+        assert_eq!(task.result().await?, owner.name);
+        assert_eq!(task.rate(Verdict::Bad).await?, owner.id);
+        net.sleep(2 * S).await;
+        assert!(d.trust(owner.id).is_avoided);
+        assert_ne!(d.submit("who", "").await?.result().await?, owner.name);
+        assert!(d.keys("").owned_by(d.members().get("a").unwrap().id).list()?.is_empty());
         Ok(())
     });
 }

@@ -14,6 +14,8 @@ mod permits;
 mod profile;
 pub mod query;
 pub mod reach;
+#[cfg(feature = "tasks")]
+mod reputation;
 mod services;
 
 pub use contacts::{ContactFault, ContactTrouble, Contacts};

@@ -19,6 +19,8 @@ use crate::disk::TaskFiles;
 use crate::disk::{Disk, KeyFiles, Pieces, Stored};
 use crate::output::Output;
 use crate::profile::{Profile, ProfileError};
+#[cfg(feature = "tasks")]
+use crate::reputation::Reputation;
 use crate::services::Services;
 
 /// Everything that a member needs besides its disk. Create it with [`Settings::new`], and change fields as needed.
@@ -187,12 +189,18 @@ impl<P: Peer> Member<P> {
         }
         #[cfg(feature = "tasks")]
         tasks.flush_once_a_turn();
+        #[cfg(feature = "tasks")]
+        let mut reputation = Reputation::default();
+        #[cfg(feature = "tasks")]
+        reputation.read_all(&mut tasks, &node, now);
         let services = Services::new(
             Contacts::new(contacts, now),
             #[cfg(feature = "committee")]
             committee,
             #[cfg(feature = "tasks")]
             tasks,
+            #[cfg(feature = "tasks")]
+            reputation,
             disk,
             query_seed(seed),
         );

@@ -23,6 +23,8 @@ use crate::output::Output;
 use crate::permits::{Cx, Permits};
 use crate::query::Queries;
 use crate::reach::Reach;
+#[cfg(feature = "tasks")]
+use crate::reputation::Reputation;
 
 /// The parts of a member above its node, and the rules between them. It is one [`Layer`], from
 /// [`Member::open`](crate::Member::open). Whenever it [has news](Layer::has_news), call [`Services::poll`] until `None`.
@@ -41,6 +43,8 @@ pub struct Services<P: Peer> {
     permits: Permits,
     #[cfg(feature = "tasks")]
     leaving: Leaving,
+    #[cfg(feature = "tasks")]
+    reputation: Reputation,
     disk: Option<Disk>,
     /// The number of the committee's write in flight.
     #[cfg(feature = "committee")]
@@ -54,6 +58,7 @@ impl<P: Peer> Services<P> {
         contacts: Contacts<P>,
         #[cfg(feature = "committee")] committee: Client,
         #[cfg(feature = "tasks")] tasks: Tasks,
+        #[cfg(feature = "tasks")] reputation: Reputation,
         disk: Option<Disk>,
         seed: u64,
     ) -> Self {
@@ -71,6 +76,8 @@ impl<P: Peer> Services<P> {
             permits: Permits::default(),
             #[cfg(feature = "tasks")]
             leaving: Leaving::No,
+            #[cfg(feature = "tasks")]
+            reputation,
             disk,
             #[cfg(feature = "committee")]
             logging: None,
@@ -166,6 +173,7 @@ impl<P: Peer> Services<P> {
     /// Begins to hand the tasks over to other members. [`Output::WorkStopped`] and [`Output::HandedOver`] follow.
     #[cfg(feature = "tasks")]
     pub fn leave(&mut self, node: &mut Node<P>, now: Instant) {
+        self.reputation.write(&mut self.tasks, node, now);
         self.leaving = Leaving::begin(&mut self.tasks, node, now);
     }
 
@@ -197,6 +205,8 @@ impl<P: Peer> Services<P> {
     /// Returns the next job or news.
     #[cfg_attr(not(any(feature = "tasks", feature = "committee")), allow(clippy::never_loop))]
     pub fn poll(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
+        #[cfg(feature = "tasks")]
+        self.reputation.plan(&self.tasks, node, now);
         loop {
             if let Some(output) = self.outputs.pop_front() {
                 return Some(output);
@@ -304,7 +314,14 @@ impl<P: Peer> Layer<P> for Services<P> {
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
         self.contacts.handle_event(node, now, event);
         self.symptoms.handle_event(node, now, event);
-        self.layers().any(|layer| layer.handle_event(node, now, event))
+        #[cfg(feature = "tasks")]
+        if self.reputation.handle_event(&mut self.tasks, node, now, event) {
+            return true;
+        }
+        let is_taken = self.layers().any(|layer| layer.handle_event(node, now, event));
+        #[cfg(all(feature = "tasks", feature = "committee"))]
+        self.committee.committee().proofs().iter().for_each(|proof| self.tasks.trust_mut().convict(now, proof.by));
+        is_taken
     }
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
@@ -319,6 +336,8 @@ impl<P: Peer> Layer<P> for Services<P> {
         self.permits.handle_timeout(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee });
         #[cfg(feature = "tasks")]
         self.outputs.extend(self.leaving.poll(&mut self.tasks, node, now));
+        #[cfg(feature = "tasks")]
+        self.reputation.handle_timeout(&mut self.tasks, node, now);
         self.disk.iter_mut().for_each(|disk| disk.handle_timeout(node, now));
     }
 
@@ -337,6 +356,8 @@ impl<P: Peer> Layer<P> for Services<P> {
             self.permits.poll_timeout(),
             #[cfg(feature = "tasks")]
             self.leaving.poll_timeout(),
+            #[cfg(feature = "tasks")]
+            self.reputation.poll_timeout(),
             self.disk.as_ref().and_then(Disk::poll_timeout),
         ];
         deadlines.into_iter().flatten().min()
@@ -348,7 +369,10 @@ impl<P: Peer> Layer<P> for Services<P> {
             return true;
         }
         #[cfg(feature = "tasks")]
-        if (self.are_tasks_saved() && Layer::<P>::has_news(&self.tasks)) || self.leaving.is_done(&self.tasks) {
+        if (self.are_tasks_saved() && Layer::<P>::has_news(&self.tasks))
+            || self.leaving.is_done(&self.tasks)
+            || self.reputation.is_behind(&self.tasks)
+        {
             return true;
         }
         !self.outputs.is_empty()

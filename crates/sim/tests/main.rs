@@ -17,6 +17,7 @@ mod nodes_live_through_the_scenario;
 mod payloads_use_the_stream_lane;
 mod slow_uplinks_keep_members_alive;
 mod time_goes_in_rounds;
+mod trust;
 mod whole_members_keep_their_promises;
 
 /// Returns the size of a simulation: the short one, or the long one if `GOSSIP_LONG` is set.

@@ -4,10 +4,11 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::time::Duration;
 
-use gossip_core::{Identity, Instant};
+use gossip_core::{Identity, Instant, NodeId};
 
 use crate::task::Skill;
 use crate::tasks::Tasks;
+use crate::trust::Score;
 
 /// Time from the first bid to the choice: longer than most round trips.
 const BIDS: Duration = Duration::from_millis(150);
@@ -22,9 +23,9 @@ pub(crate) struct Auction {
 }
 
 impl Tasks {
-    /// Whether the next task for this skill should go to the best worker.
-    pub(crate) fn wants_best(&self, skill: &Skill) -> bool {
-        let next = self.queues.get(skill).and_then(|queue| queue.next(|_| true));
+    /// Whether the next task that a worker asks for should go to the best worker.
+    pub(crate) fn wants_best(&self, worker: NodeId, skill: &Skill) -> bool {
+        let next = self.queues.get(skill).and_then(|queue| queue.next_for(worker, |_, _| true));
         next.and_then(|id| self.store.get(id)).is_some_and(|record| record.task.choose_best)
     }
 
@@ -49,7 +50,7 @@ impl Tasks {
         }
     }
 
-    /// The worth of a bid: the weighted sum of four scores from 0 to 1000.
+    /// The worth of a bid: the weighted sum of four scores from 0 to 1000, times the trust that verdicts give.
     fn score(&self, worker: Identity, free: u8) -> u64 {
         let Some(advert) = self.cluster.advert(worker.id) else { return 0 };
         let evidence = self.evidence.get(&worker.id).copied().unwrap_or_default();
@@ -58,13 +59,16 @@ impl Tasks {
         let (count, sum) = known.fold((0, 0_u64), |(count, sum), took| (count + 1, sum.saturating_add(took)));
         let (typical, took) = (sum / u64::max(count, 1), evidence.took().as_micros() as u64);
         let speed = typical.saturating_mul(1000).checked_div(took).map_or(1000, |speed| speed.min(1000));
-        let past = (speed * done).checked_div(done + not_done).unwrap_or(UNKNOWN);
+        let trust = self.trust.peek(self.now, worker.id);
+        let unknown = (UNKNOWN as f64 * trust.value / Score::NEUTRAL) as u64;
+        let past = (speed * done).checked_div(done + not_done).unwrap_or(unknown.min(1000));
         let scores = [
             1000 / advert.skills.len().max(1) as u64,
             u64::from(free) * 1000 / u64::from(advert.slots.max(1)),
             past,
             u64::from(advert.slots.min(64)) * 1000 / 64,
         ];
-        scores.iter().zip(self.config.weights).map(|(score, weight)| score * u64::from(weight)).sum()
+        let sum: u64 = scores.iter().zip(self.config.weights).map(|(score, weight)| score * u64::from(weight)).sum();
+        (sum + 1) * (trust.by_verdicts * 1000.0) as u64
     }
 }

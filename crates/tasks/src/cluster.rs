@@ -1,16 +1,17 @@
 //! The live members, their skills, and the members that keep the tasks of each origin.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use core::fmt::Write as _;
 use core::hash::Hasher as _;
 
 use gossip_core::{Identity, NodeId};
 use siphasher::sip::SipHasher13;
 
+use crate::local_workers::Seat;
 use crate::task::Skill;
 
 /// Number of members that keep a task, the owner included.
@@ -30,16 +31,20 @@ pub struct Advert {
 }
 
 impl Advert {
-    /// The advert as text: `slots=4 can=ocr,translate`.
-    pub(crate) fn encode(&self) -> String {
-        let mut text = String::new();
-        // Writing to a string does not fail.
-        _ = write!(text, "slots={} can=", self.slots);
-        for (at, skill) in self.skills.iter().enumerate() {
-            text.push_str(if at > 0 { "," } else { "" });
-            text.push_str(skill);
-        }
-        text
+    /// The advert of some seats as text: `slots=4 can=ocr,translate sets=ocr,translate hot=ocr`. `sets` has the skills of
+    /// each seat with several, and `hot` those whose seats all pause.
+    pub(crate) fn encode<'a>(seats: impl Iterator<Item = &'a Seat> + Clone) -> Option<String> {
+        let list = |skills: &mut dyn Iterator<Item = &Skill>| {
+            skills.collect::<BTreeSet<_>>().into_iter().take(MAX_SKILLS).map(|it| &**it).collect::<Vec<_>>().join(",")
+        };
+        let skills = seats.clone().flat_map(|seat| &seat.skills);
+        let slots: u32 = seats.clone().map(|seat| u32::from(seat.slots)).sum();
+        let can = Some(list(&mut skills.clone())).filter(|can| !can.is_empty())?;
+        let sets = seats.clone().filter(|seat| seat.skills.len() > 1).map(|seat| list(&mut seat.skills.iter()));
+        let sets = sets.collect::<BTreeSet<_>>().into_iter().take(MAX_SKILLS).collect::<Vec<_>>().join(";");
+        let hot = list(&mut skills.filter(|skill| seats.clone().all(|seat| seat.is_hot || !seat.can(skill))));
+        let words = [("sets", sets), ("hot", hot)].into_iter().filter(|(_, value)| !value.is_empty());
+        Some(words.fold(format!("slots={slots} can={can}"), |text, (name, value)| format!("{text} {name}={value}")))
     }
 
     /// Reads an advert. Words that this version does not know are ignored.
@@ -61,12 +66,26 @@ impl Advert {
     }
 }
 
+/// The lists of skills in one word of an advert.
+fn lists(advert: &[u8], name: &str) -> Vec<Vec<Skill>> {
+    let value =
+        core::str::from_utf8(advert).ok().and_then(|text| text.split(' ').find_map(|word| word.strip_prefix(name)));
+    let list = |list: &str| list.split(',').take(MAX_SKILLS).filter_map(|skill| skill.parse().ok()).collect();
+    value.into_iter().flat_map(|value| value.split(';')).take(MAX_SKILLS).map(list).collect()
+}
+
 #[derive(Debug)]
 pub(crate) struct Cluster {
     me: NodeId,
     /// Generation of each live member.
     live: BTreeMap<NodeId, u64>,
     adverts: BTreeMap<NodeId, Advert>,
+    /// The skills of each seat with several. Workers of version 0.1 name none, so each of their skills counts alone.
+    sets: BTreeMap<NodeId, Vec<Vec<Skill>>>,
+    /// The skills for which a worker takes no tasks because of its load.
+    hot: BTreeMap<NodeId, Vec<Skill>>,
+    /// Grows when the workers or their tags change.
+    pub(crate) revision: u64,
     /// The live workers with each skill, ascending.
     able: BTreeMap<Skill, Vec<NodeId>>,
     /// The keepers of each origin, as far as anybody has asked.
@@ -83,6 +102,9 @@ impl Cluster {
             me,
             live: BTreeMap::new(),
             adverts: BTreeMap::new(),
+            sets: BTreeMap::new(),
+            hot: BTreeMap::new(),
+            revision: 0,
             able: BTreeMap::new(),
             replica_sets: BTreeMap::new(),
             passed_over: BTreeSet::new(),
@@ -128,9 +150,12 @@ impl Cluster {
     }
 
     /// Notes a member's advert.
-    pub(crate) fn advertise(&mut self, id: NodeId, advert: Option<Advert>) {
+    pub(crate) fn advertise(&mut self, id: NodeId, text: Option<&[u8]>) {
         self.list(id, false);
-        match advert {
+        let (sets, hot) = (lists(text.unwrap_or_default(), "sets="), lists(text.unwrap_or_default(), "hot=").pop());
+        _ = if sets.is_empty() { self.sets.remove(&id) } else { self.sets.insert(id, sets) };
+        _ = if let Some(hot) = hot { self.hot.insert(id, hot) } else { self.hot.remove(&id) };
+        match text.and_then(Advert::decode) {
             Some(advert) => _ = self.adverts.insert(id, advert),
             None => _ = self.adverts.remove(&id),
         }
@@ -140,6 +165,7 @@ impl Cluster {
     }
 
     fn list(&mut self, id: NodeId, is_able: bool) {
+        self.revision += 1;
         for skill in self.adverts.get(&id).into_iter().flat_map(|advert| &advert.skills) {
             let able = self.able.entry(skill.clone()).or_default();
             match able.binary_search(&id) {
@@ -156,6 +182,22 @@ impl Cluster {
     /// The live workers with this skill, ascending.
     pub(crate) fn able(&self, skill: &Skill) -> &[NodeId] {
         self.able.get(skill).map_or(&[], Vec::as_slice)
+    }
+
+    /// The wanted skills of the worker's seat that has most of them.
+    pub(crate) fn best_seat<'a>(&self, worker: NodeId, wanted: &BTreeSet<&'a Skill>) -> Vec<&'a Skill> {
+        let singles = self.advert(worker).into_iter().flat_map(|advert| advert.skills.chunks(1));
+        let seats = singles.chain(self.sets.get(&worker).into_iter().flatten().map(Vec::as_slice));
+        let shared = seats.map(|seat| wanted.iter().copied().filter(|skill| seat.contains(skill)).collect::<Vec<_>>());
+        shared.max_by_key(Vec::len).unwrap_or_default()
+    }
+
+    pub(crate) fn is_hot(&self, worker: NodeId, skill: &Skill) -> bool {
+        self.hot.get(&worker).is_some_and(|hot| hot.iter().any(|hot| skill.parts().any(|part| part == &**hot)))
+    }
+
+    pub(crate) fn has_hot(&self) -> bool {
+        !self.hot.is_empty()
     }
 
     pub(crate) fn advert(&self, worker: NodeId) -> Option<&Advert> {
@@ -232,7 +274,6 @@ fn rank(origin: NodeId, member: NodeId) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use alloc::format;
     use alloc::vec;
 
     use super::*;
@@ -244,7 +285,9 @@ mod tests {
     #[test]
     fn an_advert_is_text_that_a_person_can_read() {
         let advert = Advert { slots: 4, skills: vec!["ocr".parse().unwrap(), "translate".parse().unwrap()] };
-        assert_eq!(advert.encode(), "slots=4 can=ocr,translate");
+        let mut workers = crate::local_workers::LocalWorkers::default();
+        advert.skills.iter().for_each(|skill| _ = workers.add_seat(vec![skill.clone()], 2));
+        assert_eq!(workers.advert().unwrap(), "slots=4 can=ocr,translate");
         assert_eq!(Advert::decode(b"slots=4 new=1 can=translate,ocr,ocr"), Some(advert));
         for invalid in ["", "slots=4", "slots=0 can=ocr", "slots=x can=ocr", "slots=1 can=a b", "slots=1 can=a;b"] {
             let read = Advert::decode(invalid.as_bytes());
@@ -281,7 +324,7 @@ mod tests {
     fn only_live_workers_are_able() {
         let ocr: Skill = "ocr".parse().unwrap();
         let mut cluster = Cluster::new(member(0).id);
-        cluster.advertise(member(1).id, Advert::decode(b"slots=1 can=ocr"));
+        cluster.advertise(member(1).id, Some(b"slots=1 can=ocr"));
         assert_eq!(cluster.able(&ocr), []);
         cluster.up(member(1));
         assert_eq!(cluster.able(&ocr), [member(1).id]);

@@ -20,6 +20,8 @@ pub struct Counters {
     pub expired: u64,
     /// Tasks that waited again because their worker failed or disappeared.
     pub again: u64,
+    /// Tasks that started at another worker while one of theirs was hot.
+    pub moved: u64,
     /// Results that came after another one.
     pub second_results: u64,
     /// Copies that this member refused because it was full.

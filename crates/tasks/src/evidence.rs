@@ -1,4 +1,4 @@
-//! Experience of this member with each worker. It is never sent to anybody.
+//! Counts and times of each worker's runs for this member, and its rests after failures.
 
 use core::time::Duration;
 

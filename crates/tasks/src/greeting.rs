@@ -103,7 +103,7 @@ impl Tasks {
 
     /// Tells a worker of the waiting tasks again, since it may take more of them than before.
     fn offer_again(&mut self, worker: NodeId) {
-        let is_able = |skill: &&Skill| self.cluster.able(skill).contains(&worker);
+        let is_able = |skill: &&Skill| self.next_task(worker, skill, |_| true).is_some();
         for skill in self.queues.keys().filter(is_able).cloned().collect::<Vec<_>>() {
             self.queues.get_mut(&skill).map(|queue| queue.offer(worker, self.now));
             self.say(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill));

@@ -8,7 +8,6 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
-use crate::cluster::Advert;
 use crate::queue::Queue;
 use crate::store::OriginLog;
 use crate::task::{Outcome, State};
@@ -126,7 +125,7 @@ impl Tasks {
     pub(crate) fn handle_message(&mut self, from: Identity, message: Message) {
         match message {
             Message::Offer { skill, waits } => self.local_workers.offered(from.id, &skill, waits),
-            Message::Take { skill, slots } if self.wants_best(&skill) => self.bid(from, &skill, slots),
+            Message::Take { skill, slots } if self.wants_best(from.id, &skill) => self.bid(from, &skill, slots),
             Message::Take { skill, slots } => self.give(from, skill, slots),
             Message::Give { skill, more, tasks } => self.handle_tasks(from, &skill, more, tasks),
             Message::Copies(records) => {
@@ -248,9 +247,9 @@ impl Tasks {
     }
 
     fn read_advert<P: Peer>(&mut self, node: &Node<P>, id: NodeId) {
-        let stored = || node.kv().get(Scope::Own(id), ADVERT).and_then(|entry| Advert::decode(entry.value));
-        let advert = if id == self.me.id { self.local_workers.advert() } else { stored() };
-        self.cluster.advertise(id, advert);
+        let stored = || node.kv().get(Scope::Own(id), ADVERT).map(|entry| entry.value);
+        let own = (id == self.me.id).then(|| self.local_workers.advert());
+        self.cluster.advertise(id, own.as_ref().map_or_else(stored, |own| own.as_deref().map(str::as_bytes)));
     }
 }
 

@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
-use crate::cluster::{Advert, MAX_SKILLS};
+use crate::cluster::Advert;
 use crate::evidence::rest;
 use crate::task::{Skill, TaskId};
 
@@ -24,6 +24,14 @@ pub(crate) struct Seat {
     /// Number of slots with a task, or with a request for one in flight.
     busy: u16,
     purpose: Purpose,
+    /// Whether it takes no tasks, because the processor load is too high.
+    pub(crate) is_hot: bool,
+}
+
+impl Seat {
+    pub(crate) fn can(&self, skill: &Skill) -> bool {
+        skill.parts().all(|part| self.skills.iter().any(|own| **own == *part))
+    }
 }
 
 /// The tasks that a seat takes.
@@ -83,7 +91,7 @@ pub(crate) struct LocalWorkers {
 impl LocalWorkers {
     pub(crate) fn add_seat(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
         self.last_seat += 1;
-        self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0, purpose: Purpose::Work });
+        self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0, purpose: Purpose::Work, is_hot: false });
         core::mem::take(&mut self.early).into_iter().for_each(|(owner, skill)| self.offered(owner, &skill, true));
         self.last_seat
     }
@@ -108,19 +116,13 @@ impl LocalWorkers {
     }
 
     /// The advert for all seats together.
-    pub(crate) fn advert(&self) -> Option<Advert> {
-        let seats = self.seats.values().filter(|seat| seat.slots > 0);
-        let slots = seats.clone().map(|seat| u32::from(seat.slots)).sum();
-        let mut skills: Vec<Skill> = seats.flat_map(|seat| &seat.skills).cloned().collect();
-        skills.sort_unstable();
-        skills.dedup();
-        skills.truncate(MAX_SKILLS);
-        (slots > 0 && !skills.is_empty()).then_some(Advert { slots, skills })
+    pub(crate) fn advert(&self) -> Option<String> {
+        Advert::encode(self.seats.values().filter(|seat| seat.slots > 0))
     }
 
     /// A seat with free slots for this skill, and their number.
     fn free(&self, skill: &Skill) -> Option<(u64, u16)> {
-        let seats = self.seats.iter().filter(|(_, seat)| seat.skills.contains(skill));
+        let seats = self.seats.iter().filter(|(_, seat)| seat.can(skill) && !seat.is_hot);
         seats.map(|(id, seat)| (*id, seat.slots.saturating_sub(seat.busy))).find(|(_, free)| *free > 0)
     }
 
@@ -130,7 +132,7 @@ impl LocalWorkers {
         let known = self.offers.iter().position(|(other, what)| *other == owner && what == skill);
         match known {
             Some(at) if !waits => _ = self.offers.remove(at),
-            None if waits && self.seats.values().any(|seat| seat.skills.contains(skill)) => {
+            None if waits && self.seats.values().any(|seat| seat.can(skill)) => {
                 self.offers.push_back((owner, skill.clone()));
             }
             None if !waits => _ = self.early.remove(&(owner, skill.clone())),

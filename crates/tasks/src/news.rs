@@ -86,11 +86,11 @@ impl core::error::Error for SubmitError {}
 /// The reason why a task waits, as its owner sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// No live member has the skill.
+    /// No live member has the skill, or meets the other [needs](crate::Needs).
     NoWorker,
     /// The application has not answered [`News::MayStart`] yet.
     NoPermit,
-    /// All workers with the skill are busy.
+    /// All workers with the skill are busy, hot or avoided.
     Busy {
         /// Their number.
         workers: usize,

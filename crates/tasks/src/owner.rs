@@ -10,8 +10,7 @@ use crate::evidence::Lesson;
 use crate::memory::LARGE;
 use crate::news::News;
 use crate::outbox::Sent;
-use crate::queue::Queue;
-use crate::task::{Outcome, Permit, Record, Skill, State, TaskId};
+use crate::task::{Outcome, Permit, Record, Skill, State, Task, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{GIVE_HEADER, Given, Message, Report, What, given_len};
 
@@ -66,41 +65,16 @@ impl Tasks {
         }
     }
 
-    pub(crate) fn enqueue(&mut self, id: TaskId) {
-        self.retries.remove(id);
-        let Some(record) = self.store.get(id) else { return };
-        let skill = record.task.skill.clone();
-        self.queues.entry(skill.clone()).or_default().push(id, record);
-        self.local_workers.offered(self.me.id, &skill, true);
-        self.dirty_queues.insert(skill);
-    }
-
-    /// Takes a task out of its queue.
-    pub(crate) fn unline(&mut self, id: TaskId) {
-        self.retries.remove(id);
-        let Some(record) = self.store.get(id) else { return };
-        if let Some(queue) = self.queues.get_mut(&record.task.skill) {
-            queue.remove(id, record);
-            if queue.len() == 0 {
-                self.dirty_queues.insert(record.task.skill.clone());
-            }
-        }
-    }
-
     /// Chooses the next task for a worker, and notes that it runs there.
     pub(crate) fn next_for(&mut self, worker: Identity, skill: &Skill) -> Option<Given> {
         if self.rests(worker.id) {
             return None;
         }
+        self.rematch();
         let mut has_asked = false;
         let id = loop {
-            let may = |id| {
-                let record = self.store.get(id).filter(|record| !has_asked || !record.lacks_permit());
-                let is_alone =
-                    |record| self.cluster.able(skill).iter().all(|it| *it == worker.id || !self.fits(*it, record));
-                record.is_some_and(|it| self.fits(worker.id, it) && (it.avoid != Some(worker.id) || is_alone(it)))
-            };
-            let id = self.queues.get(skill)?.next(may)?;
+            let may = |record: &Record| self.fits(worker.id, record) && !(has_asked && record.lacks_permit());
+            let id = self.next_task(worker.id, skill, may)?;
             self.unline(id);
             if !self.ask_for_permit(id) {
                 break id;
@@ -108,6 +82,7 @@ impl Tasks {
             // One permission for each free slot, because a task is lost if its owner fails before it uses it.
             has_asked = true;
         };
+        self.note_start(id, worker.id, skill);
         self.checks.watch(self.now);
         self.recovery.end(id);
         self.note_change(id);
@@ -116,7 +91,7 @@ impl Tasks {
             record.starts += 1;
             record.state = State::Running(worker);
             record.since = now;
-            Given { id, start: record.starts, task: record.task.clone() }
+            Given { id, start: record.starts, task: Task { skill: skill.clone(), ..record.task.clone() } }
         })
     }
 
@@ -137,9 +112,6 @@ impl Tasks {
         if is_granted {
             self.store.change(id, |record| record.permit = Permit::Granted(start));
             self.enqueue(id);
-            // Workers that found nothing meanwhile have to hear of it again.
-            let skill = self.store.get(id).map(|record| &record.task.skill);
-            skill.and_then(|skill| self.queues.get_mut(skill)).map(Queue::take_offered);
         } else {
             let reason = b"another member may have started it"[..].into();
             self.finish(id, Outcome::Lost, self.me.id, reason);
@@ -149,15 +121,14 @@ impl Tasks {
 
     /// Answers a worker that has free slots.
     pub(crate) fn give(&mut self, worker: Identity, skill: Skill, slots: u8) {
-        let is_large = |id| self.store.get(id).is_some_and(|record| !self.fits(worker.id, record));
-        if self.queues.get(&skill).and_then(|queue| queue.next(is_large)).is_some() {
+        if self.next_task(worker.id, &skill, |record| !self.fits(worker.id, record)).is_some() {
             self.version(worker.id);
         }
         let (mut tasks, mut room) = (Vec::new(), self.lanes.room(worker.id).saturating_sub(GIVE_HEADER));
         while tasks.len() < usize::from(slots) {
             // Several tasks go together if they fit, whichever of them is next.
-            let is_too_long = |id| self.store.get(id).is_some_and(|record| given_len(&record.task) > room);
-            if !tasks.is_empty() && self.queues.get(&skill).and_then(|queue| queue.next(is_too_long)).is_some() {
+            let is_too_long = |record: &Record| given_len(&record.task) + skill.len() > room;
+            if !tasks.is_empty() && self.next_task(worker.id, &skill, is_too_long).is_some() {
                 self.want_frames(worker.id);
                 break;
             }
@@ -165,11 +136,12 @@ impl Tasks {
             room = room.saturating_sub(given_len(&given.task));
             tasks.push(given);
         }
-        let more = !tasks.is_empty() && self.queues.get(&skill).is_some_and(|queue| queue.len() > 0);
+        let waits = self.next_task(worker.id, &skill, |_| true).is_some();
         if let Some(queue) = self.queues.get_mut(&skill) {
-            // A worker that may have none of the waiting tasks is not asked again soon.
-            if more || tasks.is_empty() { _ = queue.offer(worker.id, self.now) } else { queue.forget(worker.id) }
+            // A worker that rests, or waits for a permission, is not asked again soon.
+            if waits { _ = queue.offer(worker.id, self.now) } else { queue.forget(worker.id) }
         }
+        let more = waits && !tasks.is_empty();
         let sent = Sent::Give(skill.clone(), tasks.iter().map(|given| (given.id, given.start)).collect());
         match &tasks[..] {
             [given] if given.task.payload.len() > LARGE => {
@@ -177,52 +149,6 @@ impl Tasks {
             }
             _ => self.say(worker.id, &Message::Give { skill, more, tasks }, sent),
         }
-    }
-
-    /// Tells workers about waiting tasks, or that there are none any more.
-    pub(crate) fn offer(&mut self, skill: &Skill) {
-        let Some(queue) = self.queues.get_mut(skill) else { return };
-        let count = queue.take_due(self.now);
-        if queue.len() == 0 {
-            let offered = queue.take_offered();
-            self.queues.remove(skill);
-            self.local_workers.offered(self.me.id, skill, false);
-            for worker in offered.into_keys() {
-                self.say(worker, &Message::Offer { skill: skill.clone(), waits: false }, Sent::Note);
-            }
-            return;
-        }
-        if count > 0 && !self.rests(self.me.id) {
-            self.local_workers.offered(self.me.id, skill, true);
-        }
-        for worker in self.choose(skill, count) {
-            let is_new = self.queues.get_mut(skill).is_some_and(|queue| queue.offer(worker, self.now));
-            if is_new {
-                self.say(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill.clone()));
-            }
-        }
-    }
-
-    /// Draws workers that do not know yet that tasks wait here.
-    fn choose(&mut self, skill: &Skill, count: usize) -> Vec<NodeId> {
-        let len = self.cluster.able(skill).len();
-        if len == 0 {
-            return Vec::new();
-        }
-        let mut chosen = Vec::new();
-        let (is_small, first) = (count * 2 >= len, self.draw(len));
-        for step in 0..len.min(count * 2) {
-            let at = if is_small { (first + step) % len } else { self.draw(len) };
-            let worker = self.cluster.able(skill)[at];
-            let is_offered = self.queues.get(skill).is_some_and(|queue| queue.is_offered(worker));
-            if worker != self.me.id && !is_offered && !self.rests(worker) && !chosen.contains(&worker) {
-                chosen.push(worker);
-            }
-            if chosen.len() == count {
-                break;
-            }
-        }
-        chosen
     }
 
     /// A task did not arrive at its worker.
@@ -381,18 +307,6 @@ impl Tasks {
             }
             What::Cancel if outcome.is_none() => self.finish(id, Outcome::Cancelled, worker.id, [][..].into()),
             What::Gone | What::Cancel => (),
-        }
-    }
-
-    fn learn(&mut self, worker: NodeId, lesson: Lesson) {
-        let evidence = self.evidence.entry(worker).or_default();
-        evidence.learn(self.now, lesson);
-        // If everybody fails, the tasks are to blame.
-        if lesson == Lesson::Failed && evidence.is_failing() {
-            let mut others = self.evidence.iter().filter(|(other, _)| **other != worker);
-            if others.any(|(_, other)| other.done() > 0 && !other.is_failing()) {
-                self.evidence.entry(worker).and_modify(|evidence| evidence.rest(self.now));
-            }
         }
     }
 }

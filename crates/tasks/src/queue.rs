@@ -1,12 +1,14 @@
 //! Tasks that wait at their owner for a worker with one skill, and the workers that know of them.
 
+use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::cmp::Reverse;
 use core::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-use crate::task::{Record, TaskId};
+use crate::routing::Audience;
+use crate::task::{Permit, Record, TaskId};
 
 /// Number of workers that learn of a new task at first.
 const INITIAL_OFFERS: usize = 3;
@@ -22,11 +24,12 @@ const OFFER_AGAIN: Duration = Duration::from_secs(30);
 const SEARCHED: usize = 16;
 
 /// Higher priority first, then the older task.
-type Place = (Reverse<u8>, Instant, TaskId);
+pub(crate) type Place = (Reverse<u8>, Instant, TaskId);
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
-    waiting: BTreeSet<Place>,
+    /// The tasks by the workers that may take them. `None` stands for all that have the skill.
+    waiting: BTreeMap<Option<Audience>, BTreeSet<Place>>,
     /// Workers that know that tasks wait here, and since when.
     offered: BTreeMap<NodeId, Instant>,
     /// Number of offers that are due.
@@ -35,28 +38,51 @@ pub(crate) struct Queue {
     width: usize,
 }
 
-fn place(id: TaskId, record: &Record) -> Place {
+pub(crate) fn place(id: TaskId, record: &Record) -> Place {
     (Reverse(record.task.priority), record.submitted, id)
 }
 
 impl Queue {
-    pub(crate) fn push(&mut self, id: TaskId, record: &Record) {
-        self.waiting.insert(place(id, record));
+    pub(crate) fn push(&mut self, id: TaskId, record: &Record, audience: Option<Audience>) {
+        self.waiting.entry(audience).or_default().insert(place(id, record));
+        if matches!(record.permit, Permit::Granted(_)) {
+            // Workers that found nothing while it waited for its permission have to hear of it again.
+            self.offered.clear();
+        }
         let first = if record.task.choose_best { BIDDERS } else { INITIAL_OFFERS };
         self.due = (self.due + first).min(MAX_OFFERS);
     }
 
-    pub(crate) fn remove(&mut self, id: TaskId, record: &Record) {
-        self.waiting.remove(&place(id, record));
+    pub(crate) fn remove(&mut self, place: Place, audience: Option<Audience>) {
+        if let Entry::Occupied(mut places) = self.waiting.entry(audience) {
+            places.get_mut().remove(&place);
+            if places.get().is_empty() {
+                places.remove();
+            }
+        }
     }
 
-    pub(crate) fn len(&self) -> usize {
-        self.waiting.len()
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
     }
 
-    /// The next task for a worker: the first one of those at the front that it may have.
-    pub(crate) fn next(&self, may: impl Fn(TaskId) -> bool) -> Option<TaskId> {
-        self.waiting.iter().take(SEARCHED).map(|(_, _, id)| *id).find(|id| may(*id))
+    /// Number of tasks that need nothing but the skill.
+    pub(crate) fn plain_len(&self) -> usize {
+        self.waiting.get(&None).map_or(0, BTreeSet::len)
+    }
+
+    pub(crate) fn audiences(&self) -> impl Iterator<Item = &Audience> {
+        self.waiting.keys().flatten()
+    }
+
+    /// The next task for a worker: the first one of those at the front that it may have. Tasks for other workers do not
+    /// stand in its way.
+    pub(crate) fn next_for(&self, worker: NodeId, may: impl Fn(TaskId, Option<&Audience>) -> bool) -> Option<TaskId> {
+        let is_for = |audience: &Audience| audience.workers.binary_search(&worker).is_ok();
+        let open = self.waiting.iter().filter(|(audience, _)| audience.as_ref().is_none_or(is_for));
+        let firsts =
+            open.filter_map(|(audience, places)| places.iter().take(SEARCHED).find(|it| may(it.2, audience.as_ref())));
+        firsts.min().map(|(_, _, id)| *id)
     }
 
     /// The number of offers that are to be made now. Plans the next round.

@@ -12,9 +12,11 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
+use crate::cluster::MAX_SKILLS;
 use crate::copies::Missing;
 use crate::extras::Extras;
 use crate::memory::{LARGE, charge};
+use crate::trust::Verdict;
 
 /// Maximum length of the text about a task's progress, in bytes.
 pub(crate) const MAX_PROGRESS: usize = 200;
@@ -58,10 +60,29 @@ impl FromStr for Skill {
     type Err = InvalidSkill;
 
     fn from_str(text: &str) -> Result<Self, InvalidSkill> {
-        let fits = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
-        let is_valid = (1..=32).contains(&text.len()) && text.bytes().all(fits);
-        if is_valid { Ok(Self(text.into())) } else { Err(InvalidSkill) }
+        if is_skill(text) { Ok(Self(text.into())) } else { Err(InvalidSkill) }
     }
+}
+
+impl Skill {
+    /// Several skills of one seat as one, joined by commas. A task that needs several is offered and run under this name.
+    pub(crate) fn all_of(skills: &[&Self]) -> Self {
+        Self(skills.iter().map(|skill| &***skill).collect::<Vec<_>>().join(",").into())
+    }
+
+    /// Reads a skill, or the name of [`Self::all_of`].
+    pub(crate) fn parse_all(text: &str) -> Option<Self> {
+        let is_valid = text.split(',').enumerate().all(|(at, part)| at < MAX_SKILLS && is_skill(part));
+        is_valid.then(|| Self(text.into()))
+    }
+
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &str> {
+        self.0.split(',')
+    }
+}
+
+fn is_skill(text: &str) -> bool {
+    (1..=32).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
 }
 
 impl Deref for Skill {
@@ -87,7 +108,8 @@ impl fmt::Display for Skill {
 /// Work to be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
-    /// The skill that a worker needs.
+    /// The skill that a worker needs. In a run of a task that [needs](crate::Needs) several, these are the ones that the seat
+    /// has, joined by commas.
     pub skill: Skill,
     /// The worker's input.
     pub payload: Arc<[u8]>,
@@ -176,6 +198,8 @@ pub struct Record {
     pub copies: Option<usize>,
     /// The last words of its worker about its progress. Only the owner knows them.
     pub progress: Option<String>,
+    /// This member's verdict on the result: see [`crate::Tasks::rate`].
+    pub verdict: Option<Verdict>,
     /// Whether the origin itself decided how it ended. Then that end counts, should there be another one.
     pub(crate) is_final: bool,
     /// Where it failed last. It starts there again only if nobody else can do it.
@@ -213,6 +237,7 @@ impl Record {
             submitted: now,
             since: now,
             progress: None,
+            verdict: None,
             is_final: false,
             avoid: None,
             permit: Permit::Missing,

@@ -28,8 +28,10 @@ use crate::parts::Parts;
 use crate::queue::Queue;
 use crate::recovery::Recovery;
 use crate::retries::Retries;
+use crate::routing::Routing;
 use crate::store::Store;
 use crate::task::{MAX_PROGRESS, Permit, Record, Skill, Task, TaskId};
+use crate::trust::Trust;
 use crate::wire::{Report, What};
 
 /// Port of the messages.
@@ -53,6 +55,8 @@ pub struct Tasks {
     pub(crate) dirty_queues: BTreeSet<Skill>,
     pub(crate) auctions: BTreeMap<Skill, Auction>,
     pub(crate) evidence: BTreeMap<NodeId, Evidence>,
+    pub(crate) trust: Trust,
+    pub(crate) routing: Routing,
     pub(crate) checks: Checks,
     pub(crate) retries: Retries,
     pub(crate) local_workers: LocalWorkers,
@@ -98,6 +102,8 @@ impl Tasks {
             dirty_queues: BTreeSet::new(),
             auctions: BTreeMap::new(),
             evidence: BTreeMap::new(),
+            trust: Trust::new(me.id),
+            routing: Routing::default(),
             checks: Checks::default(),
             retries: Retries::default(),
             local_workers: LocalWorkers::default(),
@@ -329,7 +335,7 @@ impl Tasks {
     /// Whether a task waits because its input is too large for the version of all its workers.
     pub fn lacks_new_worker(&self, id: TaskId) -> bool {
         let record = self.store.get(id).filter(|record| record.task.payload.len() > self.lanes.whole);
-        record.is_some_and(|record| self.cluster.able(&record.task.skill).iter().all(|it| self.greetings.is_old(*it)))
+        record.is_some() && self.candidates(id).iter().all(|it| self.greetings.is_old(*it))
     }
 
     /// Whether a worker can receive the input of a task.
@@ -424,7 +430,7 @@ impl Tasks {
     /// The reason why a task waits. `None` if it does not, or is about to start.
     pub fn why(&mut self, id: TaskId) -> Option<Why> {
         let record = self.store.get(id).filter(|record| record.state == crate::task::State::Waiting)?;
-        let able = self.cluster.able(&record.task.skill);
+        let able = self.candidates(id);
         let resting = able.iter().filter(|worker| self.rests(**worker)).count();
         let why = match able.len() {
             _ if record.permit == Permit::Asked => Why::NoPermit,
@@ -446,11 +452,6 @@ impl Tasks {
         self.store.bytes() + self.bytes_in_transit()
     }
 
-    /// Number of tasks that wait here for a worker.
-    pub fn waiting(&self) -> usize {
-        self.queues.values().map(Queue::len).sum()
-    }
-
     /// Number of tasks that run here.
     pub fn running(&self) -> usize {
         self.local_workers.running.len()
@@ -463,16 +464,15 @@ impl Tasks {
 
     /// Writes the advert, if it has changed.
     pub(crate) fn advertise<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), KvError> {
-        let advert = self.local_workers.advert();
-        let (scope, text) = (Scope::Own(self.me.id), advert.as_ref().map(Advert::encode));
+        let (scope, text) = (Scope::Own(self.me.id), self.local_workers.advert());
         let before = node.kv().get(scope, ADVERT).map(|entry| entry.value.to_vec());
         if before.as_deref() != text.as_ref().map(|text| text.as_bytes()) {
-            match text {
+            match &text {
                 Some(text) => node.kv_mut(now).set(scope, ADVERT, text.as_bytes())?,
                 None => node.kv_mut(now).delete(scope, ADVERT)?,
             };
         }
-        self.cluster.advertise(self.me.id, advert);
+        self.cluster.advertise(self.me.id, text.as_deref().map(str::as_bytes));
         Ok(())
     }
 

@@ -499,7 +499,7 @@ impl<'a> Reader<'a> {
     }
 
     fn skill(&mut self) -> Option<Skill> {
-        core::str::from_utf8(self.blob()?).ok()?.parse().ok()
+        Skill::parse_all(core::str::from_utf8(self.blob()?).ok()?)
     }
 
     fn member(&mut self) -> Option<NodeId> {

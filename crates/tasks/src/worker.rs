@@ -16,11 +16,12 @@ use crate::wire::{Given, Message, Report, What};
 impl Tasks {
     /// Fills free slots: from the queues of this member at once, and from other owners by a request.
     pub(crate) fn ask(&mut self) {
+        self.rematch();
         while let Some((owner, skill, slots)) = self.local_workers.next_request(self.me.id, self.now) {
             if owner != self.me.id {
                 let slots = u8::try_from(slots).unwrap_or(u8::MAX);
                 self.say(owner, &Message::Take { skill, slots }, Sent::Take);
-            } else if self.wants_best(&skill) {
+            } else if self.wants_best(owner, &skill) {
                 self.local_workers.offered(owner, &skill, false);
                 self.bid(self.me, &skill, u8::try_from(slots).unwrap_or(u8::MAX));
             } else {

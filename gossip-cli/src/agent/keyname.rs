@@ -50,6 +50,12 @@ impl Shown {
     }
 }
 
+/// Number of keys without the opinions of the known members, which lists leave out.
+pub(crate) fn count_shown(node: &gossip_core::Node<std::net::SocketAddr>) -> usize {
+    let has_opinions = |id| node.kv().key(Scope::Own(id), gossip_core::reserved::key::OPINIONS).is_some();
+    node.kv().len().saturating_sub(node.members().iter().filter(|member| has_opinions(member.id)).count())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

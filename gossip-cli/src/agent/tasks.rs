@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use gossip_api::{Task, TaskCounts, TaskState, Worker, millis};
 use gossip_core::{Instant, Node, NodeId};
-use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Why};
+use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Verdict, Why};
 
 use crate::profile::Profile;
 
@@ -16,11 +16,9 @@ pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: 
     let members = node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = tasks.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
-    let (why, copies) = (tasks.why(id), tasks.copies(node, id));
+    let (why, copies) = (tasks.why(id).and_then(|why| reason(why, id, tasks, now, name)), tasks.copies(node, id));
     let pause =
         tasks.retry_at(id).map(|at| format!("it failed, and starts again in {:.1} s", at.since(now).as_secs_f64()));
-    let too_old = why.filter(|why| matches!(why, Why::Busy { .. }) && tasks.lacks_new_worker(id));
-    let too_old = too_old.map(|_| "its input is too large for the version of its workers: upgrade one".to_owned());
     let record = tasks.get(id)?;
     let worker = match &record.state {
         State::Waiting => None,
@@ -31,6 +29,10 @@ pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: 
         task: id.to_string(),
         state: state(record),
         can: record.task.skill.to_string(),
+        skills: record.extras.needs().iter().flat_map(|needs| &needs.skills).map(Skill::to_string).collect(),
+        verdict: record
+            .verdict
+            .map(|it| if it == Verdict::Good { gossip_api::Rating::Good } else { gossip_api::Rating::Bad }),
         owner: keepers.first().cloned(),
         copies: keepers.get(1..).unwrap_or_default().to_vec(),
         copies_held: copies.map(|copies| copies.held),
@@ -43,10 +45,7 @@ pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: 
         age_ms: millis(now.since(record.submitted)),
         state_ms: millis(now.since(record.since)),
         progress: record.progress.clone(),
-        why: too_old
-            .or_else(|| why.map(|why| reason(why, &record.task.skill, tasks, name)))
-            .or(pause)
-            .or_else(|| complaint(record)),
+        why: why.or(pause).or_else(|| complaint(record)),
         part: None,
         result: None,
         result_hex: None,
@@ -77,20 +76,44 @@ fn complaint(record: &Record) -> Option<String> {
     text.lines().next().map(str::to_owned)
 }
 
-fn reason(why: Why, skill: &Skill, tasks: &Tasks, name: impl Fn(NodeId) -> String) -> String {
-    let mut workers =
-        tasks.workers().filter(|(id, advert, _)| tasks.is_unreachable(*id) && advert.skills.contains(skill));
-    if let (Why::Busy { .. }, Some((worker, ..))) = (why, workers.next()) {
-        return format!("{} can \"{skill}\", but does not answer this agent", name(worker));
-    }
-    match why {
-        Why::NoPermit => "the committee has not permitted the start yet".into(),
-        Why::NoWorker => format!("no live member can \"{skill}\""),
-        Why::Busy { workers: 1 } => format!("the only worker that can \"{skill}\" is busy"),
-        Why::Busy { workers } => format!("all {workers} workers that can \"{skill}\" are busy"),
-        Why::Resting { workers } => format!("workers that can \"{skill}\" rest after failures: {workers}"),
-        Why::Elsewhere(owner) => format!("{} decides that", name(owner)),
-    }
+fn reason(why: Why, id: TaskId, tasks: &mut Tasks, now: Instant, name: impl Fn(NodeId) -> String) -> Option<String> {
+    let (can, candidates) = (abilities(tasks.get(id)?), tasks.candidates(id));
+    let has_key = tasks.get(id)?.extras.needs().is_some_and(|needs| needs.key.is_some());
+    let silent = candidates.iter().find(|worker| tasks.is_unreachable(**worker));
+    let hot = candidates.iter().filter(|worker| tasks.is_hot(**worker)).count();
+    let avoided = candidates.iter().filter(|worker| tasks.trust_mut().score(now, **worker).is_avoided).count();
+    let state = if hot == candidates.len() { "above the limit for the processor load" } else { "busy" };
+    Some(match (why, silent) {
+        (Why::Busy { .. }, _) if tasks.lacks_new_worker(id) => {
+            "its input is too large for the version of its workers: upgrade one".into()
+        }
+        (Why::Busy { .. }, Some(worker)) => format!("{} can {can}, but does not answer this agent", name(*worker)),
+        (Why::Busy { .. }, _) if has_key => format!("{} owns its key, and is {state}", name(*candidates.first()?)),
+        (Why::Busy { workers: 1 }, _) => format!("the only worker that can {can} is {state}"),
+        (Why::Busy { workers }, _) if hot % workers.max(1) + avoided % workers.max(1) > 0 => {
+            format!("{workers} workers can {can}: {hot} are hot, {avoided} are avoided, and any others are busy")
+        }
+        (Why::Busy { workers }, _) => format!("all {workers} workers that can {can} are {state}"),
+        (Why::NoPermit, _) => "the committee has not permitted the start yet".into(),
+        (Why::NoWorker, _) => format!("no live member can {can}"),
+        (Why::Resting { workers }, _) => format!("workers that can {can} rest after failures: {workers}"),
+        (Why::Elsewhere(owner), _) => format!("{} decides that", name(owner)),
+    })
+}
+
+/// The needs of a task as the object of "can": `more than 70 % of "a,b" with zone=eu`.
+fn abilities(record: &Record) -> String {
+    let needs = record.extras.needs().unwrap_or_default();
+    let skills = [std::slice::from_ref(&record.task.skill), &needs.skills].concat();
+    let share = match needs.share {
+        _ if skills.len() == 1 => String::new(),
+        100 => "all of ".into(),
+        share => format!("more than {share} % of "),
+    };
+    let trust = (needs.min_trust > 0.0).then(|| format!("trust {}", needs.min_trust));
+    let more: Vec<String> = needs.tags.iter().map(|(key, value)| format!("{key}={value}")).chain(trust).collect();
+    let with = if more.is_empty() { "" } else { " with " };
+    format!("{share}\"{}\"{with}{}", skills.join(","), more.join(" and "))
 }
 
 /// Numbers of tasks: those that wait or run here, and how those that were submitted here have ended.
@@ -101,8 +124,16 @@ pub(super) fn counts(tasks: &Tasks) -> TaskCounts {
 }
 
 /// A worker, and the experience of this agent with it.
-pub(super) fn worker(name: String, id: NodeId, advert: &Advert, evidence: Evidence, now: Instant) -> Worker {
+pub(super) fn worker(
+    tasks: &mut Tasks,
+    name: String,
+    id: NodeId,
+    advert: &Advert,
+    evidence: Evidence,
+    now: Instant,
+) -> Worker {
     let count = |thousandths: u32| f64::from(thousandths) / 1000.0;
+    let score = tasks.trust_mut().score(now, id);
     Worker {
         name,
         id: id.to_string(),
@@ -113,5 +144,14 @@ pub(super) fn worker(name: String, id: NodeId, advert: &Advert, evidence: Eviden
         lost: count(evidence.lost()),
         typical_ms: Some(evidence.took()).filter(|took| !took.is_zero()).map(millis),
         rests_ms: millis(evidence.rests_until().since(now)),
+        trust: rounded(score.value),
+        avoided: score.is_avoided,
+        hot: tasks.is_hot(id),
+        running: tasks.running_at(id),
     }
+}
+
+/// A score or a count with three decimals.
+pub(super) fn rounded(value: f64) -> f64 {
+    (value * 1000.0).round() / 1000.0
 }

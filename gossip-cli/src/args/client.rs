@@ -15,6 +15,7 @@ use super::keys::{
 };
 use super::status::{AggregateArgs, ContributeArgs, STATUS_EXAMPLES};
 use super::tasks::{CardCommand, SubmitArgs, TaskCommand, TasksArgs, WorkArgs, WorkersArgs};
+use super::trust::{OwnersArgs, TrustArgs};
 
 const MEMBERS_EXAMPLES: &str = "\
 Examples:
@@ -224,6 +225,10 @@ pub(crate) enum ClientCommand {
     Card(CardCommand),
     /// List the workers, with their load and success
     Workers(WorkersArgs),
+    /// Show the trust in workers, and where it comes from
+    Trust(TrustArgs),
+    /// Name the members that own a key
+    Owners(OwnersArgs),
 }
 
 #[derive(Args, Debug)]

@@ -12,7 +12,7 @@ const GROUPS: [(&str, &str); 9] = [
     ("Everyday", "agent status members top set get delete list watch"),
     ("Key-value store", "incr add remove siblings resolve import export diff aggregate contribute"),
     ("Messages", "publish subscribe cancel send inbox query events"),
-    ("Tasks", "submit work tasks task workers card"),
+    ("Tasks", "submit work tasks task workers trust owners card"),
     ("Locks and consensus", "committee lock locks elect propose vote decisions"),
     ("Operating", "join leave force-leave config info report rtt reachability"),
     ("Security", "invite keygen keyring admit"),

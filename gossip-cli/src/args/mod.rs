@@ -11,6 +11,7 @@ mod reference;
 mod status;
 mod tasks;
 mod top;
+mod trust;
 
 use std::path::PathBuf;
 
@@ -37,6 +38,7 @@ pub(crate) use reference::{CompletionsArgs, ManArgs};
 pub(crate) use status::{AggregateArgs, ContributeArgs};
 pub(crate) use tasks::{CardCommand, Choice, SubmitArgs, TaskCommand, TasksArgs, WorkArgs};
 pub(crate) use top::TopArgs;
+pub(crate) use trust::{OwnersArgs, TrustArgs, Verdict};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::duration;
+use super::trust::{RATE_EXAMPLES, Verdict, WorkerFilter, percent, score};
 
 const SUBMIT_EXAMPLES: &str = "\
 Examples:
@@ -15,6 +16,8 @@ Examples:
   ls *.png | gossip submit --can ocr --each-line --wait   one task for each line
   gossip submit --can ocr --each-line --wait -k pages     results in the order of the lines
   gossip submit --can ocr --text 'page 7' --priority 5 --retries 0 --expires 1h
+  gossip submit --can ocr --can german --tag zone=eu --min-trust 0.6 page-7.png
+  gossip submit --can chat --key customer-7 --text hello
 
 Guarantees:
   - A task is safe when its id is printed: this agent and two others have it.
@@ -91,9 +94,17 @@ pub(crate) enum Choice {
 #[derive(Args, Debug)]
 #[command(after_help = SUBMIT_EXAMPLES)]
 pub(crate) struct SubmitArgs {
-    /// Skill that a worker needs, as in `gossip work --can`
-    #[arg(long, value_name = "SKILL")]
-    pub(crate) can: String,
+    /// Skill that a worker needs, as in `gossip work --can`. Repeatable: the best match comes first
+    #[arg(long, value_name = "SKILL", required = true, value_delimiter = ',')]
+    pub(crate) can: Vec<String>,
+    #[command(flatten)]
+    pub(crate) filter: WorkerFilter,
+    /// Tasks with the same key go to the same worker while it lives: see `gossip owners`
+    #[arg(long, value_name = "KEY")]
+    pub(crate) key: Option<String>,
+    /// Wait for a worker with this score, from 0 to 1. An unknown one has 0.5: see `gossip trust`
+    #[arg(long, value_name = "SCORE", value_parser = score)]
+    pub(crate) min_trust: Option<f64>,
     /// File with the input; `-` reads standard input
     #[arg(default_value = "-", conflicts_with = "text")]
     pub(crate) file: PathBuf,
@@ -150,6 +161,9 @@ pub(crate) struct WorkArgs {
     /// Number of tasks to run at a time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) slots: u16,
+    /// Take no tasks above this processor load, 80 unless given, and begin again below 30
+    #[arg(long, value_name = "PERCENT", num_args = 0..=1, default_missing_value = "80", value_parser = |text: &str| percent(text, 1))]
+    pub(crate) max_load: Option<u8>,
     /// Pass the input as an argument: in place of each {}, or else as the last one
     #[arg(long)]
     pub(crate) arg: bool,
@@ -225,6 +239,15 @@ pub(crate) enum TaskCommand {
     Retry {
         /// Id of the task
         task: String,
+    },
+    /// Judge the result of a task, which changes the trust in its worker
+    #[command(after_help = RATE_EXAMPLES)]
+    Rate {
+        /// Id of the task
+        task: String,
+        /// Whether the result is right
+        #[arg(value_enum)]
+        verdict: Verdict,
     },
     /// Say how far a task is that runs at this agent
     #[command(after_help = PROGRESS_EXAMPLES)]

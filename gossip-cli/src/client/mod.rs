@@ -91,5 +91,7 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Task(command) => tasks::task(client, command, json).await,
         ClientCommand::Card(command) => tasks::card(&client, command, json).await,
         ClientCommand::Workers(_) => tasks::workers(&client, json).await,
+        ClientCommand::Trust(args) => tasks::trust(&client, args, json).await,
+        ClientCommand::Owners(args) => tasks::owners(&client, args, json).await,
     }
 }

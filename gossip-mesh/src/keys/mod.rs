@@ -50,6 +50,11 @@ pub struct Counter<P: Address = SocketAddr> {
     key: String,
 }
 
+/// Whether lists and watches leave a key out, because it holds a member's opinions on workers.
+pub fn is_hidden(scope: Scope, key: &[u8]) -> bool {
+    scope != Scope::Shared && key == gossip_core::reserved::key::OPINIONS
+}
+
 impl<P: Address> Mesh<P> {
     /// The shared keys with a prefix, whose values are bytes.
     pub fn keys(&self, prefix: &str) -> Map<Bytes, P> {
@@ -188,7 +193,8 @@ impl<T> View<T> {
 
     /// Returns a key of the store without the prefix, if the view shows it.
     fn strip<'a>(&self, scope: Scope, key: &'a [u8]) -> Option<&'a str> {
-        std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix).filter(|_| scope == self.scope)
+        let is_shown = scope == self.scope && !is_hidden(scope, key);
+        std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix).filter(|_| is_shown)
     }
 
     fn keys<'a>(&'a self, kv: gossip_core::kv::Kv<'a>) -> impl Iterator<Item = String> {

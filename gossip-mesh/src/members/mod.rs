@@ -51,7 +51,7 @@ pub enum MemberChange<P = SocketAddr> {
 pub struct Members<P: Address = SocketAddr>(Mesh<P>);
 
 impl<P: Address> Member<P> {
-    fn of(row: &gossip_core::Member<'_, P>) -> Self {
+    pub(crate) fn of(row: &gossip_core::Member<'_, P>) -> Self {
         let Profile { name, tags } = Profile::decode(row.id, row.metadata);
         Self { name, tags, id: row.id, generation: row.generation, addr: row.addr.clone() }
     }

@@ -3,7 +3,9 @@
 
 mod batch;
 mod clients;
+mod load;
 mod parts;
+mod trust;
 mod worker;
 
 use std::net::SocketAddr;
@@ -11,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-pub use gossip_tasks::{Extras, Outcome, Skill, Task, TaskId, TasksConfig};
+pub use gossip_tasks::{Experience, Extras, Needs, Outcome, Score, Skill, Task, TaskId, TasksConfig, Verdict};
 use gossip_tasks::{State, SubmitError};
 
 use crate::error::{Error, ErrorKind, Result};

@@ -11,6 +11,7 @@ use futures_lite::FutureExt as _;
 use gossip_tasks::{Task, TaskId};
 use tokio::sync::{mpsc, oneshot};
 
+use super::load::Meter;
 use super::{Order, Queue, parse_skill};
 use crate::error::{BoxError, Error, Result};
 use crate::mesh::Mesh;
@@ -58,6 +59,15 @@ pub struct Worker<P: Address = SocketAddr> {
 }
 
 impl<P: Address> Worker<P> {
+    /// Lets the worker take no tasks while the processor load is above a limit, in percent. It begins again below 30. The
+    /// first measurement takes a second. Call this once.
+    ///
+    /// # Errors
+    /// If the limit is not 1 to 100, or the system does not tell its load: only Linux does.
+    pub fn max_load(&self, limit: u8) -> Result<()> {
+        Meter::new(limit).map(|meter| self.queue.follow_load(self.seat, meter, limit))
+    }
+
     /// Removes the worker, and drops the futures of its running tasks. Those start elsewhere if they may.
     pub fn stop(self) {
         self.queue.stop_work(self.seat);

@@ -148,6 +148,9 @@ routes! {
     POST "/v1/tasks/end" as "endTask": EndTask => Ended, JSON;
     POST "/v1/tasks/ends" as "endTasks": EndTasks => Ends, JSON;
     GET "/v1/tasks/workers" as "listWorkers": ListWorkers => Workers, JSON;
+    POST "/v1/tasks/rate" as "rateTask": RateTask => Rated, JSON;
+    GET "/v1/trust" as "trust": GetTrust => TrustScores, JSON;
+    GET "/v1/owners" as "owners": GetOwners => Owners, JSON;
     GET "/.well-known/agent-card.json" as "agentCard": GetCard => Object, JSON;
     GET "/metrics" as "metrics": GetMetrics => Text, PROMETHEUS;
     GET "/openapi.json" as "openapi": GetOpenApi => Object, JSON;

@@ -12,7 +12,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, page};
-use super::{task_batches, tasks};
+use super::{task_batches, tasks, trust};
 use crate::config::File;
 
 /// Reads the request, and passes it to its handler.
@@ -89,7 +89,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         WatchTask(request) => tasks::watch(state, &request.task, request.parts).await?,
         CancelTask(request) => tasks::cancel(state, request.task).await?,
         RetryTask(request) => tasks::retry(state, request.task).await?,
-        Work(request) => tasks::work(state, &request)?,
+        Work(request) => tasks::work(state, &request).await?,
         ReserveTask(request) => tasks::reserve(state, &request.can)?,
         AcceptTask(request) => tasks::accept(state, request.task)?,
         SetSlots(request) => tasks::set_slots(state, &request)?,
@@ -98,6 +98,9 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         AddPart(request) => tasks::part(state, request).await?,
         EndTasks(request) => task_batches::end(state, request).await?,
         ListWorkers(_) => tasks::workers(state),
+        RateTask(request) => trust::rate(state, request).await?,
+        GetTrust(request) => trust::scores(state, &request)?,
+        GetOwners(request) => trust::owners(state, request)?,
     })
 }
 

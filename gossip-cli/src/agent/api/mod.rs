@@ -14,6 +14,7 @@ mod state;
 mod status;
 mod task_batches;
 mod tasks;
+mod trust;
 mod uploads;
 
 pub(super) use http::guard::Port;

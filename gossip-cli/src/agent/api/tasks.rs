@@ -1,5 +1,6 @@
 //! Tasks: submitting, watching and running them.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +11,9 @@ use gossip_api::{
 use gossip_api::{AddPart, Json as _, Streamed, TaskPart, Tasks, Work, Workers, millis};
 use gossip_core::{Instant, Node};
 use gossip_mesh::tasks::{Cursor, Order, Queue};
-use gossip_tasks::{Extras, InvalidSkill, Skill, SubmitError, Task, TaskId};
+use gossip_tasks::{Extras, InvalidSkill, Needs, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
+use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::error::{ApiError, of_key};
 use super::http::answer::{Answer, Reply};
@@ -66,12 +68,29 @@ pub(super) fn task_of(state: &State, body: SubmitTask) -> Result<(Task, Extras),
     task.expires = body.expires_ms.map(Duration::from_millis);
     task.timeout = body.timeout_ms.map(Duration::from_millis);
     let mut extras = Extras::default();
+    let mut needs = needs(&body.skills, body.share, body.tags, body.key)?;
+    needs.min_trust = body.min_trust.unwrap_or_default();
+    extras.set_needs(&needs).map_err(ApiError::input)?;
     match body.idempotency_key {
         Some(key) if (1..=MAX_KEY).contains(&key.len()) => extras.set_idempotency_key(key.as_bytes()),
         Some(_) => return Err(ApiError::input(format!("`idempotency_key` must have 1 to {MAX_KEY} bytes"))),
         None => {}
     }
     Ok((task, extras))
+}
+
+/// Reads and checks the needs that tasks and questions for owners have in common.
+pub(super) fn needs(
+    skills: &[String],
+    share: Option<u8>,
+    tags: BTreeMap<String, String>,
+    key: Option<String>,
+) -> Result<Needs, ApiError> {
+    let mut needs = Needs::default();
+    needs.skills = skills.iter().map(|text| skill(text)).collect::<Result<_, _>>()?;
+    (needs.share, needs.tags, needs.key) = (share.unwrap_or(needs.share), tags, key);
+    needs.check().map_err(ApiError::input)?;
+    Ok(needs)
 }
 
 /// Waits until an agent that has just started knows the task with this idempotency key, or would know it.
@@ -327,13 +346,19 @@ impl End {
 }
 
 /// Streams tasks to a program that runs them, as long as it reads.
-pub(super) fn work(state: &State, Work { can, slots }: &Work) -> Result<Stream<api::Order>, ApiError> {
-    orders(state, can, Some(*slots))
+pub(super) async fn work(state: &State, Work { can, slots, max_load }: &Work) -> Result<Stream<api::Order>, ApiError> {
+    let skills = seat_skills(can, *slots)?;
+    let seat = match max_load {
+        Some(limit) => state.tasks.work_below(&skills, *slots, *limit).await.map_err(crate::mesh_error::failure)?,
+        None => state.tasks.work(&skills, Some(*slots)).map_err(|error| of_key("work", error))?,
+    };
+    Ok(orders(state, seat, false))
 }
 
 /// Streams a single task. It waits again, with all its tries, if the program goes away before it accepts the task.
 pub(super) fn reserve(state: &State, can: &[String]) -> Result<Stream<api::Order>, ApiError> {
-    orders(state, can, None)
+    let seat = state.tasks.work(&seat_skills(can, 1)?, None).map_err(|error| of_key("work", error))?;
+    Ok(orders(state, seat, true))
 }
 
 /// Notes that the work on a reserved task may have begun.
@@ -343,16 +368,19 @@ pub(super) fn accept(state: &State, task: String) -> Result<Accepted, ApiError> 
     Ok(Accepted { task })
 }
 
-/// Opens a seat, and streams its orders. A seat without `slots` reserves a single task.
-fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Stream<api::Order>, ApiError> {
+fn seat_skills(can: &[String], slots: u16) -> Result<Vec<Skill>, ApiError> {
     let skills = can.iter().map(|text| skill(text)).collect::<Result<Vec<_>, _>>()?;
-    if skills.is_empty() || skills.len() > 16 || slots == Some(0) {
+    if skills.is_empty() || skills.len() > 16 || slots == 0 {
         return Err(ApiError::input("a worker needs 1 to 16 skills, and at least one slot"));
     }
-    let (seat, mut orders) = state.tasks.work(&skills, slots).map_err(|error| of_key("work", error))?;
+    Ok(skills)
+}
+
+/// Streams the orders of a seat.
+fn orders(state: &State, (seat, mut orders): (u64, UnboundedReceiver<Order>), reserves: bool) -> Stream<api::Order> {
     let (queue, (mut to, lines)) = (state.tasks.clone(), stream::writer());
     task::spawn(async move {
-        let max_result = slots.is_none().then(|| queue.with(|tasks, _, _| tasks.max_payload()));
+        let max_result = reserves.then(|| queue.with(|tasks, _, _| tasks.max_payload()));
         to.write(&api::Order::Start { seat, max_result }, None).await;
         while to.flush().await {
             let order = tokio::select! {
@@ -367,7 +395,7 @@ fn orders(state: &State, can: &[String], slots: Option<u16>) -> Result<Stream<ap
         }
         queue.stop_work(seat);
     });
-    Ok(lines)
+    lines
 }
 
 async fn write_order(to: &mut Writer<api::Order>, order: Order) {
@@ -392,8 +420,9 @@ pub(super) fn set_slots(state: &State, &SetSlots { seat, slots }: &SetSlots) -> 
 pub(super) fn workers(state: &State) -> Workers {
     state.tasks.with(|tasks, node, now| {
         let members = node.members();
+        let all: Vec<_> = tasks.workers().map(|(id, advert, evidence)| (id, advert.clone(), evidence)).collect();
         let rows =
-            tasks.workers().map(|(id, advert, evidence)| worker(name_of(&members, id), id, advert, evidence, now));
+            all.iter().map(|(id, advert, evidence)| worker(tasks, name_of(&members, *id), *id, advert, *evidence, now));
         Workers { workers: rows.collect() }
     })
 }
@@ -403,7 +432,7 @@ fn find(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
 }
 
 /// Finds a task, and gets its state from its owner.
-async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+pub(super) async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
     let id = find(queue, text)?;
     queue.fetch(id).await;
     let is_known = queue.with(|tasks, _, _| tasks.get(id).is_some());

@@ -11,6 +11,7 @@ mod parts;
 mod result;
 mod sender;
 mod submit;
+mod trust;
 mod work;
 
 use gossip_api::{CancelTask, ListTasks, ListWorkers, ReportProgress, RetryTask, ShowTask, Task, Worker};
@@ -18,6 +19,7 @@ use gossip_api::{CancelTask, ListTasks, ListWorkers, ReportProgress, RetryTask, 
 pub(super) use batch::batch;
 pub(super) use card::card;
 pub(super) use submit::submit;
+pub(super) use trust::{owners, trust};
 pub(super) use work::work;
 
 use self::result::{seconds, show_result, warn_of_copies};
@@ -42,9 +44,11 @@ pub(super) async fn list(client: &Client, args: TasksArgs, json: bool) -> Result
 }
 
 pub(super) async fn workers(client: &Client, json: bool) -> Result<(), Failure> {
-    let row = |Worker { name, can, slots, done, failed, lost, typical_ms, rests_ms, .. }| {
+    let row = |Worker { name, can, slots, done, failed, lost, typical_ms, rests_ms, avoided, hot, .. }| {
         let [done, failed, lost] = [done, failed, lost].map(|count| format!("{count:.0}"));
-        let rest = if rests_ms > 0 { format!("rests for {} after failures", seconds(rests_ms)) } else { String::new() };
+        let rest = (rests_ms > 0).then(|| format!("rests for {} after failures", seconds(rests_ms)));
+        let notes = [rest.as_deref(), avoided.then_some("avoided: see `gossip trust`"), hot.then_some("hot")];
+        let rest = notes.into_iter().flatten().collect::<Vec<_>>().join("; ");
         vec![name, can.join(","), slots.to_string(), done, failed, lost, typical_ms.map_or("-".into(), seconds), rest]
     };
     client.call(&ListWorkers).await?.show(json, |answer| {
@@ -76,6 +80,7 @@ pub(super) async fn task(client: Client, command: TaskCommand, json: bool) -> Re
             warn_of_copies(&answer, "");
             answer.show(json, |new| output::line(&new.task))
         }
+        TaskCommand::Rate { task, verdict } => trust::rate(&client, task, verdict, json).await,
         TaskCommand::Progress { task, text } => {
             client.call(&ReportProgress { task, text }).await?.show(json, |_| Ok(()))
         }

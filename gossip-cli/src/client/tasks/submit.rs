@@ -89,7 +89,12 @@ fn words(task: &Task) -> String {
 pub(super) fn request(args: &SubmitArgs, input: Vec<u8>) -> SubmitTask {
     let (data, data_hex) = text_or_hex(input);
     SubmitTask {
-        can: args.can.clone(),
+        can: args.can.first().cloned().unwrap_or_default(),
+        skills: args.can.iter().skip(1).cloned().collect(),
+        share: args.filter.share,
+        tags: args.filter.tag.iter().filter_map(|tag| crate::profile::parse_tag(tag).ok()).collect(),
+        key: args.key.clone(),
+        min_trust: args.min_trust,
         data,
         data_hex,
         best: args.choose == Choice::Best,

@@ -68,7 +68,7 @@ pub(in crate::client) async fn work(socket: PathBuf, args: &WorkArgs, json: bool
 async fn register(client: &Client, args: &WorkArgs) -> Result<(Stream<Order>, usize), Failure> {
     let config = client.call(&GetConfig).await?;
     let max = config.number("tasks", "max_payload").and_then(|max| usize::try_from(max).ok());
-    let orders = client.stream(&Work { can: args.can.clone(), slots: args.slots }).await?;
+    let orders = client.stream(&Work { can: args.can.clone(), slots: args.slots, max_load: args.max_load }).await?;
     Ok((orders, max.unwrap_or(gossip_tasks::LARGE)))
 }
 

@@ -9,6 +9,7 @@ mod members;
 mod messages;
 mod report;
 mod tasks;
+mod trust;
 mod values;
 
 pub use agent::*;
@@ -20,4 +21,5 @@ pub use members::*;
 pub use messages::*;
 pub use report::*;
 pub use tasks::*;
+pub use trust::*;
 pub use values::*;

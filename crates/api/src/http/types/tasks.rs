@@ -1,5 +1,8 @@
 //! Tasks: submitting, watching and running them.
 
+use std::collections::BTreeMap;
+
+use super::Rating;
 use crate::digits;
 use crate::http::codec::whole;
 
@@ -43,6 +46,25 @@ bodies! {
     pub struct SubmitTask {
         /// Skill that a worker needs.
         pub can: String,
+        /// Further skills. One worker needs more than `share` percent of these and `can`, or all. The best match comes first.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 15))]
+        pub skills: Vec<String>,
+        /// A percentage: see `skills`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schemars(range(max = 100), extend("default" = 70))]
+        pub share: Option<u8>,
+        /// Tags that the worker's member needs.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        pub tags: BTreeMap<String, String>,
+        /// Tasks with the same key go to the same worker while it lives.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schemars(length(min = 1, max = 256))]
+        pub key: Option<String>,
+        /// The least trust of this agent in the worker. A worker of which nothing is known has 0.5.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schemars(range(min = 0, max = 1))]
+        pub min_trust: Option<f64>,
         /// Input as text.
         pub data: Option<String>,
         /// Input as pairs of hexadecimal digits, instead of `data`.
@@ -118,6 +140,10 @@ bodies! {
         /// Number of tasks to run at a time.
         #[schemars(range(min = 1))]
         pub slots: u16,
+        /// The worker takes no tasks above this processor load of the agent's machine, in percent, and begins again below 30.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[schemars(range(min = 1, max = 100))]
+        pub max_load: Option<u8>,
     }
 
     /// Change the number of tasks that a worker runs at a time.
@@ -325,6 +351,7 @@ answers! {
     pub struct Run {
         /// Id of the task, the same for each start.
         pub task: String,
+        /// The skill. For a task with several, those that this worker has, joined by commas.
         pub can: String,
         /// Number of this start, from 1.
         #[serde(rename = "try")]
@@ -352,6 +379,12 @@ answers! {
         pub state: TaskState,
         /// Skill that a worker needs.
         pub can: String,
+        /// Further skills that it needs.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        pub skills: Vec<String>,
+        /// The verdict of this agent on the result.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub verdict: Option<Rating>,
         /// Member that decides about the task.
         pub owner: Option<String>,
         /// Members that keep copies.
@@ -437,6 +470,14 @@ answers! {
         pub typical_ms: Option<u64>,
         /// Time for which the worker gets no tasks from this agent, because it failed too often.
         pub rests_ms: u64,
+        /// The trust of this agent in the worker, from 0 to 1.
+        pub trust: f64,
+        /// Tasks go to other workers while there are any, because its results were wrong.
+        pub avoided: bool,
+        /// The worker takes no tasks, because its processor load is too high.
+        pub hot: bool,
+        /// Tasks of this agent that run there.
+        pub running: usize,
     }
 }
 

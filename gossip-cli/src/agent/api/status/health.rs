@@ -40,7 +40,7 @@ pub(crate) fn show(state: &State) -> Health {
             convergence: convergence(node),
             messages: coverage.map(|it| RecentCoverage { have: it.have, asked: it.asked, coverage: it.estimate() }),
             traffic: traffic(node.stats(), uptime_s),
-            keys: node.kv().len(),
+            keys: crate::agent::keyname::count_shown(node),
             problems: problems.collect(),
         }
     })

@@ -1,0 +1,160 @@
+//! Carries trust between members: opinions in a key of each member, and scores into the choice of gossip partners.
+//! It also tells the tasks the tags of the members.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::kv::{Scope, WriteOptions};
+use gossip_core::reserved::key::OPINIONS;
+use gossip_core::{Event, Instant, Node, NodeId, Peer};
+use gossip_tasks::{Score, Tasks};
+
+use crate::profile::Profile;
+
+/// Lifetime of the key. The time that is left tells its age, whatever the clocks say.
+const LIFETIME: Duration = Duration::from_secs(24 * 3600);
+/// Room in a value for its signature.
+const SIGNATURE: usize = 128;
+/// Time from new experience to its write, unless it is urgent.
+const GATHER_TIME: Duration = Duration::from_secs(10);
+/// Minimum time between writes, for each live member. So the bytes that a member receives do not grow with the cluster.
+const PAUSE: Duration = Duration::from_secs(10);
+const URGENT_PAUSE: Duration = Duration::from_millis(100);
+/// Time from a change of the scores to the change of the weights.
+const WEIGH_DELAY: Duration = Duration::from_secs(2);
+/// Interval at which lowered weights follow the fading scores.
+const WEIGH_INTERVAL: Duration = Duration::from_secs(60);
+/// The node's default weight. A score below neutral lowers it in steps of a quarter, to one quarter at least.
+const FULL_WEIGHT: u16 = 100;
+
+#[derive(Debug, Default)]
+pub(crate) struct Reputation {
+    /// When each other member was met, and when the first one was.
+    met: BTreeMap<NodeId, Instant>,
+    joined: Option<Instant>,
+    written: Option<Instant>,
+    write_at: Option<Instant>,
+    /// The weights that were lowered, and the revision of the scores that they follow.
+    weights: BTreeMap<NodeId, u16>,
+    weighed: u64,
+    weigh_at: Option<Instant>,
+}
+
+impl Reputation {
+    /// Reads all members, and this member's own opinions from before its restart.
+    pub(crate) fn read_all<P: Peer>(&mut self, tasks: &mut Tasks, node: &Node<P>, now: Instant) {
+        let ids: Vec<NodeId> = node.members().iter().map(|member| member.id).chain(self.met.keys().copied()).collect();
+        ids.into_iter().for_each(|id| self.read_member(tasks, node, now, id));
+    }
+
+    /// Returns whether the event is about opinions, which the application does not see.
+    pub(crate) fn handle_event<P: Peer>(
+        &mut self,
+        tasks: &mut Tasks,
+        node: &Node<P>,
+        now: Instant,
+        event: &Event<P>,
+    ) -> bool {
+        match event {
+            Event::Members(changes) => {
+                changes.iter().for_each(|change| self.read_member(tasks, node, now, change.id));
+                if self.met.len() > 2 * node.members().len() {
+                    self.met.retain(|id, _| node.members().get(*id).is_some());
+                }
+            }
+            Event::Kv(change) if &*change.key == OPINIONS => {
+                let Scope::Own(id) = change.scope else { return false };
+                self.read_opinions(tasks, node, now, id);
+                return true;
+            }
+            Event::Lagged(_) => self.read_all(tasks, node, now),
+            _ => {}
+        }
+        false
+    }
+
+    fn read_member<P: Peer>(&mut self, tasks: &mut Tasks, node: &Node<P>, now: Instant, id: NodeId) {
+        let live = node.members().get(id).filter(|member| member.status.is_live());
+        tasks.set_tags(id, live.as_ref().map(|member| Profile::decode(id, member.metadata).tags).unwrap_or_default());
+        if live.is_some() && id != node.identity().id {
+            self.met.entry(id).or_insert(now);
+            self.joined.get_or_insert(now);
+        }
+        self.read_opinions(tasks, node, now, id);
+    }
+
+    fn read_opinions<P: Peer>(&self, tasks: &mut Tasks, node: &Node<P>, now: Instant, id: NodeId) {
+        let held = node.kv().key(Scope::Own(id), OPINIONS);
+        let found = held.and_then(|held| Some((held.entry()?.value, LIFETIME.saturating_sub(held.expires_in()?))));
+        let is_live = node.members().get(id).is_some_and(|member| member.status.is_live());
+        match (found, self.met.get(&id).zip(self.joined)) {
+            (Some((bytes, age)), _) if id == node.identity().id => tasks.trust_mut().restore(now, bytes, age),
+            (Some((bytes, age)), Some((met, joined))) if is_live => {
+                tasks.trust_mut().hear(now, id, bytes, age, *met, joined);
+            }
+            _ => tasks.trust_mut().forget(id),
+        }
+    }
+
+    /// Whether the scores have changed since [`Self::plan`].
+    pub(crate) fn is_behind(&self, tasks: &Tasks) -> bool {
+        self.weighed != tasks.trust().revision()
+    }
+
+    /// Sets the deadlines after a change of the scores.
+    pub(crate) fn plan<P: Peer>(&mut self, tasks: &Tasks, node: &Node<P>, now: Instant) {
+        if !self.is_behind(tasks) {
+            return;
+        }
+        self.weighed = tasks.trust().revision();
+        self.weigh_at = Some(self.weigh_at.map_or(now + WEIGH_DELAY, |at| at.min(now + WEIGH_DELAY)));
+        self.write_at = tasks.trust().unpublished().map(|(since, is_urgent)| {
+            let (delay, pause) = if is_urgent { (Duration::ZERO, URGENT_PAUSE) } else { (GATHER_TIME, PAUSE) };
+            let members = u32::try_from(node.members().len()).unwrap_or(u32::MAX);
+            self.written.map_or(since, |at| at + pause * members).max(since + delay)
+        });
+    }
+
+    pub(crate) fn handle_timeout<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
+        self.plan(tasks, node, now);
+        if self.write_at.is_some_and(|at| at <= now) {
+            self.write(tasks, node, now);
+        }
+        if self.weigh_at.is_some_and(|at| at <= now) {
+            self.weigh(tasks, node, now);
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.write_at.into_iter().chain(self.weigh_at).min()
+    }
+
+    /// Writes the opinions, if there is new experience.
+    pub(crate) fn write<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
+        self.write_at = None;
+        if tasks.trust().unpublished().is_some() {
+            let bytes = tasks.trust_mut().publish(now, node.config().kv.max_value.saturating_sub(SIGNATURE));
+            let options = WriteOptions { expires: Some(LIFETIME), ..WriteOptions::default() };
+            let me = Scope::Own(node.identity().id);
+            // A full store is reported as a problem of its own. The next write has all the experience again.
+            _ = node.kv_mut(now).set_with(me, OPINIONS, &bytes, &options);
+            self.written = Some(now);
+        }
+    }
+
+    /// Lowers the weights of members with a low score. Other weights stay as the application has set them.
+    fn weigh<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
+        let before = std::mem::take(&mut self.weights);
+        for id in self.met.keys() {
+            let quarters = (tasks.trust_mut().score(now, *id).value / Score::NEUTRAL * 4.0).round().clamp(1.0, 4.0);
+            let weight = FULL_WEIGHT / 4 * quarters as u16;
+            let is_known =
+                weight == before.get(id).copied().unwrap_or(FULL_WEIGHT) || node.set_weight(*id, weight).is_ok();
+            if is_known && weight < FULL_WEIGHT {
+                self.weights.insert(*id, weight);
+            }
+        }
+        self.weighed = tasks.trust().revision();
+        self.weigh_at = (!self.weights.is_empty()).then(|| now + WEIGH_INTERVAL);
+    }
+}

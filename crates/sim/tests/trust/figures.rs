@@ -1,0 +1,162 @@
+//! The figures of docs/trust.md.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use gossip_tasks::{Needs, Verdict};
+
+use super::world::{MS, S, World, needs, only, skills};
+use crate::size;
+
+/// The seeds to run, or those of `TRUST_SEEDS`, which is a range such as `1..10`.
+fn seeds() -> RangeInclusive<u64> {
+    let chosen = std::env::var("TRUST_SEEDS").unwrap_or_else(|_| size("1..1", "1..10").to_owned());
+    let (first, last) = chosen.split_once("..").expect("TRUST_SEEDS is a range");
+    first.parse().unwrap()..=last.parse().unwrap()
+}
+
+#[test]
+fn a_new_submitter_avoids_workers_that_others_found_wrong() {
+    let (members, tasks) = size((16, 200), (64, 1000));
+    for seed in seeds() {
+        let raters: Vec<usize> = (0..members / 8).collect();
+        let mut world = World::new(seed, members, raters.len());
+        world.wrong.extend(members - members / 8..members);
+        // The share of a newcomer's tasks with wrong results. The newcomer itself rates nothing.
+        let share = |world: &mut World, member: usize, pause: Duration| {
+            world.start(member, None);
+            world.run(5 * S);
+            let starts = world.batch(&[member], tasks, pause, &Needs::default());
+            100.0 * world.wrong.iter().filter_map(|it| starts.get(it)).sum::<usize>() as f64 / tasks as f64
+        };
+        let unwarned = share(&mut world, members, 50 * MS);
+        world.raters.extend(&raters);
+        world.batch(&raters, 12 * members, 20 * MS, &Needs::default());
+        world.run(10 * S);
+        let (calm, flooded) = (share(&mut world, members + 1, 50 * MS), share(&mut world, members + 2, Duration::ZERO));
+        println!(
+            "seed {seed}: wrong results {unwarned} % without verdicts; {calm} % with them, {flooded} % with all workers busy"
+        );
+        assert!(unwarned > 6.0 && calm <= 2.0 && flooded <= 2.0);
+    }
+}
+
+#[test]
+fn slander_by_a_third_moves_a_score_little_and_leaves_the_worker_its_work() {
+    let members = size(12, 64);
+    for (seed, honest_rate) in seeds().flat_map(|seed| [(seed, true), (seed, false)]) {
+        let (submitters, victim) = ([0, 1, 2], 3);
+        let gang: Vec<usize> = (members - members / 3..members).collect();
+        let mut world = World::new(seed, members, victim);
+        world.raters.extend(submitters.iter().filter(|_| honest_rate));
+        let before = world.batch(&submitters, 20 * members, 20 * MS, &Needs::default())[&victim];
+        world.run(20 * S);
+        let honest = 0..gang[0];
+        let scores: Vec<f64> = honest.clone().map(|at| world.score(at, victim).value).collect();
+
+        world.judge(&gang, victim, Verdict::Bad, 4);
+        gang.iter().for_each(|friend| world.judge(&gang, *friend, Verdict::Good, 1));
+        world.run(20 * S);
+        let moved = honest.map(|at| (scores[at] - world.score(at, victim).value).abs()).fold(0.0, f64::max);
+        let after = world.batch(&submitters, 20 * members, 20 * MS, &Needs::default()).remove(&victim).unwrap_or(0);
+        // Only the slander is known here.
+        world.start(members, None);
+        world.run(5 * S);
+        assert!(world.score(members, victim).is_avoided);
+        let trials = world.batch(&[members], size(200, 1000), 20 * MS, &Needs::default()).remove(&victim).unwrap_or(0);
+        println!(
+            "seed {seed}, honest members rate: {honest_rate}: moved by {moved:.3}; tasks {before} before, {after} after, {trials} of a newcomer"
+        );
+        assert!(moved > 0.1 && moved <= 0.3 && after > 0 && trials > 0);
+    }
+}
+
+#[test]
+fn a_worker_that_turns_bad_is_avoided_and_comes_back_when_mended() {
+    let (members, good_tasks) = size((7, 200), (64, 1000));
+    for seed in seeds() {
+        let (submitters, worker) = ([0, 1, 2, 3], 4);
+        let mut world = World::new(seed, members, worker);
+        world.raters.extend(submitters);
+        world.batch(&submitters, good_tasks, 100 * MS, &only(worker));
+        assert!(submitters.iter().all(|at| world.score(*at, worker).value > 0.9));
+
+        world.wrong.insert(worker);
+        let wrong = world.batch(&submitters, 60 * members, 50 * MS, &Needs::default())[&worker];
+        assert!(submitters.iter().all(|at| world.score(*at, worker).is_avoided));
+
+        world.wrong.clear();
+        let mended = world.lab.now();
+        while submitters.iter().any(|at| world.score(*at, worker).is_avoided) {
+            world.batch(&submitters, 4, 15 * S, &Needs::default());
+            assert!(world.lab.now() < mended + 3600 * S);
+        }
+        let minutes = world.lab.now().since(mended).as_secs() / 60;
+        let back = world.batch(&submitters, 10 * members, 50 * MS, &Needs::default()).remove(&worker).unwrap_or(0);
+        println!(
+            "seed {seed}: avoided after {wrong} wrong results; back after {minutes} min, with {back} of {} tasks",
+            10 * members
+        );
+        assert!(wrong <= 20 && back > 0);
+    }
+}
+
+#[test]
+fn opinions_cost_nothing_while_nothing_happens() {
+    let members = size(8, 64);
+    for seed in seeds() {
+        let all: Vec<usize> = (0..members).collect();
+        let mut world = World::new(seed, members, 0);
+        // The bytes of five idle minutes. No key changes in them.
+        let idle = |world: &mut World| {
+            world.run(members as u32 * 10 * S + 60 * S);
+            let state = |world: &mut World| {
+                let bytes: u64 = all.iter().map(|member| world.lab.bytes(*member)).sum();
+                (bytes, world.with(0, |_, node, _| node.kv().fingerprint()))
+            };
+            let before = state(world);
+            world.run(300 * S);
+            let after = state(world);
+            assert_eq!(before.1, after.1);
+            (after.0 - before.0) as f64
+        };
+        let without = idle(&mut world);
+        all.iter().for_each(|worker| {
+            world.judge(&all, *worker, [Verdict::Good, Verdict::Bad][usize::from(worker % 8 == 7)], 1)
+        });
+        let with = idle(&mut world);
+        println!("seed {seed}: idle bytes with opinions {:+.2} %", 100.0 * (with / without - 1.0));
+        assert!(world.score(0, 1).opinions == members - 2 && with <= without * 1.05);
+    }
+}
+
+#[test]
+fn only_the_keys_of_a_worker_that_leaves_move() {
+    let (members, keys) = size((18, 64), (64, 400));
+    for seed in seeds() {
+        let mut world = World::new(seed, members, members - 16);
+        let place = |world: &mut World, from: usize| -> BTreeMap<usize, usize> {
+            let of = |key: usize| needs(|needs| needs.key = Some(format!("key {seed} {key}")));
+            let ids: Vec<_> = (0..keys).map(|key| world.submit(from, &of(key))).collect();
+            world.finish();
+            let places: BTreeMap<_, _> = ids.iter().map(|id| world.run_of(*id).unwrap().worker).enumerate().collect();
+            for (key, worker) in &places {
+                let owners = world.with(0, |tasks, _, now| tasks.workers_for(now, &skills("a")[0], &of(*key)));
+                assert_eq!(owners[0], world.lab.id(*worker));
+            }
+            places
+        };
+        let before = place(&mut world, 0);
+        assert_eq!(before, place(&mut world, 1));
+        let gone = before[&0];
+        world.lab.with(gone, |_, node, now| node.leave(now));
+        world.run(5 * S);
+        world.lab.crash(gone);
+        let after = place(&mut world, 1);
+        let moved: Vec<_> = before.keys().filter(|key| before[*key] != after[*key]).collect();
+        let its: Vec<_> = before.keys().filter(|key| before[*key] == gone).collect();
+        println!("seed {seed}: the worker had {} of {keys} keys, and {} moved", its.len(), moved.len());
+        assert!(moved == its && its.len() < keys / 5);
+    }
+}

@@ -1,0 +1,6 @@
+//! Trust and routing among whole members. The long form has 64 members and ten seeds.
+
+mod figures;
+mod routing;
+mod scores;
+mod world;

@@ -1,0 +1,242 @@
+//! The workers that meet the needs of a task, and the queues in which it waits for them.
+//!
+//! Tasks with equal needs form a group, which is matched as a whole. A worker is offered a task under those of its skills
+//! that the worker has, so a task with several skills may wait in several queues.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::hash::Hasher as _;
+use core::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+use siphasher::sip::SipHasher13;
+
+use super::needs::{FILTER, KEY, Needs};
+use crate::queue::{Place, place};
+use crate::task::{Record, Skill, TaskId};
+use crate::tasks::Tasks;
+
+/// Head start of the workers with more of a task's skills. It is shorter than a round of offers.
+const HEAD_START: Duration = Duration::from_millis(350);
+
+/// A member's rank for a key: the highest one owns it (rendezvous hashing; Thaler and Ravishankar 1998).
+pub fn rank_for_key(key: &[u8], member: NodeId) -> u64 {
+    let mut hasher = SipHasher13::new();
+    hasher.write(member.as_bytes());
+    hasher.write(key);
+    hasher.finish()
+}
+
+/// The workers that may take a task with needs from one queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Audience {
+    /// The workers, ascending.
+    pub(crate) workers: Arc<[NodeId]>,
+    /// The workers of all queues that the task waits in.
+    pub(super) pool: Arc<[NodeId]>,
+    /// Time for which the task waits for better workers.
+    pub(super) delay: Duration,
+}
+
+/// Queues, and the workers for each of them. The best match comes first.
+type Matches = Arc<[(Skill, Audience)]>;
+/// The first skill of a task, and its needs without the key.
+type GroupId = (Skill, Arc<[u8]>);
+
+#[derive(Debug)]
+struct Group {
+    /// `None` if they cannot be read. No worker meets them then.
+    needs: Option<Needs>,
+    matches: Matches,
+    tasks: BTreeSet<TaskId>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Routing {
+    tags: BTreeMap<NodeId, BTreeMap<String, String>>,
+    groups: BTreeMap<GroupId, Group>,
+    /// The waiting tasks with needs, and their places in the queues.
+    filed: BTreeMap<TaskId, (GroupId, Place, Matches)>,
+    /// The revisions of the workers and of the scores with which the groups were matched.
+    matched: (u64, u64),
+    /// Number of starts since an avoided worker had a trial, and the time of the last start.
+    pub(super) since_trial: u32,
+    pub(super) last_start: Instant,
+}
+
+impl Tasks {
+    /// Notes the tags of a member, which [`Needs::tags`] refers to. Waiting tasks follow with the next round of offers.
+    pub fn set_tags(&mut self, member: NodeId, tags: BTreeMap<String, String>) {
+        self.cluster.revision += 1;
+        _ = if tags.is_empty() { self.routing.tags.remove(&member) } else { self.routing.tags.insert(member, tags) };
+    }
+
+    /// The live workers that may get a task. With a key, these are the best matches in the order in which they own it.
+    pub fn workers_for(&mut self, now: Instant, skill: &Skill, needs: &Needs) -> Vec<NodeId> {
+        self.trust.refresh(now);
+        let matches = self.find_matches(now, skill, needs);
+        let Some(key) = &needs.key else { return matches.first().map_or(Vec::new(), |(_, it)| it.pool.to_vec()) };
+        let mut workers: Vec<NodeId> = best(&matches).map(|(_, worker)| worker).collect();
+        workers.sort_by_cached_key(|worker| Reverse(rank_for_key(key.as_bytes(), *worker)));
+        workers
+    }
+
+    /// The live workers that may get a task that this member has.
+    pub fn candidates(&self, id: TaskId) -> Arc<[NodeId]> {
+        let Some(record) = self.store.get(id) else { return Arc::default() };
+        let matches = match (self.routing.filed.get(&id), record.extras.needs()) {
+            (Some((.., matches)), _) => Arc::clone(matches),
+            (None, Some(needs)) => narrow(&self.find_matches(self.now, &record.task.skill, &needs), record),
+            (None, None) => return self.cluster.able(&record.task.skill).into(),
+        };
+        matches.first().map(|(_, audience)| Arc::clone(&audience.pool)).unwrap_or_default()
+    }
+
+    /// Number of tasks that wait here for a worker.
+    pub fn waiting(&self) -> usize {
+        self.queues.values().map(|queue| queue.plain_len()).sum::<usize>() + self.routing.filed.len()
+    }
+
+    /// Puts a task into its queues.
+    pub(crate) fn enqueue(&mut self, id: TaskId) {
+        self.unline(id);
+        let Some(record) = self.store.get(id) else { return };
+        let (skill, filter) = (record.task.skill.clone(), record.extras.get(FILTER));
+        if filter.is_none() && record.extras.get(KEY).is_none() {
+            return self.push(id, skill, None);
+        }
+        let group_id: GroupId = (skill, filter.unwrap_or_default().into());
+        let place = place(id, record);
+        self.rematch();
+        let mut group = self.routing.groups.remove(&group_id).unwrap_or_else(|| {
+            let needs = Needs::decode(&group_id.1);
+            Group { matches: self.match_group(&group_id.0, needs.as_ref()), needs, tasks: BTreeSet::new() }
+        });
+        group.tasks.insert(id);
+        self.file(id, group_id.clone(), place, &group.matches);
+        self.routing.groups.insert(group_id, group);
+    }
+
+    /// Takes a task out of its queues.
+    pub(crate) fn unline(&mut self, id: TaskId) {
+        self.retries.remove(id);
+        if let Some((group_id, _)) = self.unfile(id) {
+            if self
+                .routing
+                .groups
+                .get_mut(&group_id)
+                .is_some_and(|group| group.tasks.remove(&id) && group.tasks.is_empty())
+            {
+                self.routing.groups.remove(&group_id);
+            }
+        } else if let Some((skill, place)) = self.store.get(id).map(|it| (it.task.skill.clone(), place(id, it))) {
+            self.pull(place, skill, None);
+        }
+    }
+
+    /// Moves the waiting tasks whose workers have changed.
+    pub(crate) fn rematch(&mut self) {
+        if !self.queues.is_empty() {
+            self.trust.refresh(self.now);
+        }
+        let revisions = (self.cluster.revision, self.trust.revision());
+        let before = core::mem::replace(&mut self.routing.matched, revisions);
+        if before == revisions {
+            return;
+        }
+        let mut groups = core::mem::take(&mut self.routing.groups);
+        for ((skill, _), group) in &mut groups {
+            if before.0 == revisions.0 && group.needs.as_ref().is_none_or(|needs| needs.min_trust == 0.0) {
+                continue;
+            }
+            let matches = self.match_group(skill, group.needs.as_ref());
+            if matches != group.matches {
+                for id in &group.tasks {
+                    self.unfile(*id)
+                        .into_iter()
+                        .for_each(|(group_id, place)| self.file(*id, group_id, place, &matches));
+                }
+                group.matches = matches;
+            }
+        }
+        self.routing.groups = groups;
+    }
+
+    /// The matches of a group. Without any, its tasks wait for nobody under their first skill, so that rounds go on.
+    fn match_group(&mut self, skill: &Skill, needs: Option<&Needs>) -> Matches {
+        self.trust.refresh(self.now);
+        let matches = needs.map(|needs| self.find_matches(self.now, skill, needs)).filter(|found| !found.is_empty());
+        matches.unwrap_or_else(|| [(skill.clone(), Audience::default())].into())
+    }
+
+    fn find_matches(&self, now: Instant, skill: &Skill, needs: &Needs) -> Matches {
+        let wanted: BTreeSet<&Skill> = needs.skills.iter().chain([skill]).collect();
+        let mut found: BTreeMap<(Reverse<usize>, Skill), Vec<NodeId>> = BTreeMap::new();
+        let mut pool = Vec::new();
+        for (worker, _) in self.cluster.workers() {
+            let has = |(key, value)| self.routing.tags.get(&worker).and_then(|tags| tags.get(key)) == Some(value);
+            let skills = self.cluster.best_seat(worker, &wanted);
+            let is_enough =
+                skills.len() == wanted.len() || skills.len() * 100 > wanted.len() * usize::from(needs.share);
+            let is_trusted = || needs.min_trust == 0.0 || self.trust.peek(now, worker).value >= needs.min_trust;
+            if is_enough && needs.tags.iter().all(has) && is_trusted() {
+                found.entry((Reverse(skills.len()), Skill::all_of(&skills))).or_default().push(worker);
+                pool.push(worker);
+            }
+        }
+        let (pool, counts): (Arc<[NodeId]>, BTreeSet<_>) =
+            (pool.into(), found.keys().map(|(count, _)| *count).collect());
+        let audience = |((count, skill), workers): ((_, Skill), Vec<NodeId>)| {
+            let delay = HEAD_START * counts.range(..count).count() as u32;
+            (skill, Audience { workers: workers.into(), pool: Arc::clone(&pool), delay })
+        };
+        found.into_iter().map(audience).collect()
+    }
+
+    fn file(&mut self, id: TaskId, group_id: GroupId, place: Place, matches: &Matches) {
+        let Some(matches) = self.store.get(id).map(|record| narrow(matches, record)) else { return };
+        matches.iter().for_each(|(skill, audience)| self.push(id, skill.clone(), Some(audience.clone())));
+        self.routing.filed.insert(id, (group_id, place, matches));
+    }
+
+    fn unfile(&mut self, id: TaskId) -> Option<(GroupId, Place)> {
+        let (group_id, place, matches) = self.routing.filed.remove(&id)?;
+        matches.iter().for_each(|(skill, audience)| self.pull(place, skill.clone(), Some(audience.clone())));
+        Some((group_id, place))
+    }
+
+    fn push(&mut self, id: TaskId, skill: Skill, audience: Option<Audience>) {
+        let Some(record) = self.store.get(id) else { return };
+        if audience.as_ref().is_none_or(|audience| audience.workers.contains(&self.me.id)) {
+            self.local_workers.offered(self.me.id, &skill, true);
+        }
+        self.queues.entry(skill.clone()).or_default().push(id, record, audience);
+        self.dirty_queues.insert(skill);
+    }
+
+    fn pull(&mut self, place: Place, skill: Skill, audience: Option<Audience>) {
+        let Some(queue) = self.queues.get_mut(&skill) else { return };
+        queue.remove(place, audience);
+        if queue.is_empty() {
+            self.dirty_queues.insert(skill);
+        }
+    }
+}
+
+/// The workers with the most skills.
+fn best(matches: &Matches) -> impl Iterator<Item = (&Skill, NodeId)> {
+    let best = matches.iter().filter(|(_, audience)| audience.delay.is_zero());
+    best.flat_map(|(skill, audience)| audience.workers.iter().map(move |worker| (skill, *worker)))
+}
+
+/// The matches for one task: with a key, only its owner.
+fn narrow(matches: &Matches, record: &Record) -> Matches {
+    let owner =
+        record.extras.get(KEY).and_then(|key| best(matches).max_by_key(|(_, worker)| rank_for_key(key, *worker)));
+    let Some((skill, worker)) = owner else { return Arc::clone(matches) };
+    let workers: Arc<[NodeId]> = [worker].into();
+    [(skill.clone(), Audience { pool: Arc::clone(&workers), workers, delay: Duration::ZERO })].into()
+}

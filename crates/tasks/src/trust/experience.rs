@@ -1,0 +1,144 @@
+//! First-hand experience with a worker, and its bytes in a member's opinions.
+
+use alloc::vec::Vec;
+
+use gossip_core::NodeId;
+use siphasher::sip::SipHasher13;
+
+/// Good outcomes fade to nothing in this many seconds.
+const GOOD_LASTS: f64 = 24.0 * 3600.0;
+/// The same for bad outcomes, so that a worker that is mended gets tasks again.
+const BAD_LASTS: f64 = 45.0 * 60.0;
+/// Maximum counts. They keep a long good past from hiding a bad present.
+const MAX: Experience = Experience { done: 12.0, failed: 12.0, good: 15.0, bad: 4.0 };
+/// An outcome leaves this share of the opposite ones.
+const DISPLACED: f64 = 7.0 / 8.0;
+
+/// First byte of the opinions.
+const FORMAT: u8 = 1;
+/// Maximum number of workers in the opinions of a member. With a signature they fit in one datagram.
+const MAX_ENTRIES: usize = 64;
+/// Length of an entry: the worker, four counts in sixteenths, and the age in units of two seconds.
+const ENTRY: usize = 8 + 4 + 2;
+
+/// A hash of a worker's id, half as long.
+pub(super) type Subject = [u8; 8];
+
+pub(super) fn subject(id: NodeId) -> Subject {
+    SipHasher13::new().hash(id.as_bytes()).to_be_bytes()
+}
+
+/// The application's judgement of a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The result is right.
+    Good,
+    /// The result is wrong.
+    Bad,
+}
+
+/// Recent outcomes of a worker's tasks. The counts fade with time, and newer outcomes displace older ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Experience {
+    /// Tasks that were done.
+    pub done: f64,
+    /// Tasks that failed, or disappeared with the worker.
+    pub failed: f64,
+    /// Results that were rated as good.
+    pub good: f64,
+    /// Results that were rated as bad.
+    pub bad: f64,
+}
+
+impl Experience {
+    pub(super) fn add_run(&mut self, is_done: bool) {
+        let (same, other) =
+            if is_done { (&mut self.done, &mut self.failed) } else { (&mut self.failed, &mut self.done) };
+        (*same, *other) = (*same + 1.0, *other * DISPLACED);
+    }
+
+    /// Adds a verdict. Trust is lost faster than it is gained: a wrong result halves the good past.
+    pub(super) fn add_verdict(&mut self, verdict: Verdict) {
+        match verdict {
+            Verdict::Good => (self.good, self.bad) = (self.good + 1.0, self.bad * DISPLACED),
+            Verdict::Bad => (self.bad, self.good, self.done) = (self.bad + 1.0, self.good / 2.0, self.done / 2.0),
+        }
+    }
+
+    pub(super) fn take_back(&mut self, verdict: Verdict) {
+        let count = if verdict == Verdict::Good { &mut self.good } else { &mut self.bad };
+        *count = (*count - 1.0).max(0.0);
+    }
+
+    /// The evidence for and against the worker. A verdict says more than the end of a run.
+    fn sides(&self) -> (f64, f64) {
+        (self.done / 4.0 + self.good, self.failed / 2.0 + self.bad * 4.0)
+    }
+
+    pub(super) fn mass(&self) -> f64 {
+        self.sides().0 + self.sides().1
+    }
+
+    /// The mean of a beta distribution with a uniform prior (Jøsang and Ismail, "The Beta Reputation System", 2002).
+    pub(super) fn mean(&self) -> f64 {
+        (self.sides().0 + 1.0) / (self.mass() + 2.0)
+    }
+
+    /// The experience without failures, for which the tasks may be to blame.
+    pub(super) fn results(self) -> Self {
+        Self { failed: 0.0, ..self }
+    }
+
+    pub(super) fn verdicts(self) -> Self {
+        Self { done: 0.0, failed: 0.0, ..self }
+    }
+}
+
+/// Experience as of a moment.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Dated {
+    counts: Experience,
+    /// Seconds on this member's clock. It is negative for a moment before the clock began.
+    pub(super) at: f64,
+}
+
+impl Dated {
+    pub(super) fn new(Experience { done, failed, good, bad }: Experience, at: f64) -> Self {
+        let (done, failed) = (done.min(MAX.done), failed.min(MAX.failed));
+        Self { counts: Experience { done, failed, good: good.min(MAX.good), bad: bad.min(MAX.bad) }, at }
+    }
+
+    pub(super) fn faded(&self, now: f64) -> Experience {
+        let [good_left, bad_left] =
+            [GOOD_LASTS, BAD_LASTS].map(|lasts| (1.0 - (now - self.at) / lasts).clamp(0.0, 1.0));
+        let Experience { done, failed, good, bad } = self.counts;
+        Experience { done: done * good_left, failed: failed * bad_left, good: good * good_left, bad: bad * bad_left }
+    }
+}
+
+/// Encodes as many entries as fit in `max_len` bytes. Warnings come first, then the strongest evidence.
+pub(super) fn encode(mut entries: Vec<(Subject, Dated)>, now: f64, max_len: usize) -> Vec<u8> {
+    let worth = |dated: &Dated| dated.faded(now).mass() + 100.0 * dated.faded(now).bad;
+    entries.retain(|(_, dated)| worth(dated) > 0.0);
+    entries.sort_by(|(_, one), (_, other)| worth(other).total_cmp(&worth(one)));
+    let mut bytes = alloc::vec![FORMAT];
+    for (subject, Dated { counts, at }) in entries.into_iter().take(MAX_ENTRIES.min(max_len.saturating_sub(1) / ENTRY))
+    {
+        bytes.extend(subject);
+        bytes.extend([counts.done, counts.failed, counts.good, counts.bad].map(|count| (count * 16.0 + 0.5) as u8));
+        bytes.extend((((now - at) / 2.0) as u16).to_be_bytes());
+    }
+    bytes
+}
+
+/// Reads opinions that were written at a moment. Each byte string is valid: counts are cut to their limits, and an
+/// unknown format has no entries.
+pub(super) fn decode(bytes: &[u8], written: f64) -> impl Iterator<Item = (Subject, Dated)> {
+    let entries = bytes.strip_prefix(&[FORMAT]).unwrap_or_default().chunks_exact(ENTRY).take(MAX_ENTRIES);
+    entries.map(move |entry| {
+        let [done, failed, good, bad] = core::array::from_fn(|at| f64::from(entry[8 + at]) / 16.0);
+        let age = 2.0 * f64::from(u16::from_be_bytes([entry[12], entry[13]]));
+        (core::array::from_fn(|at| entry[at]), Dated::new(Experience { done, failed, good, bad }, written - age))
+    })
+}

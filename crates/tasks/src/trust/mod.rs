@@ -1,0 +1,242 @@
+//! Trust in workers: scores from a member's own experience and from the opinions of others.
+
+mod experience;
+mod opinions;
+mod rating;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use experience::{Dated, Subject, subject};
+pub use experience::{Experience, Verdict};
+pub use opinions::Opinion;
+use opinions::{Author, Consensus};
+pub use rating::RateError;
+
+/// A worker is avoided if verdicts bring its score below this.
+const AVOID_BELOW: f64 = 0.45;
+/// Maximum number of workers with whom a member remembers its experience.
+const MAX_WORKERS: usize = 4096;
+/// Opinions fade, so they are summed up again after this time.
+const SUMMARY_LASTS: Duration = Duration::from_secs(10);
+/// A verdict that moves the experience by this much is urgent news.
+const URGENT_CHANGE: f64 = 0.05;
+
+/// A member's trust in another one, and its sources.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Score {
+    /// The score, from 0 to 1.
+    pub value: f64,
+    /// The score by own experience alone, if there is any.
+    pub own: Option<f64>,
+    /// The own experience.
+    pub experience: Experience,
+    /// The trimmed median of the opinions, if there are any.
+    pub others: Option<f64>,
+    /// The share of `others` in the score: at most 0.3.
+    pub others_weight: f64,
+    /// Number of opinions that count.
+    pub opinions: usize,
+    /// Whether there is proof that the member has lied. The score is 0 then.
+    pub has_lied: bool,
+    /// Whether tasks go to other workers while there are any. Failures alone never cause this.
+    pub is_avoided: bool,
+    /// Whether only opinions speak against the member.
+    pub(crate) is_hearsay: bool,
+    /// The score by verdicts alone.
+    pub(crate) by_verdicts: f64,
+}
+
+impl Score {
+    /// The score of a member of which nothing is known.
+    pub const NEUTRAL: f64 = 0.5;
+}
+
+/// The scores of one member, from [`crate::Tasks::trust`]. The application carries opinions between members.
+#[derive(Debug)]
+pub struct Trust {
+    me: NodeId,
+    own: BTreeMap<Subject, Dated>,
+    authors: BTreeMap<NodeId, Author>,
+    liars: BTreeSet<NodeId>,
+    /// The opinions on each worker, and when they were summed up. `None` after a change.
+    summary: BTreeMap<Subject, Consensus>,
+    summed: Option<Instant>,
+    /// The time of the first change that is not in the last opinions, and whether any such change is urgent.
+    unpublished: Option<(Instant, bool)>,
+    revision: u64,
+}
+
+fn seconds(at: Instant) -> f64 {
+    at.as_micros() as f64 / 1e6
+}
+
+impl Trust {
+    pub(crate) fn new(me: NodeId) -> Self {
+        let (own, authors, liars, summary) = Default::default();
+        Self { me, own, authors, liars, summary, summed: None, unpublished: None, revision: 0 }
+    }
+
+    /// The score of a member.
+    pub fn score(&mut self, now: Instant, member: NodeId) -> Score {
+        self.refresh(now);
+        self.peek(now, member)
+    }
+
+    /// The opinions that count for the score of a member, lowest first.
+    pub fn opinions_on(&self, now: Instant, member: NodeId) -> Vec<Opinion> {
+        let opinion = |(id, author): (&NodeId, &Author)| {
+            Opinion::new(
+                *id,
+                self.standing(now, *id, author),
+                author.entries.get(&subject(member))?.faded(seconds(now)),
+            )
+        };
+        opinions::select(self.authors.iter().filter_map(opinion).collect())
+    }
+
+    /// Takes the opinions of another member in place of its earlier ones. They were written `age` ago. This member
+    /// met the author at the time `met`, and the first of all members at the time `joined`.
+    pub fn hear(&mut self, now: Instant, author: NodeId, bytes: &[u8], age: Duration, met: Instant, joined: Instant) {
+        let entries = experience::decode(bytes, seconds(now) - age.as_secs_f64());
+        let entries = entries.filter(|(other, _)| *other != subject(author)).collect();
+        self.authors.insert(author, Author { entries, met: seconds(met), joined: seconds(joined) });
+        self.invalidate();
+    }
+
+    /// Drops the opinions of a member.
+    pub fn forget(&mut self, author: NodeId) {
+        if self.authors.remove(&author).is_some() {
+            self.invalidate();
+        }
+    }
+
+    /// Takes the opinions that this member wrote before its restart. Newer experience stays.
+    pub fn restore(&mut self, now: Instant, bytes: &[u8], age: Duration) {
+        for (subject, dated) in experience::decode(bytes, seconds(now) - age.as_secs_f64()) {
+            if self.own.len() < MAX_WORKERS {
+                self.own.entry(subject).or_insert(dated);
+            }
+        }
+        self.invalidate();
+    }
+
+    /// Notes proof that a member has lied. Its score is 0 from now on, and its opinions do not count. Members
+    /// without the proof get the worst opinion of it.
+    pub fn convict(&mut self, now: Instant, liar: NodeId) {
+        if self.liars.insert(liar) {
+            self.change(now, liar, |experience| *experience = Experience { bad: f64::MAX, ..Experience::default() });
+            self.unpublished = Some((now, true));
+            self.invalidate();
+        }
+    }
+
+    /// The time of the oldest experience that [`Trust::publish`] has not returned yet, and whether others need it soon.
+    pub fn unpublished(&self) -> Option<(Instant, bool)> {
+        self.unpublished
+    }
+
+    /// Encodes the experience of this member as its opinions, in at most `max_len` bytes.
+    pub fn publish(&mut self, now: Instant, max_len: usize) -> Vec<u8> {
+        self.unpublished = None;
+        experience::encode(self.own.iter().map(|(subject, dated)| (*subject, *dated)).collect(), seconds(now), max_len)
+    }
+
+    /// A number that grows when a score may have changed.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Sums the opinions up, unless that was done a moment ago.
+    pub(crate) fn refresh(&mut self, now: Instant) {
+        if self.summed.is_some_and(|at| at + SUMMARY_LASTS > now) {
+            return;
+        }
+        let mut all: BTreeMap<Subject, Vec<Opinion>> = BTreeMap::new();
+        for (id, author) in &self.authors {
+            let standing = self.standing(now, *id, author);
+            for (subject, dated) in &author.entries {
+                all.entry(*subject).or_default().extend(Opinion::new(*id, standing, dated.faded(seconds(now))));
+            }
+        }
+        self.summary = all.into_iter().filter_map(|(subject, all)| Some((subject, Consensus::of(all)?))).collect();
+        self.summed = Some(now);
+        self.revision += 1;
+    }
+
+    /// The score as of the last [`Self::refresh`].
+    pub(crate) fn peek(&self, now: Instant, member: NodeId) -> Score {
+        let (experience, has_lied) = (self.experience(now, member), self.liars.contains(&member));
+        let others = self.summary.get(&subject(member));
+        let rated = others.filter(|others| others.is_rated);
+        let blend = |own: Experience, others: Option<&Consensus>| match others {
+            _ if has_lied => 0.0,
+            Some(others) => own.mean() + others.weight * (others.median - own.mean()),
+            None => own.mean(),
+        };
+        Score {
+            value: blend(experience, others),
+            own: (experience.mass() > 0.0).then(|| experience.mean()),
+            experience,
+            others: others.map(|others| others.median),
+            others_weight: others.map_or(0.0, |others| others.weight),
+            opinions: others.map_or(0, |others| others.count),
+            has_lied,
+            is_avoided: blend(experience.results(), rated) < AVOID_BELOW,
+            is_hearsay: blend(experience.results(), None) >= AVOID_BELOW,
+            by_verdicts: blend(experience.verdicts(), rated),
+        }
+    }
+
+    /// Notes the end of a run. A worker that is avoided for wrong results earns nothing by results that nobody checks.
+    pub(crate) fn add_run(&mut self, now: Instant, worker: NodeId, is_done: bool) {
+        if !is_done || !self.score(now, worker).is_avoided {
+            self.change(now, worker, |experience| experience.add_run(is_done));
+        }
+    }
+
+    /// Notes a verdict on a result, in place of an earlier one.
+    pub(crate) fn add_verdict(&mut self, now: Instant, worker: NodeId, verdict: Verdict, earlier: Option<Verdict>) {
+        let before = self.experience(now, worker).verdicts().mean();
+        self.change(now, worker, |experience| {
+            earlier.into_iter().for_each(|earlier| experience.take_back(earlier));
+            experience.add_verdict(verdict);
+        });
+        let is_urgent = (self.experience(now, worker).verdicts().mean() - before).abs() >= URGENT_CHANGE;
+        self.unpublished = self.unpublished.map(|(since, was_urgent)| (since, was_urgent || is_urgent));
+    }
+
+    fn change(&mut self, now: Instant, worker: NodeId, change: impl FnOnce(&mut Experience)) {
+        let mut experience = self.experience(now, worker);
+        change(&mut experience);
+        self.own.insert(subject(worker), Dated::new(experience, seconds(now)));
+        if self.own.len() > MAX_WORKERS {
+            let oldest = self.own.iter().min_by(|(_, one), (_, other)| one.at.total_cmp(&other.at));
+            oldest.map(|(subject, _)| *subject).map(|subject| self.own.remove(&subject));
+        }
+        // Nobody counts a member's opinion of itself.
+        if worker != self.me {
+            self.unpublished.get_or_insert((now, false));
+        }
+        self.revision += 1;
+    }
+
+    fn experience(&self, now: Instant, worker: NodeId) -> Experience {
+        self.own.get(&subject(worker)).map(|dated| dated.faded(seconds(now))).unwrap_or_default()
+    }
+
+    /// The weight of an author, from 0 to 1. It is lower for a newcomer, and for a worker whose results were wrong.
+    fn standing(&self, now: Instant, id: NodeId, author: &Author) -> f64 {
+        let honesty = (self.experience(now, id).verdicts().mean() / Score::NEUTRAL).min(1.0);
+        if self.liars.contains(&id) { 0.0 } else { honesty * author.seniority(seconds(now)) }
+    }
+
+    fn invalidate(&mut self) {
+        self.summed = None;
+        self.revision += 1;
+    }
+}

@@ -1,0 +1,79 @@
+//! The owner's lessons from runs, and the application's verdicts on results.
+
+use core::fmt;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use super::{Trust, Verdict};
+use crate::evidence::Lesson;
+use crate::task::{Outcome, State, TaskId};
+use crate::tasks::Tasks;
+
+/// Why a result cannot be rated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RateError {
+    /// This member does not have the task: see [`Tasks::fetch`].
+    Unknown,
+    /// The task has no result.
+    NotDone,
+}
+
+impl fmt::Display for RateError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unknown => "the task is not known",
+            Self::NotDone => "the task is not done, so it has no result to rate",
+        })
+    }
+}
+
+impl core::error::Error for RateError {}
+
+impl Tasks {
+    /// This member's trust in the others.
+    pub fn trust(&self) -> &Trust {
+        &self.trust
+    }
+
+    /// The same, to compute scores and to pass opinions in and out.
+    pub fn trust_mut(&mut self) -> &mut Trust {
+        &mut self.trust
+    }
+
+    /// Judges the result of a task, and returns its worker. While this member has the task, the same verdict again changes
+    /// nothing, and the other one replaces it.
+    ///
+    /// # Errors
+    /// See [`RateError`].
+    pub fn rate<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        id: TaskId,
+        verdict: Verdict,
+    ) -> Result<NodeId, RateError> {
+        self.act(node, now, |tasks| {
+            let record = tasks.store.local_mut(id).ok_or(RateError::Unknown)?;
+            let State::Ended { outcome: Outcome::Done, by, .. } = record.state else { return Err(RateError::NotDone) };
+            let earlier = record.verdict.replace(verdict);
+            if earlier != Some(verdict) {
+                tasks.trust.add_verdict(now, by, verdict, earlier);
+            }
+            Ok(by)
+        })
+    }
+
+    pub(crate) fn learn(&mut self, worker: NodeId, lesson: Lesson) {
+        self.trust.add_run(self.now, worker, matches!(lesson, Lesson::Done(_)));
+        let evidence = self.evidence.entry(worker).or_default();
+        evidence.learn(self.now, lesson);
+        // If everybody fails, the tasks are to blame.
+        if lesson == Lesson::Failed && evidence.is_failing() {
+            let mut others = self.evidence.iter().filter(|(other, _)| **other != worker);
+            if others.any(|(_, other)| other.done() > 0 && !other.is_failing()) {
+                self.evidence.entry(worker).and_modify(|evidence| evidence.rest(self.now));
+            }
+        }
+    }
+}

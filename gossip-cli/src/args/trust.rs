@@ -1,0 +1,78 @@
+//! Commands and options for trust, and for the choice of a worker.
+
+use clap::{Args, ValueEnum};
+
+const TRUST_EXAMPLES: &str = "\
+Examples:
+  gossip trust
+  gossip trust gpu-1                the score of gpu-1, and where it comes from
+  gossip trust --json | jq -r '.members[] | select(.avoided).name'
+
+A score goes from 0 to 1, and begins at 0.5. Each agent computes its own: from the tasks that it has submitted, its \
+verdicts (`gossip task rate`), and for at most 0.3 from the opinions of other members. A worker with bad verdicts is \
+avoided while there are others. Bad outcomes fade within 45 minutes, good ones within a day.";
+const OWNERS_EXAMPLES: &str = "\
+Examples:
+  gossip owners customer-7                among all live members
+  gossip owners customer-7 --can ocr      the workers for `gossip submit --can ocr --key customer-7`
+  gossip owners shard-3 --tag role=db --limit 1
+
+The first member owns the key. If it fails or leaves, the next one does, and no other key moves.";
+pub(super) const RATE_EXAMPLES: &str = "\
+Examples:
+  gossip task rate 6e87284d.1763700000000.t42 bad
+
+The verdict changes this agent's trust in the worker, and other members learn of it within seconds. A second verdict \
+on the same task replaces the first. `gossip trust` shows the scores.";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Verdict {
+    Good,
+    Bad,
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = TRUST_EXAMPLES)]
+pub(crate) struct TrustArgs {
+    /// Member whose score is explained, by name. Default: list all workers
+    pub(crate) name: Option<String>,
+}
+
+#[derive(Args, Debug)]
+#[command(after_help = OWNERS_EXAMPLES)]
+pub(crate) struct OwnersArgs {
+    /// The key, as in `gossip submit --key`
+    pub(crate) key: String,
+    /// Name only workers with this skill. Repeatable, as in `gossip submit`
+    #[arg(long, value_name = "SKILL", value_delimiter = ',')]
+    pub(crate) can: Vec<String>,
+    #[command(flatten)]
+    pub(crate) filter: WorkerFilter,
+    /// Number of members to name
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) limit: u64,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct WorkerFilter {
+    /// A worker needs more than this percentage of several skills, or all of them [default: 70]
+    #[arg(long, value_name = "PERCENT", value_parser = |text: &str| percent(text, 0))]
+    pub(crate) share: Option<u8>,
+    /// The worker's member needs this tag. Repeatable: all must match
+    #[arg(long, value_name = "KEY=VALUE", value_parser = tag)]
+    pub(crate) tag: Vec<String>,
+}
+
+fn tag(text: &str) -> Result<String, String> {
+    crate::profile::parse_tag(text).map(|_| text.into()).map_err(|failure| failure.message)
+}
+
+/// Reads `80` or `80%`.
+pub(super) fn percent(text: &str, least: u8) -> Result<u8, String> {
+    let number = text.strip_suffix('%').unwrap_or(text).parse().ok().filter(|number| (least..=100).contains(number));
+    number.ok_or_else(|| format!("it must be a whole percentage from {least} to 100"))
+}
+
+pub(super) fn score(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|score| (0.0..=1.0).contains(score)).ok_or("it must be a number from 0 to 1")
+}

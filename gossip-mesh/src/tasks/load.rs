@@ -1,0 +1,122 @@
+//! Measures the processor load for workers that have a limit.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use gossip_tasks::Skill;
+use tokio::sync::mpsc;
+
+use super::{Order, Queue};
+use crate::error::{Error, Result};
+use crate::transport::Address;
+
+/// Duration of the measurement before a worker begins.
+const FIRST_SAMPLE: Duration = Duration::from_millis(250);
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Processor time that was used, and the time that was there: of the machine, and of the container if it has a quota.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Meter {
+    began: Instant,
+    times: [(f64, f64); 2],
+    /// The load in percent. Each sample replaces half of it.
+    load: Option<f64>,
+}
+
+impl Meter {
+    pub(super) fn new(limit: u8) -> Result<Self> {
+        if !(1..=100).contains(&limit) {
+            return Err(Error::invalid(format!("the limit of the load is a percentage from 1 to 100, not {limit}")));
+        }
+        let began = Instant::now();
+        let unknown = || Error::invalid("cannot read the processor load").hint("a limit needs /proc/stat of Linux");
+        Ok(Self { began, times: times(began).ok_or_else(unknown)?, load: None })
+    }
+
+    fn sample(&mut self) -> u8 {
+        let now = times(self.began).unwrap_or(self.times);
+        let shares = now.iter().zip(self.times).map(|(now, then)| (now.0 - then.0) / (now.1 - then.1));
+        let sample = 100.0 * shares.filter(|share| share.is_finite()).fold(0.0, f64::max).min(1.0);
+        self.times = now;
+        self.load.insert(self.load.map_or(sample, |load| load.midpoint(sample))).round() as u8
+    }
+}
+
+fn times(began: Instant) -> Option<[(f64, f64); 2]> {
+    let read = |path: &str| fs::read_to_string(path).ok();
+    let container = || container(&read("/sys/fs/cgroup/cpu.max")?, &read("/sys/fs/cgroup/cpu.stat")?, began.elapsed());
+    Some([machine(&read("/proc/stat")?)?, container().unwrap_or_default()])
+}
+
+/// Reads the line `cpu user nice system idle iowait irq softirq steal`.
+fn machine(stat: &str) -> Option<(f64, f64)> {
+    let ticks = stat.lines().next()?.split_whitespace().skip(1).take(8).map(|ticks| ticks.parse().ok());
+    let ticks: Vec<f64> = ticks.collect::<Option<_>>()?;
+    let all: f64 = ticks.iter().sum();
+    Some((all - ticks.get(3)? - ticks.get(4)?, all))
+}
+
+fn container(max: &str, stat: &str, elapsed: Duration) -> Option<(f64, f64)> {
+    let (quota, period) = max.trim().split_once(' ')?;
+    let processors = quota.parse::<f64>().ok()? / period.parse::<f64>().ok()?;
+    let used: f64 = stat.lines().find_map(|line| line.strip_prefix("usage_usec "))?.parse().ok()?;
+    Some((used / 1e6, processors * elapsed.as_secs_f64()))
+}
+
+impl<P: Address> Queue<P> {
+    /// As [`Queue::work`], for a worker that takes no tasks above a processor load, in percent. It begins again below 30.
+    ///
+    /// # Errors
+    /// If the limit is not 1 to 100, the system does not tell its load, or the key with the skills cannot be written.
+    pub async fn work_below(
+        &self,
+        skills: &[Skill],
+        slots: u16,
+        limit: u8,
+    ) -> Result<(u64, mpsc::UnboundedReceiver<Order>)> {
+        let mut meter = Meter::new(limit)?;
+        self.0.runtime.sleep(FIRST_SAMPLE).await;
+        // The slots open once the seat knows whether it is hot.
+        let (seat, orders) = self.work(skills, Some(0)).map_err(|error| Error::of_key("work", error))?;
+        self.report_load(seat, meter.sample(), limit);
+        if let Err(error) = self.with(|tasks, node, now| tasks.set_slots(node, now, seat, slots)) {
+            self.stop_work(seat);
+            return Err(Error::of_key("work", error));
+        }
+        self.follow_load(seat, meter, limit);
+        Ok((seat, orders))
+    }
+
+    /// Reports the load to a seat for as long as it exists.
+    pub(super) fn follow_load(&self, seat: u64, mut meter: Meter, limit: u8) {
+        let queue = self.clone();
+        self.0.runtime.spawn(Box::pin(async move {
+            loop {
+                queue.0.runtime.sleep(INTERVAL).await;
+                if queue.0.handle.is_closed() || !queue.report_load(seat, meter.sample(), limit) {
+                    return;
+                }
+            }
+        }));
+    }
+
+    /// Returns whether the seat exists.
+    fn report_load(&self, seat: u64, load: u8, limit: u8) -> bool {
+        let reported = self.with(|tasks, node, now| tasks.handle_load(node, now, seat, load, limit));
+        reported.inspect_err(|error| tracing::warn!("cannot advertise the load of a worker: {error}")) != Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_is_no_load_and_a_quota_is_the_whole_of_a_container() {
+        assert_eq!(machine("cpu  10 1 4 70 10 0 0 5 9 9\ncpu0 1 2 3 4 5"), Some((20.0, 100.0)));
+        assert_eq!(machine("cpu 1 2"), None);
+        let (stat, elapsed) = ("usage_usec 3000000\nuser_usec 1", Duration::from_secs(8));
+        assert_eq!(container("50000 100000\n", stat, elapsed), Some((3.0, 4.0)));
+        assert_eq!(container("max 100000\n", stat, elapsed), None);
+    }
+}
