@@ -1,4 +1,4 @@
-"""Sections that a member of the first release skips (the end of sections 8 and 10, 22, 23).
+"""Sections that a member of the first release skips (the end of sections 8 and 10, 18, 22, 23).
 
 One that cannot be read does not spoil its packet.
 """
@@ -8,7 +8,7 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {56, 57, 58, *range(67, 74)}
+TAGS = {56, 57, 58, *range(67, 74), *range(80, 84)}
 
 
 def bits(r: Reader, highest: float) -> str:
@@ -65,6 +65,19 @@ def signatures(data: bytes) -> Iterator[str]:
         yield line
 
 
+def carried(r: Reader) -> str:
+    """Reads the fields that RELAY and RELAYED share."""
+    other, flags = r.number(4), r.number(1)
+    line = f"other={other:08x} {'frame' if flags & 1 else 'datagram'}"
+    if flags & 2:
+        number, total, offset = r.number(2), r.varint(), r.varint()
+        check(offset + len(r.data) - r.at <= total, "a piece beyond the end of its packet")
+        line += f" number={number} total={total} offset={offset}"
+    data = r.rest()
+    check(data != b"", "no bytes")
+    return f"{line} bytes=0x{data.hex()}"
+
+
 def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
     """Reads the body of a section."""
     match tag:
@@ -92,6 +105,13 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             yield from signatures(r.rest())
         case 73:
             yield "pair"
+        case 80 | 81:
+            yield f"{'relay' if tag == 80 else 'relayed'} {carried(r)}"
+        case 82:
+            flags, token, echo = r.number(1), r.number(4), r.number(4)
+            yield f"path flags={flags} token={token:08x} echo={echo:08x} addr={r.address(transport)}"
+        case 83:
+            yield f"via {r.number(4):08x}"
 
 
 def read(tag: int, r: Reader, transport: str) -> list[str]:

@@ -10,7 +10,7 @@ from .reader import Ids, Malformed, Reader, check
 MEMBERSHIP = {*range(1, 16), 48, 49, 64, 65, 66}
 BROADCAST = {*range(16, 32), 40, 41, 42, 43, 96, 97}
 KEYS = {32, 33, 34, 35, 36, *range(50, 56)}
-QUESTIONS = {*range(1, 9), 18, 19, 29, 30, 31, 50, 52, 55, 57, 58, 96}
+QUESTIONS = {*range(1, 9), 18, 19, 29, 30, 31, 50, 52, 55, 57, 58, 80, 81, 82, 96}
 IDS = 127
 
 Names = Callable[[bytes | None], str]

@@ -60,6 +60,7 @@ mod payload;
 pub mod peer;
 mod protocol;
 mod random;
+mod relay;
 pub mod reserved;
 #[cfg(feature = "sealed")]
 mod seal;
@@ -88,6 +89,7 @@ pub use layer::Layer;
 pub use membership::{Hearing, Member, Members, Status, Verdict};
 pub use node::{Node, Transmit};
 pub use peer::{InvalidPeer, Peer};
+pub use relay::{DEFAULT_RELAY_LIMIT, Route};
 #[cfg(feature = "sealed")]
 pub use seal::{KeyId, Keyring, KeyringError};
 #[cfg(feature = "identities")]

@@ -71,6 +71,14 @@ counters! {
     dropped_denied: "packets_denied_total",
     /// Signatures checked.
     signatures_checked: "signatures_checked_total",
+    /// Packets that this node passed on for other members.
+    relay_forwarded: "relay_forwarded_total",
+    /// Bytes of the packets that this node passed on for other members.
+    relay_forwarded_bytes: "relay_forwarded_bytes_total",
+    /// Packets of this node that were sent through a relay.
+    relay_sent: "relay_sent_total",
+    /// Searches for another way to a member that did not answer.
+    relay_searches: "relay_searches_total",
     /// Pings sent, retries included.
     probes: "probes_total",
     /// Members that answered neither this node's pings nor those of its helpers.
@@ -169,6 +177,15 @@ counters! {
         dropped_unknown_sender: "unknown_sender",
         /// Packets dropped because this node had sent them itself, or because it had left the cluster.
         dropped_not_for_us: "not_for_us",
+    }
+    "relay_dropped_total", "Packets for or from a relay that were dropped, by reason." {
+        /// Packets not relayed or not taken from a relay: relaying is off, an end is no live member, or the packet was
+        /// malformed or relayed before.
+        relay_refused: "refused",
+        /// Packets not relayed because their sender, or all senders together, had reached the limit.
+        relay_limited: "rate_limit",
+        /// Packets dropped because too many waited for a relay, or in this node as a relay.
+        relay_queue_full: "queue_full",
     }
     "seals_refused_total", "Packets dropped because of their seal, by reason." {
         /// Packets dropped because no line of the keyring opens them: they were damaged, or made by another key, or for

@@ -223,3 +223,14 @@ fn a_member_whose_datagrams_are_lost_lives_as_long_as_frames_get_through() {
     cluster.cut = |a, b| a == 3 || b == 3;
     cluster.until(20, "3 is held down", |cluster| cluster.nodes[&1].members().live() == 2);
 }
+
+#[test]
+fn a_node_that_wakes_does_not_follow_the_old_searches_for_it() {
+    let mut cluster = Cluster::joined(6, &Config::lan());
+    cluster.nodes.values_mut().for_each(|node| node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT));
+    cluster.paused.insert(3);
+    cluster.until(20, "all others hold 3 down", |cluster| down_at(cluster, 3).len() == 5);
+    cluster.paused.clear();
+    cluster.until(2, "3 is back", |cluster| down_at(cluster, 3).is_empty());
+    assert_eq!(accusations(&mut cluster, 3), []);
+}

@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 63] = [
+const TAGS: [u8; 67] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -82,6 +82,10 @@ const TAGS: [u8; 63] = [
     tag::KEY,
     tag::SEEN,
     tag::SIGNATURES,
+    tag::RELAY,
+    tag::RELAYED,
+    tag::PATH,
+    tag::VIA,
     tag::IDS,
 ];
 

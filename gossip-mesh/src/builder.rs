@@ -37,6 +37,7 @@ struct Wishes {
     cluster: Option<String>,
     is_bound: bool,
     has_stream_lane: bool,
+    relay_limit: u64,
     #[cfg(feature = "encryption")]
     secrets: Secrets,
     #[cfg(feature = "tasks")]
@@ -70,6 +71,7 @@ impl<T: Transport> Builder<T> {
             cluster: None,
             is_bound: false,
             has_stream_lane: true,
+            relay_limit: gossip_core::DEFAULT_RELAY_LIMIT,
             #[cfg(feature = "encryption")]
             secrets: Secrets::default(),
             #[cfg(feature = "tasks")]
@@ -121,6 +123,13 @@ impl<T: Transport> Builder<T> {
     /// Turns the stream lane on or off. It is on by default, and carries large payloads over TCP at the same port.
     pub fn stream_lane(mut self, is_on: bool) -> Self {
         self.wishes.has_stream_lane = is_on;
+        self
+    }
+
+    /// Sets how many bytes per second this member relays for others that cannot reach each other. With 0 it relays
+    /// nothing, and still uses relays itself. Default 16 MiB.
+    pub fn relay_limit(mut self, bytes_per_second: u64) -> Self {
+        self.wishes.relay_limit = bytes_per_second;
         self
     }
 
@@ -274,7 +283,8 @@ impl Start {
             }
             None => Member::open(settings, None, seed, now),
         };
-        let Member { node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
+        let Member { mut node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
+        node.set_relay_limit(wishes.relay_limit);
         Ok((node, Layers { name: wishes.name, services, files, runtime }))
     }
 }

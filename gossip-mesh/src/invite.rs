@@ -134,7 +134,8 @@ fn checksum(bytes: &[u8]) -> [u8; 4] {
 }
 
 impl<P: Address> Mesh<P> {
-    /// Returns an invite to this cluster. Its contacts are this member and two others.
+    /// Returns an invite to this cluster. It has up to three contacts: members that are not behind NAT come first, and
+    /// this one before others.
     ///
     /// # Errors
     /// If the member has no keyring with a key.
@@ -146,7 +147,16 @@ impl<P: Address> Mesh<P> {
             })?;
             let (members, me) = (node.members(), node.identity().id);
             let others = members.iter().filter(|member| member.id != me && member.status == Status::Alive);
-            let contacts = members.get(me).into_iter().chain(others).take(CONTACTS).map(|member| member.addr);
+            let contact = |member: gossip_core::Member<'_, P>| {
+                let route = node.route(member.id);
+                let is_hidden = route.as_ref().is_some_and(|route| route.is_behind_nat || route.is_unreachable);
+                // The observed address of another member has worked from here.
+                let observed = route.and_then(|route| route.addr).filter(|_| member.id != me);
+                (is_hidden, observed.unwrap_or_else(|| member.addr.clone()))
+            };
+            let mut contacts: Vec<_> = members.get(me).into_iter().chain(others).map(contact).collect();
+            contacts.sort_by_key(|(is_hidden, _)| *is_hidden);
+            let contacts = contacts.iter().take(CONTACTS).map(|(_, addr)| addr);
             Ok(Invite { cluster: node.config().cluster.clone(), ..Invite::new(keyring.clone(), contacts) })
         })
     }

@@ -46,8 +46,8 @@ impl<'a, P: Address> Log<'a, P> {
                 tracing::info!("other members now see this one at {observed}, its advertised address");
             }
             Event::SeenAt { observed, advertised } => tracing::warn!(
-                "other members see this one at {observed}, but it advertises {advertised}: if they show it as down, \
-                 --advertise is wrong, or its address is translated on the way"
+                "other members see this one at {observed}, but it advertises {advertised}: its address is translated \
+                 on the way, or --advertise is wrong; it is reached through relays where necessary"
             ),
             Event::NarrowPath { peer } => tracing::warn!(
                 "datagrams of the usual length do not reach {peer}, so it gets shorter ones; if large messages do not \

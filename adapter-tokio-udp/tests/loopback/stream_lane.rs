@@ -247,3 +247,21 @@ fn a_node_has_a_stream_lane_unless_told_otherwise() {
     assert_eq!(Config::lan().transport.stream, None);
     assert_eq!(options("a", 1).config.transport.stream, Some(64 << 10));
 }
+
+#[tokio::test]
+async fn a_stranger_joins_through_a_contact_that_only_takes_connections() {
+    let (contact, joiner) = (start("a").await, start("b").await);
+    // Nothing takes datagrams at the port of this proxy.
+    let proxy = TcpListener::bind(any_port()).unwrap();
+    let (address, behind) = (proxy.local_addr().unwrap(), contact.local_addr());
+    std::thread::spawn(move || {
+        for near in proxy.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(behind) else { return };
+            for (mut from, mut to) in [(near.try_clone().unwrap(), far.try_clone().unwrap()), (far, near)] {
+                std::thread::spawn(move || std::io::copy(&mut from, &mut to));
+            }
+        }
+    });
+    assert_eq!(within("the join", joiner.handle().join(address)).await, Ok(2));
+    assert_eq!((live(contact.handle()), contact.handle().transport().refused_stranger), (2, 0));
+}

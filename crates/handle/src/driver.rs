@@ -100,6 +100,11 @@ impl<P: Peer> Turn<'_, P> {
         self.state.node.node().sender_of(from, packet)
     }
 
+    /// Whether to keep the connection of a frame from an unknown address: see [`Node::is_guest`].
+    pub fn is_guest(&self, from: &P) -> bool {
+        self.state.node.node().is_guest(from)
+    }
+
     /// Reports that `peer` cannot be reached over the stream lane.
     pub fn handle_no_stream(&mut self, peer: &P) {
         self.state.node.handle_no_stream(self.now, peer);

@@ -161,6 +161,7 @@ impl<P: Peer> Member<P> {
         let id = id.unwrap_or_else(|| NodeId::from_name(&profile.name));
         add_reserved(&mut config.broadcast.topics);
         let mut node = Node::new(Identity::new(id, generation), addr, config, seed, now).map_err(OpenError::Config)?;
+        node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
         node.handle_wall_clock(now, unix_ms);
         #[cfg(feature = "identities")]
         if let Some(keyring) = settings.keyring {

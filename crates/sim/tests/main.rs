@@ -6,6 +6,7 @@ mod ablation;
 mod aggregates;
 mod counters_and_sets;
 mod estimates_of_paths_do_not_slow_down;
+mod every_member_is_reached;
 mod every_row_keeps_its_floor;
 mod every_scenario_runs_shortened;
 mod faults_are_what_they_say;

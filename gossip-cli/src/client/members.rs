@@ -1,6 +1,6 @@
 //! Commands `members`, `rtt`, `join`, `leave` and `force-leave`.
 
-use gossip_api::{Distance, ForceLeave, GetRtt, Join, Leave, ListMembers, Member};
+use gossip_api::{Distance, ForceLeave, GetRtt, Join, Leave, ListMembers, Member, Status};
 
 use super::http::Client;
 use super::why;
@@ -11,15 +11,45 @@ use crate::output::{self, printable};
 pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Result<(), Failure> {
     let MembersArgs { all, name, status, skill, tag, why, .. } = args;
     let request = ListMembers { all, name, status, skill, tag, why };
-    client.call(&request).await?.show(json, |answer| {
+    let answer = client.call(&request).await?;
+    let has_routes = !json && answer.members.iter().any(|member| member.route.is_some());
+    // A filter may hide the relays, whose names are needed.
+    let all = if has_routes { client.call(&ListMembers::default()).await?.members.clone() } else { Vec::new() };
+    answer.show(json, |answer| {
         if request.why.is_some() {
             let rows: Vec<Vec<String>> = answer.members.iter().map(why::row).collect();
             return output::table(&["NAME", "STATUS", "WHY"], &[], &rows);
         }
         let mut columns = vec!["NAME", "STATUS", "ADDR", "GENERATION", "ZONE", "TAGS"];
         columns.extend(answer.members.iter().find_map(|member| member.signed).map(|_| "SIGNED"));
-        output::table(&columns, &[], &answer.members.iter().cloned().map(row).collect::<Vec<_>>())
+        columns.extend(has_routes.then_some("ROUTE"));
+        let row =
+            |member: &Member| row(member.clone()).into_iter().chain(has_routes.then(|| route(member, &all))).collect();
+        output::table(&columns, &[], &answer.members.iter().map(row).collect::<Vec<_>>())
     })
+}
+
+/// Says how this agent reaches a member, or how it is reached itself.
+fn route(member: &Member, all: &[Member]) -> String {
+    let Some(route) = &member.route else {
+        let is_live = matches!(member.status, Status::Alive | Status::Suspect);
+        return if is_live && !member.local { "direct".into() } else { String::new() };
+    };
+    let name = |id: &String| all.iter().find(|other| other.id == *id).map_or(id, |other| &other.name).clone();
+    let way = match (&route.via, &route.address) {
+        _ if route.unreachable => "unreachable".into(),
+        _ if member.local && !route.relays.is_empty() => {
+            format!("via {}", route.relays.iter().map(name).collect::<Vec<_>>().join(", "))
+        }
+        (Some(relay), _) => format!("via {}", name(relay)),
+        (None, Some(address)) => format!("direct at {address}"),
+        (None, None) => "direct".into(),
+    };
+    match (route.tcp_only, route.behind_nat) {
+        (true, _) => format!("{way} (TCP only)"),
+        (false, true) => format!("{way} (NAT)"),
+        (false, false) => way,
+    }
 }
 
 fn row(Member { name, status, addr, generation, zone, tags, signed, .. }: Member) -> Vec<String> {

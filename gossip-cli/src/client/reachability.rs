@@ -1,11 +1,16 @@
 //! Command `reachability`.
 
-use gossip_api::{Reachability, TestReachability, millis};
+use std::collections::BTreeMap;
+
+use gossip_api::{BrokenLink, Reachability, TestReachability, millis};
 
 use super::http::Client;
 use crate::args::ReachabilityArgs;
 use crate::exit::Failure;
 use crate::output;
+
+/// Maximum number of senders that a row of routes names.
+const MAX_NAMED: usize = 5;
 
 pub(super) async fn ask(client: &Client, args: &ReachabilityArgs, json: bool) -> Result<(), Failure> {
     let answer = client.call(&TestReachability { timeout_ms: Some(millis(args.timeout)) }).await?;
@@ -16,6 +21,9 @@ pub(super) async fn ask(client: &Client, args: &ReachabilityArgs, json: bool) ->
     if !json && !problems.is_empty() {
         output::table(&["FROM", "TO", "PROBLEM"], &[], &problems)?;
     }
+    if !json && !answer.relayed.is_empty() {
+        output::table(&["TO", "THROUGH", "FROM"], &[], &routes(&answer))?;
+    }
     let Reachability { asked, answered, working, .. } = *answer;
     let each = if answer.sampled { "; each member tested 64 random others" } else { "" };
     let counts = format!("asked {asked}, answered {answered}, working links {working}{each}");
@@ -24,12 +32,29 @@ pub(super) async fn ask(client: &Client, args: &ReachabilityArgs, json: bool) ->
     }
     let hint = if !answer.down.is_empty() {
         "`gossip members --why` shows why a member is down; if it will not come back, mark it as left with `gossip force-leave`"
+    } else if !answer.broken.is_empty() && answer.broken.iter().all(|link| relay_of(&answer, link).is_some()) {
+        "relays carry the traffic meanwhile; look for a firewall or a wrong route between these members"
     } else if !answer.broken.is_empty() {
         "look for a firewall or a wrong route between these members"
     } else {
         "if a member has just failed, `gossip members --why` will soon show it as down"
     };
     Err(Failure::failed(format!("not everybody is reachable: {counts}")).hint(hint))
+}
+
+fn relay_of<'a>(answer: &'a Reachability, link: &BrokenLink) -> Option<&'a str> {
+    answer.relayed.iter().find(|it| it.from == link.from && it.to == link.to).map(|it| it.via.as_str())
+}
+
+/// Returns a table row for each member and relay through which others reach it.
+fn routes(answer: &Reachability) -> Vec<Vec<String>> {
+    let mut senders: BTreeMap<(&String, &String), Vec<&str>> = BTreeMap::new();
+    answer.relayed.iter().for_each(|link| senders.entry((&link.to, &link.via)).or_default().push(&link.from));
+    let row = |((to, via), from): ((&String, &String), Vec<&str>)| {
+        let from = if from.len() > MAX_NAMED { format!("{} members", from.len()) } else { from.join(", ") };
+        vec![to.clone(), via.clone(), from]
+    };
+    senders.into_iter().map(row).collect()
 }
 
 /// Returns a table row for each link or member with a problem.
@@ -42,7 +67,8 @@ fn problems(answer: &Reachability) -> Vec<Vec<String>> {
             Some(false) => "nothing gets through in either direction",
             None => "nothing gets through in this direction, the other was not tested",
         };
-        rows.push(row(&link.from, &link.to, problem));
+        let detour = relay_of(answer, link).map(|relay| format!("; {relay} relays")).unwrap_or_default();
+        rows.push(row(&link.from, &link.to, &format!("{problem}{detour}")));
     }
     for held in &answer.contested {
         rows.push(row(&held.by, &held.member, "held down by this member, although it answers"));

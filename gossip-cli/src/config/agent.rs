@@ -40,6 +40,8 @@ pub(crate) struct AgentTable {
     pub(crate) watch_history: usize,
     /// Weights for `gossip submit --choose best`.
     pub(crate) task_weights: [u16; 4],
+    /// Limit of the traffic that is passed on for other members; 0 means none.
+    pub(crate) relay_bytes_per_second: u64,
     /// `--http`; empty means no HTTP port.
     pub(crate) http: String,
     /// `--http-allow-remote`.
@@ -65,6 +67,7 @@ impl Default for AgentTable {
             on_event_history: false,
             watch_history: 16_384,
             task_weights: [40, 30, 20, 10],
+            relay_bytes_per_second: gossip_core::DEFAULT_RELAY_LIMIT,
             http: String::new(),
             http_allow_remote: false,
             http_token_file: String::new(),

@@ -68,6 +68,11 @@ impl<P: Peer> DirectState<P> {
         self.inbox.set_room(port, room);
     }
 
+    /// Repeats the messages to a member at once.
+    pub(crate) fn repeat_now(&mut self, now: Instant, to: NodeId) {
+        self.outbox.repeat_now(now, to);
+    }
+
     pub(crate) fn send(
         &mut self,
         cx: &mut Cx<'_, P>,

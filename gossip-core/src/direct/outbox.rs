@@ -14,6 +14,7 @@ use crate::membership::{MemberIndex, SHORT, Status};
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Target};
+use crate::relay::Signal;
 use crate::time::{Instant, earliest};
 use crate::window::WINDOW;
 use crate::wire::direct::{Answer, Message};
@@ -171,7 +172,7 @@ impl<P: Peer> Outbox<P> {
         let idle = cx.config.direct.timeout;
         let Self { receivers, intents, len, timer, .. } = self;
         receivers.retain(|to, receiver| {
-            let fate = receiver.fate(cx);
+            let (fate, mut is_silent) = (receiver.fate(cx), false);
             for at in 0..receiver.messages.len() {
                 let sequence = receiver.first + at as u64;
                 let Some(message) = &mut receiver.messages[at] else { continue };
@@ -183,13 +184,18 @@ impl<P: Peer> Outbox<P> {
                 }
                 if !message.queued && message.retry <= cx.now {
                     message.retry = cx.now + message.patience;
-                    let target = cx.table.find(*to).and_then(|index| target(cx, index, message.data.len()));
+                    let (row, age) = (cx.table.find(*to), idle.saturating_sub(message.deadline.since(cx.now)));
+                    is_silent |= message.sent && !message.refused && row.is_some_and(|row| age >= usual_wait(cx, row));
+                    let target = row.and_then(|index| target(cx, index, message.data.len()));
                     if let Some(target) = target.filter(|target| !intents.is_full(target.lane)) {
                         message.queued = true;
                         intents.push(cx.stats, target, Intent::Message { to: *to, sequence });
                     }
                 }
                 *timer = earliest([*timer, Some(message.due())]);
+            }
+            if let Some(row) = cx.table.find(*to).filter(|_| is_silent) {
+                cx.table.signals.raise(Signal::Silent(row));
             }
             receiver.trim();
             if receiver.messages.is_empty() {
@@ -199,6 +205,14 @@ impl<P: Peer> Outbox<P> {
             }
             true
         });
+    }
+
+    /// Repeats the messages to a member at once, because there is a new way to it.
+    pub(super) fn repeat_now(&mut self, now: Instant, to: NodeId) {
+        let messages = self.receivers.get_mut(&to).into_iter().flat_map(|receiver| receiver.messages.iter_mut());
+        for message in messages.flatten() {
+            (message.retry, self.timer) = (now, Some(now));
+        }
     }
 
     /// Gives up all messages to a member.
@@ -235,6 +249,12 @@ impl<P: Peer> Outbox<P> {
         });
         matches!(place, Some(Some(_)))
     }
+}
+
+/// How long an answer may take before another way is looked for. Relays make the measured waits long and uneven.
+fn usual_wait<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
+    let patience = cx.table.patience(index);
+    if cx.table.signals.uses_relays { patience.min(cx.config.membership.probe_timeout) } else { patience }
 }
 
 /// Returns where to send a message of this length. `None` if it needs a frame and the member takes none.

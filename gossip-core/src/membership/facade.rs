@@ -6,6 +6,7 @@ use super::table::Table;
 use super::table::row::{ME, MemberIndex, Status, Verdict};
 use crate::identity::NodeId;
 use crate::peer::Peer;
+use crate::relay::Advert;
 use crate::time::Instant;
 
 /// Direct observations of a member by this node. Often there are none, since most members ping only a few others.
@@ -48,7 +49,7 @@ impl<'a, P: Peer> Member<'a, P> {
             status: row.status,
             addr: &row.addr,
             metadata: profile.map_or(&[], |profile| &profile.metadata),
-            hints: profile.map_or(&[], |profile| &profile.hints),
+            hints: profile.map_or(&[], |profile| Advert::split(&profile.hints).0),
             zone: profile.map_or(&[], |profile| &profile.zone),
         }
     }

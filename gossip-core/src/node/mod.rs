@@ -7,12 +7,14 @@ mod compiled;
 mod identities;
 #[cfg(feature = "kv")]
 mod journal;
+mod relayed;
 #[cfg(feature = "sealed")]
 mod sealed;
 mod transmit;
 
 use alloc::vec::Vec;
 
+use self::relayed::{Origin, Received, Rest};
 #[cfg(feature = "kv")]
 pub use journal::Recovery;
 
@@ -31,20 +33,20 @@ use crate::identity::{Identity, NodeId};
 #[cfg(feature = "kv")]
 use crate::kv;
 use crate::lane::Lane;
-use crate::membership::{Membership, Table};
+use crate::membership::{MemberIndex, Membership, Table};
 #[cfg(feature = "kv")]
 use crate::monitor::MonitorState;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol, Source};
 use crate::random::Rng;
+use crate::relay::{Relay, Signal};
 #[cfg(feature = "sealed")]
 use crate::seal::{Proof, Seal};
 use crate::snapshot::{Content, Snapshot, SnapshotError};
 use crate::stats::Stats;
 use crate::time::{Instant, earliest};
-#[cfg(not(feature = "sealed"))]
-use crate::wire::Packet;
-use crate::wire::{ClusterKey, Section, Sender, tag};
+use crate::wire::relay::Carried;
+use crate::wire::{ClusterKey, Packet, Section, Sender, section_sizes, tag};
 
 /// A packet to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,6 +98,7 @@ pub struct Node<P: Peer> {
     #[cfg(feature = "sealed")]
     seal: Option<alloc::boxed::Box<Seal<P>>>,
     membership: Membership<P>,
+    relay: Relay<P>,
     #[cfg(feature = "direct")]
     direct: direct::DirectState<P>,
     #[cfg(feature = "broadcast")]
@@ -185,6 +188,7 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "sealed")]
             seal: None,
             membership: Membership::new(now, &config.membership, &mut rng),
+            relay: Relay::new(),
             #[cfg(feature = "direct")]
             direct: direct::DirectState::new(&config),
             #[cfg(feature = "broadcast")]
@@ -275,7 +279,18 @@ impl<P: Peer> Node<P> {
         stats.frames_received += u64::from(lane == Lane::Stream);
         stats.packets_received += 1;
         stats.bytes_received += packet.len() as u64;
-        let handled = self.handle_sections(now, lane, from, packet);
+        let handled = self.handle_sections(now, lane, from, packet, None);
+        self.count_dropped(handled);
+        if self.relay.delivery.is_some() {
+            // The relay is not to blame for the packet that it carries.
+            let carried = self.deliver(now);
+            self.count_dropped(carried);
+        }
+        handled
+    }
+
+    #[inline]
+    fn count_dropped(&mut self, handled: Result<(), PacketError>) {
         let stats = &mut self.shared.stats;
         match handled {
             Ok(()) => (),
@@ -289,13 +304,18 @@ impl<P: Peer> Node<P> {
             Err(PacketError::UnknownSender) => stats.dropped_unknown_sender += 1,
             Err(PacketError::OwnPacket | PacketError::NotRunning) => stats.dropped_not_for_us += 1,
         }
-        handled
     }
 
     /// The sender that a packet claims, as [`Node::handle_packet`] would read it. Only the header is read. A transport
     /// that authenticates its peers can compare the two before it hands in the packet. `None` means that the short name
     /// is not known here or that the bytes are no packet; such packets are dropped anyway.
+    ///
+    /// For a packet that relays another one, it is the sender of that one. So such a transport takes no relayed packets.
     pub fn sender_of(&self, from: &P, packet: &[u8]) -> Option<NodeId> {
+        if section_sizes(packet).any(|(tag, _)| tag == tag::RELAYED) {
+            let carried = Carried::read(Packet::decode::<P>(&self.shared.hashes, packet).ok()?.find(tag::RELAYED)?)?;
+            return self.shared.table.find_live(carried.other).map(|row| self.shared.table.row(row).member.id);
+        }
         match Sender::peek(packet)? {
             Sender::Full(sender) => Some(sender.id),
             Sender::Short(short) => {
@@ -305,7 +325,15 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    fn handle_sections(&mut self, now: Instant, lane: Lane, from: &P, bytes: &mut [u8]) -> Result<(), PacketError> {
+    /// `relayed` has the sender as its relay names it, and that relay.
+    fn handle_sections(
+        &mut self,
+        now: Instant,
+        lane: Lane,
+        from: &P,
+        bytes: &mut [u8],
+        relayed: Option<(MemberIndex, MemberIndex)>,
+    ) -> Result<(), PacketError> {
         if self.membership.has_left() {
             return Err(PacketError::NotRunning);
         }
@@ -324,7 +352,26 @@ impl<P: Peer> Node<P> {
         };
         #[cfg(feature = "identities")]
         let proof = self.membership.judge(cx, &packet, sender, row, proof)?;
-        let known = row.is_some_and(|row| cx.table.row(row).addr == *from) || cx.table.find_addr(from).is_some();
+        let mut is_home = row.is_some_and(|row| cx.table.row(row).addr == *from);
+        let (mut from, home) = (from, &mut None);
+        if !is_home || self.relay.is_active() || packet.is_detoured() || lane == Lane::Stream {
+            let row = row.filter(|row| Some(cx.table.row(*row).member) == sender);
+            if relayed.is_some_and(|(named, _)| row != Some(named)) {
+                return Err(PacketError::UnknownSender);
+            }
+            #[cfg(feature = "sealed")]
+            let origin = Origin::from(proof);
+            #[cfg(not(feature = "sealed"))]
+            let origin = Origin::Claimed;
+            let relay = relayed.map(|(_, relay)| relay);
+            match self.receive(now, &Received { packet: &packet, len, from, lane, relay, row, origin }) {
+                Rest::Nothing => return Ok(()),
+                Rest::AsItCame => (),
+                Rest::From(addr) => (from, is_home) = (home.insert(addr), true),
+            }
+        }
+        let cx = &mut self.shared.cx(now);
+        let known = is_home || cx.table.find_addr(from).is_some();
         #[cfg(feature = "sealed")]
         let known = known && (proof == Proof::Unsealed || proof.is_fresh() && row.is_some());
         if let Some(row) = row.filter(|_| known) {
@@ -428,10 +475,13 @@ impl<P: Peer> Node<P> {
     /// later than [`Node::poll_timeout`], nobody is accused until the packets that arrived meanwhile could be handled.
     pub fn handle_timeout(&mut self, now: Instant) {
         let due = self.poll_timeout();
+        // Relays and membership give each other work, so relays have a turn before the protocols and one after them.
+        self.run_relay(now);
         let cx = &mut self.shared.cx(now);
         let patience = cx.config.membership.probe_timeout;
         if due.is_some_and(|due| cx.now > due + patience) {
             self.membership.put_off(cx, cx.now + patience);
+            cx.table.signals.raise(Signal::Slept(due.unwrap_or(cx.now)));
         }
         self.membership.handle_timeout(cx);
         #[cfg(feature = "direct")]
@@ -455,6 +505,7 @@ impl<P: Peer> Node<P> {
             self.repair_own_keys(now);
         }
         self.settle(now, None);
+        self.run_relay(now);
     }
 
     /// Lets each protocol act on what a packet or the timeouts have changed. See [`Protocol::settle`].
@@ -469,6 +520,9 @@ impl<P: Peer> Node<P> {
         #[cfg(all(feature = "broadcast", feature = "kv"))]
         self.kv.exchange(cx, &mut self.broadcast);
         self.membership.settle(cx, from);
+        if !cx.table.signals.is_empty() {
+            self.relay.settle(cx);
+        }
     }
 
     /// Sets the Unix time in milliseconds, which orders concurrent writes. Without it, this node's own time does.
@@ -492,6 +546,7 @@ impl<P: Peer> Node<P> {
     /// until it is back from a restart or a failure. Direct messages that need a frame are still tried.
     pub fn handle_no_stream(&mut self, now: Instant, peer: &P) {
         self.membership.no_stream(&mut self.shared.cx(now), peer);
+        self.relay.no_stream(&self.shared.table, self.shared.now, peer);
     }
 
     /// Returns the next event. The answer may change after any call that takes `&mut self`.
@@ -505,6 +560,7 @@ impl<P: Peer> Node<P> {
         let waits = self.has_intents();
         earliest([
             self.membership.poll_timeout(),
+            self.relay.poll_timeout(),
             #[cfg(feature = "direct")]
             self.direct.poll_timeout(),
             #[cfg(feature = "broadcast")]
@@ -519,7 +575,11 @@ impl<P: Peer> Node<P> {
             self.renewal.poll_timeout(),
             #[cfg(feature = "kv")]
             self.averages.poll_timeout(),
-            if waits { self.shared.pacing.poll_timeout(self.membership.has_urgent()) } else { None },
+            if waits {
+                self.shared.pacing.poll_timeout(self.membership.has_urgent() || self.relay.has_urgent())
+            } else {
+                None
+            },
             // If there is room already, the next poll sends it.
             Some(self.shared.uplink.backlog.has_room_at()).filter(|at| waits && *at > self.shared.now),
             self.next_question().filter(|at| *at > self.shared.now),

@@ -1,6 +1,7 @@
 //! A node with a keyring.
 
 use super::Node;
+use super::relayed::Origin;
 use crate::error::PacketError;
 use crate::event::Event;
 use crate::identity::NodeId;
@@ -10,6 +11,20 @@ use crate::protocol::Source;
 use crate::seal::{Dropped, KeyId, Keyring, Proof, Seal, SealContext};
 use crate::time::Instant;
 use crate::wire::Packet;
+
+impl From<Proof> for Origin {
+    fn from(proof: Proof) -> Self {
+        match proof {
+            Proof::Unsealed => Self::Claimed,
+            Proof::Question => Self::Old,
+            Proof::Fresh => Self::Proved,
+            #[cfg(feature = "identities")]
+            Proof::Own => Self::Proved,
+            #[cfg(feature = "identities")]
+            Proof::Shared => Self::Shared,
+        }
+    }
+}
 
 impl<P: Peer> Node<P> {
     /// Sets the keyring, or replaces it while the node runs. From now on the node drops packets that the keyring does

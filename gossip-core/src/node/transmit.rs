@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use super::relayed::{Detour, ENVELOPE, write_via};
 use super::{Node, Shared, Transmit};
 #[cfg(feature = "kv")]
 use crate::aggregate::average;
@@ -16,6 +17,7 @@ use crate::lane::Lane;
 use crate::membership;
 use crate::peer::Peer;
 use crate::protocol::{Protocol, Target, Urgency as _};
+use crate::relay::Way;
 #[cfg(feature = "sealed")]
 use crate::seal::{Asks, Cover, SealContext, TAG};
 use crate::time::Instant;
@@ -34,8 +36,22 @@ enum Purpose {
     Average(average::Intent),
 }
 
-#[cfg(feature = "sealed")]
 impl Purpose {
+    /// Whether the packet is for whichever node is at an address, so that no route to a member applies.
+    fn is_for_address(&self) -> bool {
+        use membership::Intent;
+        #[cfg(feature = "sealed")]
+        if matches!(self, Self::Membership(Intent::PingAnyLife(_))) {
+            return true;
+        }
+        matches!(self, Self::Membership(Intent::Join { .. } | Intent::Cookie(_) | Intent::Welcome { .. }))
+    }
+
+    fn asks_profiles(&self) -> bool {
+        matches!(self, Self::Membership(membership::Intent::ProfileRequest(_)))
+    }
+
+    #[cfg(feature = "sealed")]
     fn asks(&self) -> Asks {
         use membership::Intent;
         match self {
@@ -75,24 +91,49 @@ impl<P: Peer> Node<P> {
             if lane == Lane::Datagram && self.next_question().is_some_and(|at| at <= self.shared.now) {
                 self.membership.measure_queue_again(&mut self.shared.cx(now));
             }
-            let (target, purpose) = self.poll_purpose(lane)?;
+            let relays = self.relay.is_active();
+            if relays {
+                if let Some(transmit) = self.poll_queued(lane, buf, false) {
+                    return Some(transmit);
+                }
+            }
+            let Some((mut target, purpose)) = self.poll_purpose(lane) else {
+                return if relays { self.poll_queued(lane, buf, true) } else { None };
+            };
+            let detour =
+                if relays { self.plan(&mut target, purpose.is_for_address(), purpose.asks_profiles()) } else { None };
             let can_wait = !matches!(&purpose, Purpose::Membership(intent) if intent.rank() == 0);
             let mut ids = core::mem::take(&mut self.shared.ids);
-            let len = self.write_packet(now, &target, purpose, buf, &mut ids);
+            let len = self.write_packet(now, &target, purpose, detour.as_ref(), buf, &mut ids);
             self.shared.ids = ids;
             let Some(len) = len else { continue };
-            self.shared.stats.pauses += u64::from(self.shared.pacing.spend(len));
-            self.shared.uplink.sent(self.shared.now, lane, len);
+            let mut elsewhere = None;
+            if let Some(detour) = detour {
+                let Some(addr) = self.divert(detour, lane, &buf[..len]) else { continue };
+                elsewhere = Some(addr);
+            }
+            self.count_sent(lane, len);
             // Probes alone may seem to fill the uplink. Without a measurement everything else would wait for them.
             let matters = can_wait || self.is_uplink_full();
             if matters && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
                 self.membership.measure_queue(&mut self.shared.cx(now), &target);
             }
-            self.shared.stats.packets_sent += 1;
-            self.shared.stats.frames_sent += u64::from(lane == Lane::Stream);
-            self.shared.stats.bytes_sent += len as u64;
-            return Some(Transmit { to: target.addr, len });
+            return Some(Transmit { to: elsewhere.unwrap_or(target.addr), len });
         }
+    }
+
+    #[inline]
+    pub(super) fn count_sent(&mut self, lane: Lane, len: usize) {
+        self.shared.stats.pauses += u64::from(self.shared.pacing.spend(len));
+        self.shared.uplink.sent(self.shared.now, lane, len);
+        self.shared.stats.packets_sent += 1;
+        self.shared.stats.frames_sent += u64::from(lane == Lane::Stream);
+        self.shared.stats.bytes_sent += len as u64;
+    }
+
+    /// Whether other packets than urgent ones may leave.
+    pub(super) fn has_room(&self) -> bool {
+        !self.shared.pacing.is_short() && !self.is_uplink_full()
     }
 
     /// Whether only urgent packets may leave. A member that leaves has little time to hand over its writes, and no need of
@@ -111,6 +152,7 @@ impl<P: Peer> Node<P> {
     pub(super) fn has_intents(&self) -> bool {
         [
             self.membership.has_intents(),
+            self.relay.has_packets(),
             #[cfg(feature = "direct")]
             self.direct.has_intents(),
             #[cfg(feature = "broadcast")]
@@ -180,6 +222,7 @@ impl<P: Peer> Node<P> {
         now: Instant,
         to: &Target<P>,
         purpose: Purpose,
+        detour: Option<&Detour<P>>,
         buf: &mut [u8],
         ids: &mut Vec<NodeId>,
     ) -> Option<usize> {
@@ -189,6 +232,8 @@ impl<P: Peer> Node<P> {
         let row = match purpose {
             #[cfg(feature = "sealed")]
             Purpose::Membership(membership::Intent::PingAnyLife(_)) => self.seal.as_ref().map(|_| None)?,
+            // Behind NAT no gossip tells of the restart of a lost relay, so a join is for any generation of it.
+            Purpose::Membership(membership::Intent::Join { .. }) if cx.table.signals.lacks_datagrams => None,
             _ => at_hand.or_else(|| cx.table.find_addr(&to.addr)),
         };
         // `WhoAreYou` gives the full name, or two nodes that do not know each other would ask each other without end.
@@ -220,6 +265,13 @@ impl<P: Peer> Node<P> {
         if cx.config.transport.stream.is_some() {
             packet.take_frames();
         }
+        if let Some(detour) = detour {
+            write_via(detour.via, &mut packet).ok()?;
+            if matches!(detour.way, Way::Via(_)) {
+                // A longer packet goes in pieces. A seal adds 16 bytes.
+                packet.keep_below(limit.saturating_sub(ENVELOPE + 16));
+            }
+        }
         let pads = matches!(purpose, Purpose::Membership(membership::Intent::PathProbe(_)));
         if to.lane == Lane::Datagram && !pads && self.membership.is_narrow(cx.now, &to.addr) {
             #[cfg(feature = "sealed")]
@@ -248,7 +300,8 @@ impl<P: Peer> Node<P> {
         #[cfg(feature = "sealed")]
         if let (Some(seal), Some(cover)) = (&self.seal, cover.filter(Cover::is_sealed)) {
             let len = packet.finish_ids() + TAG;
-            seal.seal(&cover, to.lane, &mut buf[..len]);
+            let lane = if let Some(Detour { way: Way::At(_, taken), .. }) = detour { *taken } else { to.lane };
+            seal.seal(&cover, lane, &mut buf[..len]);
             return Some(len);
         }
         Some(packet.finish(&self.shared.hashes))

@@ -26,6 +26,7 @@ mod packet;
 mod probe;
 pub mod progress;
 mod receipt;
+pub mod relay;
 #[cfg(feature = "identities")]
 mod signature;
 #[cfg(feature = "broadcast")]
@@ -79,6 +80,7 @@ pub mod tag {
                 | KV_FETCH
                 | AVERAGE_ASK
                 | AVERAGE_ANSWER
+                | RELAY..=PATH
         )
     }
 
@@ -217,6 +219,14 @@ pub mod tag {
     pub const SIGNATURES: u8 = 72;
     /// The sender has the key that it shares with the receiver alone, and asks the receiver to use it; empty.
     pub const PAIR: u8 = 73;
+    /// A packet for another member, which the receiver should pass on: [`super::relay::Carried`].
+    pub const RELAY: u8 = 80;
+    /// A packet of another member, which the sender passes on: [`super::relay::Carried`].
+    pub const RELAYED: u8 = 81;
+    /// Tests a path to a member, or answers a test: [`super::relay::Path`].
+    pub const PATH: u8 = 82;
+    /// The sender is not reached at its address: the short name of its best relay, or 0.
+    pub const VIA: u8 = 83;
     /// How far the rumours in this packet have spread: [`super::broadcast::Rumour`]s. If empty, it asks for the
     /// receiver's rumours.
     pub const RUMOURS: u8 = 96;

@@ -40,6 +40,7 @@ impl Sender {
 pub struct Packet<'a> {
     sender: Sender,
     takes_frames: bool,
+    is_detoured: bool,
     sections: &'a [u8],
     listed: &'a [u8],
 }
@@ -100,7 +101,7 @@ impl<'a> Packet<'a> {
         let mut reader = Reader::plain(bytes);
         let sender = Sender::read(flags, &mut reader)?;
         let (sections, listed, plain) = split_ids(reader)?;
-        let packet = Self { sender, takes_frames: flags & FLAG_FRAMES != 0, sections, listed };
+        let mut packet = Self { sender, takes_frames: flags & FLAG_FRAMES != 0, is_detoured: false, sections, listed };
         // Most probes have only plain sections and no ids, and are fully checked by now.
         if !plain || !listed.is_empty() {
             packet.check_sections::<P>()?;
@@ -108,7 +109,7 @@ impl<'a> Packet<'a> {
         Ok(packet)
     }
 
-    fn check_sections<P: Peer>(&self) -> Result<(), DecodeError> {
+    fn check_sections<P: Peer>(&mut self) -> Result<(), DecodeError> {
         let ids = self.ids(match self.sender {
             Sender::Full(sender) => sender.id,
             Sender::Short(_) => stand_in(self.listed),
@@ -125,7 +126,10 @@ impl<'a> Packet<'a> {
                 return Err(DecodeError::Repeated);
             }
             match read_section::<P>(tag, &mut body)? {
-                Section::Unknown(..) => unknown = true,
+                Section::Unknown(..) => {
+                    unknown = true;
+                    self.is_detoured |= matches!(tag, tag::RELAY..=tag::VIA);
+                }
                 _ if !body.is_empty() => return Err(DecodeError::TrailingBytes),
                 _ => referred = body.referred(),
             }
@@ -161,10 +165,19 @@ impl<'a> Packet<'a> {
     }
 
     /// The body of the first section with a tag.
-    #[cfg(feature = "identities")]
-    pub(super) fn find(&self, tag: u8) -> Option<&'a [u8]> {
+    pub(crate) fn find(&self, tag: u8) -> Option<&'a [u8]> {
+        self.find_any(&[tag]).map(|(_, body)| body)
+    }
+
+    /// The tag and the body of the first section with one of these tags.
+    pub(crate) fn find_any(&self, tags: &[u8]) -> Option<(u8, &'a [u8])> {
         let mut reader = Reader::plain(self.sections);
-        core::iter::from_fn(|| next_section(&mut reader).ok()).find_map(|(of, body)| (of == tag).then_some(body))
+        core::iter::from_fn(|| next_section(&mut reader).ok()).find(|(of, _)| tags.contains(of))
+    }
+
+    /// Whether the packet has a section of [`super::relay`].
+    pub(crate) fn is_detoured(&self) -> bool {
+        self.is_detoured
     }
 
     fn ids(&self, sender: NodeId) -> Ids<'a> {

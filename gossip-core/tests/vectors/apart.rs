@@ -5,8 +5,9 @@ use std::fmt::Display;
 
 use gossip_core::wire::average::Average;
 use gossip_core::wire::progress::Progress;
+use gossip_core::wire::relay::{Carried, Path};
 use gossip_core::wire::tag;
-use gossip_core::{NodeId, Peer};
+use gossip_core::{Lane, NodeId, Peer};
 
 use super::{Names, bytes, hex, items};
 
@@ -38,6 +39,18 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
         tag::SEEN => <[u8; 8]>::try_from(body).ok().map(|number| vec![format!("seen {}", u64::from_be_bytes(number))]),
         tag::SIGNATURES => signatures(body).map(|lines| items("signatures".into(), lines)),
         tag::PAIR => body.is_empty().then(|| vec!["pair".into()]),
+        tag::RELAY | tag::RELAYED => Carried::read(body).map(|carried| {
+            let word = if tag == tag::RELAY { "relay" } else { "relayed" };
+            let lane = if carried.lane == Lane::Stream { "frame" } else { "datagram" };
+            let piece =
+                carried.piece.map(|at| format!(" number={} total={} offset={}", at.number, at.total, at.offset));
+            let (other, piece) = (carried.other, piece.unwrap_or_default());
+            vec![format!("{word} other={other:08x} {lane}{piece} bytes={}", hex(carried.bytes))]
+        }),
+        tag::PATH => Path::<P>::read(body).map(|Path { flags, token, echo, addr }| {
+            vec![format!("path flags={flags} token={token:08x} echo={echo:08x} addr={addr}")]
+        }),
+        tag::VIA => <[u8; 4]>::try_from(body).ok().map(|name| vec![format!("via {:08x}", u32::from_be_bytes(name))]),
         _ => Some(vec![format!("unknown tag={tag} body={}", hex(body))]),
     };
     lines.unwrap_or_else(|| vec![format!("unreadable tag={tag}")])

@@ -5,6 +5,7 @@ mod arrivals;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
+pub use gossip_core::Route;
 use gossip_core::{NodeId, Status};
 use gossip_handle::JoinFailure;
 use gossip_member::Profile;
@@ -91,6 +92,11 @@ impl<P: Address> Mesh<P> {
         Err(refusal)
     }
 
+    /// Changes the limit of [`Builder::relay_limit`](crate::Builder::relay_limit).
+    pub fn set_relay_limit(&self, bytes_per_second: u64) {
+        self.handle().with(|node, _| node.set_relay_limit(bytes_per_second));
+    }
+
     /// The address at which others see this member, if it is not the advertised one.
     pub fn seen_at(&self) -> Option<P> {
         crate::lock(&self.shared.seen_at).clone()
@@ -117,6 +123,11 @@ impl<P: Address> Members<P> {
             let by_id = members.get(NodeId::from_name(name)).and_then(named);
             by_id.or_else(|| members.iter().filter_map(named).max_by_key(|member| member.generation))
         })
+    }
+
+    /// How this member reaches a live one, or for its own id how it is reached. `None` means directly, at its address.
+    pub fn route(&self, id: NodeId) -> Option<Route<P>> {
+        self.0.handle().with(|node, _| node.route(id))
     }
 
     /// Waits until a member with this name is live.

@@ -1,6 +1,7 @@
 //! Every part reports its health in one shape: the problem, its beginning, and the next step.
 
 pub(crate) mod node;
+mod routes;
 mod symptoms;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
@@ -56,6 +57,8 @@ kinds! {
     Isolated = "isolated": "This member hears none of the others.",
     MembersDown = "members_down": "Other members are down.",
     SlowPaths = "slow_paths": "Round trips take longer than the configuration expects.",
+    NoRelay = "no_relay": "A member is alive, but neither a direct path nor a relay reaches it.",
+    SingleRelay = "single_relay": "One member is the only way between this member and others.",
     Contact = "contact": "A contact has never answered.",
     Keyring = "keyring": "A contact or a member uses another keyring.",
     Lagging = "lagging": "This member lacks writes.",

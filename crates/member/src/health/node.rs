@@ -18,6 +18,7 @@ pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
     [down(node), own_lag(node, now), lag_of_others(node, now), coverage(node), full(node), slow]
         .into_iter()
         .flatten()
+        .chain(super::routes::problems(node))
         .collect()
 }
 

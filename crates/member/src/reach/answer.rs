@@ -20,6 +20,7 @@ const MAX_HEARD: usize = 32;
 pub(super) struct Round {
     question: Question,
     asker: NodeId,
+    begun: Instant,
     pub(super) until: Instant,
     links: BTreeMap<NodeId, Link>,
     /// Whether tokens went to a sample of the members only.
@@ -65,9 +66,10 @@ impl Reach {
             if let Ok(id) = node.send_to(now, to, port::REACHABILITY, &token) {
                 links.insert(to, Link { tried: true, ..Link::default() });
                 self.sent.insert(id, Some(question.round));
+                node.test_direct_path(now, to);
             }
         }
-        self.rounds.push(Round { question, asker, until: now + question.window, links, is_sampled });
+        self.rounds.push(Round { question, asker, begun: now, until: now + question.window, links, is_sampled });
         self.report_ended(node, now);
     }
 
@@ -93,10 +95,11 @@ impl Reach {
 
     /// Reports the rounds whose time is over. A round ends early if all others acknowledge: nothing is left to learn then.
     pub(super) fn report_ended<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        let has_ended = |round: &Round| {
-            round.until <= now || !round.is_sampled && round.links.values().all(|link| link.acknowledged)
+        let has_ended = |node: &Node<P>, round: &Round| {
+            let works = |(id, link): (&NodeId, &Link)| link.acknowledged && !is_cut(node, *id);
+            round.until <= now || !round.is_sampled && round.links.iter().all(works)
         };
-        while let Some(at) = self.rounds.iter().position(has_ended) {
+        while let Some(at) = self.rounds.iter().position(|round| has_ended(node, round)) {
             let round = self.rounds.remove(at);
             self.report(node, now, round);
         }
@@ -104,9 +107,17 @@ impl Reach {
 
     /// Sends the report to the member that asked.
     fn report<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, round: Round) {
-        let Round { question, asker, mut links, .. } = round;
+        let Round { question, asker, begun, mut links, .. } = round;
         let heard = self.heard.get(&question.round).into_iter().flat_map(|heard| &heard.senders);
         heard.for_each(|from| links.entry(*from).or_default().heard = true);
+        let relayed = links.iter().filter(|(_, link)| link.acknowledged);
+        let routes: Vec<NodeId> =
+            relayed.filter_map(|(id, _)| Some(message::route(*id, node.route(*id)?.via?))).collect();
+        for (id, link) in links.iter_mut().filter(|(id, _)| is_cut(node, **id)) {
+            // Tokens and acknowledgements took the relay, so only the other's test says something about the link.
+            (link.acknowledged, link.heard) = (false, node.tested_by(*id).is_some_and(|at| begun.since(at) < INTERVAL));
+        }
+        links.extend(routes.into_iter().map(|id| (id, Link { is_route: true, ..Link::default() })));
         let down = node.members().iter().filter(|member| member.status == Status::Down);
         down.take(MAX_DOWN).for_each(|member| links.entry(member.id).or_default().down = true);
         // Each part must fit a direct message and a broadcast.
@@ -132,6 +143,12 @@ impl Reach {
             *at > now
         });
     }
+}
+
+/// Whether a member is reached through a relay although neither end is behind NAT, where that is the usual way.
+fn is_cut<P: Peer>(node: &Node<P>, id: NodeId) -> bool {
+    node.route(id).is_some_and(|route| route.via.is_some() && !route.is_behind_nat)
+        && node.route(node.identity().id).is_none()
 }
 
 fn broadcast<P: Peer>(node: &mut Node<P>, now: Instant, part: &[u8]) {

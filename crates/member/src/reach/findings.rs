@@ -29,6 +29,19 @@ pub struct Findings {
     pub down: Vec<NodeId>,
     /// Pairs of members: the first one considers the second one down, although that one reported.
     pub contested: Vec<(NodeId, NodeId)>,
+    /// Members that reach each other through a relay. Unless one is behind NAT, their own link is also in `broken`.
+    pub relayed: Vec<Relayed>,
+}
+
+/// A member that reaches another one through a third.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Relayed {
+    /// The sender.
+    pub from: NodeId,
+    /// The receiver.
+    pub to: NodeId,
+    /// The relay.
+    pub via: NodeId,
 }
 
 /// A link that does not carry.
@@ -70,6 +83,7 @@ impl Findings {
             findings.contested.extend(held.map(|(id, _)| (*by, *id)));
         }
         findings.broken.sort_unstable();
+        findings.relayed = relayed(live, reports);
         findings
     }
 
@@ -77,6 +91,17 @@ impl Findings {
     pub fn all_reachable(&self) -> bool {
         self.broken.is_empty() && self.unheard.is_empty() && self.down.is_empty() && self.contested.is_empty()
     }
+}
+
+/// The routes of all reports, as far as the asking member knows their ends.
+fn relayed(live: &BTreeSet<NodeId>, reports: &BTreeMap<NodeId, Report>) -> Vec<Relayed> {
+    let by_half: BTreeMap<&[u8], NodeId> = live.iter().map(|id| (&id.as_bytes()[..8], *id)).collect();
+    let entries = reports.iter().flat_map(|(from, report)| report.iter().map(move |entry| (*from, entry)));
+    let routes = entries.filter(|(_, (_, link))| link.is_route).filter_map(|(from, (id, _))| {
+        let (to, via) = id.as_bytes().split_at(8);
+        Some(Relayed { from, to: *by_half.get(to)?, via: *by_half.get(via)? })
+    });
+    routes.collect()
 }
 
 /// All pairs of members with a report about their link, each once.
@@ -103,7 +128,7 @@ fn carries(reports: &BTreeMap<NodeId, Report>, from: NodeId, to: NodeId) -> Opti
 mod tests {
     use super::*;
 
-    const BOTH: Link = Link { tried: true, acknowledged: true, heard: true, down: false };
+    const BOTH: Link = Link { tried: true, acknowledged: true, heard: true, down: false, is_route: false };
 
     fn id(name: char) -> NodeId {
         NodeId::from_bytes([name as u8; 16])
@@ -115,7 +140,7 @@ mod tests {
         let report = |by: char| {
             let links = members.chars().filter(|of| *of != by).map(|of| {
                 let acknowledged = works(by, of) && works(of, by);
-                (id(of), Link { tried: true, acknowledged, heard: works(of, by), down: false })
+                (id(of), Link { acknowledged, heard: works(of, by), ..BOTH })
             });
             (id(by), links.collect())
         };
@@ -152,7 +177,7 @@ mod tests {
     #[test]
     fn a_link_that_one_end_alone_tried_tells_its_direction_by_what_the_other_heard() {
         let mut reports = reports("abc", &[], "");
-        let link = |tried, heard| Link { tried, acknowledged: false, heard, down: false };
+        let link = |tried, heard| Link { tried, acknowledged: false, heard, ..BOTH };
         reports.get_mut(&id('a')).unwrap().insert(id('b'), link(true, false));
         reports.get_mut(&id('b')).unwrap().insert(id('a'), link(false, true));
         let live = "abc".chars().map(id).collect();

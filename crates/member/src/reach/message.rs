@@ -5,6 +5,7 @@
 //! token    = 1 (1 byte), round (8)
 //! report   = 2 (1 byte), round (8), number of this part (1), of how many (1), entries
 //! entry    = id (16), what is known of it (1): 1 a token was sent, 2 acknowledged, 4 its token came, 8 held down
+//! route    = first half of a member's id (8), first half of its relay's id (8), 128; in place of an entry
 //! ```
 //! Integers are big-endian.
 
@@ -69,17 +70,30 @@ pub(super) struct Link {
     pub(super) heard: bool,
     /// The member considers the other one down, so it could not send a token.
     pub(super) down: bool,
+    /// The entry is no link: its id is made by [`route`]. Older members take it for a link of which nothing is known.
+    pub(super) is_route: bool,
+}
+
+/// The id of the entry that says that `to` is reached through `via`.
+pub(super) fn route(to: NodeId, via: NodeId) -> NodeId {
+    let mut bytes = *to.as_bytes();
+    bytes[8..].copy_from_slice(&via.as_bytes()[..8]);
+    NodeId::from_bytes(bytes)
 }
 
 impl Link {
     fn bits(self) -> u8 {
-        let Self { tried, acknowledged, heard, down } = self;
-        u8::from(tried) | u8::from(acknowledged) << 1 | u8::from(heard) << 2 | u8::from(down) << 3
+        let Self { tried, acknowledged, heard, down, is_route } = self;
+        u8::from(tried)
+            | u8::from(acknowledged) << 1
+            | u8::from(heard) << 2
+            | u8::from(down) << 3
+            | u8::from(is_route) << 7
     }
 
     fn from_bits(bits: u8) -> Self {
         let has = |bit: u8| bits & (1 << bit) != 0;
-        Self { tried: has(0), acknowledged: has(1), heard: has(2), down: has(3) }
+        Self { tried: has(0), acknowledged: has(1), heard: has(2), down: has(3), is_route: has(7) }
     }
 }
 

@@ -23,7 +23,7 @@ use gossip_core::reserved::{port, topic};
 use gossip_core::{Event, Instant, Layer, Node, NodeId, Peer};
 
 pub use ask::AskError;
-pub use findings::{Broken, Findings};
+pub use findings::{Broken, Findings, Relayed};
 
 use message::{Message, Question};
 

@@ -53,6 +53,7 @@ impl Host {
         let (now, number) = (self.clock.now(stage.now), self.number);
         let me = Identity::new(stage.id(number), start.generation);
         let mut node = Node::new(me, number as u64, config.clone(), start.seed, now).map_err(|e| e.to_string())?;
+        node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
         if let Some(keyring) = self.keyring()? {
             node.set_keyring(now, keyring);
         }

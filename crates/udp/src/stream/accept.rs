@@ -3,44 +3,71 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Instant;
 
 use super::connection::{Connection, Incoming};
 use super::lane::Lane;
-use super::links::Pending;
+use super::links::{Pending, Reservation};
 use super::{End, Received};
 use crate::runtime::{Runtime, Timer};
 
-/// Waits for the preamble. If it names a live member, carries the member's frames.
+/// Waits for the preamble. If it names a live member, or the node takes the first frame, carries further frames.
 pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, stream: R::Stream, from: SocketAddr, pending: Pending) {
     let mut timer = lane.runtime.timer(Instant::now() + lane.links.options.handshake_timeout);
     let mut incoming = Incoming::new(stream, lane.max_frame);
-    let preamble = poll_fn(|cx| {
-        if pending.poll_evicted(cx).is_ready() {
-            // Already counted at the eviction.
-            return Poll::Ready(None);
-        }
-        if let Poll::Ready(preamble) = incoming.poll_preamble(cx) {
-            return Poll::Ready(Some(preamble));
-        }
-        timer.poll_due(cx).map(|()| Some(Err(End::Handshake)))
-    });
-    let Some(preamble) = preamble.await else { return };
-    drop(pending);
+    let Some(preamble) = greeting(&pending, &mut timer, |cx| incoming.poll_preamble(cx)).await else { return };
     let Ok(preamble) = preamble else { return lane.ended(End::Handshake) };
 
-    let mut peer = from;
-    peer.set_port(preamble.port);
-    if !lane.handle.is_live_at(&peer) {
-        lane.links.counters.refused_stranger.count();
-        return;
-    }
-    let Some(reservation) = lane.links.accept(peer) else { return };
+    let member = SocketAddr::new(from.ip(), preamble.port);
+    let reservation = if lane.handle.is_live_at(&member) {
+        drop(pending);
+        lane.links.accept(member)
+    } else {
+        let Some(first) = greeting(&pending, &mut timer, |cx| incoming.poll_frame(cx)).await else { return };
+        drop(pending);
+        welcome(&lane, from, first.ok()).await
+    };
+    let Some(reservation) = reservation else { return };
+    let peer = reservation.peer;
     let end = Connection::new(incoming, timer, &lane, &reservation, None).run().await;
     drop(reservation);
     if end.is_failure() {
         _ = lane.inbound.send(Received::NoStream(peer)).await;
     }
     lane.ended(end);
+}
+
+/// Waits for `poll` until the time of the handshake is over. Returns `None` after an eviction, which is counted there.
+async fn greeting<T>(
+    pending: &Pending,
+    timer: &mut impl Timer,
+    mut poll: impl FnMut(&mut Context<'_>) -> Poll<Result<T, End>>,
+) -> Option<Result<T, End>> {
+    poll_fn(|cx| {
+        if pending.poll_evicted(cx).is_ready() {
+            return Poll::Ready(None);
+        }
+        if let Poll::Ready(item) = poll(cx) {
+            return Poll::Ready(Some(item));
+        }
+        timer.poll_due(cx).map(|()| Some(Err(End::Handshake)))
+    })
+    .await
+}
+
+/// Shows the node the first frame of a guest: a joiner, or a member behind NAT. Several may share an IP address and the
+/// port of their preambles, so a guest goes by the address of its connection. It gets no byte before the verdict.
+async fn welcome<R: Runtime>(lane: &Lane<R>, from: SocketAddr, first: Option<Vec<u8>>) -> Option<Reservation> {
+    if let Some(packet) = first {
+        // The answer to the frame waits in the queue of this reservation.
+        let reservation = lane.links.accept_guest(from)?;
+        let (verdict, is_taken) = async_channel::bounded(1);
+        lane.inbound.send(Received::Guest { from, packet, verdict }).await.ok()?;
+        if is_taken.recv().await == Ok(true) {
+            return Some(reservation);
+        }
+    }
+    lane.links.counters.refused_stranger.count();
+    None
 }

@@ -45,6 +45,15 @@ impl<S: Stream> Incoming<S> {
         }
     }
 
+    /// Waits for the frame after the preamble.
+    pub(super) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Result<Vec<u8>, End>> {
+        loop {
+            if let (_, Some(Item::Frame(packet))) = ready!(self.poll_read(cx))? {
+                return Poll::Ready(Ok(packet));
+            }
+        }
+    }
+
     /// Reads available bytes, up to the end of the current item. Returns their number, and the item if it is complete.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<(usize, Option<Item>), End>> {
         let mut chunk = [0; CHUNK];

@@ -117,6 +117,16 @@ impl Links {
         self.reserve(&mut self.lock(), peer, Origin::Accepted)
     }
 
+    /// Like [`Self::accept`], for an address that is no member's. A quarter of the connections is kept for members.
+    pub(super) fn accept_guest(self: &Arc<Self>, peer: SocketAddr) -> Option<Reservation> {
+        let mut open = self.lock();
+        if open.accepted >= self.options.max_accepted - self.options.max_accepted / 4 {
+            self.counters.refused_full.count();
+            return None;
+        }
+        self.reserve(&mut open, peer, Origin::Accepted)
+    }
+
     fn reserve(self: &Arc<Self>, open: &mut Open, peer: SocketAddr, origin: Origin) -> Option<Reservation> {
         let StreamOptions { max_accepted, max_dialed, max_per_host, bytes_per_second_per_host: rate, .. } =
             self.options;

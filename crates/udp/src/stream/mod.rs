@@ -47,6 +47,8 @@ const FRAMES_PER_TURN: usize = 8;
 enum Received {
     /// A received frame.
     Frame { from: SocketAddr, packet: Vec<u8>, link: Arc<Link> },
+    /// The first frame from an address that is no member's. The node decides whether the connection stays.
+    Guest { from: SocketAddr, packet: Vec<u8>, verdict: Sender<bool> },
     /// A peer that cannot be reached over TCP.
     NoStream(SocketAddr),
 }
@@ -143,6 +145,9 @@ impl Streams {
                     if let Err(PacketError::Checksum | PacketError::Version(_) | PacketError::Malformed(_)) = handled {
                         link.refuse();
                     }
+                }
+                Received::Guest { from, mut packet, verdict } => {
+                    _ = verdict.try_send(turn.handle_frame(&from, &mut packet).is_ok() && turn.is_guest(&from));
                 }
                 Received::NoStream(peer) => turn.handle_no_stream(&peer),
             }

@@ -32,6 +32,10 @@ pub(super) struct Cluster {
     live: [[Option<u64>; HONEST]; LIAR + 1],
     /// Number of direct messages that arrived between honest members.
     greetings: usize,
+    /// Whether the liar has handed a member a packet to relay. It cannot check the signatures in that.
+    pub(super) carries_lies: [bool; HONEST],
+    /// Packets from the first to the second member are lost.
+    cut: Option<(usize, usize)>,
 }
 
 fn honest(member: NodeId) -> Option<usize> {
@@ -46,7 +50,17 @@ impl Cluster {
     /// Starts all members. No packet has arrived yet, so lies can reach members while they join.
     pub(super) fn new() -> Self {
         let (nodes, packets, statements, numbers, live) = Default::default();
-        let mut cluster = Self { now: Instant::ZERO, nodes, packets, statements, numbers, live, greetings: 0 };
+        let mut cluster = Self {
+            now: Instant::ZERO,
+            nodes,
+            packets,
+            statements,
+            numbers,
+            live,
+            greetings: 0,
+            carries_lies: [false; HONEST],
+            cut: None,
+        };
         (0..=LIAR).for_each(|at| cluster.start(at, 5));
         cluster
     }
@@ -55,6 +69,7 @@ impl Cluster {
         let seed = [(me.generation as u8) << 3 | at as u8; 32];
         let mut node = Node::new(me, at as u64, Config::lan(), seed, self.now).expect("a valid preset");
         node.set_keyring(self.now, forge::keyring());
+        node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
         node
     }
 
@@ -72,6 +87,11 @@ impl Cluster {
     /// Stops a member, unless it is the contact of all others.
     pub(super) fn crash(&mut self, at: usize) {
         self.nodes[at].take_if(|_| at > 0);
+    }
+
+    /// Cuts one direction of a link in place of the last one. The contact of all others keeps its links.
+    pub(super) fn cut(&mut self, from: usize, to: usize) {
+        self.cut = Some((from, to)).filter(|_| from > 0 && to > 0);
     }
 
     pub(super) fn restart(&mut self, at: usize) {
@@ -131,10 +151,14 @@ impl Cluster {
     pub(super) fn deliver(&mut self, most: usize) {
         for _ in 0..most {
             let Some((from, to, packet)) = self.packets.pop_front() else { return };
+            if self.cut == Some((from, to)) {
+                continue;
+            }
             let wrong = |cluster: &Self| cluster.nodes[to].as_ref().map(|node| node.stats().signatures_wrong);
             let before = wrong(self);
             self.forge(from, to, packet);
-            assert!(from >= HONEST || wrong(self) == before, "{from} passed a wrong signature on to {to}");
+            let is_honest = from < HONEST && !self.carries_lies[from];
+            assert!(!is_honest || wrong(self) == before, "{from} passed a wrong signature on to {to}");
         }
     }
 

@@ -79,7 +79,7 @@ pub(super) struct Envelope {
 
 impl Envelope {
     pub(super) fn seal(&self, write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
-        let (hashes, mut ids, mut plain) = (ClusterKey::new(""), Vec::new(), [0; 1150]);
+        let (hashes, mut ids, mut plain) = (ClusterKey::new(""), Vec::new(), [0; 1400]);
         let mut writer = Writer::new(&mut plain, &mut ids, &hashes, self.sender, self.full).expect("room for a header");
         write(&mut writer);
         let len = writer.finish(&hashes);

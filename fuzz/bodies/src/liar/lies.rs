@@ -1,9 +1,10 @@
 //! The packets of the liar, made from a fuzzer's choices.
 
-use gossip_core::Identity;
 use gossip_core::wire::direct::Message;
 use gossip_core::wire::membership::{Claim, Notice, Profile, Record, Suspicion};
+use gossip_core::wire::relay::{Carried, Path, Piece};
 use gossip_core::wire::{ClusterKey, Item as _, NoSpace, Signature, Signatures, Writer, tag};
+use gossip_core::{Identity, Lane};
 
 use super::cluster::{ADDRESSES, Cluster, HONEST, LIAR, LIE};
 use super::forge::{self, ADMITS, Envelope, id};
@@ -24,6 +25,32 @@ pub(super) fn tell(cluster: &mut Cluster, first: usize, input: &mut Input<'_>) {
     }
 }
 
+/// Sends a lie inside a true packet of the liar: for an honest relay, or as if the liar relayed it.
+pub(super) fn relay(cluster: &mut Cluster, hop: usize, input: &mut Input<'_>) {
+    let short = |member| ClusterKey::new("").short(member);
+    let to = if input.flag() { hop } else { input.below(HONEST) };
+    let (_, inner) = envelope(cluster, to, input);
+    let bytes = inner.seal(|w| w.with_share(900, |w| _ = section(cluster, to, input, w)));
+    let (tag, other) = if to == hop { (tag::RELAYED, inner.sender) } else { (tag::RELAY, cluster.identity(to)) };
+    let other = short(if input.below(8) == 7 { life(cluster, input) } else { other });
+    let (total, before) = (bytes.len(), cluster.content(to));
+    let step = if input.flag() { 256 + input.below(256) } else { total };
+    cluster.carries_lies[hop] |= to != hop;
+    for (at, bytes) in bytes.chunks(step).enumerate() {
+        let offset = near((at * step) as u64, input) as usize;
+        let piece = (step < total).then(|| Piece { number: 1, total: near(total as u64, input) as usize, offset });
+        let (carried, outer) = (Carried { other, lane: Lane::Datagram, piece, bytes }, true_envelope(cluster, hop));
+        cluster.forge(LIAR, hop, outer.seal(|w| _ = w.section(tag, |w| carried.write(w))));
+    }
+    let is_own = inner.sender.id == id(LIAR);
+    assert!(is_own || cluster.content(to) == before, "{to} took relayed content in the name of another member");
+}
+
+fn true_envelope(cluster: &mut Cluster, to: usize) -> Envelope {
+    let (number, pair, to) = (cluster.next_number(to), Some((LIAR, to)), Some(cluster.identity(to)));
+    Envelope { sender: cluster.identity(LIAR), full: false, to, number, pair }
+}
+
 /// Chooses a life that a member had, or an invented one.
 pub(super) fn life(cluster: &Cluster, input: &mut Input<'_>) -> Identity {
     let real = cluster.identity(input.below(LIAR + 1));
@@ -41,9 +68,10 @@ fn near(truth: u64, input: &mut Input<'_>) -> u64 {
 
 /// Chooses the address that a packet seems to come from, and how it is sealed.
 fn envelope(cluster: &mut Cluster, to: usize, input: &mut Input<'_>) -> (usize, Envelope) {
-    let (number, pair, to) = (cluster.next_number(to), Some((LIAR, to)), Some(cluster.identity(to)));
+    let envelope = true_envelope(cluster, to);
+    let Envelope { number, pair, to, .. } = envelope;
     if !input.flag() {
-        return (LIAR, Envelope { sender: cluster.identity(LIAR), full: false, to, number, pair });
+        return (LIAR, envelope);
     }
     let (sender, number) = (life(cluster, input), near(number, input));
     let (to, pair) = (to.filter(|_| input.below(4) < 3), pair.filter(|_| input.below(4) == 3));
@@ -52,7 +80,7 @@ fn envelope(cluster: &mut Cluster, to: usize, input: &mut Input<'_>) -> (usize, 
 
 fn section(cluster: &Cluster, to: usize, input: &mut Input<'_>, w: &mut Writer<'_>) -> Result<(), NoSpace> {
     let (member, short) = (life(cluster, input), |member| ClusterKey::new("").short(member));
-    let model = match input.below(12) {
+    let model = match input.below(15) {
         0..5 => {
             let (record, signatures) = record(cluster, input);
             return w.section(tag::UPDATES, |w| record.write(w).and_then(|()| w.sign(&signatures)));
@@ -67,6 +95,15 @@ fn section(cluster: &Cluster, to: usize, input: &mut Input<'_>, w: &mut Writer<'
         8 => Model::Notices(vec![Notice { name: short(member), incarnation: input.number() }]),
         9 => {
             Model::Direct(Message { to: short(cluster.identity(to)), port: 0, sequence: input.counter(), payload: LIE })
+        }
+        12 | 13 => {
+            let (flags, token, echo) = (input.byte(), input.number() as u32, input.number() as u32);
+            let path = Path { flags, token, echo, addr: input.below(ADDRESSES) as u64 };
+            return w.section(tag::PATH, |w| path.write(w));
+        }
+        14 => {
+            w.section(tag::VIA, |w| w.u32(short(member)))?;
+            Model::choose(input)
         }
         _ => Model::choose(input),
     };

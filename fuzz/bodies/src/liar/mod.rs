@@ -14,6 +14,8 @@ const STEPS: usize = 48;
 
 /// Takes the input as a list of lies, and of events in the lives of four honest members. The liar has the keyring, its
 /// own key pair, and all statements that the others have made. It sends from any address, and reads only its own.
+/// One link may be cut, so that members relay for each other. The liar also sends its lies through honest relays, and
+/// claims to relay packets that it has made itself.
 ///
 /// # Panics
 /// If an honest member stops, holds a running one down, believes a lie about one, or passes on a wrong signature. Also if
@@ -34,6 +36,8 @@ pub fn liar(bytes: &[u8]) {
             5 => cluster.change_profile(at),
             6 => cluster.reload_roster(at),
             7 => cluster.start_impostor(lies::life(&cluster, &mut input)),
+            8 => cluster.cut(at, input.below(HONEST)),
+            9 | 10 => lies::relay(&mut cluster, at, &mut input),
             _ => lies::tell(&mut cluster, at, &mut input),
         }
     }

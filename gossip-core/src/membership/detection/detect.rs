@@ -16,6 +16,7 @@ use crate::membership::table::row::MemberIndex;
 use crate::membership::{Intent, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
+use crate::relay::Signal;
 use crate::time::Instant;
 use crate::wire::membership::{Ping, PingReply, PingRequest};
 use crate::wire::{Writer, tag};
@@ -129,6 +130,7 @@ impl<P: Peer> Membership<P> {
         check.stage = Stage::Indirect;
         self.ping(cx, index, None);
         self.ping_by_stream(cx, index);
+        cx.table.signals.raise(Signal::Silent(index));
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         let request = PingRequest { number: cx.rng.u32(), target: check.member.id };
         let count = cx.config.membership.indirect_probes;
@@ -176,6 +178,10 @@ impl<P: Peer> Membership<P> {
         let (asked, asks) = (check.helpers.times, if self.unheard_rounds > 0 { 1 } else { HELPER_ASKS });
         if heard && self.speaks(cx, index) {
             return self.clear(cx, index, true);
+        }
+        if asked == 1 && cx.table.signals.uses_relays {
+            // The search for another way needs longer than the helpers. The time until a verdict runs meanwhile.
+            return self.ask_helpers(cx, index);
         }
         if heard || alone {
             self.unheard_rounds = 0;
@@ -322,7 +328,8 @@ impl<P: Peer> Membership<P> {
         check.helpers.missing = check.helpers.missing.saturating_sub(1);
         // A late reply may still clear a member that is suspected already.
         let (index, all) = (check.index, check.helpers.missing == 0 && check.stage == Stage::Indirect);
-        if reply.answered {
+        if let Some(helper) = from.row.filter(|_| reply.answered) {
+            cx.table.signals.raise(Signal::Reached { row: index, helper });
             self.clear(cx, index, true);
         } else if all {
             self.wait(cx, index, Duration::ZERO);

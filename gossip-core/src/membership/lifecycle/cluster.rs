@@ -7,9 +7,11 @@
 
 use crate::event::Event;
 use crate::identity::{Identity, NodeId};
+use crate::lane::Lane;
 use crate::membership::Membership;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
+use crate::relay::Signal;
 use crate::time::Instant;
 use crate::wire::{Writer, read_peer, tag};
 
@@ -88,7 +90,13 @@ impl<P: Peer> Membership<P> {
                 }
             }
             (tag::SEEN_AT, _) => {
-                if let Some(seen) = read_peer(body).filter(|_| self.joining.is_contact(from.addr)) {
+                let Some(seen) = read_peer::<P>(body).filter(|_| self.joining.is_contact(from.addr)) else { return };
+                if let Some(row) = cx.table.find(from.sender.id) {
+                    let hidden = from.lane == Lane::Stream || seen != cx.table.row(crate::membership::ME).addr;
+                    cx.table.signals.raise(Signal::Welcomed { row, addr: from.addr.clone(), hidden });
+                }
+                // A connection has a port of its own.
+                if from.lane == Lane::Datagram {
                     self.seen_at(cx, seen);
                 }
             }

@@ -5,6 +5,7 @@ pub(super) mod coordinates;
 pub(super) mod frames;
 mod lag;
 pub(super) mod narrow;
+mod relayed;
 
 use core::time::Duration;
 

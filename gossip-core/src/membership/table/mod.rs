@@ -22,6 +22,7 @@ use crate::membership::paths::Typical;
 use crate::membership::{Claim, Record, Status};
 use crate::peer::Peer;
 use crate::random::{MapHasher, Rng};
+use crate::relay::Signals;
 use crate::time::Instant;
 use crate::wire::ClusterKey;
 
@@ -61,6 +62,7 @@ pub(crate) struct Table<P> {
     recent_at: usize,
     /// A member that long packets may not reach.
     pub(super) doubted_path: Option<MemberIndex>,
+    pub(crate) signals: Signals<P>,
 }
 
 impl<P: Peer> Table<P> {
@@ -87,6 +89,7 @@ impl<P: Peer> Table<P> {
             recent: [NONE; RECENT],
             recent_at: 0,
             doubted_path: None,
+            signals: Signals::new(),
         };
         table.insert(&Record { member: me, incarnation: 0, claim: Claim::Alive, addr, profile: 0 }, Status::Alive);
         table
@@ -251,6 +254,12 @@ impl<P: Peer> Table<P> {
     pub(crate) fn find_addr(&self, addr: &P) -> Option<MemberIndex> {
         let found = self.by_addr.find(self.hasher.hash(addr), |at| row_of(&self.rows, *at).addr == *addr);
         found.map(|at| MemberIndex(*at))
+    }
+
+    /// Whether another live member has this node's address.
+    pub(crate) fn shares_own_address(&self) -> bool {
+        let addr = &self.row(ME).addr;
+        self.by_addr.find(self.hasher.hash(addr), |at| *at != ME.0 && row_of(&self.rows, *at).addr == *addr).is_some()
     }
 
     /// Whether the row still belongs to a live member at this address.

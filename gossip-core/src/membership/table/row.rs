@@ -111,7 +111,6 @@ impl<P: Peer> Row<P> {
     }
 
     /// The member's short name.
-    #[cfg(feature = "sealed")]
     pub(crate) fn short(&self) -> u32 {
         self.short
     }

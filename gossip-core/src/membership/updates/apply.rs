@@ -301,6 +301,7 @@ impl<P: Peer> Membership<P> {
     /// Publishes a statement that outranks everything said about this node under `incarnation`.
     pub(in crate::membership) fn refute(&mut self, cx: &mut Cx<'_, P>, incarnation: u64) {
         cx.stats.refutations += 1;
+        cx.table.signals.raise(crate::relay::Signal::Refuted);
         // Then this node's record spreads like that of any member that had seemed to fail.
         cx.table.notes_mut(ME).trouble_mut().lenience.refuted(cx.now);
         let mut answer = cx.table.record(ME);

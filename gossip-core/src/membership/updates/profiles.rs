@@ -14,6 +14,7 @@ use crate::membership::{Intent, MAX_HINTS, Membership};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::random::Rng;
+use crate::relay::{Advert, Signal};
 use crate::wire::{self, Item as _, List, Writer, tag};
 
 /// Maximum number of profiles requested in one packet.
@@ -169,6 +170,9 @@ impl<P: Peer> Membership<P> {
             zone: Box::from(profile.zone),
         });
         cx.table.touch();
+        if Advert::split(profile.hints).1.is_some() {
+            cx.table.signals.raise(Signal::Advert);
+        }
         if !self.profiles.is_stale(cx.table, index) {
             self.profiles.unwanted(index);
         }

@@ -107,6 +107,27 @@ answers! {
         pub signed: Option<bool>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub why: Option<Why>,
+        /// How this agent reaches the member; missing if it is simply reached at its address, or is not live.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub route: Option<MemberRoute>,
+    }
+
+    /// The way to a member behind a cut link or NAT. In this agent's own row: the way to this agent.
+    pub struct MemberRoute {
+        /// Id of the member that relays the packets; null if they need none.
+        pub via: Option<String>,
+        /// Observed address that is used in place of the member's own. For this agent: where its best relay sees it.
+        pub address: Option<String>,
+        /// Whether all packets go over TCP.
+        pub tcp_only: bool,
+        /// Whether the member says that others cannot reach it at its address.
+        pub behind_nat: bool,
+        /// Ids of the relays that the member names.
+        pub relays: Vec<String>,
+        /// Whether the member is alive, but no way to it was found.
+        pub unreachable: bool,
+        /// Whether no second relay is known.
+        pub only_way: bool,
     }
 
     /// Reasons for the status. Only with the parameter `why`.
@@ -203,6 +224,14 @@ answers! {
         pub down: Vec<String>,
         /// Members that reported, although another one shows them as down.
         pub contested: Vec<Contested>,
+        /// Members that reach each other through a relay. Unless one is behind NAT, their link is also in `broken`.
+        pub relayed: Vec<RelayedLink>,
+    }
+
+    pub struct RelayedLink {
+        pub from: String,
+        pub to: String,
+        pub via: String,
     }
 
     pub struct BrokenLink {

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::net::SocketAddr;
 
 use gossip_api::{self as api, Left, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
-use gossip_core::{CommandError, Instant, Members, NodeId, Status};
+use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::{member_named, name_of};
@@ -44,12 +44,25 @@ pub(crate) fn members(state: &State, request: &ListMembers) -> Result<api::Membe
                 neighbour: neighbours.contains(member.addr),
                 signed: node.takes_unsigned().map(|_| node.is_signed(member.id)),
                 why: request.why.as_ref().map(|_| why(&members, member.id, now)),
+                route: node.route(member.id).map(|route| route_of(&route)),
             })
         });
         rows.collect()
     });
     members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
     Ok(api::Members { members })
+}
+
+fn route_of(route: &Route<SocketAddr>) -> api::MemberRoute {
+    api::MemberRoute {
+        via: route.via.map(|id| id.to_string()),
+        address: route.addr.map(|addr| addr.to_string()),
+        tcp_only: route.is_stream_only,
+        behind_nat: route.is_behind_nat,
+        relays: route.relays.iter().map(NodeId::to_string).collect(),
+        unreachable: route.is_unreachable,
+        only_way: route.is_only_way,
+    }
 }
 
 /// The reasons for a member's status: who accused and confirmed, when, and what this agent itself hears of it.

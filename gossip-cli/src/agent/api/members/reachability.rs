@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_api::{BrokenLink, Contested, Reachability, TestReachability};
+use gossip_api::{BrokenLink, Contested, Reachability, RelayedLink, TestReachability};
 use gossip_member::reach::MAX_TARGETS;
 
 use crate::agent::api::error::ApiError;
@@ -19,6 +19,7 @@ pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Rea
         let members = node.members();
         let name = |id| name_of(&members, id);
         let (broken, contested) = (findings.broken.iter(), findings.contested.iter());
+        let relayed = findings.relayed.iter();
         Reachability {
             reachable: findings.all_reachable(),
             asked: findings.asked,
@@ -29,6 +30,9 @@ pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Rea
             unheard: names_of(&members, &findings.unheard),
             silent: names_of(&members, &findings.silent),
             down: names_of(&members, &findings.down),
+            relayed: relayed
+                .map(|it| RelayedLink { from: name(it.from), to: name(it.to), via: name(it.via) })
+                .collect(),
             contested: contested.map(|(by, held)| Contested { by: name(*by), member: name(*held) }).collect(),
         }
     }))

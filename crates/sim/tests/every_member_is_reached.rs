@@ -1,0 +1,424 @@
+//! Members reach each other around cut links, behind NAT and with outgoing TCP only.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use gossip_core::config::TransportConfig;
+use gossip_core::{
+    Config, Event, Instant, KeyPair, Keyring, Layer, MemberChange, Node, NodeId, Roster, Route, Stats, Status,
+};
+use gossip_sim::lab::{Lab, Nat};
+
+use crate::size;
+
+const PORT: u8 = 7;
+const STRICT: Nat = Nat { keeps_ports: false, expires: Duration::from_secs(30) };
+const FRIENDLY: Nat = Nat { keeps_ports: true, ..STRICT };
+
+/// Records the arrivals of messages, and the members that are declared down.
+#[derive(Default)]
+struct Log {
+    messages: Vec<(Instant, Vec<u8>)>,
+    down: Vec<NodeId>,
+}
+
+impl Layer<u64> for Log {
+    fn port(&self) -> u8 {
+        PORT
+    }
+
+    fn handle_event(&mut self, _: &mut Node<u64>, now: Instant, event: &Event<u64>) -> bool {
+        match event {
+            Event::Direct(message) => self.messages.push((now, message.data.to_vec())),
+            Event::Members(changes) => {
+                self.down.extend(changes.iter().filter(|it| it.change == MemberChange::Down).map(|it| it.id));
+            }
+            _ => (),
+        }
+        true
+    }
+
+    fn handle_timeout(&mut self, _: &mut Node<u64>, _: Instant) {}
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        None
+    }
+
+    fn has_news(&self) -> bool {
+        false
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Keys {
+    None,
+    Ring,
+    Pairs,
+}
+
+/// One kind of keys, or all in the long form.
+fn kinds(short: Keys) -> Vec<Keys> {
+    size(vec![short], vec![Keys::None, Keys::Ring, Keys::Pairs])
+}
+
+struct World {
+    lab: Lab<Log>,
+    keys: Keys,
+    starts: u64,
+}
+
+fn key_pair(member: usize) -> KeyPair {
+    KeyPair::new(&[member as u8; 32])
+}
+
+fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+impl World {
+    /// Prepares the network by `obstacles`, then starts members that join through the first, and lets them settle.
+    fn new(seed: u64, count: usize, keys: Keys, obstacles: impl FnOnce(&mut Lab<Log>)) -> Self {
+        let mut lab = Lab::new(seed);
+        lab.place_members();
+        if keys == Keys::Pairs {
+            lab.ids = |member| key_pair(member).id();
+        }
+        obstacles(&mut lab);
+        let mut world = Self { lab, keys, starts: 0 };
+        for member in 0..count {
+            world.start(member, Some(0).filter(|_| member > 0));
+            world.lab.run(Duration::from_millis(20));
+        }
+        world.until(60, "all know all", World::all_alive);
+        world.run(5);
+        world
+    }
+
+    fn start(&mut self, member: usize, contact: Option<u64>) {
+        let mut config = Config::lan();
+        config.transport.stream = Some(TransportConfig::FRAME);
+        self.starts += 1;
+        self.lab.start(member, self.starts, config, None, |_| Log::default());
+        let keys = self.keys;
+        self.lab.with(member, |_, node, now| {
+            node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
+            if keys != Keys::None {
+                node.set_keyring(now, Keyring::parse(&Keyring::line(&[1; 32])).unwrap());
+            }
+            if keys == Keys::Pairs {
+                node.set_key_pair(now, key_pair(member), Roster::default()).unwrap();
+            }
+            contact.into_iter().for_each(|contact| node.join(now, contact).unwrap());
+        });
+    }
+
+    fn run(&mut self, seconds: u64) {
+        self.lab.run(secs(seconds));
+    }
+
+    /// Runs until a condition holds, and returns the time that this took.
+    #[track_caller]
+    fn until(&mut self, seconds: u64, what: &str, mut holds: impl FnMut(&mut Self) -> bool) -> Duration {
+        let start = self.lab.now();
+        while !holds(self) {
+            assert!(self.lab.now().since(start) < secs(seconds), "not within {seconds} s: {what} ({:?})", self.keys);
+            self.lab.run(Duration::from_millis(100));
+        }
+        self.lab.now().since(start)
+    }
+
+    fn each<R>(&mut self, read: impl Fn(&Log, &Node<u64>) -> R) -> Vec<R> {
+        let running = self.lab.running();
+        running.into_iter().filter_map(|member| self.lab.with(member, |log, node, _| read(log, node))).collect()
+    }
+
+    fn all_alive(&mut self) -> bool {
+        let counts = self.each(|_, node| node.members().iter().filter(|it| it.status == Status::Alive).count());
+        counts.iter().all(|count| *count == counts.len())
+    }
+
+    fn sum(&mut self, counter: fn(&Stats) -> u64) -> u64 {
+        self.each(|_, node| counter(node.stats())).into_iter().sum()
+    }
+
+    /// Number of times that a running member was reported down.
+    fn false_verdicts(&mut self) -> usize {
+        let ids: Vec<NodeId> = self.lab.running().into_iter().map(|member| self.lab.id(member)).collect();
+        self.each(|log, _| log.down.iter().filter(|id| ids.contains(id)).count()).into_iter().sum()
+    }
+
+    fn route(&mut self, from: usize, to: usize) -> Option<Route<u64>> {
+        let id = self.lab.id(to);
+        self.lab.with(from, |_, node, _| node.route(id)).unwrap()
+    }
+
+    fn via(&mut self, from: usize, to: usize) -> Option<usize> {
+        self.route(from, to)?.via.map(|id| self.number(id))
+    }
+
+    fn relays(&mut self, of: usize) -> Vec<usize> {
+        self.route(of, of).map_or(Vec::new(), |route| route.relays.iter().map(|id| self.number(*id)).collect())
+    }
+
+    fn number(&self, id: NodeId) -> usize {
+        (0..256).find(|member| self.lab.id(*member) == id).unwrap()
+    }
+
+    /// Sends a message, and returns the time until it arrives, if it does within the time of a direct message.
+    fn try_send(&mut self, from: usize, to: usize, len: usize) -> Option<Duration> {
+        let (id, start) = (self.lab.id(to), self.lab.now());
+        let data: Vec<u8> = start.as_micros().to_le_bytes().into_iter().cycle().take(len).collect();
+        self.lab.with(from, |_, node, now| node.send_to(now, id, PORT, &data).unwrap());
+        (0..100).find_map(|_| {
+            self.lab.run(Duration::from_millis(50));
+            let arrival = |log: &Log| log.messages.iter().find(|(_, it)| *it == data).map(|(at, _)| at.since(start));
+            self.lab.with(to, |log, _, _| arrival(log)).unwrap()
+        })
+    }
+
+    #[track_caller]
+    fn send(&mut self, from: usize, to: usize, len: usize) -> Duration {
+        let (took, route) = (self.try_send(from, to, len), self.route(from, to));
+        assert!(took.is_some(), "{len} bytes from {from} to {to} ({:?}): {route:?}", self.keys);
+        took.unwrap()
+    }
+
+    /// Sends a short message, a full datagram and a full frame in both directions.
+    #[track_caller]
+    fn exchange(&mut self, a: usize, b: usize) {
+        let datagram = self.lab.with(a, |_, node, _| node.directs().max_len()).unwrap();
+        for len in [10, datagram, TransportConfig::FRAME - 100] {
+            self.send(a, b, len);
+            self.send(b, a, len);
+        }
+    }
+
+    /// Crashes a member, and returns the time until all know.
+    #[track_caller]
+    fn crash(&mut self, member: usize) -> Duration {
+        let id = self.lab.id(member);
+        self.lab.crash(member);
+        let is_down = |node: &Node<u64>| node.members().get(id).is_some_and(|it| it.status == Status::Down);
+        self.until(10, "the crash is known", |world| !world.each(|_, node| is_down(node)).contains(&false))
+    }
+
+    /// Bytes that these members send in two idle minutes.
+    fn idle_bytes(&mut self, members: Range<usize>) -> u64 {
+        let sent = |world: &Self| members.clone().map(|member| world.lab.bytes(member)).sum::<u64>();
+        let before = sent(self);
+        self.run(120);
+        sent(self) - before
+    }
+}
+
+fn behind(members: Range<usize>, nat: Nat) -> impl FnOnce(&mut Lab<Log>) {
+    move |lab| members.for_each(|member| lab.set_nat(&[member], Some(nat)))
+}
+
+#[test]
+fn a_cut_is_bypassed_within_2_s_and_the_direct_path_is_back_within_30_s() {
+    for (seed, keys) in (1..).zip(kinds(Keys::None)) {
+        for is_one_way in [false, true] {
+            let mut world = World::new(seed, 6, keys, |_| ());
+            world.lab.network.reaches = Box::new(move |a, b| (a, b) != (4, 5) && (is_one_way || (a, b) != (5, 4)));
+            let took = world.send(4, 5, 10);
+            assert!(took < secs(2) && world.via(4, 5).is_some(), "{took:?}");
+            let frames = world.sum(|stats| stats.frames_sent);
+            world.exchange(4, 5);
+            assert!(world.sum(|stats| stats.frames_sent) >= frames + 4, "frames take streams on both legs");
+            world.run(60);
+            assert!(world.route(4, 5).is_some_and(|route| !route.is_only_way));
+            world.lab.network.reaches = Box::new(|_, _| true);
+            world.until(30, "direct again", |world| world.route(4, 5).or(world.route(5, 4)).is_none());
+            assert_eq!(world.sum(|stats| stats.suspicions), 0);
+        }
+    }
+}
+
+#[test]
+fn two_sites_joined_by_one_member_suspect_nobody_and_a_crash_is_not_hidden() {
+    for seed in 1..=size(1, 10) {
+        let count = size(15, 41);
+        let mut world = World::new(seed, count, Keys::None, |_| ());
+        world.lab.network.reaches = Box::new(|a, b| a == 3 || b == 3 || a % 2 == b % 2);
+        world.run(size(120, 600));
+        assert_eq!(world.sum(|stats| stats.suspicions), 0, "seed {seed}");
+        world.exchange(1, 2);
+        assert_eq!(world.via(1, 2), Some(3));
+        assert!(world.route(1, 2).unwrap().is_only_way);
+        world.crash(2);
+        assert_eq!(world.false_verdicts(), 0);
+    }
+}
+
+#[test]
+fn a_star_works_through_its_centre_unless_that_relays_nothing() {
+    let mut world = World::new(1, 8, Keys::Ring, |lab| lab.network.reaches = Box::new(|a, b| a == 0 || b == 0));
+    world.exchange(6, 7);
+    world.lab.with(0, |_, node, _| node.set_relay_limit(0));
+    let forwarded = world.sum(|stats| stats.relay_forwarded);
+    assert_eq!([world.try_send(6, 7, 10), world.try_send(6, 7, 10)], [None; 2]);
+    assert_eq!(world.sum(|stats| stats.relay_forwarded), forwarded);
+    assert!(world.route(6, 7).unwrap().is_unreachable);
+}
+
+#[test]
+fn a_relay_keeps_its_limit_and_probes_still_pass() {
+    let mut world = World::new(1, 3, Keys::None, |lab| lab.network.reaches = Box::new(|a, b| a == 0 || b == 0));
+    world.send(1, 2, 10);
+    world.lab.with(0, |_, node, _| node.set_relay_limit(40_000));
+    let (to, before) = (world.lab.id(2), world.sum(|stats| stats.relay_forwarded_bytes));
+    let suspicions = world.sum(|stats| stats.suspicions);
+    for _ in 0..1000 {
+        world.lab.with(1, |_, node, now| _ = node.send_to(now, to, PORT, &[0; 1000]));
+        world.lab.run(Duration::from_millis(10));
+    }
+    let relayed = world.sum(|stats| stats.relay_forwarded_bytes) - before;
+    assert!((150_000..240_000).contains(&relayed), "{relayed} bytes in 10 s, at 20 000 a second for one member");
+    assert_eq!(world.sum(|stats| stats.suspicions), suspicions);
+}
+
+#[test]
+fn members_behind_nat_are_reached_also_after_a_pause_a_move_and_a_restart() {
+    for (seed, keys) in (1..).zip(kinds(Keys::Pairs)) {
+        let mut world = World::new(seed, 7, keys, behind(3..7, STRICT));
+        world.exchange(5, 6);
+        world.exchange(1, 6);
+        world.run(90);
+        assert_eq!(world.relays(6).len(), 2);
+        world.exchange(4, 6);
+        world.lab.set_nat(&[6], Some(STRICT));
+        world.send(5, 6, 10);
+        world.lab.crash(5);
+        world.start(5, Some(0));
+        world.run(3);
+        world.exchange(5, 6);
+        assert_eq!(world.false_verdicts(), 0, "{keys:?}");
+        world.crash(6);
+    }
+}
+
+#[test]
+fn a_member_that_moves_behind_nat_and_back_does_not_fail() {
+    for keys in size(vec![Keys::Ring], vec![Keys::Ring, Keys::Pairs]) {
+        let mut world = World::new(1, 6, keys, |_| ());
+        world.lab.set_nat(&[5], Some(STRICT));
+        world.send(4, 5, 10);
+        world.run(10);
+        assert_eq!(world.relays(5).len(), 2);
+        world.lab.set_nat(&[5], None);
+        world.send(3, 5, 10);
+        world.until(40, "no relays", |world| world.route(5, 5).or(world.route(2, 5)).is_none());
+        assert_eq!(world.false_verdicts(), 0);
+    }
+}
+
+#[test]
+fn members_talk_directly_where_the_observed_or_the_private_address_works() {
+    let mut world = World::new(1, 6, Keys::Ring, |lab| {
+        behind(2..4, FRIENDLY)(lab);
+        lab.set_nat(&[4, 5], Some(STRICT));
+    });
+    for (a, b) in [(2, 3), (4, 5)] {
+        world.until(40, "a direct path", |world| {
+            world.send(a, b, 10);
+            world.via(a, b).is_none()
+        });
+        assert_eq!(world.route(a, b).map(|route| (route.via, route.addr.is_some())), Some((None, a == 2)));
+        world.exchange(a, b);
+    }
+}
+
+#[test]
+fn members_behind_nat_return_after_an_outage_and_after_a_restart_of_their_only_relay() {
+    for keys in kinds(Keys::Ring) {
+        let mut world = World::new(1, 5, keys, behind(1..5, STRICT));
+        assert!(world.route(4, 4).unwrap().is_only_way);
+        world.lab.network.reaches = Box::new(|a, b| a != 4 && b != 4);
+        world.run(45);
+        world.lab.network.reaches = Box::new(|_, _| true);
+        world.until(20, "back after the outage", World::all_alive);
+        world.lab.crash(0);
+        world.run(20);
+        world.start(0, None);
+        world.until(30, "back after the restart", World::all_alive);
+        world.run(3);
+        world.exchange(3, 4);
+    }
+}
+
+#[test]
+fn members_with_outgoing_tcp_only_join_and_outlive_a_relay() {
+    for (seed, keys) in (1..).zip(kinds(Keys::None)) {
+        let mut world = World::new(seed, 7, keys, |lab| {
+            behind(4..6, STRICT)(lab);
+            [5, 6].into_iter().for_each(|member| lab.set_tcp_only(member, true));
+        });
+        world.run(90);
+        assert!(world.route(6, 6).unwrap().is_stream_only);
+        [1, 2, 4, 5].into_iter().for_each(|other| world.exchange(6, other));
+        let relay = world.relays(6)[0];
+        world.lab.crash(relay);
+        world.send(5, 6, 10);
+        world.run(20);
+        world.lab.set_tcp_only(6, false);
+        world.until(30, "datagrams again", |world| world.route(6, 6).is_none());
+        assert_eq!(world.false_verdicts(), 0, "{keys:?}");
+        world.crash(5);
+    }
+}
+
+#[test]
+fn an_open_network_searches_and_relays_nothing() {
+    let mut world = World::new(1, 10, Keys::Ring, |_| ());
+    world.exchange(3, 4);
+    world.run(60);
+    assert_eq!(world.sum(|stats| stats.relay_searches + stats.relay_sent + stats.relay_forwarded), 0);
+}
+
+/// Prints the figures with `--nocapture`. The long form has 200 members and ten seeds.
+#[test]
+fn a_cluster_with_four_fifths_behind_strict_nats_keeps_its_goals() {
+    let (count, open) = size((15, 3), (200, 40));
+    let seeds = std::env::var("GOSSIP_SEEDS").map_or(size(1, 10), |text| text.parse().unwrap());
+    for seed in 1..=seeds {
+        let keys = size(Keys::None, Keys::Ring);
+        let mut world = World::new(seed, count, keys, behind(open..count, STRICT));
+        world.run(size(30, 1680));
+        let mut plain = World::new(seed, count, keys, |_| ());
+        plain.run(size(30, 120));
+        let bytes = world.idle_bytes(open..count) as f64 / plain.idle_bytes(open..count) as f64;
+
+        let mut pair = |world: &mut World| {
+            let from = plain.lab.below(count - open);
+            let to = (from + 1 + world.lab.below(count - open - 1)) % (count - open);
+            (open + from, open + to)
+        };
+        let stretch = |_| {
+            let (from, to) = pair(&mut world);
+            let relays = world.relays(to);
+            let legs = |relay| world.lab.latency(from, relay).unwrap() + world.lab.latency(relay, to).unwrap();
+            let best = relays.into_iter().map(legs).min().unwrap();
+            world.send(from, to, 100).as_secs_f64() / best.as_secs_f64()
+        };
+        let mut stretches: Vec<f64> = (0..100).map(stretch).collect();
+        stretches.sort_by(f64::total_cmp);
+        let (mean, worst) = (stretches.iter().sum::<f64>() / 100.0, stretches[99]);
+
+        let (from, to) = pair(&mut world);
+        let relay = world.via(from, to).unwrap();
+        world.lab.crash(relay);
+        let failover = world.send(from, to, 100);
+        world.run(30);
+        world.lab.set_nat(&[to], Some(STRICT));
+        let moved = world.send(from, to, 100);
+        world.run(30);
+        let (crash, verdicts) = (world.crash(to), world.false_verdicts());
+        println!(
+            "seed {seed}: false verdicts {verdicts}; stretch mean {mean:.2}, 95 % {:.2}, worst {worst:.2}; relay crash \
+             {failover:.1?}; new address {moved:.1?}; crash known {crash:.1?}; idle bytes {bytes:.2} times",
+            stretches[94]
+        );
+        assert!(verdicts == 0 && mean <= 1.3 && bytes <= 2.0 && failover.max(moved) <= secs(6));
+    }
+}

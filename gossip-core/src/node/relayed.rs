@@ -1,0 +1,364 @@
+//! Packets that take another way than the address in their member's record. `relay/` chooses the way, and this file
+//! packs, queues and unpacks them.
+
+use alloc::vec::Vec;
+
+use super::{Node, Transmit};
+use crate::error::PacketError;
+use crate::identity::NodeId;
+use crate::lane::Lane;
+use crate::membership::{ME, MemberIndex, SHORT};
+use crate::peer::Peer;
+use crate::protocol::Target;
+use crate::relay::{Arrival, Route, SMALL, Test, Way};
+#[cfg(feature = "sealed")]
+use crate::seal::{Asks, SealContext, TAG};
+use crate::time::Instant;
+use crate::wire::relay::{Carried, Path, Piece, flag};
+use crate::wire::{NoSpace, Packet, Sender, Writer, tag};
+
+/// Maximum number of bytes that the packet around a whole packet adds, and that it adds to a piece.
+pub(super) const ENVELOPE: usize = 40;
+const PIECE_ENVELOPE: usize = ENVELOPE + 8;
+
+/// The changes to a packet for a way that is not the plain one.
+#[derive(Debug)]
+pub(super) struct Detour<P> {
+    row: Option<MemberIndex>,
+    pub(super) way: Way<P>,
+    /// The body of its section VIA, if it has one.
+    pub(super) via: Option<u32>,
+}
+
+/// How far a packet is known to be from the member that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "identities"), allow(dead_code, reason = "only sealed packets prove anything"))]
+pub(super) enum Origin {
+    /// It may be a recording.
+    Old,
+    /// It is not sealed.
+    Claimed,
+    /// Another member may have made it.
+    Shared,
+    Proved,
+}
+
+/// A packet that was decoded, and where it came from.
+pub(super) struct Received<'a, P> {
+    pub(super) packet: &'a Packet<'a>,
+    pub(super) len: usize,
+    pub(super) from: &'a P,
+    pub(super) lane: Lane,
+    pub(super) relay: Option<MemberIndex>,
+    /// The row of exactly this generation of its sender.
+    pub(super) row: Option<MemberIndex>,
+    pub(super) origin: Origin,
+}
+
+/// The work that is left for a packet after this layer has seen it.
+pub(super) enum Rest<P> {
+    Nothing,
+    /// The protocols handle it.
+    AsItCame,
+    /// The protocols handle it as if it came from this address.
+    From(P),
+}
+
+impl<P: Peer> Node<P> {
+    /// Sets how many bytes per second this node relays for other members, of which one member can use half. With 0 it
+    /// relays nothing, but still uses relays itself. A new node has 0, and the UDP adapters set
+    /// [`crate::DEFAULT_RELAY_LIMIT`].
+    pub fn set_relay_limit(&mut self, bytes_per_second: u64) {
+        self.relay.set_limit(bytes_per_second);
+    }
+
+    /// How this node reaches a live member, or for its own id how it is reached. `None` means directly, at the address
+    /// in the member's record.
+    pub fn route(&self, id: NodeId) -> Option<Route<P>> {
+        self.relay.route(&self.shared.table, self.shared.now, self.shared.table.find(id)?)
+    }
+
+    /// Tests the direct path to a live member now. If it works, it replaces a relay. The member notes the test even if
+    /// its answer is lost: see [`Node::tested_by`].
+    pub fn test_direct_path(&mut self, now: Instant, id: NodeId) {
+        let cx = &mut self.shared.cx(now);
+        if let Some(row) = cx.table.find(id).filter(|row| *row != ME && cx.table.live_row(*row).is_some()) {
+            self.relay.test_addresses(cx, row, 0, true);
+        }
+    }
+
+    /// When a test of a member last arrived without a relay. It is remembered for at least half a minute.
+    pub fn tested_by(&self, id: NodeId) -> Option<Instant> {
+        self.relay.tested(&self.shared.table, self.shared.table.find(id)?)
+    }
+
+    /// Whether the last frame from an address that is not a member's asked to join, or came from a member behind NAT.
+    /// Only then should the transport keep the connection, and send frames for that address over it.
+    pub fn is_guest(&self, addr: &P) -> bool {
+        self.relay.is_guest(addr)
+    }
+
+    #[inline]
+    pub(super) fn run_relay(&mut self, now: Instant) {
+        if self.relay.is_active() {
+            self.shared.advance(now);
+            let has_room = self.has_room();
+            self.relay.handle_timeout(&mut self.shared.cx(now), &mut self.membership, has_room);
+        }
+    }
+
+    /// Reads the sections of this layer, and learns the way back to the sender.
+    pub(super) fn receive(&mut self, now: Instant, received: &Received<'_, P>) -> Rest<P> {
+        let Received { packet, len, from, lane, relay, row, origin } = *received;
+        let cx = &mut self.shared.cx(now);
+        if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
+            if lane == Lane::Stream && relay.is_none() {
+                self.relay.joins_by_stream(cx.now, from);
+            }
+            return Rest::AsItCame;
+        }
+        let Some(row) = row.filter(|row| *row != ME && cx.table.live_row(*row).is_some() && origin != Origin::Old)
+        else {
+            return Rest::AsItCame;
+        };
+        let own = cx.table.row(row).addr.clone();
+        let told = packet.find(tag::VIA).and_then(|body| body.try_into().ok()).map(u32::from_be_bytes);
+        let is_known = own == *from || told.is_some() || self.relay.is_bound(cx.table, row, from, lane);
+        let rest = if is_known { Rest::From(own) } else { Rest::AsItCame };
+        if origin == Origin::Shared {
+            return rest;
+        }
+        let unsealed = (origin == Origin::Claimed).then_some(len as u32);
+        let first = packet.find_any(&[tag::RELAY, tag::RELAYED, tag::PATH]);
+        let path = first.filter(|(tag, _)| *tag == tag::PATH).and_then(|(_, body)| Path::read(body));
+        let is_meant = path.as_ref().is_none_or(|path| path.has(flag::SEARCH));
+        let arrival = Arrival { row, from, lane, relay, is_meant, told, unsealed };
+        if is_known || first.is_some() {
+            self.relay.arrived(cx, &arrival);
+        }
+        match first {
+            Some((tag::PATH, _)) => {
+                let Some(path) = path else { return Rest::Nothing };
+                if self.relay.handle_path(cx, &mut self.membership, &arrival, &path) {
+                    #[cfg(feature = "direct")]
+                    self.direct.repeat_now(cx.now, cx.table.row(row).member.id);
+                }
+            }
+            Some((tag, body)) => {
+                let is_member = is_known || origin == Origin::Proved || self.relay.is_hidden(cx.table, row);
+                // A packet is relayed once.
+                let carried = Carried::read(body).filter(|_| is_member && relay.is_none());
+                self.receive_carried(now, row, tag, carried);
+            }
+            None if !is_known => {
+                if origin == Origin::Proved && lane == Lane::Datagram {
+                    self.relay.tell_address(cx, row, from);
+                }
+                return rest;
+            }
+            None => {
+                let is_answer = || packet.find_any(&[tag::ACK, tag::DIRECT_ACK]).is_some();
+                // The answer to a ping over the stream lane says nothing about datagrams.
+                let is_usual =
+                    || lane == Lane::Datagram || self.relay.leg(cx.table, cx.now, row, Lane::Datagram).1 == lane;
+                if self.relay.awaits_answer(row) && is_answer() && is_usual() {
+                    self.relay.answered(cx.now, row, relay.is_some());
+                }
+                return rest;
+            }
+        }
+        Rest::Nothing
+    }
+
+    /// Passes on a packet for another member, or keeps one for [`Self::deliver`].
+    fn receive_carried(&mut self, now: Instant, hop: MemberIndex, tag: u8, carried: Option<Carried<'_>>) {
+        let cx = &mut self.shared.cx(now);
+        let other = carried.and_then(|carried| cx.table.find_live(carried.other));
+        let other = other.filter(|other| *other != ME && (tag == tag::RELAYED || *other != hop));
+        let Some((carried, other)) = carried.zip(other) else { return cx.stats.relay_refused += 1 };
+        if !self.relay.unpack(cx, hop, &carried) {
+            return;
+        }
+        if tag == tag::RELAYED {
+            self.relay.delivery = Some((other, hop, carried.lane));
+        } else if self.relay.admits(cx, hop, self.relay.inner.len()) {
+            let (inner, name) = (core::mem::take(&mut self.relay.inner), cx.table.row(hop).short());
+            cx.stats.relay_forwarded += 1;
+            cx.stats.relay_forwarded_bytes += inner.len() as u64;
+            let whole = Carried { other: name, lane: carried.lane, piece: None, bytes: &inner };
+            self.carry(other, tag::RELAYED, whole, inner.len() > SMALL);
+            self.relay.inner = inner;
+        }
+    }
+
+    /// Handles the packet that was inside the last one.
+    pub(super) fn deliver(&mut self, now: Instant) -> Result<(), PacketError> {
+        let Some((row, relay, lane)) = self.relay.delivery.take() else { return Ok(()) };
+        let (from, mut inner) = (self.shared.table.row(row).addr.clone(), core::mem::take(&mut self.relay.inner));
+        let handled = self.handle_sections(now, lane, &from, &mut inner, Some((row, relay)));
+        self.relay.inner = inner;
+        handled
+    }
+
+    /// Chooses the way for a packet. `None` means that it goes as it would without this layer.
+    pub(super) fn plan(&mut self, to: &mut Target<P>, is_join: bool, asks_profiles: bool) -> Option<Detour<P>> {
+        let cx = &mut self.shared.cx(Instant::ZERO);
+        let at_hand = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
+        let mut row = at_hand.or_else(|| cx.table.find_addr(&to.addr)).filter(|row| *row != ME && !is_join);
+        if let Some(other) = row.filter(|_| asks_profiles).and_then(|row| self.relay.informant(cx, row)) {
+            (*to, row) = (Target::member(cx.table, other), Some(other));
+        }
+        let way = match row {
+            _ if self.relay.is_joining_by_stream(&to.addr) => Way::At(to.addr.clone(), Lane::Stream),
+            Some(row) => self.relay.way(cx.table, cx.now, row, to.lane),
+            None => return None,
+        };
+        let is_datagram = matches!(way, Way::At(_, Lane::Datagram));
+        if let Some(row) = row.filter(|_| to.lane == Lane::Datagram && !is_datagram) {
+            self.relay.detoured(cx, row);
+        }
+        let via = self.relay.via(cx.table).filter(|_| row.is_some());
+        (via.is_some() || way != Way::At(to.addr.clone(), to.lane)).then_some(Detour { row, way, via })
+    }
+
+    /// Sends a finished packet by its way. Returns the address if it can leave now, on the lane that it was made for.
+    pub(super) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
+        match (detour.way, detour.row) {
+            (Way::At(addr, taken), _) if taken == lane => return Some(addr),
+            (Way::At(addr, taken), _) => self.queue(addr, taken, packet, false),
+            (Way::Via(relay), Some(row)) => self.send_via(row, relay, lane, packet),
+            (Way::Via(_), None) => (),
+        }
+        None
+    }
+
+    fn send_via(&mut self, row: MemberIndex, relay: MemberIndex, lane: Lane, bytes: &[u8]) {
+        let (tag, other) = if relay == row { (tag::RELAYED, ME) } else { (tag::RELAY, row) };
+        self.shared.stats.relay_sent += u64::from(relay != row);
+        let other = self.shared.table.row(other).short();
+        self.carry(relay, tag, Carried { other, lane, piece: None, bytes }, lane == Lane::Stream);
+    }
+
+    /// Queues a packet inside one to `hop`, or inside several if it is too long.
+    fn carry(&mut self, hop: MemberIndex, tag: u8, whole: Carried<'_>, can_wait: bool) {
+        let now = self.shared.now;
+        let wanted = if self.config().transport.stream.is_some() { whole.lane } else { Lane::Datagram };
+        let (addr, lane) = self.relay.leg(&self.shared.table, now, hop, wanted);
+        let is_narrow = lane == Lane::Datagram && self.membership.is_narrow(now, &addr);
+        let longest = if is_narrow { SHORT } else { self.config().longest(lane) };
+        let total = whole.bytes.len();
+        let count = if total + ENVELOPE <= longest { 1 } else { total.div_ceil(longest - PIECE_ENVELOPE) };
+        // Pieces of equal length are never short.
+        let step = total.div_ceil(count);
+        self.relay.pieces = self.relay.pieces.wrapping_add(u16::from(count > 1));
+        let mut outer = core::mem::take(&mut self.relay.outer);
+        for (at, bytes) in whole.bytes.chunks(step).enumerate() {
+            let piece = (count > 1).then_some(Piece { number: self.relay.pieces, total, offset: at * step });
+            let carried = Carried { piece, bytes, ..whole };
+            let limit = bytes.len() + PIECE_ENVELOPE + 4;
+            if let Some(len) = self.write_own(hop, lane, &mut outer, limit, &|w| w.section(tag, |w| carried.write(w))) {
+                self.queue(addr.clone(), lane, &outer[..len], can_wait);
+            }
+        }
+        self.relay.outer = outer;
+    }
+
+    fn queue(&mut self, to: P, lane: Lane, packet: &[u8], can_wait: bool) {
+        self.shared.stats.relay_queue_full += u64::from(!self.relay.queue(self.shared.now, to, lane, packet, can_wait));
+    }
+
+    /// Writes a packet of this layer for a member. It has the short name, because only members that know this node
+    /// take it.
+    fn write_own(
+        &mut self,
+        row: MemberIndex,
+        #[cfg_attr(not(feature = "sealed"), allow(unused_variables, reason = "only seals name it"))] lane: Lane,
+        buf: &mut Vec<u8>,
+        limit: usize,
+        write: &dyn Fn(&mut Writer<'_>) -> Result<(), NoSpace>,
+    ) -> Option<usize> {
+        if buf.len() < limit {
+            buf.resize(limit, 0);
+        }
+        let (shared, buf) = (&mut self.shared, &mut buf[..limit]);
+        let (name, takes_frames) = (shared.table.own_short(shared.me)?, shared.config.transport.stream.is_some());
+        let fill = |mut packet: Writer<'_>, finish: &dyn Fn(Writer<'_>) -> usize| {
+            if takes_frames {
+                packet.take_frames();
+            }
+            write(&mut packet).ok().map(|()| finish(packet))
+        };
+        #[cfg(feature = "sealed")]
+        if let Some(seal) = &mut self.seal {
+            let seal_cx = SealContext {
+                now: shared.now,
+                table: &shared.table,
+                key: &shared.hashes,
+                me: shared.me,
+                peer: &shared.table.row(row).addr,
+                #[cfg(feature = "identities")]
+                membership: &self.membership,
+            };
+            let cover = seal.cover(&seal_cx, Some(row), Asks::Trust);
+            if cover.is_sealed() {
+                let len =
+                    fill(cover.writer(buf, &mut shared.ids, true).ok()?, &|mut packet| packet.finish_ids() + TAG)?;
+                seal.seal(&cover, lane, &mut buf[..len]);
+                return Some(len);
+            }
+        }
+        _ = row;
+        let packet = Writer::from_sender(buf, &mut shared.ids, shared.me.id, Sender::Short(name)).ok()?;
+        fill(packet, &|packet| packet.finish(&shared.hashes))
+    }
+
+    fn send_test(&mut self, Test { row, way, path, max_len }: Test<P>) {
+        let is_live = |row| self.shared.table.live_row(row).is_some();
+        let (lane, via) = match way {
+            Way::At(_, lane) if is_live(row) => (lane, None),
+            Way::Via(relay) if is_live(row) && is_live(relay) => (Lane::Datagram, self.relay.via(&self.shared.table)),
+            _ => return,
+        };
+        let write = |packet: &mut Writer<'_>| {
+            write_via(via, packet)?;
+            packet.section(tag::PATH, |w| path.write(w))
+        };
+        let (mut buf, limit) = (core::mem::take(&mut self.relay.inner), max_len.map_or(SHORT, |max| max as usize));
+        if let Some(len) = self.write_own(row, lane, &mut buf, limit.min(SHORT), &write) {
+            match way {
+                Way::At(addr, lane) => self.queue(addr, lane, &buf[..len], false),
+                Way::Via(relay) => self.send_via(row, relay, lane, &buf[..len]),
+            }
+        }
+        self.relay.inner = buf;
+    }
+
+    /// Takes a queued packet. Long datagrams for others wait for the uplink, and take turns with this node's own
+    /// packets unless it `is_idle`.
+    pub(super) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
+        while let Some(test) = self.relay.tests.pop_front() {
+            self.send_test(test);
+        }
+        let has_room = self.has_room();
+        let relay = &mut self.relay;
+        relay.unpolled[lane as usize] = None;
+        relay.has_turn = is_idle || !relay.has_turn && !self.membership.has_urgent();
+        let (to, len) = match lane {
+            Lane::Stream => relay.frames.pop(buf)?,
+            Lane::Datagram if relay.urgent.is_empty() && has_room && relay.has_turn => relay.patient.pop(buf)?,
+            Lane::Datagram => relay.urgent.pop(buf)?,
+        };
+        relay.has_turn &= !is_idle;
+        self.count_sent(lane, len);
+        if len > SMALL && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
+            self.membership.measure_queue_again(&mut self.shared.cx(Instant::ZERO));
+        }
+        Some(Transmit { to, len })
+    }
+}
+
+/// Writes the section VIA. It does not count as content of the packet.
+pub(super) fn write_via(via: Option<u32>, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
+    let Some([a, b, c, d]) = via.map(u32::to_be_bytes) else { return Ok(()) };
+    packet.bytes(&[tag::VIA, 4, a, b, c, d])
+}

@@ -1,0 +1,73 @@
+//! Routes as the application sees them.
+
+use alloc::vec::Vec;
+
+use super::Relay;
+use super::route::{Way, advert};
+use crate::identity::NodeId;
+use crate::lane::Lane;
+use crate::membership::{ME, MemberIndex, Status, Table};
+use crate::peer::Peer;
+use crate::time::Instant;
+
+/// Number of looks for a second relay, the open one included, after which the first counts as the only one.
+const LOOKS: u8 = 3;
+
+/// How a node reaches a member that it does not simply reach at its address, from [`crate::Node::route`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Route<P> {
+    /// The member that relays the packets, if they need one.
+    pub via: Option<NodeId>,
+    /// The observed address that is used in place of the member's own. For this node: where its best relay sees it.
+    pub addr: Option<P>,
+    /// Whether all packets take the stream lane.
+    pub is_stream_only: bool,
+    /// Whether the member says that others cannot reach it at its address.
+    pub is_behind_nat: bool,
+    /// The live relays that the member names.
+    pub relays: Vec<NodeId>,
+    /// Whether the member is alive, but no way to it was found. For this node: it has no relay, but needs one.
+    pub is_unreachable: bool,
+    /// Whether no other relay than `via` is known to reach the member. For this node: it has one relay, and needs it.
+    pub is_only_way: bool,
+}
+
+impl<P: Peer> Relay<P> {
+    pub(crate) fn tested(&self, table: &Table<P>, row: MemberIndex) -> Option<Instant> {
+        self.known(table, row)?.tested
+    }
+
+    pub(crate) fn route(&self, table: &Table<P>, now: Instant, row: MemberIndex) -> Option<Route<P>> {
+        let member = table.live_row(row).filter(|_| self.active)?;
+        let id = |row: MemberIndex| table.live_row(row).map(|row| row.member.id);
+        if row == ME {
+            let relays: Vec<NodeId> = self.nat.best().filter_map(id).collect();
+            // The only other member needs no relay.
+            let has_others = table.live().len() > 2;
+            return self.nat.is_hidden().then(|| Route {
+                via: None,
+                addr: self.nat.observed().cloned(),
+                is_stream_only: self.nat.is_stream_only(),
+                is_behind_nat: true,
+                is_unreachable: relays.is_empty() && has_others,
+                is_only_way: relays.len() == 1 && has_others,
+                relays,
+            });
+        }
+        let names = advert(table, row).into_iter().flat_map(|advert| advert.relays());
+        let relays: Vec<NodeId> = names.filter_map(|name| table.find_live(name)).filter_map(id).collect();
+        let is_behind_nat = self.is_hidden(table, row);
+        let (via, addr, is_stream_only) = match self.way(table, now, row, Lane::Datagram) {
+            Way::Via(relay) => (Some(relay), None, false),
+            Way::At(addr, lane) => (None, Some(addr).filter(|addr| *addr != member.addr), lane == Lane::Stream),
+        };
+        let is_hopeless = self.known(table, row).is_some_and(|ways| ways.search.is_hopeless(now));
+        let is_unreachable = is_hopeless && member.status == Status::Alive;
+        let survey = self.budget.survey.as_ref().filter(|survey| survey.misses >= LOOKS);
+        let is_alone = if is_behind_nat { relays.len() == 1 } else { survey.map(|survey| survey.relay) == via };
+        let is_plain = via.is_none() && addr.is_none() && !is_stream_only && !is_behind_nat && !is_unreachable;
+        let (is_only_way, via) = (via.is_some() && is_alone, via.and_then(id));
+        (!is_plain).then_some(Route { via, addr, is_stream_only, is_behind_nat, relays, is_unreachable, is_only_way })
+    }
+}

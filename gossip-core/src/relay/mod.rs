@@ -1,0 +1,308 @@
+//! Paths around cut links and NAT, through one other member.
+//!
+//! This layer lies below the protocols. They address a member by the address in its record, and this layer chooses the
+//! way: that address, another one that the member has proved, a connection, or a relay. Packets that arrive by such a
+//! way are handed on as if they came from the address in the record. A node that reaches everybody keeps no state here.
+//!
+//! ```text
+//! route    the way to each member, and what arriving packets say about it
+//! search   tests of paths: after silence, and to return to the direct one
+//! nat      the relays of this node, if others cannot reach it
+//! advert   those relays in the profile
+//! queue    relayed bytes, their limit, and packets in pieces
+//! ```
+//!
+//! Only answers of the member itself count for failure detection, so a relay cannot hide a crash.
+
+mod advert;
+mod facade;
+mod nat;
+mod queue;
+mod route;
+mod search;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+pub(crate) use self::advert::Advert;
+pub use self::facade::Route;
+use self::nat::Nat;
+pub(crate) use self::queue::SMALL;
+use self::queue::{Bucket, Partials, Queue};
+use self::route::Ways;
+pub(crate) use self::route::{Arrival, Way};
+use crate::lane::Lane;
+use crate::membership::{MemberIndex, Membership};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::{Instant, earliest};
+use crate::wire::relay::{Carried, Path};
+
+/// Number of bytes per second that members and the nodes of the UDP adapters relay for others by default.
+pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
+/// Interval of the upkeep of all routes.
+const SWEEP: Duration = Duration::from_secs(1);
+/// Maximum number of queued tests, signals, and addresses that join over the stream lane.
+const MAX_WAITING: usize = 256;
+/// How long the packets of a join keep to the stream lane.
+const JOIN_BY_STREAM: Duration = Duration::from_secs(3);
+
+/// An observation of another protocol.
+#[derive(Debug)]
+pub(crate) enum Signal<P> {
+    /// A member does not answer.
+    Silent(MemberIndex),
+    /// A helper got an answer from a silent member.
+    Reached { row: MemberIndex, helper: MemberIndex },
+    /// A contact at this address let this node in. `hidden` means that it may not reach this node's own address.
+    Welcomed { row: MemberIndex, addr: P, hidden: bool },
+    /// A profile names relays.
+    Advert,
+    /// Others have declared this node down, so relays have refused its packets.
+    Refuted,
+    /// This node has slept since this time. The packets that have waited for it say nothing about the present.
+    Slept(Instant),
+}
+
+/// The state that this layer shares with the protocols. It is a part of the member table.
+#[derive(Debug)]
+pub(crate) struct Signals<P> {
+    raised: Vec<Signal<P>>,
+    /// Whether this node has reached a member through a relay.
+    pub(crate) uses_relays: bool,
+    /// Number of questions to contacts since this node had company.
+    pub(crate) lonely_joins: u8,
+    /// Whether datagrams of this node seem to get no answers.
+    pub(crate) lacks_datagrams: bool,
+}
+
+impl<P> Signals<P> {
+    pub(crate) fn new() -> Self {
+        Self { raised: Vec::new(), uses_relays: false, lonely_joins: 0, lacks_datagrams: false }
+    }
+
+    pub(crate) fn raise(&mut self, signal: Signal<P>) {
+        if self.raised.len() < MAX_WAITING {
+            self.raised.push(signal);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.raised.is_empty()
+    }
+}
+
+/// A PATH section to send.
+#[derive(Debug)]
+pub(crate) struct Test<P> {
+    pub(crate) row: MemberIndex,
+    pub(crate) way: Way<P>,
+    pub(crate) path: Path<P>,
+    /// Maximum length of the packet, if anybody could have caused it.
+    pub(crate) max_len: Option<u32>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Relay<P> {
+    /// Whether there is any state. If not, packets pass this layer by.
+    active: bool,
+    /// Whether any member was seen to be behind NAT.
+    knows_hidden: bool,
+    routes: BTreeMap<MemberIndex, Ways<P>>,
+    /// Members with an open search.
+    searched: Vec<MemberIndex>,
+    /// Relays that worked, the last one first. At first it is the contact.
+    favourites: Vec<MemberIndex>,
+    budget: search::Budget,
+    nat: Nat<P>,
+    /// Addresses with which a join runs over the stream lane, and until when.
+    joining: Vec<(P, Instant)>,
+    /// The sender of the last frame that belongs to a join or to a member behind NAT.
+    guest: Option<P>,
+    /// Bytes per second relayed for all members together.
+    limit: u64,
+    bucket: Bucket,
+    partials: Partials,
+    /// Relayed packets teach no route before this time.
+    deaf_until: Instant,
+    sweep_at: Instant,
+    timer: Option<Instant>,
+    /// When a packet was queued for each lane, unless that lane was polled since.
+    pub(crate) unpolled: [Option<Instant>; 2],
+    pub(crate) tests: VecDeque<Test<P>>,
+    /// Datagrams that do not wait for the uplink, those that do, and frames.
+    pub(crate) urgent: Queue<P>,
+    pub(crate) patient: Queue<P>,
+    pub(crate) frames: Queue<P>,
+    /// Whether a patient datagram goes before this node's own packets. They take turns.
+    pub(crate) has_turn: bool,
+    /// Number of the last packet that was sent in pieces.
+    pub(crate) pieces: u16,
+    /// The packet inside the one that is being handled, and its sender, relay and lane.
+    pub(crate) inner: Vec<u8>,
+    pub(crate) delivery: Option<(MemberIndex, MemberIndex, Lane)>,
+    /// Scratch memory for the packet around another one.
+    pub(crate) outer: Vec<u8>,
+}
+
+impl<P: Peer> Relay<P> {
+    pub(crate) fn new() -> Self {
+        Self {
+            active: false,
+            knows_hidden: false,
+            routes: BTreeMap::new(),
+            searched: Vec::new(),
+            favourites: Vec::new(),
+            budget: search::Budget::default(),
+            nat: Nat::new(),
+            joining: Vec::new(),
+            guest: None,
+            limit: 0,
+            bucket: Bucket::default(),
+            partials: Partials::default(),
+            deaf_until: Instant::ZERO,
+            sweep_at: Instant::ZERO,
+            timer: None,
+            unpolled: [None; 2],
+            tests: VecDeque::new(),
+            urgent: Queue::new(),
+            patient: Queue::new(),
+            frames: Queue::new(),
+            has_turn: false,
+            pieces: 0,
+            inner: Vec::new(),
+            delivery: None,
+            outer: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.active
+    }
+
+    pub(crate) fn set_limit(&mut self, bytes_per_second: u64) {
+        self.limit = bytes_per_second;
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        if self.active { earliest([self.timer, self.unpolled[0], self.unpolled[1]]) } else { None }
+    }
+
+    pub(crate) fn has_urgent(&self) -> bool {
+        self.active && !(self.tests.is_empty() && self.urgent.is_empty() && self.frames.is_empty())
+    }
+
+    pub(crate) fn has_packets(&self) -> bool {
+        self.active && (self.has_urgent() || !self.patient.is_empty())
+    }
+
+    /// Adds a finished packet to its queue. Returns whether there was room.
+    pub(crate) fn queue(&mut self, now: Instant, to: P, lane: Lane, packet: &[u8], can_wait: bool) -> bool {
+        self.wake(now + SWEEP);
+        self.unpolled[lane as usize] = Some(now);
+        match lane {
+            Lane::Stream => self.frames.push(to, packet),
+            Lane::Datagram if can_wait => self.patient.push(to, packet),
+            Lane::Datagram => self.urgent.push(to, packet),
+        }
+    }
+
+    /// Makes sure that the timers run by this time.
+    pub(crate) fn wake(&mut self, at: Instant) {
+        self.active = true;
+        self.timer = earliest([self.timer, Some(at)]);
+    }
+
+    /// Acts on the observations of the protocols.
+    pub(crate) fn settle(&mut self, cx: &mut Cx<'_, P>) {
+        while let Some(signal) = cx.table.signals.raised.pop() {
+            match signal {
+                Signal::Silent(row) => self.search(cx, row, true),
+                Signal::Reached { row, helper } => self.try_helper(cx, row, helper),
+                Signal::Welcomed { row, addr, hidden } => self.welcomed(cx, row, addr, hidden),
+                Signal::Refuted => self.forget_relays(cx, Instant::ZERO),
+                Signal::Slept(since) => {
+                    self.forget_relays(cx, since);
+                    self.deaf_until = cx.now + cx.config.membership.probe_timeout;
+                }
+                Signal::Advert => (self.active, self.knows_hidden) = (true, true),
+            }
+        }
+    }
+
+    /// `has_room` means that the uplink has room for more than probes.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, has_room: bool) {
+        self.unpolled = [None; 2];
+        if self.timer.take_if(|timer| *timer <= cx.now).is_none() || !membership.takes_commands() {
+            return;
+        }
+        if self.sweep_at <= cx.now {
+            self.sweep_at = cx.now + SWEEP;
+            self.joining.retain(|(_, until)| cx.now < *until);
+            self.partials.expire(cx.now);
+            [&mut self.urgent, &mut self.patient, &mut self.frames].into_iter().for_each(Queue::shrink);
+            self.sweep(cx, has_room);
+        }
+        let next = [self.run_searches(cx, has_room), self.keep_relays(cx, membership)];
+        let has_state = !self.routes.is_empty() || !self.joining.is_empty() || self.has_packets();
+        self.timer = earliest([next[0], next[1], has_state.then_some(self.sweep_at)]);
+        self.active = self.timer.is_some() || self.knows_hidden;
+    }
+
+    /// Notes a frame of a join. The answers have to take the same lane.
+    pub(crate) fn joins_by_stream(&mut self, now: Instant, addr: &P) {
+        self.joining.retain(|(other, _)| other != addr);
+        if self.joining.len() == MAX_WAITING {
+            self.joining.remove(0);
+        }
+        self.joining.push((addr.clone(), now + JOIN_BY_STREAM));
+        self.guest = Some(addr.clone());
+        self.wake(now + JOIN_BY_STREAM);
+    }
+
+    pub(crate) fn is_joining_by_stream(&self, addr: &P) -> bool {
+        self.joining.iter().any(|(other, _)| other == addr)
+    }
+
+    pub(crate) fn is_guest(&self, addr: &P) -> bool {
+        self.guest.as_ref() == Some(addr)
+    }
+
+    /// Puts a carried packet into [`Self::inner`]. Returns false while pieces of it are missing.
+    pub(crate) fn unpack(&mut self, cx: &mut Cx<'_, P>, hop: MemberIndex, carried: &Carried<'_>) -> bool {
+        let Some(piece) = carried.piece else {
+            self.inner.clear();
+            self.inner.extend_from_slice(carried.bytes);
+            return true;
+        };
+        // Other members may allow longer packets, and seals add to them.
+        if piece.total > cx.config.transport.stream.unwrap_or(0).max(1 << 16) + SMALL {
+            cx.stats.relay_refused += 1;
+            return false;
+        }
+        self.ways(cx, hop);
+        self.partials.add(cx.now, hop, piece, carried.bytes, &mut self.inner)
+    }
+
+    /// Whether to relay a packet of this length now. One member can use half of the limit.
+    pub(crate) fn admits(&mut self, cx: &mut Cx<'_, P>, from: MemberIndex, len: usize) -> bool {
+        let (now, limit) = (cx.now, self.limit);
+        if limit == 0 {
+            cx.stats.relay_refused += 1;
+            return false;
+        }
+        let admits = self.ways(cx, from).bucket.take(now, len, limit.div_ceil(2)) && self.bucket.take(now, len, limit);
+        cx.stats.relay_limited += u64::from(!admits);
+        admits
+    }
+
+    fn send_test(&mut self, cx: &mut Cx<'_, P>, test: Test<P>) {
+        if self.tests.len() < MAX_WAITING {
+            self.tests.push_back(test);
+        } else {
+            cx.stats.dropped_intents += 1;
+        }
+        self.wake(cx.now + SWEEP);
+    }
+}

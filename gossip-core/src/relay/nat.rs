@@ -1,0 +1,359 @@
+//! The relays of a node that others cannot reach at its own address: it is behind NAT, has moved, or has only outgoing
+//! connections. It keeps the two nearest members that it has found, and keeps its mappings to them open.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::Relay;
+use super::advert::{Advert, RELAYS};
+use super::route::Way;
+use crate::identity::Identity;
+use crate::lane::Lane;
+use crate::membership::{ME, MemberIndex, Membership, Status, Table};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::{Instant, earliest};
+use crate::wire::relay::{Path, flag};
+
+/// Interval of the tests that keep a mapping open, and of those that keep a connection open.
+const KEEP: Duration = Duration::from_secs(5);
+const KEEP_STREAM: Duration = Duration::from_secs(20);
+/// Number of unanswered tests after which a relay is not named any more, and after which it is given up.
+const DOUBTED: u8 = 3;
+const LOST: u8 = 7;
+/// How long a replaced relay is kept, for members that have not heard of the change.
+const GRACE: Duration = Duration::from_secs(20);
+/// Number of members tested as relays in one round.
+const CANDIDATES: usize = 8;
+/// Number of rounds before other members than the witness are tested, before connections are, and before a node that
+/// never had a relay gives up.
+const WITNESS_ROUNDS: u32 = 2;
+const DATAGRAM_ROUNDS: u32 = 3;
+const DOUBT_ROUNDS: u32 = 9;
+/// Shortest time between two checks of the relays, and between two looks for a first one.
+const CHECK_PAUSE: Duration = Duration::from_millis(500);
+const DOUBT_PAUSE: Duration = Duration::from_secs(3);
+/// Time that a change waits for the next one before the profile has it.
+const PUBLISH_DELAY: Duration = Duration::from_millis(300);
+
+#[derive(Debug)]
+pub(super) struct Nat<P> {
+    /// The best first.
+    relays: Vec<Kept<P>>,
+    /// Addresses of relays that were lost, the last one first.
+    former: Vec<P>,
+    /// The next round of the look for relays, and its time.
+    look: Option<(u32, Instant)>,
+    /// The member that gave the reason for the first look.
+    witness: Option<MemberIndex>,
+    /// No look for a first relay begins before this time.
+    calm_until: Instant,
+    /// Whether this node has had a relay since it was last seen at its own address.
+    is_hidden: bool,
+    is_stream_only: bool,
+    /// Whether this node has taken an observed address as its own.
+    has_moved: bool,
+    publish_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Kept<P> {
+    row: MemberIndex,
+    member: Identity,
+    addr: P,
+    /// The address at which it sees this node.
+    sees: P,
+    /// The shortest round trip.
+    rtt: Duration,
+    serves: bool,
+    /// Whether it is the contact, which many members have in common.
+    is_contact: bool,
+    misses: u8,
+    asked: Instant,
+    due: Instant,
+    stream_due: Instant,
+    /// When it was last among the best.
+    wanted: Instant,
+}
+
+impl<P> Kept<P> {
+    fn rank(&self) -> (bool, bool, bool, Duration) {
+        (self.misses >= DOUBTED, !self.serves, self.is_contact, self.rtt)
+    }
+}
+
+impl<P: Peer> Nat<P> {
+    pub(super) fn new() -> Self {
+        Self {
+            relays: Vec::new(),
+            former: Vec::new(),
+            look: None,
+            witness: None,
+            calm_until: Instant::ZERO,
+            is_hidden: false,
+            is_stream_only: false,
+            has_moved: false,
+            publish_at: None,
+        }
+    }
+
+    pub(super) fn is_hidden(&self) -> bool {
+        self.is_hidden
+    }
+
+    pub(super) fn is_stream_only(&self) -> bool {
+        self.is_stream_only
+    }
+
+    pub(super) fn has(&self, row: MemberIndex) -> bool {
+        self.relays.iter().any(|relay| relay.row == row)
+    }
+
+    /// The relays to name, the best first.
+    pub(super) fn best(&self) -> impl Iterator<Item = MemberIndex> + '_ {
+        self.relays.iter().take(RELAYS).filter(|relay| relay.serves).map(|relay| relay.row)
+    }
+
+    pub(super) fn first(&self) -> Option<MemberIndex> {
+        self.best().next()
+    }
+
+    /// The address at which the best relay sees this node.
+    pub(super) fn observed(&self) -> Option<&P> {
+        self.relays.first().map(|relay| &relay.sees)
+    }
+}
+
+impl<P: Peer> Relay<P> {
+    /// The body of the section VIA, if this node is reached through relays: the short name of the best one, or 0.
+    pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
+        let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
+        self.nat.is_hidden.then(|| first().map_or(0, |relay| table.row(relay).short()))
+    }
+
+    pub(super) fn welcomed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: P, hidden: bool) {
+        let Some(is_elsewhere) = cx.table.live_row(row).map(|row| row.addr != addr) else { return };
+        self.remember(row);
+        if is_elsewhere {
+            self.ways(cx, row).seen = Some(addr);
+        }
+        if hidden && self.nat.relays.is_empty() {
+            (self.nat.look, self.nat.witness) = (Some((0, cx.now)), Some(row));
+            self.wake(cx.now);
+        }
+    }
+
+    /// Finds out whether this node needs relays, because a member does not seem to reach its own address.
+    pub(super) fn doubt_address(&mut self, now: Instant, witness: MemberIndex) {
+        if self.nat.look.is_none() && self.nat.calm_until <= now {
+            (self.nat.look, self.nat.witness) = (Some((0, now)), Some(witness));
+            self.wake(now);
+        }
+    }
+
+    /// Tests the relays now, because one may have failed, or this node may have another address.
+    pub(super) fn check_relays(&mut self, now: Instant) {
+        for relay in &mut self.nat.relays {
+            relay.due = relay.due.min(now.max(relay.asked + CHECK_PAUSE));
+        }
+        if !self.nat.relays.is_empty() {
+            self.wake(now);
+        }
+    }
+
+    /// Does all that is due, and returns the next time for it.
+    pub(super) fn keep_relays(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) -> Option<Instant> {
+        if self.nat.look.is_none() && self.nat.publish_at.is_none() {
+            return None;
+        }
+        self.drop_relays(cx, membership);
+        for at in 0..self.nat.relays.len() {
+            self.keep_open(cx, at);
+        }
+        if let Some((round, _)) = self.nat.look.filter(|(_, at)| *at <= cx.now) {
+            self.look(cx, membership, round);
+        }
+        let nat = &mut self.nat;
+        nat.relays.sort_by_key(Kept::rank);
+        nat.relays.iter_mut().take(RELAYS).for_each(|relay| relay.wanted = cx.now);
+        let is_lost = nat.relays.is_empty() && nat.look.is_some_and(|(round, _)| round >= DATAGRAM_ROUNDS);
+        cx.table.signals.lacks_datagrams = nat.is_stream_only || nat.is_hidden && is_lost;
+        if nat.publish_at.take_if(|at| *at <= cx.now).is_some() {
+            self.publish(cx, membership);
+        }
+        let nat = &self.nat;
+        earliest([nat.look.map(|(_, at)| at), nat.publish_at, nat.relays.iter().map(|relay| relay.due).min()])
+    }
+
+    fn drop_relays(&mut self, cx: &Cx<'_, P>, membership: &mut Membership<P>) {
+        let Nat { relays, former, look, publish_at, .. } = &mut self.nat;
+        relays.retain(|relay| {
+            let is_there = cx.table.live_row(relay.row).is_some_and(|row| row.member == relay.member);
+            if is_there && (relay.misses < LOST || relay.due > cx.now) {
+                return relay.misses > 0 || cx.now.since(relay.wanted) < GRACE.max(KEEP * 2);
+            }
+            former.retain(|addr| *addr != relay.addr);
+            former.insert(0, relay.addr.clone());
+            former.truncate(2 * RELAYS);
+            // It may have restarted, or have declared this node down. Only a join repairs both from behind NAT.
+            membership.retry_join(cx, &relay.addr);
+            (*look, *publish_at) = (Some((WITNESS_ROUNDS, cx.now)), Some(cx.now + PUBLISH_DELAY));
+            false
+        });
+    }
+
+    fn keep_open(&mut self, cx: &mut Cx<'_, P>, at: usize) {
+        let relay = &mut self.nat.relays[at];
+        if relay.due > cx.now {
+            return;
+        }
+        let (row, is_first_try) = (relay.row, relay.misses == 0);
+        relay.misses += 1;
+        let wait = (relay.rtt * 2).max(cx.config.membership.probe_timeout / 4) * u32::from(relay.misses).min(4);
+        (relay.asked, relay.due) = (cx.now, cx.now + wait);
+        let has_frames = cx.config.transport.stream.is_some() && cx.table.may_take_frames(row, cx.now);
+        let keeps_stream = has_frames && is_first_try && relay.stream_due <= cx.now;
+        if keeps_stream {
+            relay.stream_due = cx.now + KEEP_STREAM;
+        }
+        let (addr, lane) = self.leg(cx.table, cx.now, row, Lane::Datagram);
+        if self.nat.is_stream_only {
+            self.test(cx, row, Way::At(addr.clone(), Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
+        } else if keeps_stream && lane == Lane::Datagram {
+            self.test(cx, row, Way::At(addr.clone(), Lane::Stream), 0);
+        }
+        if !self.nat.is_stream_only || at == 0 && is_first_try {
+            self.test(cx, row, Way::At(addr, Lane::Datagram), flag::KEEP);
+        }
+    }
+
+    /// Tests members as relays: often while there is none, and then ever more rarely, for nearer ones.
+    fn look(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
+        let nat = &mut self.nat;
+        if !nat.is_hidden && round >= DOUBT_ROUNDS {
+            return self.stop_looking(cx.now);
+        }
+        let (is_lost, step) = (nat.relays.is_empty(), cx.config.membership.probe_timeout / 2);
+        let good = nat.relays.iter().filter(|relay| relay.serves && !relay.is_contact).count();
+        let (factor, longest) = match good {
+            _ if is_lost => (1 << round.saturating_sub(DATAGRAM_ROUNDS).min(8), 2),
+            0 | 1 => (1 << round.min(12), 30),
+            _ => (16 << round.min(12), 600),
+        };
+        nat.look = Some((round + 1, cx.now + (step * factor).min(Duration::from_secs(longest))));
+        let mut candidates: Vec<MemberIndex> = nat.witness.into_iter().collect();
+        if nat.is_hidden || round >= WITNESS_ROUNDS {
+            let table = &*cx.table;
+            candidates.extend(nat.former.iter().filter_map(|addr| table.find_addr(addr)));
+            candidates.extend(self.favourites.iter().filter(|_| good < RELAYS));
+            let fits = |row| table.row(row).status == Status::Alive && !self.is_hidden(table, row);
+            candidates.extend(table.sample(cx.rng, CANDIDATES, fits));
+        }
+        candidates.sort_unstable();
+        candidates.dedup();
+        candidates.retain(|row| *row != ME && cx.table.live_row(*row).is_some() && !self.nat.has(*row));
+        let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
+        for row in candidates {
+            self.test_addresses(cx, row, flag::KEEP, round >= WITNESS_ROUNDS);
+            if by_stream && cx.config.transport.stream.is_some() {
+                let addr = self.ways(cx, row).seen.clone().unwrap_or_else(|| cx.table.row(row).addr.clone());
+                self.test(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
+            }
+        }
+        if is_lost && !self.nat.former.is_empty() {
+            membership.retry_join(cx, &self.nat.former[round as usize % self.nat.former.len()]);
+        }
+    }
+
+    /// Notes that this node is reached at its own address, or that it has found nobody who helps.
+    fn stop_looking(&mut self, now: Instant) {
+        let publish_at = self.nat.is_hidden.then_some(now);
+        self.nat = Nat { calm_until: now + DOUBT_PAUSE, publish_at, ..Nat::new() };
+        self.wake(now);
+    }
+
+    /// Handles the echo of a member that is a relay of this node, or could be one.
+    pub(super) fn relay_answered(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, lane: Lane, path: &Path<P>) {
+        let (now, asked) = (cx.now, self.ways(cx, row).asked);
+        let nat = &mut self.nat;
+        if nat.look.is_none() || lane == Lane::Stream && !nat.is_stream_only && !nat.relays.is_empty() {
+            return;
+        }
+        let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
+        if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && !nat.has_moved {
+            // Members on the same side of a NAT see this, too, so it says little from just anybody.
+            let is_former = nat.former.contains(&cx.table.row(row).addr);
+            let counts = nat.has(row) || nat.witness == Some(row) || is_former;
+            nat.relays.retain(|relay| relay.row != row && !was_stream_only);
+            if nat.relays.is_empty() && (counts || was_stream_only) {
+                self.stop_looking(now);
+            }
+            return;
+        }
+        let (rtt, serves) = (now.since(asked), path.has(flag::SERVES));
+        if let Some(relay) = nat.relays.iter_mut().find(|relay| relay.row == row) {
+            // The echo of a repeated test may belong to an earlier one.
+            if relay.misses == 1 {
+                relay.rtt = relay.rtt.min(now.since(relay.asked));
+            }
+            (relay.sees, relay.serves, relay.misses, relay.due) = (path.addr.clone(), serves, 0, now + KEEP);
+        } else {
+            let (member, addr, sees) = (cx.table.row(row).member, cx.table.row(row).addr.clone(), path.addr.clone());
+            let (is_contact, due) = (nat.witness == Some(row), now + KEEP);
+            // Only a clearly nearer member is worth a new profile.
+            let is_better =
+                |other: &Kept<P>| (false, !serves, is_contact, rtt * 3 / 2 + CHECK_PAUSE / 100) < other.rank();
+            if nat.relays.len() >= 2 * RELAYS || !nat.relays.get(RELAYS - 1).is_none_or(is_better) {
+                return;
+            }
+            let due = if lane == Lane::Datagram { now } else { due };
+            let (misses, stream_due, wanted) = (0, now, now);
+            let kept =
+                Kept { row, member, addr, sees, rtt, serves, is_contact, misses, asked, due, stream_due, wanted };
+            nat.relays.push(kept);
+            if !core::mem::replace(&mut nat.is_hidden, true) {
+                nat.look = Some((0, now + cx.config.membership.gossip_interval));
+            }
+        }
+        nat.relays.sort_by_key(Kept::rank);
+        nat.publish_at.get_or_insert(now + PUBLISH_DELAY);
+        if lane == Lane::Stream && !was_stream_only {
+            self.routes.values_mut().for_each(|ways| (ways.is_direct, ways.bound[0]) = (false, None));
+        }
+        (self.knows_hidden, cx.table.signals.uses_relays) = (true, true);
+        self.wake(now);
+    }
+
+    /// Brings this node's profile up to date. A node that has lost all relays leaves it, since nobody would hear.
+    fn publish(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>) {
+        let nat = &mut self.nat;
+        if nat.is_hidden && nat.relays.is_empty() {
+            return;
+        }
+        // Private networks use the same addresses, and the protocols tell members apart by theirs.
+        let mut seen = nat.relays.iter().map(|relay| &relay.sees);
+        if let Some(free) = seen.find(|addr| cx.table.shares_own_address() && cx.table.find_addr(addr).is_none()) {
+            membership.set_address(cx, free.clone());
+            nat.has_moved = true;
+        }
+        let (own, old) = Advert::split(cx.table.hints(ME).1);
+        let best = nat.best().filter(|row| cx.table.live_row(*row).is_some());
+        let names: Vec<u32> = best.map(|row| cx.table.row(row).short()).collect();
+        // Where each relay sees another address, none of them works for a third member.
+        let agree = |addr: &&P| !nat.is_stream_only && nat.relays.iter().all(|relay| relay.sees == **addr);
+        let observed = nat.observed().filter(agree);
+        let is_same = |old: Advert<'_>| {
+            let has_names = old.relays().count() == names.len() && old.relays().all(|name| names.contains(&name));
+            has_names && old.observed().as_ref() == observed
+        };
+        if if nat.is_hidden { old.is_some_and(is_same) } else { old.is_none() } {
+            return;
+        }
+        let mut hints = own.to_vec();
+        if nat.is_hidden {
+            Advert::write(&mut hints, &names, observed);
+        }
+        // Without room in the hints, the section VIA alone tells the relay.
+        _ = membership.set_profile(cx, None, Some(&hints));
+    }
+}

@@ -1,0 +1,147 @@
+//! Packets that wait as bytes, the limit on relayed traffic, and packets that arrive in pieces.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::membership::MemberIndex;
+use crate::time::Instant;
+use crate::wire::relay::Piece;
+
+/// Packets up to this length count as probes or answers. They do not wait behind longer ones.
+pub(crate) const SMALL: usize = 256;
+/// Maximum number of bytes in one queue. Further packets are dropped.
+const MAX_QUEUED: usize = 2 << 20;
+/// Memory that an empty queue keeps.
+const KEPT: usize = 16 << 10;
+/// Maximum number of incomplete packets. At the limit the oldest is dropped.
+const MAX_PARTIAL: usize = 32;
+/// Time after which an incomplete packet is dropped.
+const PARTIAL_LIFE: Duration = Duration::from_secs(5);
+/// Minimum length of all pieces but the last. It bounds their number.
+const MIN_PIECE: usize = 256;
+
+/// Finished packets, oldest first, in one buffer.
+#[derive(Debug)]
+pub(crate) struct Queue<P> {
+    packets: VecDeque<(P, usize)>,
+    bytes: Vec<u8>,
+    /// Offset of the first packet.
+    start: usize,
+}
+
+impl<P> Queue<P> {
+    pub(super) fn new() -> Self {
+        Self { packets: VecDeque::new(), bytes: Vec::new(), start: 0 }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.packets.is_empty()
+    }
+
+    /// Adds a packet. Returns whether there was room.
+    pub(crate) fn push(&mut self, to: P, packet: &[u8]) -> bool {
+        let has_room = self.bytes.len() - self.start + packet.len() <= MAX_QUEUED;
+        if has_room {
+            self.bytes.extend_from_slice(packet);
+            self.packets.push_back((to, packet.len()));
+        }
+        has_room
+    }
+
+    /// Copies the oldest packet into `buf`. Packets that do not fit are dropped.
+    pub(crate) fn pop(&mut self, buf: &mut [u8]) -> Option<(P, usize)> {
+        loop {
+            let (to, len) = self.packets.pop_front()?;
+            let fits = buf.get_mut(..len).map(|buf| buf.copy_from_slice(&self.bytes[self.start..self.start + len]));
+            self.start += len;
+            if self.start * 2 >= self.bytes.len() {
+                self.bytes.drain(..core::mem::take(&mut self.start));
+            }
+            if fits.is_some() {
+                return Some((to, len));
+            }
+        }
+    }
+
+    /// Returns the memory of a past burst.
+    pub(super) fn shrink(&mut self) {
+        self.bytes.shrink_to(KEPT);
+    }
+}
+
+/// A token bucket that holds the bytes of one second.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Bucket {
+    /// The bucket is full from this time on.
+    full_at: Instant,
+}
+
+impl Bucket {
+    /// Takes the bytes of a packet, if they are there. The last quarter is kept for small packets, so that a large
+    /// transfer does not make its members look down.
+    pub(super) fn take(&mut self, now: Instant, len: usize, rate: u64) -> bool {
+        let reach = Duration::from_millis(if len <= SMALL { 1000 } else { 750 });
+        let has_room = rate > 0 && self.full_at.since(now) < reach;
+        if has_room {
+            let cost = Duration::from_micros(len.max(SMALL) as u64 * 1_000_000 / rate);
+            self.full_at = self.full_at.max(now) + cost;
+        }
+        has_room
+    }
+}
+
+/// Packets of which some pieces have arrived.
+#[derive(Debug, Default)]
+pub(super) struct Partials(Vec<Partial>);
+
+#[derive(Debug, Default)]
+struct Partial {
+    /// The hop and its number for the packet; `None` if the memory is free.
+    name: Option<(MemberIndex, u16)>,
+    begun: Instant,
+    bytes: Vec<u8>,
+    offsets: Vec<usize>,
+    missing: usize,
+}
+
+impl Partials {
+    /// Adds a piece. If it was the last one, swaps the packet into `whole` and returns true.
+    pub(super) fn add(&mut self, now: Instant, hop: MemberIndex, at: Piece, bytes: &[u8], whole: &mut Vec<u8>) -> bool {
+        let (name, end) = (Some((hop, at.number)), at.offset + bytes.len());
+        if bytes.len() < MIN_PIECE && end < at.total {
+            return false;
+        }
+        let known = self.0.iter().position(|partial| partial.name == name && partial.bytes.len() == at.total);
+        let place = known.unwrap_or_else(|| self.begin(now, name, at.total));
+        let partial = &mut self.0[place];
+        if partial.offsets.contains(&at.offset) {
+            return false;
+        }
+        partial.offsets.push(at.offset);
+        partial.bytes[at.offset..end].copy_from_slice(bytes);
+        partial.missing = partial.missing.saturating_sub(bytes.len());
+        if partial.missing == 0 {
+            partial.name = None;
+            core::mem::swap(&mut partial.bytes, whole);
+        }
+        partial.missing == 0
+    }
+
+    fn begin(&mut self, now: Instant, name: Option<(MemberIndex, u16)>, total: usize) -> usize {
+        if self.0.len() < MAX_PARTIAL && self.0.iter().all(|partial| partial.name.is_some()) {
+            self.0.push(Partial::default());
+        }
+        let place = (0..self.0.len()).min_by_key(|at| (self.0[*at].name.is_some(), self.0[*at].begun)).unwrap_or(0);
+        let partial = &mut self.0[place];
+        (partial.name, partial.begun, partial.missing) = (name, now, total);
+        partial.offsets.clear();
+        partial.bytes.clear();
+        partial.bytes.resize(total, 0);
+        place
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.0.retain(|partial| now.since(partial.begun) < PARTIAL_LIFE);
+    }
+}

@@ -1,0 +1,312 @@
+//! The way to each member that is not simply reached at its address, and what arriving packets say about that way.
+
+use core::time::Duration;
+
+use super::advert::Advert;
+use super::queue::Bucket;
+use super::search::{Retry, Search};
+use super::{Relay, SWEEP};
+use crate::identity::Identity;
+use crate::lane::Lane;
+use crate::membership::{ME, MemberIndex, Status, Table};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+
+/// How long a proved address is used after the last packet from it, for datagrams and for frames. NATs keep a mapping
+/// for 30 s or more, and an idle connection is closed after a minute.
+const LEASES: [Duration; 2] = [Duration::from_secs(12), Duration::from_secs(50)];
+/// How long relayed packets that were on their way do not undo the return to the direct path.
+const HOLD: Duration = Duration::from_secs(2);
+/// Time after which the state for a member is dropped if it holds nothing that is needed.
+const IDLE: Duration = Duration::from_secs(30);
+/// Number of relays remembered that worked.
+const FAVOURITES: usize = 3;
+
+/// The way that a packet takes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Way<P> {
+    /// Straight to an address.
+    At(P, Lane),
+    /// Inside a packet to a relay. If that is the receiver itself, a frame goes in pieces as datagrams.
+    Via(MemberIndex),
+}
+
+/// A packet that a live member is known to have made.
+#[derive(Debug)]
+pub(crate) struct Arrival<'a, P> {
+    pub(crate) row: MemberIndex,
+    /// Its observed source, and its lane.
+    pub(crate) from: &'a P,
+    pub(crate) lane: Lane,
+    pub(crate) relay: Option<MemberIndex>,
+    /// Whether the sender would use that relay, and does not only try it.
+    pub(crate) is_meant: bool,
+    /// The relay that the sender names, if it is behind NAT.
+    pub(crate) told: Option<u32>,
+    /// Its length, if it is not sealed. An answer to its source must not be longer.
+    pub(crate) unsealed: Option<u32>,
+}
+
+/// An address that the member has proved by an echo, and when it last sent from there.
+#[derive(Debug)]
+pub(super) struct Binding<P> {
+    pub(super) addr: P,
+    pub(super) heard: Instant,
+}
+
+/// All that is known about the ways to one generation of a member.
+#[derive(Debug)]
+pub(super) struct Ways<P> {
+    member: Identity,
+    /// Whether datagrams to the address in its record were answered.
+    pub(super) is_direct: bool,
+    /// Proved addresses for datagrams and for frames.
+    pub(super) bound: [Option<Binding<P>>; 2],
+    pub(super) is_stream_only: bool,
+    /// The relay that was found, or that the member uses.
+    pub(super) via: Option<MemberIndex>,
+    /// When the direct path was given up.
+    cut_at: Instant,
+    /// The relay that the member named last. Only members behind NAT name one.
+    pub(super) told: Option<u32>,
+    /// Version of the profile when `via` and `told` were learnt.
+    version: u64,
+    /// Another address at which the member may be.
+    pub(super) seen: Option<P>,
+    /// The secret behind the tokens of tests.
+    pub(super) nonce: u64,
+    /// When a test was last sent, and when a direct one was last answered.
+    pub(super) asked: Instant,
+    pub(super) proved: Option<Instant>,
+    /// When a test last arrived without a relay.
+    pub(super) tested: Option<Instant>,
+    pub(super) used: Instant,
+    pub(super) search: Search,
+    pub(super) retry: Retry,
+    /// Limits the packets that are relayed for this member.
+    pub(super) bucket: Bucket,
+}
+
+impl<P: Peer> Ways<P> {
+    /// The proved address for a lane, unless its lease is over.
+    pub(super) fn leased(&self, now: Instant, lane: Lane) -> Option<&P> {
+        let binding = self.bound[lane as usize].as_ref()?;
+        (now.since(binding.heard) < LEASES[lane as usize]).then_some(&binding.addr)
+    }
+
+    pub(super) fn is_bound(&self, addr: &P, lane: Lane) -> bool {
+        self.bound[lane as usize].as_ref().is_some_and(|binding| binding.addr == *addr)
+    }
+
+    /// Whether packets for a lane are known to arrive without a relay.
+    fn needs_no_relay(&self, now: Instant, lane: Lane) -> bool {
+        self.is_direct
+            || self.leased(now, lane).is_some()
+            || self.is_stream_only && self.leased(now, Lane::Stream).is_some()
+    }
+
+    /// Sends through a relay from now on.
+    pub(super) fn choose(&mut self, now: Instant, relay: MemberIndex) {
+        if self.via.replace(relay).is_none() && self.told.is_none() {
+            (self.retry, self.cut_at) = (Retry::soon(now), now);
+        }
+        self.is_direct = false;
+    }
+}
+
+pub(super) fn advert<P: Peer>(table: &Table<P>, row: MemberIndex) -> Option<Advert<'_>> {
+    Advert::split(table.hints(row).1).1
+}
+
+impl<P: Peer> Relay<P> {
+    /// The state for a live member. It begins anew with each generation.
+    pub(super) fn ways(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) -> &mut Ways<P> {
+        self.wake(cx.now + SWEEP);
+        let (member, version) = (cx.table.row(row).member, cx.table.hints(row).0);
+        if self.routes.get(&row).is_some_and(|ways| ways.member != member) {
+            self.routes.remove(&row);
+        }
+        let ways = self.routes.entry(row).or_insert_with(|| Ways {
+            member,
+            is_direct: false,
+            bound: [None, None],
+            is_stream_only: false,
+            via: None,
+            cut_at: Instant::ZERO,
+            told: None,
+            version,
+            seen: None,
+            nonce: cx.rng.u64(),
+            asked: Instant::ZERO,
+            proved: None,
+            tested: None,
+            used: cx.now,
+            search: Search::default(),
+            retry: Retry::default(),
+            bucket: Bucket::default(),
+        });
+        if core::mem::replace(&mut ways.version, version) != version && is_about_relays(cx.table, row, ways) {
+            (ways.via, ways.told, ways.retry) = (None, None, Retry::default());
+        }
+        ways.used = cx.now;
+        ways
+    }
+
+    pub(super) fn known(&self, table: &Table<P>, row: MemberIndex) -> Option<&Ways<P>> {
+        self.routes.get(&row).filter(|ways| table.live_row(row).is_some_and(|row| row.member == ways.member))
+    }
+
+    /// Whether a member says that it is reached through relays.
+    pub(crate) fn is_hidden(&self, table: &Table<P>, row: MemberIndex) -> bool {
+        advert(table, row).is_some() || self.known(table, row).is_some_and(|ways| ways.told.is_some())
+    }
+
+    /// The live relays that a member names, without this node.
+    pub(super) fn named<'t>(
+        &self,
+        table: &'t Table<P>,
+        row: MemberIndex,
+    ) -> impl Iterator<Item = MemberIndex> + use<'t, P> {
+        let told = self.known(table, row).and_then(|ways| ways.told);
+        let names = told.into_iter().chain(advert(table, row).into_iter().flat_map(Advert::relays));
+        names.filter_map(|name| table.find_live(name)).filter(move |relay| *relay != ME && *relay != row)
+    }
+
+    /// Chooses the way for a packet that was made for a lane.
+    pub(crate) fn way(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> Way<P> {
+        let ways = self.known(table, row);
+        if !ways.is_some_and(|ways| ways.needs_no_relay(now, lane)) {
+            let own = self.nat.first().filter(|_| self.nat.is_stream_only() && !self.is_hidden(table, row));
+            let relays = || ways.and_then(|ways| ways.via).into_iter().chain(self.named(table, row)).chain(own);
+            let status = |relay: &MemberIndex| table.live_row(*relay).filter(|_| *relay != row).map(|row| row.status);
+            let alive = relays().find(|relay| status(relay) == Some(Status::Alive));
+            if let Some(relay) = alive.or_else(|| relays().find(|relay| status(relay).is_some())) {
+                return Way::Via(relay);
+            }
+        }
+        if ways.is_none() && !self.nat.is_stream_only() {
+            return Way::At(table.row(row).addr.clone(), lane);
+        }
+        match self.leg(table, now, row, lane) {
+            (_, Lane::Datagram) if lane == Lane::Stream => match ways.and_then(|ways| ways.bound[0].as_ref()) {
+                Some(_) => Way::Via(row),
+                None => Way::At(table.row(row).addr.clone(), lane),
+            },
+            (addr, lane) => Way::At(addr, lane),
+        }
+    }
+
+    /// The address and lane by which a member is reached without a relay. `lane` is the preferred one.
+    pub(crate) fn leg(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> (P, Lane) {
+        let (ways, own) = (self.known(table, row), &table.row(row).addr);
+        let wants_stream = lane == Lane::Stream || ways.is_some_and(|ways| ways.is_stream_only);
+        let stream = ways.and_then(|ways| ways.leased(now, Lane::Stream));
+        if self.nat.is_stream_only() || wants_stream && stream.is_some() {
+            return (stream.unwrap_or(own).clone(), Lane::Stream);
+        }
+        match ways.filter(|ways| !ways.is_direct).and_then(|ways| ways.bound[0].as_ref()) {
+            Some(binding) => (binding.addr.clone(), Lane::Datagram),
+            None => (own.clone(), if table.may_take_frames(row, now) { lane } else { Lane::Datagram }),
+        }
+    }
+
+    /// A member to ask in place of one whose profile is missing, because that profile may name the only way to it.
+    pub(crate) fn informant(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
+        let table = &*cx.table;
+        let is_known = |row| table.hints(row).0 > 0 || self.known(table, row).is_some_and(|ways| ways.told.is_some());
+        let is_bound = self.known(table, row).is_some_and(|ways| ways.needs_no_relay(cx.now, Lane::Datagram));
+        if !self.knows_hidden || is_known(row) || is_bound || cx.rng.below(4) == 0 {
+            return None;
+        }
+        let favourite = self.favourites.iter().copied().find(|relay| table.live_row(*relay).is_some());
+        table.sample(cx.rng, 1, is_known).first().copied().filter(|_| cx.rng.below(2) == 0).or(favourite)
+    }
+
+    /// Whether a member has proved that it sends from this address.
+    pub(crate) fn is_bound(&self, table: &Table<P>, row: MemberIndex, addr: &P, lane: Lane) -> bool {
+        self.known(table, row).is_some_and(|ways| ways.is_bound(addr, lane))
+    }
+
+    /// Learns from a packet how its sender can be answered.
+    pub(crate) fn arrived(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>) {
+        let Arrival { row, from, lane, relay, told, .. } = *arrival;
+        let is_elsewhere = cx.table.row(row).addr != *from;
+        if lane == Lane::Stream && is_elsewhere {
+            self.guest = Some(from.clone());
+        }
+        if relay.is_none() && told.is_none() && !self.routes.contains_key(&row) {
+            return;
+        }
+        // Everybody reaches a member behind NAT through its relays. That says nothing about the way back.
+        let detour = relay.filter(|relay| arrival.is_meant && *relay != row && !self.nat.has(*relay));
+        let detour = detour.filter(|_| told.is_none() && !self.is_hidden(cx.table, row));
+        let detour = detour.filter(|_| self.deaf_until <= cx.now);
+        self.knows_hidden |= told.is_some();
+        let (now, ways) = (cx.now, self.ways(cx, row));
+        if let Some(told) = told {
+            if ways.told.replace(told).is_some_and(|before| before != told) {
+                ways.via = None;
+            }
+        }
+        if let Some(relay) = detour.filter(|_| ways.proved.is_none_or(|at| now.since(at) >= HOLD)) {
+            ways.choose(now, relay);
+            self.favour(cx, relay);
+        } else if relay.is_none() {
+            match ways.bound[lane as usize].as_mut().filter(|binding| binding.addr == *from) {
+                Some(binding) => binding.heard = now,
+                None if told.is_some() && lane == Lane::Datagram => self.seen_elsewhere(cx, arrival),
+                None => (),
+            }
+        }
+    }
+
+    /// Returns to the direct paths that were given up at `since` or later.
+    pub(super) fn forget_relays(&mut self, cx: &Cx<'_, P>, since: Instant) {
+        self.routes.values_mut().filter(|ways| ways.cut_at >= since).for_each(|ways| ways.via = None);
+        self.check_relays(cx.now);
+    }
+
+    /// Remembers a relay that worked.
+    pub(super) fn favour(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
+        cx.table.signals.uses_relays = true;
+        self.remember(relay);
+    }
+
+    pub(super) fn remember(&mut self, relay: MemberIndex) {
+        self.favourites.retain(|other| *other != relay);
+        self.favourites.insert(0, relay);
+        self.favourites.truncate(FAVOURITES);
+    }
+
+    /// Forgets the connection with an address that the transport has lost.
+    pub(crate) fn no_stream(&mut self, table: &Table<P>, now: Instant, addr: &P) {
+        for ways in self.routes.values_mut().filter(|ways| ways.is_bound(addr, Lane::Stream)) {
+            ways.bound[1] = None;
+        }
+        if self.nat.is_stream_only() && table.find_addr(addr).is_some_and(|row| self.nat.has(row)) {
+            self.check_relays(now);
+        }
+    }
+
+    /// Drops state that is not needed any more, and tests some direct paths again.
+    pub(super) fn sweep(&mut self, cx: &mut Cx<'_, P>, has_room: bool) {
+        let (table, now) = (&*cx.table, cx.now);
+        self.routes.retain(|row, ways| {
+            let is_hidden = ways.told.is_some() || table.live_row(*row).is_some() && advert(table, *row).is_some();
+            let is_needed = if is_hidden { ways.is_direct } else { ways.via.is_some() };
+            let is_same = table.live_row(*row).is_some_and(|row| row.member == ways.member);
+            is_same
+                && (is_needed || ways.search.is_recent(now) || now.since(ways.used) < IDLE * (1 + u32::from(is_hidden)))
+        });
+        if has_room {
+            self.retry_oldest(cx);
+            self.survey(cx);
+        }
+    }
+}
+
+/// Whether a new profile replaces what was learnt about the relays of a member.
+fn is_about_relays<P: Peer>(table: &Table<P>, row: MemberIndex, ways: &Ways<P>) -> bool {
+    ways.told.is_some() || advert(table, row).is_some()
+}
