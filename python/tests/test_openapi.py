@@ -50,7 +50,8 @@ def request_faults(document: Any, request: bytes) -> list[str]:
     method, target, _ = request.decode().split(" ", 2)
     (path, _, query), body = target.partition("?"), request.partition(b"\r\n\r\n")[2]
     operation = document["paths"][path][method.lower()]
-    parameters, given = {it["name"]: it.get("required") for it in operation.get("parameters", [])}, parse_qs(query)
+    declared = [it for it in operation.get("parameters", []) if it.get("in") == "query"]
+    parameters, given = {it["name"]: it.get("required") for it in declared}, parse_qs(query)
     found = [f"{path} has no parameter {name}" for name in given if name not in parameters]
     found += [f"{path} lacks {name}" for name, is_required in parameters.items() if is_required and name not in given]
     if body:
