@@ -24,6 +24,7 @@ fn floors(name: &str) -> &'static [(&'static str, f64)] {
         "membership/split-three" | "membership/partition" => &[("heal_s", 20.0)],
         "membership/restart-all" | "membership/restart-old" => &[("restart.t100_s", 20.0)],
         "membership/crash" | "membership/group-crash" => &[("detect.all_down_s", 30.0)],
+        "membership/mass-crash" => &[("detect.all_down_s", 15.0), ("accuracy.live_killed", 0.0)],
         "membership/steady" => &[("accuracy.live_killed", 0.0)],
         // The crash at the end of these scenarios has too little time left to be judged.
         name if name.starts_with("membership/") => &[("join.t100_s", 10.0)],
