@@ -26,7 +26,7 @@ fn it_shows_tasks_workers_locks_and_open_votes() {
     let site = Site::new();
     let agent = site.start("a", &[]);
     agent.run(&["committee", "a"]).ok();
-    agent.run(&["propose", "paint it \u{1b}[31mred"]).ok();
+    agent.run_with_input(&["propose", "-"], "paint it \u{1b}[31mred").ok();
     agent.run(&["submit", "--can", "fly", "--text", "x"]).ok();
     let _worker = agent.stream_of_text(&["work", "--can", "swim", "--", "cat"]);
     let _holder = agent.stream_of_text(&["lock", "door", "--", "tail", "-f", "/dev/null"]);

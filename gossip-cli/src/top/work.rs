@@ -30,7 +30,7 @@ impl Work {
         let tasks =
             client.call(&ListTasks { all: true, limit: Some(TASKS), ..ListTasks::default() }).await?.typed.tasks;
         let mut work = Self { tasks, workers: client.call(&ListWorkers).await?.typed.workers, ..Self::default() };
-        work.workers.sort_by(|a, b| a.name.cmp(&b.name));
+        work.workers.sort_by(|a, b| a.trust.total_cmp(&b.trust).then_with(|| a.name.cmp(&b.name)));
         if client.call(&GetCommittee).await?.mode != Mode::None {
             let decided = async {
                 work.locks = client.call(&ListLocks).await?.typed.locks;
@@ -66,9 +66,9 @@ fn vote(it: &Decision) -> Vec<String> {
 }
 
 fn worker(it: &Worker) -> Vec<String> {
-    let notes = [(it.rests_ms > 0, "rests")];
+    let notes = [(it.avoided, "avoided"), (it.hot, "hot"), (it.rests_ms > 0, "rests")];
     let notes = notes.iter().filter(|(holds, _)| *holds).map(|(_, note)| *note).collect::<Vec<_>>().join(", ");
-    vec![it.name.clone(), cut(&it.can.join(",")), it.slots.to_string(), format!("{:.2}", 0.5), notes]
+    vec![it.name.clone(), cut(&it.can.join(",")), it.slots.to_string(), format!("{:.2}", it.trust), notes]
 }
 
 fn task(it: &Task) -> Vec<String> {

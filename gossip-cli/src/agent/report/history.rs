@@ -4,6 +4,8 @@ use gossip_api::{Counters, PastProblem, Period, Report};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
+/// Time after the start in which the agent may not know the other members yet.
+const JOINING_MS: u64 = 5000;
 /// Maximum number of problems that are kept. The counter `problems` has all.
 const MAX_PROBLEMS: usize = 100;
 
@@ -41,9 +43,10 @@ impl History {
         let (is_troubled, alive) = (!sample.problems.is_empty(), sample.alive);
         let begun = self.follow(now, std::mem::take(&mut sample.problems));
         if self.hours.last().is_none_or(|hour| hour.from_ms / HOUR_MS != now / HOUR_MS) {
-            self.hours.push(Period { from_ms: now, least_alive: alive, ..Period::default() });
+            self.hours.push(Period { from_ms: now, least_alive: usize::MAX, ..Period::default() });
         }
-        let mut step = Period { least_alive: alive, most_alive: alive, ..Period::default() };
+        let least_alive = if sample.uptime_ms < JOINING_MS { usize::MAX } else { alive };
+        let mut step = Period { least_alive, most_alive: alive, ..Period::default() };
         step.counts.extend([("problems".into(), begun), ("starts".into(), self.last.is_none().into())]);
         if let Some(last) = &self.last {
             step.running_ms = sample.uptime_ms.saturating_sub(last.uptime_ms);
@@ -79,10 +82,12 @@ impl History {
     }
 
     pub(super) fn report(&self, name: &str) -> Report {
-        let mut total = self.hours.first().cloned().unwrap_or_default();
-        self.hours.iter().skip(1).for_each(|hour| merge(&mut total, hour));
+        let mut hours = self.hours.clone();
+        hours.iter_mut().for_each(|hour| hour.least_alive = hour.least_alive.min(hour.most_alive));
+        let mut total = hours.first().cloned().unwrap_or_default();
+        hours.iter().skip(1).for_each(|hour| merge(&mut total, hour));
         let now_ms = self.last.as_ref().map_or(0, |last| last.unix_ms);
-        Report { name: name.into(), now_ms, total, hours: self.hours.clone(), problems: self.problems.clone() }
+        Report { name: name.into(), now_ms, total, hours, problems: self.problems.clone() }
     }
 }
 
