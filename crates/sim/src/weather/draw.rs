@@ -53,9 +53,10 @@ pub fn draw(seed: u64) -> Conditions {
     // Idle traffic is measured from 30 s after the last join on.
     let joined = 1 + nodes as u64 / 100;
     let at = joined + 45;
-    let at = dice.load(&mut drawn, at, rate);
-    let at = dice.disturbances(&mut drawn, at, rate);
-    drawn.seconds = at + if preset == "wan" { 90 } else { 60 };
+    let loaded = dice.load(&mut drawn, at, rate);
+    let calm = dice.disturbances(&mut drawn, loaded, rate);
+    dice.obstacles(&mut drawn, at - 10, loaded - 5);
+    drawn.seconds = calm + if preset == "wan" { 90 } else { 60 };
     drawn
 }
 
@@ -320,6 +321,10 @@ mod tests {
             "loss",
             "partition",
             "churn",
+            "cut =",
+            "nat =",
+            "move =",
+            "tcp_only =",
             "restart",
             "every = \"0s\"",
             "kv =",

@@ -63,6 +63,10 @@ pub fn judge(scenario: &Scenario, report: &SeedReport) -> Vec<Bound> {
         judge.map(&mut bounds);
         judge.traffic(&mut bounds);
     }
+    if judge.any(|action| matches!(action, Action::Obstacle(_))) {
+        // The bounds of speed and bytes are those of direct paths.
+        bounds.retain(|bound| bound.limit == 0.0 || bound.metric == "heal_s" || bound.metric == "detect.all_down_s");
+    }
     bounds
 }
 

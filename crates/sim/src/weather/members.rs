@@ -47,6 +47,7 @@ pub fn draw_members(seed: u64) -> Conditions {
     }
     end += dice.below(4);
     dice.workloads(&mut drawn, end, committee.is_some());
+    dice.obstacles(&mut drawn, FOUNDING, end.max(FOUNDING + 1));
     drawn.events.sort_by_key(|event| event.at);
     drawn.seconds = end + 20 + 2 * PATIENCE.as_secs();
     drawn

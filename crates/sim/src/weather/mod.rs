@@ -7,6 +7,7 @@ mod conditions;
 mod draw;
 mod judge;
 mod members;
+mod obstacles;
 mod physics;
 mod shrink;
 
