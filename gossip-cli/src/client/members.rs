@@ -30,7 +30,7 @@ pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Resu
 }
 
 /// Says how this agent reaches a member, or how it is reached itself.
-fn route(member: &Member, all: &[Member]) -> String {
+pub(crate) fn route(member: &Member, all: &[Member]) -> String {
     let Some(route) = &member.route else {
         let is_live = matches!(member.status, Status::Alive | Status::Suspect);
         return if is_live && !member.local { "direct".into() } else { String::new() };

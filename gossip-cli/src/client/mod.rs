@@ -30,6 +30,7 @@ use crate::exit::Failure;
 use crate::socket;
 pub(crate) use check::check;
 pub(crate) use http::Client;
+pub(crate) use members::route;
 pub(crate) use reply::{Reply, Stream};
 pub(crate) use stream::described;
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use gossip_api::{Distance, GetInfo, GetRtt, GetStatus, Health, Info, ListMembers, Member, Problem, Status};
 
 use super::work::Work;
-use crate::client::{Client, Reply};
+use crate::client::{Client, Reply, route};
 use crate::exit::Failure;
 use crate::output::printable;
 
@@ -16,6 +16,8 @@ pub(super) struct Row {
     pub(super) name: String,
     pub(super) status: Status,
     pub(super) addr: String,
+    /// How it is reached, unless that is directly at its address.
+    pub(super) route: Option<String>,
     pub(super) zone: String,
     pub(super) rtt_ms: Option<f64>,
     /// Number of writes that the member lacks, and for how many seconds.
@@ -40,14 +42,15 @@ impl Row {
     pub(super) fn new(member: Member, rtt_ms: Option<f64>, lacks: Option<(u64, f64)>) -> Self {
         let Member { id, name, status, addr, zone, mut tags, .. } = member;
         let zone = if zone.is_empty() { tags.remove("zone").unwrap_or_default() } else { zone };
-        Self { id, name, status, addr, zone, rtt_ms, lacks }
+        Self { id, name, status, addr, route: None, zone, rtt_ms, lacks }
     }
 
     /// Texts of the columns.
     pub(super) fn cells(&self) -> [String; 6] {
         let rtt = self.rtt_ms.map_or_else(|| "-".into(), |ms| format!("{ms:.2} ms"));
         let lacks = self.lacks.map_or_else(|| "-".into(), |(writes, seconds)| format!("{writes}, for {seconds:.0} s"));
-        let Self { name, status, zone, addr, .. } = self.clone();
+        let Self { name, status, zone, addr, route, .. } = self.clone();
+        let addr = route.map_or_else(|| addr.clone(), |route| format!("{route}, {addr}"));
         [name, status.to_string(), rtt, lacks, zone, addr]
     }
 
@@ -68,19 +71,20 @@ impl Cluster {
         let info = client.call(&GetInfo).await?.typed;
         let status = client.call(&GetStatus).await?;
         let members = client.call(&ListMembers { all: true, ..ListMembers::default() }).await?.typed.members;
-        let cluster = Self::new(info, status, members, &client.call(&GetRtt::default()).await?.members);
+        let cluster = Self::new(info, status, &members, &client.call(&GetRtt::default()).await?.members);
         // An agent of the first release has no tasks and no committee.
         Ok(Self { work: Work::look(client).await.unwrap_or_default(), ..cluster })
     }
 
-    fn new(info: Info, status: Reply<Health>, members: Vec<Member>, times: &[Distance]) -> Self {
+    fn new(info: Info, status: Reply<Health>, members: &[Member], times: &[Distance]) -> Self {
         let times: HashMap<&String, f64> = times.iter().filter_map(|it| Some((&it.id, it.rtt_ms?))).collect();
-        let row = |member: Member| {
+        let row = |member: &Member| {
             let lag = status.convergence.lagging.iter().find(|lag| lag.name == member.name);
             let rtt_ms = times.get(&member.id).copied();
-            Row::new(member, rtt_ms, lag.map(|lag| (lag.writes, lag.lag_ms as f64 / 1e3)))
+            let route = member.route.is_some().then(|| route(member, members));
+            Row { route, ..Row::new(member.clone(), rtt_ms, lag.map(|lag| (lag.writes, lag.lag_ms as f64 / 1e3))) }
         };
-        let mut rows: Vec<Row> = members.into_iter().map(row).collect();
+        let mut rows: Vec<Row> = members.iter().map(row).collect();
         rows.sort_by(|a, b| (a.rank(), &a.name, &a.id).cmp(&(b.rank(), &b.name, &b.id)));
         Self { info, status, rows, work: Work::default() }
     }
@@ -112,16 +116,18 @@ mod tests {
         let member = |name: &str, status: &str| {
             Member::from_json(&json!({ "id": name, "name": name, "status": status })).unwrap()
         };
-        let members = vec![member("a", "alive"), member("b", "left"), member("c", "alive"), member("d", "down")];
+        let mut members = [member("a", "alive"), member("b", "left"), member("c", "alive"), member("d", "down")];
+        members[2].route = Some(gossip_api::MemberRoute { via: Some("a".into()), ..Default::default() });
         let lagging = json!([{ "name": "c", "writes": 5, "lag_ms": 3200 }]);
         let convergence = json!({ "holding": 2, "known": 3, "lagging": lagging });
         let problems = json!([{ "problem": "1 member is down: d", "next": "look" }]);
         let status = json!({ "convergence": convergence, "keys": 7, "problems": problems });
         let times = [Distance { name: "a".into(), id: "a".into(), rtt_ms: Some(1.5) }];
-        let cluster = Cluster::new(Info::default(), Reply::read(status).unwrap(), members, &times);
+        let cluster = Cluster::new(Info::default(), Reply::read(status).unwrap(), &members, &times);
         let cells: Vec<[String; 6]> = cluster.rows.iter().map(Row::cells).collect();
         assert_eq!(cells.iter().map(|cells| cells[0].as_str()).collect::<Vec<_>>(), ["d", "c", "a", "b"]);
         assert_eq!((cells[1][3].as_str(), cells[2][2].as_str()), ("5, for 3 s", "1.50 ms"));
+        assert!(cells[1][5].starts_with("via a, "));
         assert_eq!(cluster.verdict(), "2 of 3 members alive, 2 of 3 have all writes, 7 keys");
         assert_eq!(cluster.problems(), ["1 member is down: d: look"]);
     }

@@ -29,7 +29,7 @@ fn object(cluster: &Cluster, rates: &Rates) -> Value {
     let member = |row: &Row| {
         json!({
             "name": row.name, "id": row.id, "status": row.status, "addr": row.addr, "zone": row.zone,
-            "rtt_ms": row.rtt_ms, "lacks_writes": row.lacks.map_or(0, |(writes, _)| writes),
+            "route": row.route, "rtt_ms": row.rtt_ms, "lacks_writes": row.lacks.map_or(0, |(writes, _)| writes),
         })
     };
     let members: Vec<Value> = cluster.rows.iter().map(member).collect();
