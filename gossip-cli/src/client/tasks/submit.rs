@@ -22,9 +22,15 @@ pub(in crate::client) async fn submit(client: Client, args: &SubmitArgs, json: b
         Some(text) => text.clone().into_bytes(),
         None => file_or_stdin(&client, &args.file, Kind::Task).await?,
     };
+    let is_large = input.len() > gossip_tasks::LARGE;
     let sender = Sender::new(Link::new(client.clone(), args.wait_options.reconnect, ProgressBar::hidden()), args);
     let task = match sender.send("the task", request(args, input)).await {
         Sent::Task(task) => task,
+        // The copies of a large input may take longer on a slow path.
+        Sent::Unsafe(id, failure) if args.wait && is_large => {
+            output::warn(&failure.message);
+            return wait(client, &id, args.wait_options.reconnect, json).await;
+        }
         Sent::Unsafe(_, failure) | Sent::Unanswered(failure) => return Err(failure),
         Sent::Refused(failure) => return failure.map_or(Ok(()), Err),
     };
