@@ -34,8 +34,10 @@ pub(crate) fn storm(seed: u64, members: usize, faults: Faults) -> Duration {
             ASK => {
                 let member = cluster.lab.below(members);
                 cluster.ask(member);
-                let reader = cluster.lab.below(members);
-                cluster.read(reader);
+                let reader = cluster.lab.below(3 * members);
+                if reader < members {
+                    cluster.read(reader);
+                }
                 cluster.lab.after(Duration::from_millis(50), ASK);
             }
             FAULT => {
