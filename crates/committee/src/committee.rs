@@ -270,7 +270,9 @@ impl<M: Machine> Committee<M> {
         committee.journal.replace(&Record::Checkpoint { born, state: bytes });
         let mut left = records.as_slice().iter().filter(|record| matches!(record, Record::Decided(_))).count() as u64;
         for record in records {
-            committee.journal.append(&record);
+            if matches!(record, Record::Decided(_)) {
+                committee.journal.append(&record);
+            }
             match record {
                 Record::Decided(decision) => {
                     let batch = crate::batch::Batch::decode(&decision.value).ok_or(0_usize)?;
@@ -288,6 +290,8 @@ impl<M: Machine> Committee<M> {
                 Record::Checkpoint { .. } | Record::Consent(_) => return Err(0),
             }
         }
+        // The votes of decided heights are not needed again.
+        committee.resume.iter().for_each(|input| committee.journal.append(&Record::Told(input.clone())));
         committee.begin_height();
         committee.beat_at = Instant::ZERO;
         (committee.versions.has_old_follower, committee.versions.unsure) = (true, 5);
