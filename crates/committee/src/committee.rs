@@ -21,7 +21,7 @@ use crate::message::Message;
 use crate::mode::{Links, Mode};
 use crate::notice::Notice;
 use crate::own::{Own, Ticket};
-use crate::pieces::Pieces;
+use crate::pieces::{Lanes, Pieces};
 use crate::pool::Pool;
 use crate::proof::Proof;
 use crate::reading::Reads;
@@ -66,6 +66,7 @@ pub struct Committee<M: Machine> {
     pub(crate) turnout: Turnout,
     pub(crate) versions: Versions,
     pub(crate) pieces: Pieces,
+    pub(crate) lanes: Lanes,
     /// Messages that do not wait for the log. Each gets a datagram of its own.
     pub(crate) prompt: Vec<(NodeId, Message)>,
     /// Messages about heights to come.
@@ -180,6 +181,7 @@ impl<M: Machine> Committee<M> {
             turnout: Turnout::default(),
             versions: Versions::default(),
             pieces: Pieces::default(),
+            lanes: Lanes::default(),
             prompt: Vec::new(),
             early: Vec::new(),
             notice: Notice::find(node),

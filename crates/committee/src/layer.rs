@@ -53,6 +53,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             }
             Event::Sent { id, result } if self.sent.remove(id).is_some() => {
                 self.note_link(node, now, id.to, *result);
+                self.lanes.settled(now, *id, *result);
                 self.note_mode(node, now);
                 true
             }
@@ -64,6 +65,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             Event::Lagged(_) => {
                 // The outcomes of messages may be among the events that are lost.
                 self.sent.clear();
+                self.lanes = crate::pieces::Lanes::default();
                 self.look(node, now);
                 self.finish(node, now);
                 false
@@ -210,7 +212,10 @@ impl<M: Machine> Committee<M> {
     /// Sends messages with this member's version, in pieces if no stream lane takes them.
     fn send_messages<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, mut bytes: Vec<u8>) {
         Message::Version { has_old_follower: self.versions.has_old_follower }.write(&mut bytes);
-        if self.transmit(node, now, to, &bytes) {
+        let is_blocked = bytes.len() > node.directs().max_len() && self.lanes.is_blocked(now, to);
+        // A member that may be of version 0.1.1 takes no pieces, so a frame is its only chance.
+        let tries_whole = !is_blocked || !self.versions.is_new(to);
+        if tries_whole && self.transmit(node, now, to, &bytes) {
             return;
         }
         if self.versions.is_old(to) {
@@ -234,7 +239,13 @@ impl<M: Machine> Committee<M> {
             return true;
         }
         // A receiver that is not live gets everything again once it is back.
-        let sent = node.send_to(now, to, PORT, bytes).map(|id| self.sent.insert(id, content));
+        let sent = node.send_to(now, to, PORT, bytes);
+        if let Ok(id) = sent {
+            self.sent.insert(id, content);
+            if bytes.len() > node.directs().max_len() {
+                self.lanes.sent(now, id);
+            }
+        }
         !matches!(sent, Err(CommandError::TooLarge { .. }))
     }
 }
