@@ -153,6 +153,10 @@ fn two_ai_agents_hand_each_other_work() {
         (&json!("done"), &json!("b"), &json!("looks good"))
     );
     assert!(b.fail("finish_task", &json!({ "task": taken["task"], "result": "again" })).contains("does not run here"));
+    let rated = a.call("rate_task", &json!({ "task": taken["task"], "good": false }));
+    assert_eq!((&rated["verdict"], &rated["worker"]), (&json!("bad"), &json!("b")));
+    let picky = json!({ "skill": "sort", "text": "", "more_skills": ["count"], "tags": ["zone=eu"], "min_trust": 0.6 });
+    assert_eq!(a.call("submit_task", &picky)["skills"], json!(["count"]));
 }
 
 #[test]

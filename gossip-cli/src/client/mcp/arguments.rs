@@ -112,6 +112,16 @@ pub(super) struct SubmitTask {
     pub(super) skill: String,
     /// The task's input, for the worker.
     pub(super) text: String,
+    /// Further skills. The worker needs more than 70 % of all.
+    #[serde(default)]
+    pub(super) more_skills: Vec<String>,
+    /// Tags that the worker must have, each as KEY=VALUE.
+    #[serde(default)]
+    pub(super) tags: Vec<String>,
+    /// Tasks with the same key go to the same worker.
+    pub(super) key: Option<String>,
+    /// Lowest trust score of the worker, from 0 to 1. A new worker has 0.5.
+    pub(super) min_trust: Option<f64>,
     /// Seconds to wait for the result: up to 50. Without it, only the task's id is returned; ask `show_tasks` later.
     pub(super) wait_seconds: Option<u64>,
 }
@@ -124,6 +134,15 @@ pub(super) struct ShowTasks {
     /// Number of tasks to skip, if an answer says that there are more.
     #[serde(default)]
     pub(super) offset: usize,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RateTask {
+    /// The task's id.
+    pub(super) task: String,
+    /// Whether the result is right.
+    pub(super) good: bool,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]

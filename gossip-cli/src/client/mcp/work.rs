@@ -12,10 +12,11 @@ use tokio::time::Instant;
 
 use super::super::reply::Reply;
 use super::answer::{ITEMS, List, Outcome, answer, stopped};
-use super::arguments::{FinishTask, ReportProgress, ShowTasks, SubmitTask, TakeTask};
+use super::arguments::{FinishTask, RateTask, ReportProgress, ShowTasks, SubmitTask, TakeTask};
 use super::calls::deadline;
 use super::mesh::{Mesh, Taken};
 use crate::exit::Failure;
+use crate::profile::parse_tags;
 use crate::{output, task};
 
 #[tool_router(router = work_router, vis = "pub(super)")]
@@ -25,7 +26,13 @@ impl Mesh {
     )]
     async fn submit_task(&self, Parameters(args): Parameters<SubmitTask>) -> CallToolResult {
         let deadline = args.wait_seconds.map(deadline);
-        let request = api::SubmitTask { can: args.skill, data: Some(args.text), ..api::SubmitTask::default() };
+        let SubmitTask { skill: can, text, more_skills: skills, tags, key, min_trust, .. } = args;
+        let tags = match parse_tags(&tags) {
+            Ok(tags) => tags,
+            Err(failure) => return answer(Err(failure)),
+        };
+        let request =
+            api::SubmitTask { can, skills, tags, key, min_trust, data: Some(text), ..api::SubmitTask::default() };
         let mut submitted = self.request(&request).await;
         if let (Ok(task), Some(deadline)) = (&mut submitted, deadline) {
             // The task exists, so its id is returned whatever happens to the wait.
@@ -49,6 +56,14 @@ impl Mesh {
             list.more = more > 0;
             (list.note("tasks", args.offset), json!({ "tasks": list.items, "more": more }))
         }))
+    }
+
+    #[tool(
+        description = "Rates the result of a task. Workers with bad results get fewer tasks, also from other members."
+    )]
+    async fn rate_task(&self, Parameters(RateTask { task, good }): Parameters<RateTask>) -> CallToolResult {
+        let verdict = if good { api::Rating::Good } else { api::Rating::Bad };
+        answer(self.request(&api::RateTask { task, verdict }).await.map(|it| ("The result is rated.".into(), it.json)))
     }
 
     #[tool(
