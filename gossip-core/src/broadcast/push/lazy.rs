@@ -126,10 +126,10 @@ impl Lazy {
     }
 
     /// Returns how long to wait for an announced message before it is grafted.
-    fn wait<P: Peer>(&self, table: &Table<P>) -> Duration {
+    fn wait<P: Peer>(&self, table: &Table<P>, is_lossy: bool) -> Duration {
         let wait = if self.lag.is_measured() { self.lag.timeout() } else { table.typical_patience() * 2 };
         // Under high loss the lag consists of repeats in the tree, and a graft is faster than those.
-        if table.loss.is_high() { wait.min(table.typical_round_trip() * 3 / 5) } else { wait }
+        if is_lossy { wait.min(table.typical_round_trip() * 3 / 5) } else { wait }
     }
 }
 
@@ -157,7 +157,7 @@ impl<P: Peer> Broadcast<P> {
         if self.tree.load.is_high() {
             LOADED_DELAY.max(timing::reach(cx.table))
         } else {
-            cx.table.typical_round_trip() / if cx.table.loss.is_high() { 4 } else { 2 }
+            cx.table.typical_round_trip() / if super::is_lossy(cx) { 4 } else { 2 }
         }
     }
 
@@ -254,7 +254,7 @@ impl<P: Peer> Broadcast<P> {
             }
             return;
         }
-        let wait = if asks { Duration::ZERO } else { self.lazy.wait(cx.table) };
+        let wait = if asks { Duration::ZERO } else { self.lazy.wait(cx.table, super::is_lossy(cx)) };
         let lazy = &mut self.lazy;
         if let Some(missing) = lazy.missing.get_mut(&id) {
             if !missing.announcers.contains(&slot) && missing.announcers.len() < 4 {
@@ -296,8 +296,8 @@ impl<P: Peer> Broadcast<P> {
                 for _ in 0..count {
                     let slot = missing.announcers[missing.next % missing.announcers.len()];
                     missing.next += 1;
-                    wait = wait
-                        .max(self.links.get(slot).map_or(wait, |link| link.way.retry_after(cx.table.loss.is_high())));
+                    wait =
+                        wait.max(self.links.get(slot).map_or(wait, |link| link.way.retry_after(super::is_lossy(cx))));
                     asked.push((slot, *id));
                 }
                 missing.due = cx.now + wait * (1 << missing.grafts);
@@ -365,6 +365,6 @@ mod tests {
             lazy.came(now + graft, id, Some(5));
             lazy.came_again(now + tree, id);
         }
-        assert!((tree..tree * 2).contains(&lazy.wait(table)), "{:?}", lazy.wait(table));
+        assert!((tree..tree * 2).contains(&lazy.wait(table, false)), "{:?}", lazy.wait(table, false));
     }
 }

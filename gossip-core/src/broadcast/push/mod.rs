@@ -108,7 +108,7 @@ impl<P: Peer> Broadcast<P> {
             return false;
         }
         self.outbox_peak = self.outbox_peak.max(link.outbox.waiting(class));
-        let due = cx.now + self.flights.repeats.patience(link.way.retry_after(cx.table.loss.is_high()));
+        let due = cx.now + self.flights.repeats.patience(link.way.retry_after(is_lossy(cx)));
         let is_measured = self.flights.repeats.is_measured;
         let Some(flight) = self.flights.get_mut(place) else { return true };
         let waits = flight.pending.contains(slot);
@@ -289,7 +289,7 @@ impl<P: Peer> Broadcast<P> {
     /// Sends a message again to a neighbour that has not acknowledged it, or asks whether it arrived.
     fn repeat_push(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        let timeout = self.flights.repeats.patience(link.way.retry_after(cx.table.loss.is_high()));
+        let timeout = self.flights.repeats.patience(link.way.retry_after(is_lossy(cx)));
         let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
             flight.overdue.insert(slot);
@@ -334,6 +334,11 @@ impl<P: Peer> Broadcast<P> {
     fn may_repeat(&mut self) -> bool {
         !self.tree.load.is_high() && !self.flights.window.is_congested() && self.flights.repeats.spend()
     }
+}
+
+/// Whether many packets are lost, so that repairs should begin early. Behind queues they would only add to the delay.
+fn is_lossy<P: Peer>(cx: &Cx<'_, P>) -> bool {
+    cx.table.loss.is_high() && !cx.uplink.shows_queues(cx.now)
 }
 
 /// Whether the copies of a message leave in the order of the links, rather than in reverse.

@@ -154,6 +154,12 @@ impl Uplink {
         if now < until { delay.saturating_mul(SILENCE).min(MOST_PATIENCE) } else { Duration::ZERO }
     }
 
+    /// Whether a recent answer has waited in a long queue. Missing answers then do not mean that packets are lost.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn shows_queues(&self, now: Instant) -> bool {
+        self.limit.is_some() || now < self.longest.1 && self.longest.0 > LONG
+    }
+
     fn note_delay(&mut self, now: Instant, delay: Duration) {
         if delay >= self.longest.0 || now >= self.longest.1 {
             self.longest = (delay, now + RECENT);
