@@ -8,7 +8,8 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {56, 57, 58, *range(67, 74), *range(80, 84)}
+TAGS = {44, 45, 46, 56, 57, 58, *range(67, 74), *range(80, 84)}
+STATUSES = ["confirms", "supplies", "question", "confirmed", "doubtful"]
 
 
 def bits(r: Reader, highest: float) -> str:
@@ -78,9 +79,22 @@ def carried(r: Reader) -> str:
     return f"{line} bytes=0x{data.hex()}"
 
 
+def parts(r: Reader) -> int:
+    """Reads the number of a part, or a count of parts."""
+    return r.varint(0, (1 << 20) + 1)
+
+
 def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
     """Reads the body of a section."""
     match tag:
+        case 44:
+            yield f"body_status {STATUSES[r.below(5)]}"
+            yield from r.items(lambda r: f"message {r.number(4):08x}")
+        case 45:
+            yield "body_order"
+            yield from r.items(lambda r: f"order {r.number(4):08x} first={parts(r)} count={parts(r)}")
+        case 46:
+            yield f"body_span {r.number(4):08x} first={parts(r)} bytes={text(r.rest())}"
         case 56:
             yield f"progress seen={r.varint()}"
             yield from r.items(

@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 67] = [
+const TAGS: [u8; 70] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -66,6 +66,9 @@ const TAGS: [u8; 67] = [
     tag::BODY_HAVE,
     tag::BODY_GET,
     tag::BODY_PART,
+    tag::BODY_STATUS,
+    tag::BODY_ORDER,
+    tag::BODY_SPAN,
     tag::DIRECT,
     tag::DIRECT_ACK,
     tag::COORDINATE,

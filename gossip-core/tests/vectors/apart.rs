@@ -6,7 +6,7 @@ use std::fmt::Display;
 use gossip_core::wire::average::Average;
 use gossip_core::wire::progress::Progress;
 use gossip_core::wire::relay::{Carried, Path};
-use gossip_core::wire::tag;
+use gossip_core::wire::{streamed, tag};
 use gossip_core::{Lane, NodeId, Peer};
 
 use super::{Names, bytes, hex, items};
@@ -26,6 +26,7 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
             let head = format!("{word} period={period} name={} version={version}", bytes(name.as_bytes()));
             items(head, [extremes(&average, names), sums(&average)])
         }),
+        tag::BODY_STATUS..=tag::BODY_SPAN => streamed::Section::read(tag, body).ok().map(of_bodies),
         tag::CLUSTER => <&[u8; 9]>::try_from(body).ok().map(|body| {
             let [flags, id @ ..] = body;
             vec![format!("cluster flags={flags} id={}", hex(id))]
@@ -54,6 +55,23 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
         _ => Some(vec![format!("unknown tag={tag} body={}", hex(body))]),
     };
     lines.unwrap_or_else(|| vec![format!("unreadable tag={tag}")])
+}
+
+fn of_bodies(section: streamed::Section<'_>) -> Vec<String> {
+    match section {
+        streamed::Section::Status(status, ids) => items(
+            format!("body_status {status:?}").to_lowercase(),
+            ids.iter().map(|id| format!("message {:08x}", id.0)),
+        ),
+        streamed::Section::Orders(orders) => {
+            let line = |it: streamed::Order| format!("order {:08x} first={} count={}", it.body.0, it.first, it.count);
+            items("body_order".into(), orders.iter().map(line))
+        }
+        streamed::Section::Span(it) => {
+            vec![format!("body_span {:08x} first={} bytes={}", it.body.0, it.first, bytes(it.bytes))]
+        }
+        other => panic!("{other:?}"),
+    }
 }
 
 /// Numbers are shown by their bits.
