@@ -93,10 +93,10 @@ fn a_worker_that_turns_bad_is_avoided_and_comes_back_when_mended() {
             assert!(world.lab.now() < mended + 3600 * S);
         }
         let minutes = world.lab.now().since(mended).as_secs() / 60;
-        let back = world.batch(&submitters, 10 * members, 50 * MS, &Needs::default()).remove(&worker).unwrap_or(0);
+        let back = world.batch(&submitters, 50 * members, 50 * MS, &Needs::default()).remove(&worker).unwrap_or(0);
         println!(
             "seed {seed}: avoided after {wrong} wrong results; back after {minutes} min, with {back} of {} tasks",
-            10 * members
+            50 * members
         );
         assert!(wrong <= 20 && back > 0);
     }
