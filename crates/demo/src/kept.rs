@@ -36,7 +36,8 @@ impl Kept {
         let seats = self.demo.seats()?;
         let fails = |_| async { Err::<String, BoxError>("this worker is broken on purpose".into()) };
         seats[0].work(SKILL, 2, fails).map_err(Failure::failed)?;
-        for mesh in seats[..3].iter().cloned() {
+        for mesh in &seats[..3] {
+            let mesh = mesh.clone();
             task::spawn(async move {
                 while let Ok(_held) = mesh.lock("deploy").await {
                     sleep(PACE).await;

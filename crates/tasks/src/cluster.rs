@@ -33,7 +33,7 @@ pub struct Advert {
 impl Advert {
     /// The advert of some seats as text: `slots=4 can=ocr,translate sets=ocr,translate hot=ocr`. `sets` has the skills of
     /// each seat with several, and `hot` those whose seats all pause.
-    pub(crate) fn encode<'a>(seats: impl Iterator<Item = &'a Seat> + Clone) -> Option<String> {
+    pub(crate) fn encode<'a>(seats: &(impl Iterator<Item = &'a Seat> + Clone)) -> Option<String> {
         let list = |skills: &mut dyn Iterator<Item = &Skill>| {
             skills.collect::<BTreeSet<_>>().into_iter().take(MAX_SKILLS).map(|it| &**it).collect::<Vec<_>>().join(",")
         };

@@ -117,7 +117,7 @@ impl LocalWorkers {
 
     /// The advert for all seats together.
     pub(crate) fn advert(&self) -> Option<String> {
-        Advert::encode(self.seats.values().filter(|seat| seat.slots > 0))
+        Advert::encode(&self.seats.values().filter(|seat| seat.slots > 0))
     }
 
     /// A seat with free slots for this skill, and their number.

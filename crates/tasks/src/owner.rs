@@ -145,7 +145,7 @@ impl Tasks {
         let sent = Sent::Give(skill.clone(), tasks.iter().map(|given| (given.id, given.start)).collect());
         match &tasks[..] {
             [given] if given.task.payload.len() > LARGE => {
-                self.transfers.send(worker.id, Message::Give { skill, more, tasks }, sent)
+                self.transfers.send(worker.id, Message::Give { skill, more, tasks }, sent);
             }
             _ => self.say(worker.id, &Message::Give { skill, more, tasks }, sent),
         }

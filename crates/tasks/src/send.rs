@@ -303,7 +303,7 @@ impl Tasks {
                             let what = What::Failed(self.too_large("input", "the worker", to));
                             let worker = self.store.get(id).and_then(Record::worker).filter(|worker| worker.id == to);
                             worker.into_iter().for_each(|worker| {
-                                self.deliver(Report { id, start, worker, hops: 0, what: what.clone() })
+                                self.deliver(Report { id, start, worker, hops: 0, what: what.clone() });
                             });
                         }
                         Failure::Unsent | Failure::NoRoom => self.not_given(to, id, start, NotGiven::Unseen),
@@ -347,14 +347,13 @@ impl Tasks {
 
     /// A member cannot get the copy of a task. It still has to learn of the end, or it would keep the task open.
     fn leave_out(&mut self, to: NodeId, id: TaskId) {
-        match self.copy_for(to, id) {
-            Some(record @ Record { state: State::Ended { outcome: Outcome::Done, by, .. }, .. }) => {
-                // Any other end replaces this one.
-                let result = b"it is done, but its result is too large for this member: ask another one"[..].into();
-                let state = State::Ended { outcome: Outcome::Lost, by, result };
-                self.say(to, &Message::Copies(vec![(id, Record { state, ..record })]), Sent::Note);
-            }
-            _ => (),
+        if let Some(record @ Record { state: State::Ended { outcome: Outcome::Done, by, .. }, .. }) =
+            self.copy_for(to, id)
+        {
+            // Any other end replaces this one.
+            let result = b"it is done, but its result is too large for this member: ask another one"[..].into();
+            let state = State::Ended { outcome: Outcome::Lost, by, result };
+            self.say(to, &Message::Copies(vec![(id, Record { state, ..record })]), Sent::Note);
         }
         self.acknowledge(to, id, false);
     }

@@ -322,7 +322,7 @@ impl Writer {
         self.varint(body.len() as u64);
         match &mut self.pieces {
             Some(pieces) if body.len() > LARGE => {
-                pieces.extend([core::mem::take(&mut self.bytes).into(), Arc::clone(body)])
+                pieces.extend([core::mem::take(&mut self.bytes).into(), Arc::clone(body)]);
             }
             _ => {
                 // The fields behind it must not double the buffer.

@@ -106,7 +106,7 @@ async fn publish_batch(
                 rest = rest.get(answer.published..).unwrap_or_default();
             }
             Err(failure) if failure.code == Code::Busy => {
-                output::warn("the cluster has no room for more messages; waiting")
+                output::warn("the cluster has no room for more messages; waiting");
             }
             Err(failure) if is_unknown_request(&failure) => {
                 return Err(failure.hint("the agent is too old for --each-line: upgrade it"));

@@ -170,9 +170,8 @@ impl<'a> Batch<'a> {
         let sender = Arc::clone(&self.sender);
         match step {
             Step::Sent(sent) if self.unanswered.remove(&line) => {
-                if sender.link.bar.suspend(|| self.handle_sent(line, sent)).is_some() {
-                    self.followed.insert(line);
-                }
+                let accepted = sender.link.bar.suspend(|| self.handle_sent(line, sent));
+                self.followed.extend(accepted.map(|_| line));
             }
             Step::Again(body) if self.unanswered.remove(&line) => {
                 self.sending.spawn(async move { (line, sender.send(&format!("line {line}"), *body).await) });
