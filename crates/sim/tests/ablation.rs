@@ -9,6 +9,9 @@ const SEEDS: [u64; 2] = [1, 2];
 /// 40 % of all packets are lost.
 const LOSS: (&str, &[(&str, &str)]) =
     ("membership/loss", &[("nodes", "64"), ("duration", "480s"), ("network.loss", "0.4"), ("event.0.at", "450s")]);
+/// Half of all packets are lost.
+const HALF_LOST: (&str, &[(&str, &str)]) =
+    ("membership/loss", &[("nodes", "32"), ("duration", "180s"), ("network.loss", "0.5"), ("event.0.at", "150s")]);
 /// Four nodes read all packets 10 s late.
 const LATE: (&str, &[(&str, &str)]) = (
     "membership/late",
@@ -84,7 +87,8 @@ fn with_all_safeguards_the_rows_hold() {
 
 #[test]
 fn at_heavy_loss_live_nodes_are_killed_without_vetoes_and_confirmations() {
-    breaks(LOSS, &[Veto, Confirmations]);
+    breaks(HALF_LOST, &[Veto, Confirmations]);
+    assert_eq!(broken(HALF_LOST, &[], &SEEDS), [""; 0]);
 }
 
 /// They suffice in 37 of the first 40 seeds.

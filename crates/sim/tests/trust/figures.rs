@@ -123,7 +123,7 @@ fn opinions_cost_nothing_while_nothing_happens() {
         };
         let without = idle(&mut world);
         all.iter().for_each(|worker| {
-            world.judge(&all, *worker, [Verdict::Good, Verdict::Bad][usize::from(worker % 8 == 7)], 1)
+            world.judge(&all, *worker, [Verdict::Good, Verdict::Bad][usize::from(worker % 8 == 7)], 1);
         });
         let with = idle(&mut world);
         println!("seed {seed}: idle bytes with opinions {:+.2} %", 100.0 * (with / without - 1.0));

@@ -100,7 +100,7 @@ impl World {
             let opened = Member::open(settings, stored, seed, now).unwrap();
             (*node, above.0) = (opened.node, Some(opened.services));
             node.set_inbox_room(port::TASKS, usize::MAX);
-            contact.into_iter().for_each(|contact| _ = node.join(now, contact as u64).unwrap());
+            contact.into_iter().for_each(|contact| node.join(now, contact as u64).unwrap());
         });
         self.run(10 * MS);
     }
