@@ -20,6 +20,7 @@ mod nat;
 mod queue;
 mod route;
 mod search;
+mod signal;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -32,6 +33,7 @@ pub(crate) use self::queue::SMALL;
 use self::queue::{Bucket, Partials, Queue};
 use self::route::Ways;
 pub(crate) use self::route::{Arrival, Way};
+pub(crate) use self::signal::{Signal, Signals};
 use crate::lane::Lane;
 use crate::membership::{MemberIndex, Membership};
 use crate::peer::Peer;
@@ -43,55 +45,10 @@ use crate::wire::relay::{Carried, Path};
 pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
 /// Interval of the upkeep of all routes.
 const SWEEP: Duration = Duration::from_secs(1);
-/// Maximum number of queued tests, signals, and addresses that join over the stream lane.
+/// Maximum number of queued tests, and of addresses that join over the stream lane.
 const MAX_WAITING: usize = 256;
 /// How long the packets of a join keep to the stream lane.
 const JOIN_BY_STREAM: Duration = Duration::from_secs(3);
-
-/// An observation of another protocol.
-#[derive(Debug)]
-pub(crate) enum Signal<P> {
-    /// A member does not answer.
-    Silent(MemberIndex),
-    /// A helper got an answer from a silent member.
-    Reached { row: MemberIndex, helper: MemberIndex },
-    /// A contact at this address let this node in. `hidden` means that it may not reach this node's own address.
-    Welcomed { row: MemberIndex, addr: P, hidden: bool },
-    /// A profile names relays.
-    Advert,
-    /// Others have declared this node down, so relays have refused its packets.
-    Refuted,
-    /// This node has slept since this time. The packets that have waited for it say nothing about the present.
-    Slept(Instant),
-}
-
-/// The state that this layer shares with the protocols. It is a part of the member table.
-#[derive(Debug)]
-pub(crate) struct Signals<P> {
-    raised: Vec<Signal<P>>,
-    /// Whether this node has reached a member through a relay.
-    pub(crate) uses_relays: bool,
-    /// Number of questions to contacts since this node had company.
-    pub(crate) lonely_joins: u8,
-    /// Whether datagrams of this node seem to get no answers.
-    pub(crate) lacks_datagrams: bool,
-}
-
-impl<P> Signals<P> {
-    pub(crate) fn new() -> Self {
-        Self { raised: Vec::new(), uses_relays: false, lonely_joins: 0, lacks_datagrams: false }
-    }
-
-    pub(crate) fn raise(&mut self, signal: Signal<P>) {
-        if self.raised.len() < MAX_WAITING {
-            self.raised.push(signal);
-        }
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.raised.is_empty()
-    }
-}
 
 /// A PATH section to send.
 #[derive(Debug)]

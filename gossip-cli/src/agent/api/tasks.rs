@@ -21,6 +21,7 @@ use super::http::request::bytes;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
 use super::state::State;
+use super::uploads::busy;
 use crate::agent::tasks::{row, worker};
 use crate::exit::Failure;
 use crate::{digits, task};
@@ -139,11 +140,6 @@ pub(super) fn refused(error: SubmitError) -> ApiError {
         SubmitError::TooMany { .. } => busy(error, "try again when some tasks have ended, or raise tasks.max_tasks"),
         _ => busy(error, "try again when some tasks have ended, or raise tasks.max_bytes"),
     }
-}
-
-pub(super) fn busy(message: impl std::fmt::Display, hint: &str) -> ApiError {
-    let failure = Failure::busy(message).hint(format!("nothing was submitted: {hint}"));
-    ApiError::from(failure).with_status(StatusCode::SERVICE_UNAVAILABLE)
 }
 
 fn skill(text: &str) -> Result<Skill, ApiError> {

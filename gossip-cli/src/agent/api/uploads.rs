@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use gossip_api::Operation;
+use hyper::StatusCode;
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::error::ApiError;
 use super::http::request::Body;
-use super::tasks::busy;
+use crate::exit::Failure;
 
 /// A request is long above this number of bytes.
 const LONG: usize = 1 << 20;
@@ -45,4 +46,10 @@ impl Uploads {
         };
         Ok((turn, body))
     }
+}
+
+/// The refusal of a submission that may be sent again.
+pub(super) fn busy(message: impl std::fmt::Display, hint: &str) -> ApiError {
+    let failure = Failure::busy(message).hint(format!("nothing was submitted: {hint}"));
+    ApiError::from(failure).with_status(StatusCode::SERVICE_UNAVAILABLE)
 }

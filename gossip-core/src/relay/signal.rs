@@ -1,0 +1,54 @@
+//! The observations that other protocols leave for the relay layer.
+
+use alloc::vec::Vec;
+
+use crate::membership::MemberIndex;
+use crate::time::Instant;
+
+/// Maximum number of queued signals.
+const MAX_SIGNALS: usize = 256;
+
+/// An observation of another protocol.
+#[derive(Debug)]
+pub(crate) enum Signal<P> {
+    /// A member does not answer.
+    Silent(MemberIndex),
+    /// A helper got an answer from a silent member.
+    Reached { row: MemberIndex, helper: MemberIndex },
+    /// A contact at this address let this node in. `hidden` means that it may not reach this node's own address.
+    Welcomed { row: MemberIndex, addr: P, hidden: bool },
+    /// A profile names relays.
+    Advert,
+    /// Others have declared this node down, so relays have refused its packets.
+    Refuted,
+    /// This node has slept since this time. The packets that have waited for it say nothing about the present.
+    Slept(Instant),
+}
+
+/// The state that this layer shares with the protocols. It is a part of the member table.
+#[derive(Debug)]
+pub(crate) struct Signals<P> {
+    raised: Vec<Signal<P>>,
+    /// Whether this node has reached a member through a relay.
+    pub(crate) uses_relays: bool,
+    /// Number of questions to contacts since this node had company.
+    pub(crate) lonely_joins: u8,
+    /// Whether datagrams of this node seem to get no answers.
+    pub(crate) lacks_datagrams: bool,
+}
+
+impl<P> Signals<P> {
+    pub(crate) fn new() -> Self {
+        Self { raised: Vec::new(), uses_relays: false, lonely_joins: 0, lacks_datagrams: false }
+    }
+
+    pub(crate) fn raise(&mut self, signal: Signal<P>) {
+        if self.raised.len() < MAX_SIGNALS {
+            self.raised.push(signal);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.raised.is_empty()
+    }
+}
