@@ -28,7 +28,7 @@ pub(crate) enum Signal<P> {
 /// The state that this layer shares with the protocols. It is a part of the member table.
 #[derive(Debug)]
 pub(crate) struct Signals<P> {
-    raised: Vec<Signal<P>>,
+    pub(super) raised: Vec<Signal<P>>,
     /// Whether this node has reached a member through a relay.
     pub(crate) uses_relays: bool,
     /// Number of questions to contacts since this node had company.
