@@ -286,7 +286,7 @@ impl Consensus {
 
     /// Whether a vote is needed at once. The proposer and the seats after it vote until they are a majority, with one seat
     /// more for prevotes, since those come first. The votes of the others would only be traffic, unless one of those fails.
-    /// Against liars all votes are needed. Of three seats both votes share a datagram and a write.
+    /// Against liars all votes are needed. With three seats, both votes share a datagram and a write.
     fn is_needed(&self, vote: &Vote) -> bool {
         let seats = self.seats.len();
         if self.signing.faults == Faults::Lies || seats == 3 {
