@@ -124,6 +124,7 @@ impl<P: Peer> Node<P> {
         let own = cx.table.row(row).addr.clone();
         let told = packet.find(tag::VIA).and_then(|body| body.try_into().ok()).map(u32::from_be_bytes);
         let is_known = own == *from || told.is_some() || self.relay.is_bound(cx.table, row, from, lane);
+        let is_open = own == *from && told.is_none() && relay.is_none() && lane == Lane::Datagram;
         let rest = if is_known { Rest::From(own) } else { Rest::AsItCame };
         if origin == Origin::Shared {
             return rest;
@@ -157,6 +158,9 @@ impl<P: Peer> Node<P> {
                 return rest;
             }
             None => {
+                if is_open {
+                    self.relay.heard_openly(row);
+                }
                 let is_answer = || packet.find_any(&[tag::ACK, tag::DIRECT_ACK]).is_some();
                 // The answer to a ping over the stream lane says nothing about datagrams.
                 let is_usual =

@@ -51,6 +51,8 @@ pub(super) struct Nat<P> {
     /// Whether this node has had a relay since it was last seen at its own address.
     is_hidden: bool,
     is_stream_only: bool,
+    /// Whether a member has answered datagrams in this look, and saw this node at its own address.
+    is_at_home: bool,
     /// Whether this node has taken an observed address as its own.
     has_moved: bool,
     publish_at: Option<Instant>,
@@ -92,6 +94,7 @@ impl<P: Peer> Nat<P> {
             calm_until: Instant::ZERO,
             is_hidden: false,
             is_stream_only: false,
+            is_at_home: false,
             has_moved: false,
             publish_at: None,
         }
@@ -138,16 +141,19 @@ impl<P: Peer> Relay<P> {
             self.ways(cx, row).seen = Some(addr);
         }
         if hidden && self.nat.relays.is_empty() {
-            (self.nat.look, self.nat.witness) = (Some((0, cx.now)), Some(row));
+            // A node that has lost its relays joins in each round. Its look has to go on to the rounds with connections.
+            let open = self.nat.look.filter(|_| self.nat.is_hidden);
+            (self.nat.look, self.nat.witness) = (open.or(Some((0, cx.now))), Some(row));
             self.wake(cx.now);
         }
     }
 
     /// Finds out whether this node needs relays, because a member does not seem to reach its own address.
     pub(super) fn doubt_address(&mut self, now: Instant, witness: MemberIndex) {
-        if self.nat.look.is_none() && self.nat.calm_until <= now {
-            (self.nat.look, self.nat.witness) = (Some((0, now)), Some(witness));
-            self.wake(now);
+        if self.nat.look.is_none() {
+            let at = now.max(self.nat.calm_until);
+            (self.nat.look, self.nat.witness) = (Some((0, at)), Some(witness));
+            self.wake(at);
         }
     }
 
@@ -255,7 +261,9 @@ impl<P: Peer> Relay<P> {
         let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
         for row in candidates {
             self.test_addresses(cx, row, flag::KEEP, round >= WITNESS_ROUNDS);
-            if by_stream && cx.config.transport.stream.is_some() {
+            // Where datagrams reach some members, only the witness can show that they do not reach all.
+            let is_needed = !self.nat.is_at_home || self.nat.witness == Some(row) && !self.is_hidden(cx.table, row);
+            if by_stream && is_needed && cx.config.transport.stream.is_some() {
                 let addr = self.ways(cx, row).seen.clone().unwrap_or_else(|| cx.table.row(row).addr.clone());
                 self.test(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
             }
@@ -285,6 +293,7 @@ impl<P: Peer> Relay<P> {
             let is_former = nat.former.contains(&cx.table.row(row).addr);
             let counts = nat.has(row) || nat.witness == Some(row) || is_former;
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);
+            nat.is_at_home = !nat.is_hidden;
             if nat.relays.is_empty() && (counts || was_stream_only) {
                 self.stop_looking(now);
             }
@@ -311,6 +320,7 @@ impl<P: Peer> Relay<P> {
             let kept =
                 Kept { row, member, addr, sees, rtt, serves, is_contact, misses, asked, due, stream_due, wanted };
             nat.relays.push(kept);
+            nat.is_at_home = false;
             if !core::mem::replace(&mut nat.is_hidden, true) {
                 nat.look = Some((0, now + cx.config.membership.gossip_interval));
             }

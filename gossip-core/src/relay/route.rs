@@ -111,7 +111,7 @@ impl<P: Peer> Ways<P> {
         if self.via.replace(relay).is_none() && self.told.is_none() {
             (self.retry, self.cut_at) = (Retry::soon(now), now);
         }
-        self.is_direct = false;
+        (self.is_direct, self.bound[Lane::Stream as usize]) = (false, None);
     }
 }
 
@@ -221,6 +221,13 @@ impl<P: Peer> Relay<P> {
         }
         let favourite = self.favourites.iter().copied().find(|relay| table.live_row(*relay).is_some());
         table.sample(cx.rng, 1, is_known).first().copied().filter(|_| cx.rng.below(2) == 0).or(favourite)
+    }
+
+    /// Notes a datagram from a member's own address that names no relay, though it would if the member had any.
+    pub(crate) fn heard_openly(&mut self, row: MemberIndex) {
+        if let Some(ways) = self.routes.get_mut(&row).filter(|ways| ways.told.is_some()) {
+            (ways.told, ways.via) = (None, None);
+        }
     }
 
     /// Whether a member has proved that it sends from this address.

@@ -35,17 +35,24 @@ pub(crate) struct Signals<P> {
     pub(crate) lonely_joins: u8,
     /// Whether datagrams of this node seem to get no answers.
     pub(crate) lacks_datagrams: bool,
+    /// Whether this node heard nobody when it last asked a contact.
+    pub(crate) joins_deaf: bool,
 }
 
 impl<P> Signals<P> {
     pub(crate) fn new() -> Self {
-        Self { raised: Vec::new(), uses_relays: false, lonely_joins: 0, lacks_datagrams: false }
+        Self { raised: Vec::new(), uses_relays: false, lonely_joins: 0, lacks_datagrams: false, joins_deaf: false }
     }
 
     pub(crate) fn raise(&mut self, signal: Signal<P>) {
         if self.raised.len() < MAX_SIGNALS {
             self.raised.push(signal);
         }
+    }
+
+    /// Whether a contact may have restarted without this node hearing of it.
+    pub(crate) fn misses_restarts(&self) -> bool {
+        self.lacks_datagrams || self.joins_deaf
     }
 
     pub(crate) fn is_empty(&self) -> bool {

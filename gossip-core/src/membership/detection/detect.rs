@@ -195,6 +195,7 @@ impl<P: Peer> Membership<P> {
         self.checks.abandon(cx.table, index);
         cx.stats.abstentions += 1;
         self.suspect_partition(cx);
+        self.rejoin_if_deaf(cx);
     }
 
     /// Whether the member missed a ping of an open check, or others report it down. Updates sent to it may be lost.

@@ -129,7 +129,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether this node has heard nobody for so long that it may be cut off itself.
-    pub(super) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
+    pub(in crate::membership) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
         cx.now.since(self.heard) > cx.config.membership.suspicion.patience * 2
     }
 }

@@ -5,6 +5,7 @@ use crate::membership::table::row::{Frames, MemberIndex, Row};
 use crate::membership::{Intent, ME, Membership, Table};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
+use crate::relay::Advert;
 use crate::time::Instant;
 
 /// Number of unanswered questions to contacts after which they are also asked over the stream lane.
@@ -46,12 +47,29 @@ impl<P: Peer> Membership<P> {
 
     /// Repeats the question to a contact over the stream lane, if datagrams may not pass.
     pub(in crate::membership) fn join_by_stream(&mut self, cx: &mut Cx<'_, P>, contact: &P) {
-        let is_alone = cx.table.live().len() == 1;
+        let (is_alone, has_stream) = (cx.table.live().len() == 1, cx.config.transport.stream.is_some());
+        let is_deaf = has_stream && !is_alone && self.is_deaf(cx);
         let signals = &mut cx.table.signals;
         signals.lonely_joins = if is_alone { signals.lonely_joins.saturating_add(1) } else { 0 };
-        if (signals.lonely_joins > DATAGRAM_JOINS || signals.lacks_datagrams) && cx.config.transport.stream.is_some() {
+        signals.joins_deaf = is_deaf;
+        if has_stream && (signals.lonely_joins > DATAGRAM_JOINS || signals.lacks_datagrams || is_deaf) {
             let to = Target { lane: Lane::Stream, ..Target::to(contact.clone()) };
             self.intents.push(cx.stats, to, Intent::Join { cookie: 0 });
+        }
+    }
+
+    /// Joins again if this node hears nobody. Its datagrams may not pass. Members that do not know it, or hold it down,
+    /// answer over the stream lane only to a join.
+    pub(in crate::membership) fn rejoin_if_deaf(&mut self, cx: &mut Cx<'_, P>) {
+        if cx.config.transport.stream.is_none() || !self.is_deaf(cx) {
+            return;
+        }
+        let table = &*cx.table;
+        let open = table.sample(cx.rng, 1, |index| Advert::split(table.hints(index).1).1.is_none()).first().copied();
+        // Those that this node holds down may be the only ones that run.
+        let down = table.random_down(cx.rng).filter(|_| open.is_none() || cx.rng.below(4) == 0);
+        if let Some(index) = down.or(open) {
+            self.joining.ask_once(cx.now, &cx.config.membership, &table.row(index).addr, true);
         }
     }
 }
