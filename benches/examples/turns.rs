@@ -9,9 +9,13 @@
 
 use std::hint::black_box;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use gossip_benches::known::Known;
 use gossip_benches::scattered;
+
+/// Time between two pings. Without it the node would take its uplink for full, and leave parts of the answer out.
+const PAUSE: Duration = Duration::from_millis(10);
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -22,7 +26,10 @@ fn main() -> ExitCode {
         "ping" => {
             let mut known = Known::new(size);
             let mut pings: Vec<_> = froms.iter().map(|from| known.ping(*from)).collect();
-            measured(times, |at| _ = black_box(known.turn(&mut pings[at % 64])));
+            measured(times, |at| {
+                known.now = known.now + PAUSE;
+                black_box(known.turn(&mut pings[at % 64]));
+            });
         }
         "known" => {
             let mut known = Known::new(size);

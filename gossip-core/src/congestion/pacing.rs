@@ -30,6 +30,7 @@ impl Pacing {
     }
 
     /// Sets the limit of the uplink, or removes it if there is none.
+    #[inline]
     pub(crate) fn limit(&mut self, uplink: Option<u64>) {
         let uplink = uplink.map(|rate| rate.min(MAX_RATE) as i64);
         let uplink = uplink.filter(|rate| self.configured == 0 || *rate < self.configured);
@@ -42,6 +43,7 @@ impl Pacing {
         }
     }
 
+    #[inline]
     pub(crate) fn allows(&mut self, now: Instant) -> bool {
         if self.rate == 0 {
             return true;

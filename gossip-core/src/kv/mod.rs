@@ -342,7 +342,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
 
     fn piggyback_on_probe(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         if cx.config.kv.enabled {
-            _ = packet.section(tag::KV_SUMMARY, |w| w.u64(self.fingerprint()));
+            _ = packet.short_section(tag::KV_SUMMARY, self.fingerprint().to_be_bytes());
         }
     }
 }

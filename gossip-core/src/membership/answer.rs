@@ -13,7 +13,7 @@ use crate::protocol::{Cx, Source, Target};
 #[cfg(feature = "sealed")]
 use crate::wire::membership::Section;
 use crate::wire::membership::{Claim, Join, Ping, PingReply, Probe, Welcome};
-use crate::wire::{Item as _, Writer, tag};
+use crate::wire::{Writer, tag};
 
 /// Number of members that a joiner hears of if it cannot get a part of the table now.
 const FALLBACK_MEMBERS: usize = 8;
@@ -96,10 +96,9 @@ impl<P: Peer> Membership<P> {
 
     /// Writes the answer to a ping. `place` adds this node's network coordinate.
     pub(super) fn write_ack(&self, probe: Probe, place: bool, packet: &mut Writer<'_>) {
-        let written = packet.section(tag::ACK, |w| probe.write(w));
+        let written = packet.short_section(tag::ACK, probe.to_bytes());
         if written.is_ok() && place {
-            let coordinate = self.coordinates.coordinate();
-            _ = packet.section(tag::COORDINATE, |w| coordinate.write(w));
+            _ = packet.short_section(tag::COORDINATE, self.coordinates.coordinate().to_bytes());
         }
     }
 

@@ -557,7 +557,6 @@ impl<P: Peer> Node<P> {
     /// The next time to call [`Node::handle_timeout`], or [`Node::poll_transmit`] if packets wait for
     /// `max_bytes_per_second`. Read it again after any call that takes `&mut self`.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let waits = self.has_intents();
         earliest([
             self.membership.poll_timeout(),
             self.relay.poll_timeout(),
@@ -575,14 +574,7 @@ impl<P: Peer> Node<P> {
             self.renewal.poll_timeout(),
             #[cfg(feature = "kv")]
             self.averages.poll_timeout(),
-            if waits {
-                self.shared.pacing.poll_timeout(self.membership.has_urgent() || self.relay.has_urgent())
-            } else {
-                None
-            },
-            // If there is room already, the next poll sends it.
-            Some(self.shared.uplink.backlog.has_room_at()).filter(|at| waits && *at > self.shared.now),
-            self.next_question().filter(|at| *at > self.shared.now),
+            self.next_transmit(),
         ])
     }
 }

@@ -20,7 +20,7 @@ use crate::protocol::{Protocol, Target, Urgency as _};
 use crate::relay::Way;
 #[cfg(feature = "sealed")]
 use crate::seal::{Asks, Cover, SealContext, TAG};
-use crate::time::Instant;
+use crate::time::{Instant, earliest};
 use crate::wire::{Sender, Writer};
 
 /// The intent that a packet is made for.
@@ -144,12 +144,28 @@ impl<P: Peer> Node<P> {
 
     /// Returns when to measure the queue of the uplink again, if packets wait for it. A wrong estimate would hold them
     /// back until its end, so the node keeps asking, as TCP probes a closed window (RFC 9293 §3.8.6.1).
-    pub(super) fn next_question(&self) -> Option<Instant> {
+    fn next_question(&self) -> Option<Instant> {
         (self.is_uplink_full() && self.has_intents()).then(|| self.shared.uplink.backlog.ask_at())
     }
 
+    /// Returns when packets may leave that wait for the budget or for the uplink.
+    #[inline]
+    pub(super) fn next_transmit(&self) -> Option<Instant> {
+        let Shared { pacing, uplink, now, .. } = &self.shared;
+        let has_room_at = uplink.backlog.has_room_at();
+        if !pacing.is_short() && has_room_at <= *now || !self.has_intents() {
+            return None;
+        }
+        earliest([
+            pacing.poll_timeout(self.membership.has_urgent() || self.relay.has_urgent()),
+            // If there is room already, the next poll sends it.
+            Some(has_room_at).filter(|at| at > now),
+            self.next_question().filter(|at| at > now),
+        ])
+    }
+
     /// Whether any protocol has a packet to send.
-    pub(super) fn has_intents(&self) -> bool {
+    fn has_intents(&self) -> bool {
         [
             self.membership.has_intents(),
             self.relay.has_packets(),

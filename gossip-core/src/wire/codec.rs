@@ -176,6 +176,7 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
+    #[cfg_attr(feature = "fast", inline)]
     pub(super) fn varint_usize(&mut self) -> Result<usize, DecodeError> {
         usize::try_from(self.varint()?).map_err(|_| DecodeError::OutOfRange)
     }

@@ -15,6 +15,14 @@ pub struct Coordinate {
     pub error: u8,
 }
 
+impl Coordinate {
+    #[inline]
+    pub(crate) fn to_bytes(self) -> [u8; 8] {
+        let [[x0, x1], [y0, y1], [z0, z1]] = self.position.map(i16::to_be_bytes);
+        [x0, x1, y0, y1, z0, z1, self.height, self.error]
+    }
+}
+
 impl Item<'_> for Coordinate {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut axis = || reader.u16().map(|bits| bits as i16);
@@ -22,8 +30,6 @@ impl Item<'_> for Coordinate {
     }
 
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
-        self.position.iter().try_for_each(|axis| writer.bytes(&axis.to_be_bytes()))?;
-        writer.u8(self.height)?;
-        writer.u8(self.error)
+        writer.bytes(&self.to_bytes())
     }
 }

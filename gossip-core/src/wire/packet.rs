@@ -26,6 +26,7 @@ impl Sender {
             .flatten()
     }
 
+    #[inline]
     pub(crate) fn read(flags: u8, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(if flags & FLAG_FULL != 0 {
             Self::Full(Identity { id: reader.raw_id()?, generation: reader.varint()? })
@@ -154,14 +155,15 @@ impl<'a> Packet<'a> {
 
     /// The sections in their order, decoded as they are returned. `sender` is the id that reference 0 stands for.
     pub fn sections<P: Peer>(&self, sender: NodeId) -> impl Iterator<Item = Section<'a, P>> + use<'a, P> {
-        let mut reader = Reader::checked(self.sections, self.ids(sender));
-        core::iter::from_fn(move || {
-            let (tag, body) = next_section(&mut reader).ok()?;
-            let mut body = reader.over(body);
-            let section = read_section(tag, &mut body).ok();
-            reader = body.over(reader.rest());
-            section
-        })
+        let reader = Reader::checked(&[], self.ids(sender));
+        self.bodies().map_while(move |(tag, body)| read_section(tag, &mut reader.over(body)).ok())
+    }
+
+    /// The tags and bodies of the sections.
+    #[inline]
+    fn bodies(&self) -> impl Iterator<Item = (u8, &'a [u8])> + use<'a> {
+        let mut reader = Reader::plain(self.sections);
+        core::iter::from_fn(move || next_section(&mut reader).ok())
     }
 
     /// The body of the first section with a tag.
@@ -171,8 +173,7 @@ impl<'a> Packet<'a> {
 
     /// The tag and the body of the first section with one of these tags.
     pub(crate) fn find_any(&self, tags: &[u8]) -> Option<(u8, &'a [u8])> {
-        let mut reader = Reader::plain(self.sections);
-        core::iter::from_fn(|| next_section(&mut reader).ok()).find(|(of, _)| tags.contains(of))
+        self.bodies().find(|(of, _)| tags.contains(of))
     }
 
     /// Whether the packet has a section of [`super::relay`].

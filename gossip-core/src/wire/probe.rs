@@ -20,6 +20,7 @@ impl Ping {
 }
 
 impl Item<'_> for Ping {
+    #[inline]
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self { probe: Probe::read(reader)?, promise: reader.u16()? })
     }
@@ -39,14 +40,21 @@ pub struct Probe {
     pub fingerprint: u32,
 }
 
+impl Probe {
+    #[inline]
+    pub(crate) fn to_bytes(self) -> [u8; 8] {
+        (u64::from(self.number) << 32 | u64::from(self.fingerprint)).to_be_bytes()
+    }
+}
+
 impl Item<'_> for Probe {
+    #[inline]
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self { number: reader.u32()?, fingerprint: reader.u32()? })
     }
 
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
-        writer.u32(self.number)?;
-        writer.u32(self.fingerprint)
+        writer.bytes(&self.to_bytes())
     }
 }
 

@@ -129,6 +129,20 @@ impl<'b> Writer<'b> {
         written
     }
 
+    /// Writes a section whose body is short and at hand, or nothing.
+    #[inline]
+    pub(crate) fn short_section<const N: usize>(&mut self, tag: u8, body: [u8; N]) -> Result<(), NoSpace> {
+        const { assert!(N < 0x80, "its length takes one byte") };
+        if N + 2 > self.room() {
+            return Err(NoSpace);
+        }
+        let section = &mut self.buf[self.at..self.at + N + 2];
+        [section[0], section[1]] = [tag, N as u8];
+        section[2..].copy_from_slice(&body);
+        (self.at, self.begun) = (self.at + N + 2, true);
+        Ok(())
+    }
+
     /// Writes a section with as many items of `next` as fit; see [`Self::items`]. Without any item there is no section.
     pub fn list(&mut self, tag: u8, mut next: impl FnMut(&mut Self) -> Result<bool, NoSpace>) -> usize {
         self.list_of(tag, &mut next)
@@ -180,7 +194,9 @@ impl<'b> Writer<'b> {
 
     /// Writes the list of ids and the checksum, and returns the packet's length.
     pub fn finish(mut self, key: &ClusterKey) -> usize {
-        self.finish_ids();
+        if self.kept > 0 {
+            self.finish_ids();
+        }
         let packet = &mut self.buf[..self.at];
         let checksum = key.checksum(packet);
         packet[1..5].copy_from_slice(&checksum.to_be_bytes());

@@ -208,17 +208,19 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn follow(
         &mut self,
         cx: &mut Cx<'_, P>,
-        heralded: Vec<(ShortId, (MemberIndex, Path))>,
+        heralded: &mut Vec<(ShortId, (MemberIndex, Path))>,
         withdrawn: Vec<ShortId>,
     ) {
-        for (short, neighbour) in heralded {
+        for (short, neighbour) in heralded.drain(..) {
             self.push_parts(cx, short, neighbour);
         }
         for short in withdrawn {
             self.remove(short).into_iter().for_each(|id| _ = self.awaited.remove(&id));
             self.confirmations.remove(short);
         }
-        self.adopt_orphans(cx);
+        if !self.orphans.is_empty() {
+            self.adopt_orphans(cx);
+        }
         self.confirm(cx.now);
         self.update_loss_deadline(cx);
     }

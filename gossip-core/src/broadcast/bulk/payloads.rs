@@ -62,6 +62,14 @@ impl<P: Peer> Broadcast<P> {
 
     /// Fetches payloads whose manifest came, pushes parts after manifests, and drops payloads of withdrawn messages.
     pub(in crate::broadcast) fn follow_manifests(&mut self, cx: &mut Cx<'_, P>) {
+        if !self.manifests.is_empty() {
+            self.begin_fetches(cx);
+        }
+        self.bulk.follow(cx, &mut self.heralded, self.log.history.take_bodiless());
+        self.report_complete(cx);
+    }
+
+    fn begin_fetches(&mut self, cx: &mut Cx<'_, P>) {
         for head in core::mem::take(&mut self.manifests) {
             // If messages go only to members that want the topic, the neighbours may have no part. The origin has all.
             let origin = cx.table.find(head.id.origin).filter(|_| self.topics.is_active());
@@ -76,8 +84,6 @@ impl<P: Peer> Broadcast<P> {
             let awaited = head.topic().first() != Some(&0) && self.was_member_at(born);
             self.bulk.begin(cx, head, Circumstances { bearer, is_filtered, is_busy, born, awaited }, near);
         }
-        self.bulk.follow(cx, core::mem::take(&mut self.heralded), self.log.history.take_bodiless());
-        self.report_complete(cx);
     }
 
     /// Returns the neighbour that delivered a message, if it came over a link.
@@ -91,6 +97,9 @@ impl<P: Peer> Broadcast<P> {
 
     /// Delivers messages whose payload is complete, and reports those whose payload is lost.
     pub(in crate::broadcast) fn report_complete(&mut self, cx: &mut Cx<'_, P>) {
+        if self.bulk.complete.is_empty() && self.bulk.lost.is_empty() {
+            return;
+        }
         for message in core::mem::take(&mut self.bulk.complete) {
             self.report(cx, message);
         }

@@ -63,6 +63,13 @@ pub(crate) struct Backlog {
     ask_at: Instant,
     /// The silence after which others declare this node down.
     patience: Duration,
+    /// The results of [`rooms`]. Each packet needs one.
+    rooms: [u64; 2],
+}
+
+/// Returns for how many microseconds the queue may last: if the speed of the uplink is not known, and if it is.
+fn rooms(patience: Duration, jitter: Duration) -> [u64; 2] {
+    [patience * 8 / 15, ROOM.min(patience / 8)].map(|room| (room + jitter * CLEAR).min(FIRST_ROOM).as_micros() as u64)
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,6 +95,7 @@ impl Question {
 
 impl Backlog {
     pub(crate) fn new(now: Instant, patience: Duration) -> Self {
+        let patience = patience.max(LEAST_PATIENCE);
         Self {
             until: now,
             busy: now,
@@ -100,7 +108,8 @@ impl Backlog {
             left: (now, 0),
             questions: SmallVec::new(),
             ask_at: now,
-            patience: patience.max(LEAST_PATIENCE),
+            patience,
+            rooms: rooms(patience, Duration::ZERO),
         }
     }
 
@@ -123,7 +132,7 @@ impl Backlog {
     /// Takes in the variation of round trips, after an answer to a packet that was sent then.
     pub(crate) fn note_jitter(&mut self, sent: Instant, jitter: Duration) {
         if self.long_until <= sent {
-            self.jitter = jitter;
+            (self.jitter, self.rooms) = (jitter, rooms(self.patience, jitter));
         }
     }
 
@@ -135,7 +144,8 @@ impl Backlog {
 
     /// Returns when a packet that is sent now will have left.
     pub(crate) fn leaves_at(&self, now: Instant, bytes: usize) -> Instant {
-        (self.until.max(now) + self.time_for(bytes as u64)).min(now + MAX_QUEUE_TIME)
+        let leaves = self.until.max(now).as_micros().saturating_add(bytes as u64 * self.late / self.carried);
+        Instant::from_micros(leaves).min(now + MAX_QUEUE_TIME)
     }
 
     /// Returns how long a packet waits behind a number of bytes.
@@ -146,18 +156,20 @@ impl Backlog {
 
     /// Returns the number of bytes that have not left.
     pub(crate) fn bytes(&self, now: Instant) -> u64 {
-        (self.until.since(now).as_micros() as u64 * self.carried / self.late.max(1)).min(MAX_QUEUE_BYTES)
+        let micros = self.until.as_micros().saturating_sub(now.as_micros());
+        (micros * self.carried / self.late.max(1)).min(MAX_QUEUE_BYTES)
     }
 
     /// Returns when packets that failure detection does not need may be sent.
+    #[inline]
     pub(crate) fn has_room_at(&self) -> Instant {
-        self.until.saturating_sub(self.room(self.until))
+        let room = self.rooms[usize::from(self.until <= self.known_until)];
+        Instant::from_micros(self.until.as_micros().saturating_sub(room))
     }
 
     /// Returns how long the queue may be at a moment. A ping and its answer may each wait that long.
     pub(crate) fn room(&self, at: Instant) -> Duration {
-        let room = if at <= self.known_until { ROOM.min(self.patience / 8) } else { self.patience * 8 / 15 };
-        (room + self.jitter * CLEAR).min(FIRST_ROOM)
+        Duration::from_micros(self.rooms[usize::from(at <= self.known_until)])
     }
 
     /// Whether the queue takes three quarters of its room.

@@ -142,7 +142,9 @@ impl Uplink {
     }
 
     /// Bytes per second that this node may send while its uplink is full. A limit that no answers confirm ends.
+    #[inline]
     pub(crate) fn limit(&mut self, now: Instant) -> Option<u64> {
+        self.limit?;
         let queue = self.queue.map_or(Duration::ZERO, |queue| queue.delay);
         self.limit.take_if(|_| now > self.judged + UNCONFIRMED + queue * 2);
         self.limit.map(|limit| limit.bytes_per_second)

@@ -95,6 +95,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Takes the next step of leaving.
+    #[cfg_attr(feature = "fast", inline)]
     pub(in crate::membership) fn go_on_leaving(&mut self, cx: &mut Cx<'_, P>) {
         if let Phase::HandingOver { until, next } = self.phase {
             if *cx.handed_over || until <= cx.now || cx.table.live().len() == 1 {

@@ -87,11 +87,14 @@ pub(in crate::membership) struct Coordinates {
     moves: u8,
     /// Member whose round trip was measured last. Its next coordinate is a sample.
     measured: Option<MemberIndex>,
+    /// The coordinate as it is sent.
+    packed: PackedCoordinate,
 }
 
 impl Coordinates {
     pub(in crate::membership) fn new() -> Self {
-        Self { at: [0; 3], height: FIRST_HEIGHT, error: ONE, moves: 0, measured: None }
+        let (at, height, error) = ([0; 3], FIRST_HEIGHT, ONE);
+        Self { at, height, error, moves: 0, measured: None, packed: pack(at, height, error) }
     }
 
     /// Whether the answer to this ping carries the coordinate. A random ping always gets it, because its sender may not
@@ -130,6 +133,7 @@ impl Coordinates {
             *axis = (*axis - *axis / GRAVITY).clamp(i64::from(i16::MIN) * AXIS, i64::from(i16::MAX) * AXIS);
         }
         self.height = (self.height + step * heights / (distance + heights)).clamp(MIN_HEIGHT, MAX_HEIGHT);
+        self.packed = pack(self.at, self.height, self.error);
     }
 
     /// Notes a member's coordinate. This node moves only if it came with the answer to its own ping.
@@ -146,23 +150,23 @@ impl Coordinates {
         if let Some(rtt) = notes.rtt.smoothed().filter(|_| measured.is_some()) {
             let way = table.row(index).short ^ table.row(ME).short;
             self.sample(place, rtt, way);
-            table.notes_mut(ME).place = Some(self.place());
+            table.notes_mut(ME).place = Some(self.packed);
         }
     }
 
     /// Returns the coordinate to send.
     pub(in crate::membership) fn coordinate(&self) -> Coordinate {
-        let PackedCoordinate { position, height, error } = self.place();
+        let PackedCoordinate { position, height, error } = self.packed;
         Coordinate { position, height, error: error.get() }
     }
+}
 
-    fn place(&self) -> PackedCoordinate {
-        PackedCoordinate {
-            // `at` is kept within the range of the result.
-            position: self.at.map(|axis| ((axis + AXIS / 2).div_euclid(AXIS)).min(i64::from(i16::MAX)) as i16),
-            height: ((self.height as u64 * 4 / HEIGHT).isqrt().div_ceil(2)).min(255) as u8,
-            error: NonZeroU8::new((self.error * ERROR / ONE).min(ERROR) as u8).unwrap_or(NonZeroU8::MIN),
-        }
+fn pack(at: [i64; 3], height: i64, error: i64) -> PackedCoordinate {
+    PackedCoordinate {
+        // `at` is kept within the range of the result.
+        position: at.map(|axis| ((axis + AXIS / 2).div_euclid(AXIS)).min(i64::from(i16::MAX)) as i16),
+        height: ((height as u64 * 4 / HEIGHT).isqrt().div_ceil(2)).min(255) as u8,
+        error: NonZeroU8::new((error * ERROR / ONE).min(ERROR) as u8).unwrap_or(NonZeroU8::MIN),
     }
 }
 
@@ -198,12 +202,12 @@ mod tests {
         for round in 0..300_u32 {
             for a in 0..3 {
                 let b = (a + 1 + round as usize % 2) % 3;
-                let other = nodes[b].place();
+                let other = nodes[b].packed;
                 nodes[a].sample(other, Duration::from_millis(rtt[a][b]), 0x9e37_79b9_u32.rotate_left(a as u32));
             }
         }
         for (a, b) in [(0, 1), (0, 2), (1, 2)] {
-            let estimate = nodes[a].place().round_trip(nodes[b].place()).as_micros() as i64;
+            let estimate = nodes[a].packed.round_trip(nodes[b].packed).as_micros() as i64;
             assert!((estimate - rtt[a][b] as i64 * 1000).abs() < 2000, "{a} to {b}: {estimate} µs");
         }
     }
@@ -223,11 +227,11 @@ mod tests {
         for way in 0..2000 {
             own.sample(far, Duration::MAX, way);
         }
-        assert!(own.place().round_trip(far) < Duration::from_secs(3));
+        assert!(own.packed.round_trip(far) < Duration::from_secs(3));
         for _ in 0..2000 {
             own.sample(place([i16::MAX; 3], 0, 1), Duration::ZERO, 7);
         }
-        assert!(own.place().round_trip(place([i16::MAX; 3], 0, 1)) < Duration::from_millis(10));
+        assert!(own.packed.round_trip(place([i16::MAX; 3], 0, 1)) < Duration::from_millis(10));
     }
 
     #[test]
@@ -246,14 +250,13 @@ mod tests {
     fn two_at_one_place_part() {
         let mut own = Coordinates::new();
         (0..50).for_each(|_| sample(&mut own, place([0; 3], 0, 26), 30));
-        let estimate = own.place().round_trip(place([0; 3], 0, 26));
+        let estimate = own.packed.round_trip(place([0; 3], 0, 26));
         assert!((25..35).contains(&estimate.as_millis()), "{estimate:?}");
     }
 
     #[test]
     fn a_place_travels_to_the_nearest_unit() {
-        let own =
-            Coordinates { at: [-8_001, 24_001, 0], height: 8_000 * 9 + 100, error: ONE / 2, moves: 0, measured: None };
+        let own = Coordinates { packed: pack([-8_001, 24_001, 0], 8_000 * 9 + 100, ONE / 2), ..Coordinates::new() };
         assert_eq!(own.coordinate(), Coordinate { position: [-1, 2, 0], height: 3, error: 127 });
     }
 
