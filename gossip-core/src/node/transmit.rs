@@ -14,7 +14,7 @@ use crate::identity::NodeId;
 #[cfg(feature = "kv")]
 use crate::kv;
 use crate::lane::Lane;
-use crate::membership;
+use crate::membership::{self, MemberIndex};
 use crate::peer::Peer;
 use crate::protocol::{Protocol, Target, Urgency as _};
 use crate::relay::Way;
@@ -302,13 +302,8 @@ impl<P: Peer> Node<P> {
         self.write_purpose(now, to, purpose, &mut packet);
         // Frames carry no gossip: it should go to many members, a little to each. If sending has to wait, probes carry
         // none either, so that they do not delay the next ones.
-        let alone = self.shared.pacing.is_short() || self.is_uplink_full();
-        let spare = to.max_len.is_none() && to.lane == Lane::Datagram && !alone;
-        let Shared { table, now: at, .. } = &self.shared;
-        match row.filter(|_| spare) {
-            Some(row) if self.membership.doubts(table, row) => self.membership.accuse(*at, table, row, &mut packet),
-            Some(_) => self.fill(now, &mut packet, probe),
-            None => (),
+        if let Some(row) = row.filter(|_| to.max_len.is_none() && to.lane == Lane::Datagram && self.has_room()) {
+            self.fill(now, row, &mut packet, probe);
         }
         if packet.len() <= header {
             return None;
@@ -357,8 +352,11 @@ impl<P: Peer> Node<P> {
 
     /// Fills the room that is left. Data for every probe comes first. Queued gossip follows, in equal shares for the
     /// protocols that have some. An unused share goes to the next protocol.
-    fn fill(&mut self, now: Instant, packet: &mut Writer<'_>, probe: bool) {
+    fn fill(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, probe: bool) {
         let cx = &mut self.shared.cx(now);
+        if self.membership.doubts(cx.table, row) {
+            return self.membership.accuse(cx.now, cx.table, row, packet);
+        }
         let mut len = packet.len();
         // The bytes that were written since the last call.
         let mut written = |packet: &Writer<'_>| (packet.len() - core::mem::replace(&mut len, packet.len())) as u64;

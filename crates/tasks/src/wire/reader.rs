@@ -1,0 +1,172 @@
+//! Reads the fields of messages and of saved records.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::varint;
+use gossip_core::{Identity, Instant, NodeId};
+
+use super::{Begin, CHOOSE_BEST, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
+use crate::extras::Extras;
+use crate::task::{MAX_PROGRESS, Outcome, Record, Skill, State, Task, TaskId};
+
+/// Reads the parts of a message. Each method returns `None` at an invalid one.
+pub(crate) struct Reader<'a> {
+    rest: &'a [u8],
+    now: Instant,
+    origin: Option<Identity>,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(now: Instant, bytes: &'a [u8]) -> Self {
+        Self { rest: bytes, now, origin: None }
+    }
+
+    /// Reads items up to the end.
+    pub(super) fn all<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        let mut items = Vec::new();
+        while !self.rest.is_empty() {
+            items.push(item(self)?);
+        }
+        Some(items)
+    }
+
+    pub(super) fn u8(&mut self) -> Option<u8> {
+        let (first, rest) = self.rest.split_first()?;
+        self.rest = rest;
+        Some(*first)
+    }
+
+    pub(super) fn flag(&mut self) -> Option<bool> {
+        self.u8().filter(|byte| *byte < 2).map(|byte| byte == 1)
+    }
+
+    pub(super) fn varint(&mut self) -> Option<u64> {
+        let (value, rest) = varint::decode(self.rest).ok()?;
+        self.rest = rest;
+        Some(value)
+    }
+
+    pub(super) fn u32(&mut self) -> Option<u32> {
+        self.varint()?.try_into().ok()
+    }
+
+    pub(super) fn usize(&mut self) -> Option<usize> {
+        self.varint()?.try_into().ok()
+    }
+
+    pub(super) fn begin(&mut self) -> Option<Begin> {
+        let (transfer, head, body) = (self.varint()?, self.usize()?, self.usize()?);
+        let subject = match self.u8()? {
+            0 => None,
+            1 => Some((self.id()?, None)),
+            2 => Some((self.id()?, Some(self.varint()?))),
+            _ => return None,
+        };
+        Some(Begin { transfer, head, body, subject })
+    }
+
+    pub(super) fn blob(&mut self) -> Option<&'a [u8]> {
+        let len = self.usize()?;
+        let (blob, rest) = self.rest.split_at_checked(len)?;
+        self.rest = rest;
+        Some(blob)
+    }
+
+    pub(super) fn skill(&mut self) -> Option<Skill> {
+        Skill::parse_all(core::str::from_utf8(self.blob()?).ok()?)
+    }
+
+    fn member(&mut self) -> Option<NodeId> {
+        let (id, rest) = self.rest.split_first_chunk()?;
+        self.rest = rest;
+        Some(NodeId::from_bytes(*id))
+    }
+
+    fn identity(&mut self) -> Option<Identity> {
+        Some(Identity::new(self.member()?, self.varint()?))
+    }
+
+    pub(super) fn id(&mut self) -> Option<TaskId> {
+        let origin = if self.flag()? { self.origin? } else { self.identity()? };
+        self.origin = Some(origin);
+        Some(TaskId { origin, number: self.varint()? })
+    }
+
+    fn time(&mut self) -> Option<Option<Duration>> {
+        Some(self.varint()?.checked_sub(1).map(Duration::from_millis))
+    }
+
+    /// A moment in the past.
+    fn past(&mut self) -> Option<Instant> {
+        let age = u64::try_from(self.time()??.as_micros()).unwrap_or(u64::MAX);
+        Some(Instant::from_micros(self.now.as_micros().saturating_sub(age)))
+    }
+
+    pub(super) fn task(&mut self) -> Option<(Task, Extras)> {
+        let (skill, priority, retries) = (self.skill()?, self.u8()?, self.u8()?);
+        let flags = self.u8().filter(|flags| flags & !(CHOOSE_BEST | NEEDS_PERMIT | HAS_EXTRAS) == 0)?;
+        let task = Task {
+            skill,
+            priority,
+            retries,
+            choose_best: flags & CHOOSE_BEST != 0,
+            needs_permit: flags & NEEDS_PERMIT != 0,
+            expires: self.time()?,
+            timeout: self.time()?,
+            payload: self.blob()?.into(),
+        };
+        Some((task, if flags & HAS_EXTRAS == 0 { Extras::default() } else { Extras::decode(self.blob()?)? }))
+    }
+
+    pub(super) fn given(&mut self) -> Option<Given> {
+        Some(Given { id: self.id()?, start: self.u32()?, task: self.task()?.0 })
+    }
+
+    pub(super) fn record(&mut self) -> Option<(TaskId, Record)> {
+        let (id, starts) = (self.id()?, self.u32()?);
+        let (submitted, since, (task, extras)) = (self.past()?, self.past()?, self.task()?);
+        let record = Record { extras, starts, since, submitted, ..Record::new(task, self.now) };
+        let kind = self.u8()?;
+        let outcome = match kind & !FINAL {
+            0 if kind == 0 => return Some((id, record)),
+            1 if kind == 1 => return Some((id, Record { state: State::Running(self.identity()?), ..record })),
+            2 => Outcome::Done,
+            3 => Outcome::Failed,
+            4 => Outcome::Lost,
+            5 => Outcome::Cancelled,
+            6 => Outcome::Expired,
+            _ => return None,
+        };
+        let state = State::Ended { outcome, by: self.member()?, result: self.blob()?.into() };
+        Some((id, Record { state, is_final: kind & FINAL != 0, ..record }))
+    }
+
+    /// Reads a saved task, and whether its input was left out.
+    pub(crate) fn saved(&mut self) -> Option<(TaskId, Option<Record>, bool)> {
+        match self.u8()? {
+            0 => Some((self.id()?, None, false)),
+            kind @ (1 | SAVED_AGAIN) => self.record().map(|(id, record)| (id, Some(record), kind == SAVED_AGAIN)),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    pub(super) fn report(&mut self) -> Option<Report> {
+        let (id, start, worker, hops) = (self.id()?, self.u32()?, self.identity()?, self.u8()?);
+        let (kind, text) = (self.u8()?, self.blob()?);
+        let what = match kind {
+            0 if text.len() <= MAX_PROGRESS => What::Running(core::str::from_utf8(text).ok()?.into()),
+            1 => What::Done(text.into()),
+            2 => What::Failed(text.into()),
+            3 => What::Gone,
+            4 => What::Declined,
+            5 => What::Cancel,
+            _ => return None,
+        };
+        Some(Report { id, start, worker, hops, what })
+    }
+}

@@ -1,0 +1,154 @@
+//! Writes the fields of messages and of saved records.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::varint;
+use gossip_core::{Identity, Instant};
+
+use super::{BEGIN, Begin, CHOOSE_BEST, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
+use crate::memory::LARGE;
+use crate::task::{Outcome, Record, State, Task, TaskId};
+
+/// Writes the parts of a message.
+pub(crate) struct Writer {
+    pub(crate) bytes: Vec<u8>,
+    now: Instant,
+    /// Origin of the last id. It is not repeated.
+    origin: Option<Identity>,
+    /// The pieces before `bytes`, if large data is shared and not copied.
+    pub(crate) pieces: Option<Vec<Arc<[u8]>>>,
+}
+
+impl Writer {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self { bytes: Vec::new(), now, origin: None, pieces: None }
+    }
+
+    pub(super) fn varint(&mut self, value: u64) {
+        self.bytes.extend(varint::encode(value));
+    }
+
+    pub(super) fn blob(&mut self, bytes: &[u8]) {
+        self.varint(bytes.len() as u64);
+        self.bytes.extend(bytes);
+    }
+
+    /// An input or a result.
+    fn body(&mut self, body: &Arc<[u8]>) {
+        self.varint(body.len() as u64);
+        match &mut self.pieces {
+            Some(pieces) if body.len() > LARGE => {
+                pieces.extend([core::mem::take(&mut self.bytes).into(), Arc::clone(body)]);
+            }
+            _ => {
+                // The fields behind it must not double the buffer.
+                self.bytes.reserve(body.len() + 128);
+                self.bytes.extend_from_slice(body);
+            }
+        }
+    }
+
+    fn identity(&mut self, member: Identity) {
+        self.bytes.extend(member.id.as_bytes());
+        self.varint(member.generation);
+    }
+
+    pub(super) fn id(&mut self, id: TaskId) {
+        let is_same = self.origin == Some(id.origin);
+        self.bytes.push(u8::from(is_same));
+        if !is_same {
+            self.identity(id.origin);
+            self.origin = Some(id.origin);
+        }
+        self.varint(id.number);
+    }
+
+    pub(super) fn begin(&mut self, begin: &Begin) {
+        self.bytes.push(BEGIN);
+        [begin.transfer, begin.head as u64, begin.body as u64].into_iter().for_each(|number| self.varint(number));
+        self.bytes.push(begin.subject.map_or(0, |(_, digest)| 1 + u8::from(digest.is_some())));
+        if let Some((id, digest)) = begin.subject {
+            self.id(id);
+            digest.into_iter().for_each(|digest| self.varint(digest));
+        }
+    }
+
+    fn time(&mut self, time: Option<Duration>) {
+        self.varint(time.map_or(0, |time| 1 + u64::try_from(time.as_millis()).unwrap_or(u64::MAX - 1)));
+    }
+
+    pub(super) fn task(&mut self, task: &Task, extras: &[u8]) {
+        self.blob(task.skill.as_bytes());
+        let flags = if task.choose_best { CHOOSE_BEST } else { 0 } | if task.needs_permit { NEEDS_PERMIT } else { 0 };
+        self.bytes.extend([task.priority, task.retries, flags | if extras.is_empty() { 0 } else { HAS_EXTRAS }]);
+        self.time(task.expires);
+        self.time(task.timeout);
+        self.body(&task.payload);
+        if !extras.is_empty() {
+            self.blob(extras);
+        }
+    }
+
+    pub(crate) fn record(&mut self, id: TaskId, record: &Record) {
+        self.id(id);
+        self.varint(record.starts.into());
+        self.time(Some(self.now.since(record.submitted)));
+        self.time(Some(self.now.since(record.since)));
+        // The receiver has another clock, so it gets the time that is left.
+        let expires = record.expiry.map(|at| at.since(self.now));
+        self.task(&Task { expires, ..record.task.clone() }, record.extras.as_bytes());
+        match &record.state {
+            State::Waiting => self.bytes.push(0),
+            State::Running(worker) => {
+                self.bytes.push(1);
+                self.identity(*worker);
+            }
+            State::Ended { outcome, by, result } => {
+                let outcome = match outcome {
+                    Outcome::Done => 2,
+                    Outcome::Failed => 3,
+                    Outcome::Lost => 4,
+                    Outcome::Cancelled => 5,
+                    Outcome::Expired => 6,
+                };
+                self.bytes.push(outcome | if record.is_final { FINAL } else { 0 });
+                self.bytes.extend(by.as_bytes());
+                self.body(result);
+            }
+        }
+    }
+
+    /// A record, or the id of a task that is forgotten.
+    pub(crate) fn saved(&mut self, id: TaskId, record: Option<&Record>) {
+        self.bytes.push(u8::from(record.is_some()));
+        match record {
+            Some(record) => self.record(id, record),
+            None => self.id(id),
+        }
+    }
+
+    /// A record whose input was saved before.
+    pub(crate) fn saved_again(&mut self, id: TaskId, record: &Record) {
+        self.bytes.push(SAVED_AGAIN);
+        self.record(id, &Record { task: Task { payload: Arc::default(), ..record.task.clone() }, ..record.clone() });
+    }
+
+    pub(crate) fn report(&mut self, report: &Report) {
+        self.id(report.id);
+        self.varint(report.start.into());
+        self.identity(report.worker);
+        self.bytes.push(report.hops);
+        let (kind, text): (u8, &[u8]) = match &report.what {
+            What::Running(progress) => (0, progress.as_bytes()),
+            What::Done(result) => (1, result),
+            What::Failed(result) => (2, result),
+            What::Gone => (3, &[]),
+            What::Declined => (4, &[]),
+            What::Cancel => (5, &[]),
+        };
+        self.bytes.push(kind);
+        self.blob(text);
+    }
+}
