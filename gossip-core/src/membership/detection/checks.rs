@@ -53,6 +53,8 @@ pub(in crate::membership) struct Helpers {
     pub(in crate::membership) number: u32,
     /// Number of times that helpers were asked.
     pub(in crate::membership) times: u8,
+    /// The check does not end before this time, even if all helpers have replied.
+    pub(in crate::membership) earliest_end: Instant,
     /// Number of helpers of the last request that have not replied yet.
     pub(in crate::membership) missing: u8,
     /// Number of replies to all requests. A reply that comes after the next request does not count.

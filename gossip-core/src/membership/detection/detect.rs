@@ -27,6 +27,8 @@ const DIRECT_PINGS: u32 = 2;
 const MIN_HELPER_REPLIES: usize = 2;
 /// Number of times that helpers are asked, different ones each time, before this node blames itself.
 const HELPER_ASKS: u8 = 3;
+/// Time in which a search finds a relay, in waits for an ack: two until its last wide round, and two for the answer.
+const SEARCH_WAITS: u32 = 4;
 /// In a cluster of up to `SMALL` members a node that hears nobody may suspect a member after `DEAF_TRIES` abandoned
 /// checks, since there is nobody else to ask.
 const SMALL: usize = 4;
@@ -139,7 +141,10 @@ impl<P: Peer> Membership<P> {
         check.helpers.number = request.number;
         check.helpers.times += 1;
         check.helpers.missing = helpers.len() as u8;
-        let mut answer = self.patience_for_ack(cx, index);
+        let mut answer = patience_for_ack(cx.table, &cx.config.membership, index);
+        // Another member than the helpers may be the only one that reaches it. The search for a relay tries all.
+        let has_others = check.helpers.times == 1 && cx.table.live().len() > count + 2;
+        check.helpers.earliest_end = cx.now + answer * if has_others { SEARCH_WAITS } else { 0 };
         for helper in helpers {
             // A helper far away may need as long for the member as for this node.
             answer = answer.max(self.patience_for_ack(cx, helper));
@@ -329,11 +334,12 @@ impl<P: Peer> Membership<P> {
         check.helpers.missing = check.helpers.missing.saturating_sub(1);
         // A late reply may still clear a member that is suspected already.
         let (index, all) = (check.index, check.helpers.missing == 0 && check.stage == Stage::Indirect);
+        let rest = check.helpers.earliest_end.min(check.until).since(cx.now);
         if let Some(helper) = from.row.filter(|_| reply.answered) {
             cx.table.signals.raise(Signal::Reached { row: index, helper });
             self.clear(cx, index, true);
         } else if all {
-            self.wait(cx, index, Duration::ZERO);
+            self.wait(cx, index, rest);
         }
     }
 
