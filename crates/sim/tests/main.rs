@@ -3,6 +3,7 @@
 mod a_run_repeats;
 mod a_scenario_is_read_strictly;
 mod ablation;
+mod addresses_in_hints_arrive;
 mod aggregates;
 mod counters_and_sets;
 mod estimates_of_paths_do_not_slow_down;

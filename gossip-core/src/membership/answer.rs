@@ -166,6 +166,7 @@ impl<P: Peer> Membership<P> {
         }
         self.knows_me(cx, from);
         self.joined_cluster(from);
+        self.profiles.contact = cx.table.find(from.sender.id);
         self.absent.remove(from.addr);
         let live = usize::try_from(welcome.live).unwrap_or(usize::MAX);
         self.repair.catch_up(cx.now, &cx.config.membership, live.min(cx.config.membership.max_members));

@@ -248,7 +248,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
             Section::TableDigest(digest) => self.handle_digest(cx, from, digest),
             Section::TablePage(page) => self.handle_page(cx, from, &page),
             Section::ProfileRequest(ids) => self.handle_profile_request(cx, from, ids),
-            Section::Profile(profile) => self.handle_profile(cx, profile),
+            Section::Profile(profile) => self.handle_profile(cx, from.row, profile),
             Section::Suspicion(suspicion) => self.handle_suspicion(cx, from, suspicion),
             Section::Veto(member) => self.handle_veto(cx, from, member),
             Section::Notices(notices) => self.handle_notices(cx, from, notices),

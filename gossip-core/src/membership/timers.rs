@@ -100,9 +100,9 @@ impl<P: Peer> Membership<P> {
     fn gossip(&mut self, cx: &mut Cx<'_, P>) {
         self.gossip_at = None;
         self.gossiped = cx.now;
-        let mut profiles = false;
+        let (mut profiles, mut contact) = (false, self.profiles.begin_round(cx.table));
         for _ in 0..self.profiles.requests() {
-            let Some((peer, members)) = self.profiles.request(cx.table, cx.rng) else { break };
+            let Some((peer, members)) = self.profiles.request(cx.table, cx.rng, contact.take()) else { break };
             profiles = true;
             self.intents.push(cx.stats, Target::to(peer), Intent::ProfileRequest(members));
         }

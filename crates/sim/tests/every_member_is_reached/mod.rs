@@ -5,7 +5,7 @@ mod world;
 
 use std::time::Duration;
 
-use world::{FRIENDLY, Keys, STRICT, World, behind, kinds, secs};
+use world::{FRIENDLY, Keys, PORT, STRICT, World, behind, kinds, secs};
 
 use crate::size;
 

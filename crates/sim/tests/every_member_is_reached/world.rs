@@ -11,7 +11,7 @@ use gossip_sim::lab::{Lab, Nat};
 
 use crate::size;
 
-const PORT: u8 = 7;
+pub(super) const PORT: u8 = 7;
 pub(super) const STRICT: Nat = Nat { keeps_ports: false, expires: Duration::from_secs(30) };
 pub(super) const FRIENDLY: Nat = Nat { keeps_ports: true, ..STRICT };
 

@@ -168,6 +168,7 @@ impl Backlog {
     }
 
     /// Returns how long the queue may be at a moment. A ping and its answer may each wait that long.
+    #[cfg(feature = "broadcast")]
     pub(crate) fn room(&self, at: Instant) -> Duration {
         Duration::from_micros(self.rooms[usize::from(at <= self.known_until)])
     }

@@ -22,6 +22,8 @@ const MAX_ASKED: usize = 4;
 /// Each this many missing profiles add a request to a round of gossip, up to [`MAX_REQUESTS`].
 const MISSING_PER_REQUEST: usize = 64;
 const MAX_REQUESTS: usize = 16;
+/// Number of rounds without a new profile after which the contact is asked.
+const SILENT_ROUNDS: u8 = 5;
 
 /// Members whose profile is older than their record says.
 #[derive(Debug, Default)]
@@ -29,6 +31,11 @@ pub(in crate::membership) struct Profiles {
     wanted: BTreeSet<MemberIndex>,
     /// Last member of the previous request. The next request continues after it.
     turn: Option<MemberIndex>,
+    /// The member that let this node in last. A transport that dials by hints may reach no other one yet.
+    pub(in crate::membership) contact: Option<MemberIndex>,
+    /// Number of rounds until the contact is asked, and whether its answer is awaited.
+    patience: Option<u8>,
+    awaits_contact: bool,
 }
 
 impl Profiles {
@@ -70,11 +77,32 @@ impl Profiles {
         self.wanted.len().div_ceil(MISSING_PER_REQUEST).min(MAX_REQUESTS)
     }
 
-    /// Returns the members whose profiles to request, and the peer to ask: one of them, or a random member.
+    /// Counts a round of gossip. Returns the contact if the others have been silent for too long.
+    pub(in crate::membership) fn begin_round<P: Peer>(&mut self, table: &Table<P>) -> Option<MemberIndex> {
+        let left = self.patience.take().unwrap_or(SILENT_ROUNDS);
+        if self.wanted.is_empty() {
+            return None;
+        }
+        self.patience = left.checked_sub(1);
+        self.awaits_contact |= left == 0;
+        self.contact.filter(|contact| left == 0 && table.live_row(*contact).is_some())
+    }
+
+    /// Notes a new profile. The contact is asked again once it has answered, so it sets the pace.
+    fn came(&mut self, from: Option<MemberIndex>) {
+        if from == self.contact && core::mem::take(&mut self.awaits_contact) {
+            self.patience = Some(0);
+        } else if self.patience != Some(0) {
+            self.patience = None;
+        }
+    }
+
+    /// Returns the members whose profiles to request, and the peer to ask: `contact`, one of them, or a random member.
     pub(in crate::membership) fn request<P: Peer>(
         &mut self,
         table: &Table<P>,
         rng: &mut Rng,
+        contact: Option<MemberIndex>,
     ) -> Option<(P, SmallVec<[MemberIndex; 4]>)> {
         let after = self.turn.map_or(Bound::Unbounded, Bound::Excluded);
         let mut asked: SmallVec<[MemberIndex; 4]> =
@@ -86,7 +114,7 @@ impl Profiles {
         self.turn = asked.last().copied();
         let anybody = table.sample(rng, 1, |_| true).first().copied();
         let peer = if rng.below(2) == 0 { anybody.unwrap_or(subject) } else { subject };
-        Some((table.get(peer)?.addr.clone(), asked))
+        Some((table.get(contact.unwrap_or(peer))?.addr.clone(), asked))
     }
 
     pub(in crate::membership) fn write_request<P: Peer>(
@@ -146,7 +174,12 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    pub(in crate::membership) fn handle_profile(&mut self, cx: &mut Cx<'_, P>, profile: wire::membership::Profile<'_>) {
+    pub(in crate::membership) fn handle_profile(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: Option<MemberIndex>,
+        profile: wire::membership::Profile<'_>,
+    ) {
         #[cfg(feature = "identities")]
         let signature = self.signing.next();
         let Some(index) = cx.table.find(profile.member.id).filter(|index| *index != ME) else { return };
@@ -170,6 +203,7 @@ impl<P: Peer> Membership<P> {
             zone: Box::from(profile.zone),
         });
         cx.table.touch();
+        self.profiles.came(from);
         if Advert::split(profile.hints).1.is_some() {
             cx.table.signals.raise(Signal::Advert);
         }

@@ -135,7 +135,7 @@ impl<P: Peer> Membership<P> {
             Section::Welcome(welcome) => self.handle_welcome(cx, from, welcome),
             Section::Updates(records) => records.iter().for_each(|record| _ = self.apply(cx, &record, false)),
             Section::TablePage(page) => self.handle_page(cx, from, &page),
-            Section::Profile(profile) => self.handle_profile(cx, profile),
+            Section::Profile(profile) => self.handle_profile(cx, from.row, profile),
             section => self.handle_question(cx, from, section),
         }
     }

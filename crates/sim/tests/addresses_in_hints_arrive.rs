@@ -1,0 +1,24 @@
+//! A transport like libp2p can only dial members whose hints it has. A joiner then reaches nobody but its contact.
+
+use std::time::Duration;
+
+use gossip_core::Config;
+use gossip_sim::lab::{Lab, NoLayer};
+
+const MEMBERS: usize = 40;
+
+#[test]
+fn a_joiner_that_reaches_only_its_contact_gets_all_hints_within_4_s() {
+    let mut lab = Lab::new(1);
+    let start = |lab: &mut Lab<NoLayer>, member: usize| {
+        lab.start(member, 1, Config::lan(), Some(0).filter(|_| member > 0), |_| NoLayer);
+        lab.with(member, |_, node, now| node.set_hints(now, b"an address").unwrap());
+    };
+    (0..MEMBERS).for_each(|member| start(&mut lab, member));
+    lab.run(Duration::from_secs(8));
+    lab.network.reaches = Box::new(|a, b| a.max(b) < MEMBERS || a.min(b) == 0);
+    start(&mut lab, MEMBERS);
+    lab.run(Duration::from_secs(4));
+    let hinted = lab.with(MEMBERS, |_, node, _| node.members().iter().filter(|it| !it.hints.is_empty()).count());
+    assert_eq!(hinted, Some(MEMBERS + 1));
+}
