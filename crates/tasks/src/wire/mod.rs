@@ -297,10 +297,13 @@ impl Message {
 #[cfg(test)]
 mod tests {
     use alloc::vec;
+    use core::time::Duration;
 
+    use gossip_core::NodeId;
     use proptest::prelude::*;
 
     use super::*;
+    use crate::extras::Extras;
 
     const NOW: Instant = Instant::from_micros(10_000_000);
 
