@@ -33,7 +33,6 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn tend_gaps(&mut self, cx: &mut Cx<'_, P>) {
         if self.joined.is_none() && cx.table.live().len() > 1 {
             self.joined = Some(cx.now);
-            self.overlay.hasten_first_links(cx.now);
         }
         if self.log.holes_at.is_some_and(|at| at <= cx.now) {
             let mut origins = self.log.check_holes(cx.now, &Keeping::new(cx));

@@ -32,8 +32,6 @@ pub(crate) const MAX_QUESTIONS: usize = 16;
 /// Time for which packets count as being lost after a repeated check was answered, and extra tries of checks then.
 const LOSSY: Duration = Duration::from_secs(5);
 const MORE_TRIES: u32 = 3;
-/// Time from the join to the first requests for links. The contact's members arrive meanwhile.
-const FIRST_LINKS_DELAY: Duration = Duration::from_millis(20);
 
 /// A measured member that may become a neighbour.
 #[derive(Clone, Copy, Debug)]
@@ -97,11 +95,6 @@ impl Overlay {
             unanswered: 0,
             refused: 0,
         }
-    }
-
-    /// Asks for links soon after the join. Without them each message goes the costly way of repairs.
-    pub(crate) fn hasten_first_links(&mut self, now: Instant) {
-        self.next_upkeep = self.next_upkeep.min(now + FIRST_LINKS_DELAY);
     }
 
     /// Adds a measured member to the candidates.
