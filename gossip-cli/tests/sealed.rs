@@ -158,8 +158,9 @@ fn no_log_file_or_answer_shows_a_secret() {
 #[test]
 fn an_agent_with_another_key_stays_outside_and_both_logs_say_why() {
     let site = Site::new();
-    for name in ["one", "two"] {
-        key(&site, name);
+    // One pair of random keys in 256 has the same mark. Such packets count as damaged, not as foreign.
+    for (name, key) in [("one", [1; 32]), ("two", [2; 32])] {
+        keyring(&site, name, &[&Keyring::line(&key)]);
     }
     let inside = site.start("a", &["--keyring", &site.arg("one")]);
     let outside = site.start("b", &["--keyring", &site.arg("two"), "--join", inside.addr()]);

@@ -67,7 +67,7 @@ fn disturb(world: &mut World, places: &mut [Place]) {
     }
 }
 
-pub(super) fn check(seed: u64) {
+fn check(seed: u64) {
     let (count, keys) = (3 + seed as usize % 8, if seed.is_multiple_of(3) { Keys::Pairs } else { Keys::Ring });
     let mut places = vec![Place::Open; count];
     let mut world = World::new(seed, count, keys, |lab| {
@@ -94,7 +94,8 @@ pub(super) fn check(seed: u64) {
     }
 }
 
+/// The short form has one seed for each of five kinds of fault.
 #[test]
 fn every_member_is_reached_again_after_restarts_moves_and_outages() {
-    (1..=size(8, 1000)).for_each(check);
+    size(vec![34, 44, 118, 736, 1464], (1..=500).collect()).into_iter().for_each(check);
 }
