@@ -13,6 +13,9 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::time::Instant;
 
+/// Maximum number of members that get a forced goodbye directly from this node.
+const TOLD_DIRECTLY: usize = 64;
+
 /// Whether this node takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Phase {
@@ -90,6 +93,14 @@ impl<P: Peer> Membership<P> {
                 self.enter(cx, index, Claimed { claim: Claim::Left, member, incarnation });
             }
             Status::Left => self.spread(cx, index),
+        }
+        // Gossip misses one member in some hundreds, and no repair follows.
+        for other in cx.table.sample(cx.rng, TOLD_DIRECTLY, |_| true) {
+            self.intents.push(
+                cx.stats,
+                Target::member(cx.table, other),
+                Intent::Records([index].into_iter().collect()),
+            );
         }
         Ok(())
     }
