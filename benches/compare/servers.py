@@ -126,6 +126,8 @@ class Gossip(Cluster):
             async with Mesh.connect(self.socket(member)) as mesh:
                 if len(await mesh.members()) < self.size:
                     return False
+        # Members link up within two seconds after their join. No route shows that.
+        await asyncio.sleep(2 if self.size > 1 else 0)
         return True
 
 
