@@ -183,7 +183,7 @@ impl<P: Peer> Relay<P> {
                     self.forget_relays(cx, since);
                     self.deaf_until = cx.now + cx.config.membership.probe_timeout;
                 }
-                Signal::Advert => (self.active, self.knows_hidden) = (true, true),
+                Signal::Advert => (self.active, self.knows_hidden, cx.table.signals.uses_relays) = (true, true, true),
             }
         }
     }

@@ -29,7 +29,7 @@ pub(crate) enum Signal<P> {
 #[derive(Debug)]
 pub(crate) struct Signals<P> {
     pub(super) raised: Vec<Signal<P>>,
-    /// Whether this node has reached a member through a relay.
+    /// Whether this node has reached a member through a relay, or knows one that needs relays.
     pub(crate) uses_relays: bool,
     /// Number of questions to contacts since this node had company.
     pub(crate) lonely_joins: u8,

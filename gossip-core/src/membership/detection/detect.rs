@@ -27,6 +27,8 @@ const DIRECT_PINGS: u32 = 2;
 const MIN_HELPER_REPLIES: usize = 2;
 /// Number of times that helpers are asked, different ones each time, before this node blames itself.
 const HELPER_ASKS: u8 = 3;
+/// Number of times that helpers are asked where relays are in use, while profiles are missing.
+const ASKS_WITHOUT_PROFILES: u8 = 6;
 /// Time in which a search finds a relay, in waits for an ack: two until its last wide round, and two for the answer.
 const SEARCH_WAITS: u32 = 4;
 /// In a cluster of up to `SMALL` members a node that hears nobody may suspect a member after `DEAF_TRIES` abandoned
@@ -184,8 +186,10 @@ impl<P: Peer> Membership<P> {
         if heard && self.speaks(cx, index) {
             return self.clear(cx, index, true);
         }
-        if asked == 1 && cx.table.signals.uses_relays {
-            // The search for another way needs longer than the helpers. The time until a verdict runs meanwhile.
+        // The search for another way needs longer than the helpers, and a missing profile may name the only way. The
+        // time until a verdict runs meanwhile.
+        let relay_asks = if self.profiles.requests() > 0 { ASKS_WITHOUT_PROFILES } else { 2 };
+        if asked < relay_asks && cx.table.signals.uses_relays {
             return self.ask_helpers(cx, index);
         }
         if heard || alone {
