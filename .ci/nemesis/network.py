@@ -68,11 +68,13 @@ class Network:
         self._set_rules("losses", [f"numgen random mod 100 < {percent} drop"] if percent else [])
 
     def start_counting(self, host: int) -> None:
-        self._set_rules("counted", [f"ip daddr {ip_of(host)} counter"])
+        """Counts all packets but TCP segments without data. The kernel sends those to whoever opens a connection."""
+        kinds = ("meta l4proto != tcp", "tcp flags & psh == psh")
+        self._set_rules("counted", [f"ip daddr {ip_of(host)} {kind} counter" for kind in kinds])
 
     def packets_counted(self) -> int:
         """The number of packets to the host since `start_counting`."""
-        return int(re.findall(r"packets (\d+)", self._at_router("nft", "list", "table", "ip", "counted"))[0])
+        return sum(map(int, re.findall(r"packets (\d+)", self._at_router("nft", "list", "table", "ip", "counted"))))
 
     def _add(self, namespace: str) -> None:
         execute("ip", "netns", "add", namespace)
