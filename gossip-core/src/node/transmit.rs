@@ -351,7 +351,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Fills the room that is left. Data for every probe comes first. Queued gossip follows, in equal shares for the
-    /// protocols that have some. An unused share goes to the next protocol.
+    /// protocols that have some. An unused share goes to the next protocol. A receiver in doubt gets only the claim
+    /// against it.
     fn fill(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, probe: bool) {
         let cx = &mut self.shared.cx(now);
         if self.membership.doubts(cx.table, row) {

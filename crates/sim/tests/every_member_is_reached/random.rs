@@ -94,7 +94,6 @@ fn check(seed: u64) {
     }
 }
 
-/// The short form has one seed for each of five kinds of fault.
 #[test]
 fn every_member_is_reached_again_after_restarts_moves_and_outages() {
     size(vec![34, 44, 118, 736, 1464], (1..=500).collect()).into_iter().for_each(check);

@@ -144,7 +144,7 @@ impl<P: Peer> Membership<P> {
         check.helpers.times += 1;
         check.helpers.missing = helpers.len() as u8;
         let mut answer = patience_for_ack(cx.table, &cx.config.membership, index);
-        // Another member than the helpers may be the only one that reaches it. The search for a relay tries all.
+        // Another member than the helpers may be the only one that reaches it. The search for a relay tries others.
         let has_others = check.helpers.times == 1 && cx.table.live().len() > count + 2;
         check.helpers.earliest_end = cx.now + answer * if has_others { SEARCH_WAITS } else { 0 };
         for helper in helpers {

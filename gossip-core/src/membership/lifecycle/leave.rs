@@ -94,7 +94,7 @@ impl<P: Peer> Membership<P> {
             }
             Status::Left => self.spread(cx, index),
         }
-        // Gossip misses one member in some hundreds, and no repair follows.
+        // Gossip may miss a member, and no repair follows.
         for other in cx.table.sample(cx.rng, TOLD_DIRECTLY, |_| true) {
             self.intents.push(
                 cx.stats,
