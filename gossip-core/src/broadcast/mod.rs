@@ -347,7 +347,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 // The interests come first, because the receiver acts on the advert with them.
                 self.write_wanted(to, packet);
                 _ = packet.section(tag::TREE_ADVERT, |w| advert.write(w));
-                bulk::stream::greeting(cx.config).write(&[], packet);
+                self.greet(cx, to, packet);
             }
             Intent::Outbox(slot) => self.write_outbox(cx, to, slot, packet),
             Intent::Messages(places) => self.write_messages(cx, to, &places, packet),

@@ -20,7 +20,7 @@ mod partners;
 mod payloads;
 mod pushed;
 mod room;
-pub(super) mod stream;
+mod stream;
 mod telling;
 mod waits;
 

@@ -9,6 +9,7 @@ use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _, Source, Target};
+use crate::wire::Writer;
 use crate::wire::bulk::Section;
 use crate::wire::streamed::{self, Status};
 
@@ -21,6 +22,15 @@ impl<P: Peer> Broadcast<P> {
         }
         self.bulk.handle(cx, from, section);
         self.report_complete(cx);
+    }
+
+    /// Tells a neighbour whether this node confirms and streams payloads. An idle link pays for that only at its start.
+    pub(in crate::broadcast) fn greet(&mut self, cx: &Cx<'_, P>, to: &Target<P>, packet: &mut Writer<'_>) {
+        let link = to.row.and_then(|row| self.links.find(row)).and_then(|slot| self.links.get_mut(slot));
+        if let Some(link) = link.filter(|link| link.greetings > 0 || self.bulk.bytes() > 0) {
+            link.greetings = link.greetings.saturating_sub(1);
+            super::stream::greeting(cx.config).write(&[], packet);
+        }
     }
 
     /// Handles a section with which a neighbour confirms, orders or streams payloads.

@@ -18,6 +18,8 @@ use crate::wire::overlay::Advert;
 
 /// Least time between two measurements of a path that seems longer than before.
 const MEASURED_FOR: Duration = Duration::from_secs(10);
+/// Number of adverts on a new link that say whether this node confirms and streams payloads.
+pub(crate) const GREETINGS: u8 = 6;
 
 /// Reason why this node wants a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +53,8 @@ pub(crate) struct Link<P> {
     pub(crate) told: Option<Advert>,
     /// Minimum time between adverts to the neighbour.
     pub(crate) adverts: Spacing,
+    /// Number of further adverts that get a greeting.
+    pub(crate) greetings: u8,
     /// Whether this node is the neighbour's parent in the tree.
     pub(crate) child: bool,
     pub(crate) burden: Burden,
@@ -77,6 +81,7 @@ impl<P> Link<P> {
             advert_at: now,
             told: None,
             adverts: Spacing::default(),
+            greetings: GREETINGS,
             child: false,
             burden: Burden::default(),
             outbox: Outbox::default(),

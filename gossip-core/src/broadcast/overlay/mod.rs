@@ -13,7 +13,7 @@ use core::time::Duration;
 use gossip_collections::SmallVec;
 
 use self::estimate::PathEstimate;
-use self::links::{Choice, Link};
+use self::links::{Choice, GREETINGS, Link};
 use self::slots::{LinkSlot, MAX_LINKS};
 use self::tries::Tries;
 use super::{Broadcast, Intent};
@@ -231,7 +231,8 @@ impl<P: Peer> Broadcast<P> {
     fn accept(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, to: Target<P>, token: u16, room: usize) {
         let Some(row) = to.row else { return };
         if let Some(link) = self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
-            link.theirs = true;
+            // The neighbour may have dropped the link in between.
+            (link.theirs, link.greetings) = (true, GREETINGS);
             self.tell_link(cx, to, LinkKind::Accept, token);
             return;
         }
@@ -300,7 +301,7 @@ impl<P: Peer> Broadcast<P> {
     fn linked(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, row: MemberIndex, choice: Choice, rtt: Duration) {
         self.overlay.candidates.retain(|candidate| candidate.row != row);
         match self.links.find(row).and_then(|slot| self.links.get_mut(slot)) {
-            Some(link) => link.mine = Some(choice),
+            Some(link) => (link.mine, link.greetings) = (Some(choice), GREETINGS),
             None => _ = self.connect(cx, row, from.sender, Some(choice), PathEstimate::new(rtt)),
         }
         self.overlay.refused = 0;

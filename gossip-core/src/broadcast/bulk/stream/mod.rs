@@ -28,6 +28,6 @@ fn streams(config: &Config) -> bool {
 }
 
 /// Returns the status that a node tells its neighbours.
-pub(in crate::broadcast) fn greeting(config: &Config) -> Status {
+pub(super) fn greeting(config: &Config) -> Status {
     if streams(config) { Status::Supplies } else { Status::Confirms }
 }
