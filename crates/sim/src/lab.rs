@@ -50,7 +50,7 @@ use crate::engine::stage::{self, Due, Stage, Trace};
 use crate::random::{Random, Stream};
 use crate::scenario::Spec;
 use crate::scenario::spec::Latency;
-pub use crate::scenario::spec::Nat;
+pub use crate::scenario::spec::{Filter, Nat, NatKind};
 use crate::trace::Cause;
 
 /// The settings of the engine that a test cannot change.
@@ -190,9 +190,14 @@ impl<L: Layer<u64>> Lab<L> {
         self.stage.network.obstacles.set_nat(members, nat);
     }
 
-    /// Sets whether a member can only open connections: it sends and receives no datagram, and accepts no connection.
-    pub fn set_tcp_only(&mut self, member: usize, is_tcp_only: bool) {
-        self.stage.network.obstacles.set_firewall(member, is_tcp_only.then_some(false));
+    /// Limits a member to one transport, or lifts the limit.
+    pub fn set_filter(&mut self, member: usize, filter: Option<Filter>) {
+        self.stage.network.obstacles.set_filter(member, filter);
+    }
+
+    /// The address by which others can join through a member. Behind a NAT it is not the member's own.
+    pub fn outer_address(&self, member: usize) -> u64 {
+        self.stage.network.obstacles.stream_address(member, usize::MAX)
     }
 
     /// Puts the members at random points of a square. Each pair then has a fixed latency within [`Network::latency`],

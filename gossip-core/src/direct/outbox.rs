@@ -42,6 +42,8 @@ struct Receiver {
     /// Messages in the order of their numbers. One that is settled before an older one leaves a hole.
     messages: VecDeque<Option<Pending>>,
     used: Instant,
+    /// When a message that needs a frame was last answered.
+    frame_answered: Instant,
 }
 
 #[derive(Debug)]
@@ -132,7 +134,9 @@ impl<P: Peer> Outbox<P> {
         let Some(receiver) = self.receivers.get_mut(&from.id).filter(|receiver| receiver.to == from) else { return };
         let Some(slot) = receiver.slot(answer.sequence) else { return };
         if answer.taken {
-            *slot = None;
+            if slot.take().is_some_and(|message| message.needs_frame(cx.config)) {
+                receiver.frame_answered = cx.now;
+            }
             receiver.used = cx.now;
             receiver.trim();
             self.len -= 1;
@@ -169,10 +173,10 @@ impl<P: Peer> Outbox<P> {
             return;
         }
         self.timer = None;
-        let idle = cx.config.direct.timeout;
+        let (idle, wait) = (cx.config.direct.timeout, cx.config.membership.probe_interval);
         let Self { receivers, intents, len, timer, .. } = self;
         receivers.retain(|to, receiver| {
-            let (fate, mut is_silent) = (receiver.fate(cx), false);
+            let (fate, mut is_silent, mut has_lost_frame) = (receiver.fate(cx), false, false);
             for at in 0..receiver.messages.len() {
                 let sequence = receiver.first + at as u64;
                 let Some(message) = &mut receiver.messages[at] else { continue };
@@ -186,6 +190,7 @@ impl<P: Peer> Outbox<P> {
                     message.retry = cx.now + message.patience;
                     let (row, age) = (cx.table.find(*to), idle.saturating_sub(message.deadline.since(cx.now)));
                     is_silent |= message.sent && !message.refused && row.is_some_and(|row| age >= usual_wait(cx, row));
+                    has_lost_frame |= message.sent && !message.refused && age >= wait && message.needs_frame(cx.config);
                     let target = row.and_then(|index| target(cx, index, message.data.len()));
                     if let Some(target) = target.filter(|target| !intents.is_full(target.lane)) {
                         message.queued = true;
@@ -196,6 +201,11 @@ impl<P: Peer> Outbox<P> {
             }
             if let Some(row) = cx.table.find(*to).filter(|_| is_silent) {
                 cx.table.signals.raise(Signal::Silent(row));
+            }
+            // While other frames are answered, this one only waits in a queue.
+            if let Some(row) = cx.table.find(*to).filter(|_| has_lost_frame && receiver.frame_answered + wait <= cx.now)
+            {
+                cx.table.signals.raise(Signal::FrameLost(row));
             }
             receiver.trim();
             if receiver.messages.is_empty() {
@@ -269,7 +279,14 @@ fn target<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex, len: usize) -> Option<Tar
 impl Receiver {
     /// Numbers continue from the highest of all, so that a receiver that was forgotten here never sees one again.
     fn new<P>(to: Identity, cx: &Cx<'_, P>, last: u64) -> Self {
-        Self { to, from: cx.me.generation, first: last + 1, messages: VecDeque::new(), used: cx.now }
+        Self {
+            to,
+            from: cx.me.generation,
+            first: last + 1,
+            messages: VecDeque::new(),
+            used: cx.now,
+            frame_answered: Instant::ZERO,
+        }
     }
 
     /// Returns the entry of a message in flight.
@@ -314,6 +331,10 @@ impl Pending {
             sent: false,
             refused: false,
         }
+    }
+
+    fn needs_frame(&self, config: &Config) -> bool {
+        self.data.len() > max_len(config, Lane::Datagram)
     }
 
     fn overdue(&self, now: Instant) -> Option<Undelivered> {

@@ -214,7 +214,8 @@ impl<P: Peer> Membership<P> {
         let Some(index) = from.row else { return };
         let row = cx.table.row(index);
         if row.member == from.sender && row.status == Status::Down {
-            let to = Target::to(from.addr.clone());
+            let lane = if from.is_known() { from.lane } else { Lane::Datagram };
+            let to = Target { lane, ..Target::to(from.addr.clone()) };
             self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
         }
     }

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::{Intent, Membership, Phase};
+use super::{Intent, Membership, Phase, Status};
 use crate::event::{Event, JoinError};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
@@ -80,6 +80,10 @@ impl<P: Peer> Membership<P> {
         // Each wait is up to a quarter shorter, so that members do not act in step.
         let jitter = Duration::from_micros(cx.rng.below(interval.as_micros() as usize / 4) as u64);
         self.reconnect_at = cx.now + (interval - jitter);
+        // This comes first, because it waits while any other contact is asked.
+        if cx.table.live().len() == 1 {
+            self.joining.retry(cx.now, &cx.config.membership, cx.rng);
+        }
         if let Some(index) = cx.table.random_down(cx.rng) {
             let to = Target::member(cx.table, index);
             self.intents.push(cx.stats, to, Intent::Ping { number: cx.rng.u32(), promise: 0 });
@@ -91,9 +95,7 @@ impl<P: Peer> Membership<P> {
         }
         #[cfg(feature = "identities")]
         self.repeat_signature(cx);
-        if cx.table.live().len() == 1 {
-            self.joining.retry(cx.now, &cx.config.membership, cx.rng);
-        }
+        self.rejoin_behind_nat(cx, |status| status == Status::Down);
         self.ask_absent(cx);
     }
 

@@ -117,6 +117,9 @@ impl<P: Peer> Node<P> {
             }
             return Rest::AsItCame;
         }
+        if let Some(row) = row.filter(|_| matches!(origin, Origin::Proved | Origin::Shared) && relay.is_none()) {
+            self.membership.notice_moved(cx, row, from);
+        }
         let Some(row) = row.filter(|row| *row != ME && cx.table.live_row(*row).is_some() && origin != Origin::Old)
         else {
             return Rest::AsItCame;
@@ -189,7 +192,7 @@ impl<P: Peer> Node<P> {
             let (inner, name) = (core::mem::take(&mut self.relay.inner), cx.table.row(hop).short());
             cx.stats.relay_forwarded += 1;
             cx.stats.relay_forwarded_bytes += inner.len() as u64;
-            let whole = Carried { other: name, lane: carried.lane, piece: None, bytes: &inner };
+            let whole = Carried { other: name, piece: None, bytes: &inner, ..carried };
             self.carry(other, tag::RELAYED, whole, inner.len() > SMALL);
             self.relay.inner = inner;
         }
@@ -221,6 +224,9 @@ impl<P: Peer> Node<P> {
         if let Some(row) = row.filter(|_| to.lane == Lane::Datagram && !is_datagram) {
             self.relay.detoured(cx, row);
         }
+        if let Some(row) = row.filter(|_| to.lane == Lane::Stream && matches!(way, Way::Via(_))) {
+            self.relay.frame_detoured(cx, row);
+        }
         let via = self.relay.via(cx.table).filter(|_| row.is_some());
         (via.is_some() || way != Way::At(to.addr.clone(), to.lane)).then_some(Detour { row, way, via })
     }
@@ -240,13 +246,15 @@ impl<P: Peer> Node<P> {
         let (tag, other) = if relay == row { (tag::RELAYED, ME) } else { (tag::RELAY, row) };
         self.shared.stats.relay_sent += u64::from(relay != row);
         let other = self.shared.table.row(other).short();
-        self.carry(relay, tag, Carried { other, lane, piece: None, bytes }, lane == Lane::Stream);
+        let avoids_streams = self.relay.lane(&self.shared.table, self.shared.now, row, lane) != lane;
+        self.carry(relay, tag, Carried { other, lane, avoids_streams, piece: None, bytes }, lane == Lane::Stream);
     }
 
     /// Queues a packet inside one to `hop`, or inside several if it is too long.
     fn carry(&mut self, hop: MemberIndex, tag: u8, whole: Carried<'_>, can_wait: bool) {
         let now = self.shared.now;
-        let wanted = if self.config().transport.stream.is_some() { whole.lane } else { Lane::Datagram };
+        let wanted =
+            if self.config().transport.stream.is_some() && !whole.avoids_streams { whole.lane } else { Lane::Datagram };
         let (addr, lane) = self.relay.leg(&self.shared.table, now, hop, wanted);
         let is_narrow = lane == Lane::Datagram && self.membership.is_narrow(now, &addr);
         let longest = if is_narrow { SHORT } else { self.config().longest(lane) };

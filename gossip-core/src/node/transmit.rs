@@ -248,8 +248,11 @@ impl<P: Peer> Node<P> {
         let row = match purpose {
             #[cfg(feature = "sealed")]
             Purpose::Membership(membership::Intent::PingAnyLife(_)) => self.seal.as_ref().map(|_| None)?,
-            // Behind NAT no gossip tells of the restart of a lost relay, so a join is for any generation of it.
-            Purpose::Membership(membership::Intent::Join { .. }) if cx.table.signals.misses_restarts() => None,
+            Purpose::Membership(membership::Intent::Join { .. })
+                if self.membership.joins_any_life(cx.table, &to.addr) =>
+            {
+                None
+            }
             _ => at_hand.or_else(|| cx.table.find_addr(&to.addr)),
         };
         // `WhoAreYou` gives the full name, or two nodes that do not know each other would ask each other without end.

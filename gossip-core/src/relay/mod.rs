@@ -7,6 +7,7 @@
 //! ```text
 //! route    the way to each member, and what arriving packets say about it
 //! search   tests of paths: after silence, and to return to the direct one
+//! frames   pieces in place of a stream that loses frames
 //! nat      the relays of this node, if others cannot reach it
 //! advert   those relays in the profile
 //! queue    relayed bytes, their limit, and packets in pieces
@@ -16,6 +17,7 @@
 
 mod advert;
 mod facade;
+mod frames;
 mod nat;
 mod queue;
 mod route;
@@ -176,6 +178,7 @@ impl<P: Peer> Relay<P> {
         while let Some(signal) = cx.table.signals.raised.pop() {
             match signal {
                 Signal::Silent(row) => self.search(cx, row, true),
+                Signal::FrameLost(row) => self.frame_lost(cx, row),
                 Signal::Reached { row, helper } => self.try_helper(cx, row, helper),
                 Signal::Welcomed { row, addr, hidden } => self.welcomed(cx, row, addr, hidden),
                 Signal::Refuted => self.forget_relays(cx, Instant::ZERO),
@@ -262,4 +265,11 @@ impl<P: Peer> Relay<P> {
         }
         self.wake(cx.now + SWEEP);
     }
+}
+
+/// Moves or adds an item to the front of a list of limited length.
+fn put_first<T: PartialEq>(list: &mut Vec<T>, item: T, limit: usize) {
+    list.retain(|other| *other != item);
+    list.insert(0, item);
+    list.truncate(limit);
 }

@@ -4,10 +4,10 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::Relay;
 use super::advert::{Advert, RELAYS};
-use super::route::Way;
-use crate::identity::Identity;
+use super::route::{Arrival, Way, advert};
+use super::{Relay, put_first};
+use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership, Status, Table};
 use crate::peer::Peer;
@@ -23,6 +23,8 @@ const DOUBTED: u8 = 3;
 const LOST: u8 = 7;
 /// How long a replaced relay is kept, for members that have not heard of the change.
 const GRACE: Duration = Duration::from_secs(20);
+/// Number of contacts remembered.
+const CONTACTS: usize = 8;
 /// Number of members tested as relays in one round.
 const CANDIDATES: usize = 8;
 /// Number of rounds before other members than the witness are tested, before connections are, and before a node that
@@ -40,8 +42,8 @@ const PUBLISH_DELAY: Duration = Duration::from_millis(300);
 pub(super) struct Nat<P> {
     /// The best first.
     relays: Vec<Kept<P>>,
-    /// Addresses of relays that were lost, the last one first.
-    former: Vec<P>,
+    /// Relays that were lost and their addresses, the last one first.
+    former: Vec<(NodeId, P)>,
     /// The next round of the look for relays, and its time.
     look: Option<(u32, Instant)>,
     /// The member that gave the reason for the first look.
@@ -62,6 +64,7 @@ pub(super) struct Nat<P> {
 struct Kept<P> {
     row: MemberIndex,
     member: Identity,
+    /// The address at which this node has reached it.
     addr: P,
     /// The address at which it sees this node.
     sees: P,
@@ -70,6 +73,10 @@ struct Kept<P> {
     serves: bool,
     /// Whether it is the contact, which many members have in common.
     is_contact: bool,
+    /// Whether it is behind NAT itself, and may let in only those that it has written to.
+    is_hidden: bool,
+    /// Whether it has accepted a connection. Then it lets strangers in, and members without UDP can use it.
+    has_stream: bool,
     misses: u8,
     asked: Instant,
     due: Instant,
@@ -78,9 +85,26 @@ struct Kept<P> {
     wanted: Instant,
 }
 
+/// How well others can reach a relay, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Access {
+    Connections,
+    Datagrams,
+    Hidden,
+}
+
 impl<P> Kept<P> {
-    fn rank(&self) -> (bool, bool, bool, Duration) {
-        (self.misses >= DOUBTED, !self.serves, self.is_contact, self.rtt)
+    /// The best relay has the lowest rank.
+    fn rank(&self) -> (bool, bool, Access, bool, Duration) {
+        (self.misses >= DOUBTED, !self.serves, self.access(), self.is_contact, self.rtt)
+    }
+
+    fn access(&self) -> Access {
+        match (self.has_stream, self.is_hidden) {
+            (true, _) => Access::Connections,
+            (false, false) => Access::Datagrams,
+            (false, true) => Access::Hidden,
+        }
     }
 }
 
@@ -121,6 +145,11 @@ impl<P: Peer> Nat<P> {
         self.best().next()
     }
 
+    /// The access that a relay should have. If no relay has accepted a connection, this node may have no way to open one.
+    fn good_access(&self) -> Access {
+        if self.relays.iter().any(|relay| relay.has_stream) { Access::Connections } else { Access::Datagrams }
+    }
+
     /// The address at which the best relay sees this node.
     pub(super) fn observed(&self) -> Option<&P> {
         self.relays.first().map(|relay| &relay.sees)
@@ -137,6 +166,9 @@ impl<P: Peer> Relay<P> {
     pub(super) fn welcomed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: P, hidden: bool) {
         let Some(is_elsewhere) = cx.table.live_row(row).map(|row| row.addr != addr) else { return };
         self.remember(row);
+        let id = cx.table.row(row).member.id;
+        cx.table.signals.contacts.retain(|(other, _)| *other != id);
+        put_first(&mut cx.table.signals.contacts, (id, addr.clone()), CONTACTS);
         if is_elsewhere {
             self.ways(cx, row).seen = Some(addr);
         }
@@ -198,9 +230,7 @@ impl<P: Peer> Relay<P> {
             if is_there && (relay.misses < LOST || relay.due > cx.now) {
                 return relay.misses > 0 || cx.now.since(relay.wanted) < GRACE.max(KEEP * 2);
             }
-            former.retain(|addr| *addr != relay.addr);
-            former.insert(0, relay.addr.clone());
-            former.truncate(2 * RELAYS);
+            put_first(former, (relay.member.id, relay.addr.clone()), 2 * RELAYS);
             // It may have restarted, or have declared this node down. Only a join repairs both from behind NAT.
             membership.retry_join(cx, &relay.addr);
             (*look, *publish_at) = (Some((WITNESS_ROUNDS, cx.now)), Some(cx.now + PUBLISH_DELAY));
@@ -209,7 +239,12 @@ impl<P: Peer> Relay<P> {
     }
 
     fn keep_open(&mut self, cx: &mut Cx<'_, P>, at: usize) {
+        let ways = self.known(cx.table, self.nat.relays[at].row);
+        let has_stream = ways.is_some_and(|ways| ways.leased(cx.now, Lane::Stream).is_some());
         let relay = &mut self.nat.relays[at];
+        if core::mem::replace(&mut relay.has_stream, has_stream) != has_stream {
+            self.nat.publish_at.get_or_insert(cx.now + PUBLISH_DELAY);
+        }
         if relay.due > cx.now {
             return;
         }
@@ -240,7 +275,8 @@ impl<P: Peer> Relay<P> {
             return self.stop_looking(cx.now);
         }
         let (is_lost, step) = (nat.relays.is_empty(), cx.config.membership.probe_timeout / 2);
-        let good = nat.relays.iter().filter(|relay| relay.serves && !relay.is_contact).count();
+        let is_good = |relay: &&Kept<P>| relay.serves && !relay.is_contact && relay.access() == nat.good_access();
+        let good = nat.relays.iter().filter(is_good).count();
         let (factor, longest) = match good {
             _ if is_lost => (1 << round.saturating_sub(DATAGRAM_ROUNDS).min(8), 2),
             0 | 1 => (1 << round.min(12), 30),
@@ -250,9 +286,14 @@ impl<P: Peer> Relay<P> {
         let mut candidates: Vec<MemberIndex> = nat.witness.into_iter().collect();
         if nat.is_hidden || round >= WITNESS_ROUNDS {
             let table = &*cx.table;
-            candidates.extend(nat.former.iter().filter_map(|addr| table.find_addr(addr)));
-            candidates.extend(self.favourites.iter().filter(|_| good < RELAYS));
-            let fits = |row| table.row(row).status == Status::Alive && !self.is_hidden(table, row);
+            candidates.extend(nat.former.iter().filter_map(|(id, _)| table.find(*id)));
+            let contacts = table.signals.contacts.iter().filter_map(|(id, _)| table.find(*id));
+            candidates.extend(self.favourites.iter().copied().chain(contacts).filter(|_| good < RELAYS));
+            // In a cloud all members may be behind NAT, and still be reached at their observed addresses.
+            let takes_hidden = good < RELAYS && round % 2 == 1;
+            let is_observed = |row| advert(table, row).is_some_and(|advert| advert.observed::<P>().is_some());
+            let is_open = |row| !self.is_hidden(table, row) || takes_hidden && is_observed(row);
+            let fits = |row| table.row(row).status == Status::Alive && is_open(row);
             candidates.extend(table.sample(cx.rng, CANDIDATES, fits));
         }
         candidates.sort_unstable();
@@ -264,12 +305,14 @@ impl<P: Peer> Relay<P> {
             // Where datagrams reach some members, only the witness can show that they do not reach all.
             let is_needed = !self.nat.is_at_home || self.nat.witness == Some(row) && !self.is_hidden(cx.table, row);
             if by_stream && is_needed && cx.config.transport.stream.is_some() {
-                let addr = self.ways(cx, row).seen.clone().unwrap_or_else(|| cx.table.row(row).addr.clone());
+                let addr = Self::outer_address(cx, row);
                 self.test(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
             }
         }
-        if is_lost && !self.nat.former.is_empty() {
-            membership.retry_join(cx, &self.nat.former[round as usize % self.nat.former.len()]);
+        match &self.nat.former {
+            former if !is_lost || former.is_empty() => (),
+            _ if round > DATAGRAM_ROUNDS && round % 2 == 0 => membership.join_as_if_alone(cx),
+            former => membership.retry_join(cx, &former[round as usize / 2 % former.len()].1),
         }
     }
 
@@ -281,8 +324,11 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Handles the echo of a member that is a relay of this node, or could be one.
-    pub(super) fn relay_answered(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, lane: Lane, path: &Path<P>) {
+    pub(super) fn relay_answered(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>, path: &Path<P>) {
+        let Arrival { row, from, lane, .. } = *arrival;
         let (now, asked) = (cx.now, self.ways(cx, row).asked);
+        let member = cx.table.row(row).member;
+        let is_hidden = self.is_hidden(cx.table, row) && cx.table.signals.contact_address(member.id).is_none();
         let nat = &mut self.nat;
         if nat.look.is_none() || lane == Lane::Stream && !nat.is_stream_only && !nat.relays.is_empty() {
             return;
@@ -290,7 +336,7 @@ impl<P: Peer> Relay<P> {
         let was_stream_only = core::mem::replace(&mut nat.is_stream_only, lane == Lane::Stream);
         if lane == Lane::Datagram && path.addr == cx.table.row(ME).addr && !nat.has_moved {
             // Members on the same side of a NAT see this, too, so it says little from just anybody.
-            let is_former = nat.former.contains(&cx.table.row(row).addr);
+            let is_former = nat.former.iter().any(|(id, _)| *id == member.id);
             let counts = nat.has(row) || nat.witness == Some(row) || is_former;
             nat.relays.retain(|relay| relay.row != row && !was_stream_only);
             nat.is_at_home = !nat.is_hidden;
@@ -305,20 +351,40 @@ impl<P: Peer> Relay<P> {
             if relay.misses == 1 {
                 relay.rtt = relay.rtt.min(now.since(relay.asked));
             }
+            if lane == Lane::Datagram && relay.sees != path.addr {
+                relay.stream_due = now;
+            }
             (relay.sees, relay.serves, relay.misses, relay.due) = (path.addr.clone(), serves, 0, now + KEEP);
+            relay.is_hidden = is_hidden;
         } else {
-            let (member, addr, sees) = (cx.table.row(row).member, cx.table.row(row).addr.clone(), path.addr.clone());
+            let (addr, sees) = (from.clone(), path.addr.clone());
             let (is_contact, due) = (nat.witness == Some(row), now + KEEP);
+            // It is named only after it has shown this access.
+            let access = nat.good_access();
             // Only a clearly nearer member is worth a new profile.
             let is_better =
-                |other: &Kept<P>| (false, !serves, is_contact, rtt * 3 / 2 + CHECK_PAUSE / 100) < other.rank();
+                |other: &Kept<P>| (false, !serves, access, is_contact, rtt * 3 / 2 + CHECK_PAUSE / 100) < other.rank();
             if nat.relays.len() >= 2 * RELAYS || !nat.relays.get(RELAYS - 1).is_none_or(is_better) {
                 return;
             }
             let due = if lane == Lane::Datagram { now } else { due };
-            let (misses, stream_due, wanted) = (0, now, now);
-            let kept =
-                Kept { row, member, addr, sees, rtt, serves, is_contact, misses, asked, due, stream_due, wanted };
+            let (misses, stream_due, wanted, has_stream) = (0, now, now, lane == Lane::Stream);
+            let kept = Kept {
+                row,
+                member,
+                addr,
+                sees,
+                rtt,
+                serves,
+                is_contact,
+                is_hidden,
+                has_stream,
+                misses,
+                asked,
+                due,
+                stream_due,
+                wanted,
+            };
             nat.relays.push(kept);
             nat.is_at_home = false;
             if !core::mem::replace(&mut nat.is_hidden, true) {

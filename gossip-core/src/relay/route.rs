@@ -3,9 +3,10 @@
 use core::time::Duration;
 
 use super::advert::Advert;
+use super::frames::Frames;
 use super::queue::Bucket;
 use super::search::{Retry, Search};
-use super::{Relay, SWEEP};
+use super::{Relay, SWEEP, put_first};
 use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status, Table};
@@ -84,6 +85,7 @@ pub(super) struct Ways<P> {
     pub(super) used: Instant,
     pub(super) search: Search,
     pub(super) retry: Retry,
+    pub(super) frames: Frames,
     /// Limits the packets that are relayed for this member.
     pub(super) bucket: Bucket,
 }
@@ -93,6 +95,11 @@ impl<P: Peer> Ways<P> {
     pub(super) fn leased(&self, now: Instant, lane: Lane) -> Option<&P> {
         let binding = self.bound[lane as usize].as_ref()?;
         (now.since(binding.heard) < LEASES[lane as usize]).then_some(&binding.addr)
+    }
+
+    /// Whether the member is known to put pieces together. Those of 0.1 do not.
+    fn takes_pieces(&self) -> bool {
+        self.tested.is_some() || self.told.is_some()
     }
 
     pub(super) fn is_bound(&self, addr: &P, lane: Lane) -> bool {
@@ -127,6 +134,8 @@ impl<P: Peer> Relay<P> {
         if self.routes.get(&row).is_some_and(|ways| ways.member != member) {
             self.routes.remove(&row);
         }
+        let seen =
+            || cx.table.signals.contact_address(member.id).filter(|addr| **addr != cx.table.row(row).addr).cloned();
         let ways = self.routes.entry(row).or_insert_with(|| Ways {
             member,
             is_direct: false,
@@ -136,7 +145,7 @@ impl<P: Peer> Relay<P> {
             cut_at: Instant::ZERO,
             told: None,
             version,
-            seen: None,
+            seen: seen(),
             nonce: cx.rng.u64(),
             asked: Instant::ZERO,
             proved: None,
@@ -144,6 +153,7 @@ impl<P: Peer> Relay<P> {
             used: cx.now,
             search: Search::default(),
             retry: Retry::default(),
+            frames: Frames::default(),
             bucket: Bucket::default(),
         });
         if core::mem::replace(&mut ways.version, version) != version && is_about_relays(cx.table, row, ways) {
@@ -173,26 +183,32 @@ impl<P: Peer> Relay<P> {
         names.filter_map(|name| table.find_live(name)).filter(move |relay| *relay != ME && *relay != row)
     }
 
+    /// Whether a member is not behind NAT, or has proved an address.
+    pub(super) fn reaches_directly(&self, table: &Table<P>, now: Instant, row: MemberIndex) -> bool {
+        !self.is_hidden(table, row)
+            || self.known(table, row).is_some_and(|ways| ways.needs_no_relay(now, Lane::Datagram))
+    }
+
     /// Chooses the way for a packet that was made for a lane.
     pub(crate) fn way(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> Way<P> {
-        let ways = self.known(table, row);
-        if !ways.is_some_and(|ways| ways.needs_no_relay(now, lane)) {
+        let (ways, wanted) = (self.known(table, row), self.lane(table, now, row, lane));
+        if !ways.is_some_and(|ways| ways.needs_no_relay(now, wanted)) {
             let own = self.nat.first().filter(|_| self.nat.is_stream_only() && !self.is_hidden(table, row));
             let relays = || ways.and_then(|ways| ways.via).into_iter().chain(self.named(table, row)).chain(own);
             let status = |relay: &MemberIndex| table.live_row(*relay).filter(|_| *relay != row).map(|row| row.status);
-            let alive = relays().find(|relay| status(relay) == Some(Status::Alive));
-            if let Some(relay) = alive.or_else(|| relays().find(|relay| status(relay).is_some())) {
+            let doubts = |relay: &MemberIndex| {
+                (status(relay) != Some(Status::Alive), !self.reaches_directly(table, now, *relay))
+            };
+            if let Some(relay) = relays().filter(|relay| status(relay).is_some()).min_by_key(doubts) {
                 return Way::Via(relay);
             }
         }
         if ways.is_none() && !self.nat.is_stream_only() {
             return Way::At(table.row(row).addr.clone(), lane);
         }
-        match self.leg(table, now, row, lane) {
-            (_, Lane::Datagram) if lane == Lane::Stream => match ways.and_then(|ways| ways.bound[0].as_ref()) {
-                Some(_) => Way::Via(row),
-                None => Way::At(table.row(row).addr.clone(), lane),
-            },
+        match self.leg(table, now, row, wanted) {
+            (_, Lane::Datagram) if lane == Lane::Stream && ways.is_some_and(Ways::takes_pieces) => Way::Via(row),
+            (_, Lane::Datagram) if lane == Lane::Stream => Way::At(table.row(row).addr.clone(), lane),
             (addr, lane) => Way::At(addr, lane),
         }
     }
@@ -207,7 +223,9 @@ impl<P: Peer> Relay<P> {
         }
         match ways.filter(|ways| !ways.is_direct).and_then(|ways| ways.bound[0].as_ref()) {
             Some(binding) => (binding.addr.clone(), Lane::Datagram),
-            None => (own.clone(), if table.may_take_frames(row, now) { lane } else { Lane::Datagram }),
+            // A member behind NAT may answer datagrams at its address, and still accept no connection.
+            None if !table.may_take_frames(row, now) || self.is_hidden(table, row) => (own.clone(), Lane::Datagram),
+            None => (own.clone(), lane),
         }
     }
 
@@ -281,9 +299,7 @@ impl<P: Peer> Relay<P> {
     }
 
     pub(super) fn remember(&mut self, relay: MemberIndex) {
-        self.favourites.retain(|other| *other != relay);
-        self.favourites.insert(0, relay);
-        self.favourites.truncate(FAVOURITES);
+        put_first(&mut self.favourites, relay, FAVOURITES);
     }
 
     /// Forgets the connection with an address that the transport has lost.
@@ -309,6 +325,7 @@ impl<P: Peer> Relay<P> {
         if has_room {
             self.retry_oldest(cx);
             self.survey(cx);
+            self.test_streams(cx);
         }
     }
 }

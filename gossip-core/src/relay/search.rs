@@ -21,6 +21,7 @@ use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
 use crate::wire::relay::{Path, flag};
 
+const LANES: [Lane; 2] = [Lane::Datagram, Lane::Stream];
 /// Waits after the rounds of a search, in timeouts of a probe.
 const ROUNDS: [u32; 6] = [1, 1, 2, 4, 4, 8];
 /// Time between two searches by the number of failed ones, in units of `probe_timeout`.
@@ -177,7 +178,8 @@ impl<P: Peer> Relay<P> {
             self.test_unproved(cx, row, &relays, flags);
         }
         if round == 2 && cx.config.transport.stream.is_some() && cx.table.takes_frames(row, cx.now) {
-            self.test(cx, row, Way::At(cx.table.row(row).addr.clone(), Lane::Stream), flag::STREAM_ONLY);
+            let addr = Self::outer_address(cx, row);
+            self.test(cx, row, Way::At(addr, Lane::Stream), flag::STREAM_ONLY);
         }
     }
 
@@ -221,7 +223,28 @@ impl<P: Peer> Relay<P> {
     fn test_relay(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, flags: u8) {
         if relay != row && relay != ME && cx.table.live_row(relay).is_some() {
             self.test(cx, row, Way::Via(relay), flags);
+            self.look_for_relay(cx, relay);
         }
+    }
+
+    /// Tests the outer address of a relay that is behind NAT itself. The next packet through it gains by that.
+    pub(super) fn look_for_relay(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
+        let is_recent = self.known(cx.table, relay).is_some_and(|ways| cx.now < ways.asked + RETRY);
+        if is_recent || self.reaches_directly(cx.table, cx.now, relay) {
+            return;
+        }
+        if self.nat.is_stream_only() {
+            self.test(cx, relay, Way::At(Self::outer_address(cx, relay), Lane::Stream), flag::STREAM_ONLY);
+        } else {
+            self.test_addresses(cx, relay, 0, true);
+        }
+    }
+
+    /// The address at which a member is most likely to accept a connection.
+    pub(super) fn outer_address(cx: &Cx<'_, P>, row: MemberIndex) -> P {
+        let contact = cx.table.signals.contact_address(cx.table.row(row).member.id).cloned();
+        let observed = || advert(cx.table, row).and_then(|advert| advert.observed());
+        contact.or_else(observed).unwrap_or_else(|| cx.table.row(row).addr.clone())
     }
 
     /// Tests the addresses of a member by datagrams: its own, the proved one, and with `all` the suggested ones.
@@ -265,7 +288,8 @@ impl<P: Peer> Relay<P> {
     ) -> bool {
         let row = arrival.row;
         let was_open = self.ways(cx, row).search.next.is_some();
-        let before = was_open.then(|| self.way(cx.table, cx.now, row, Lane::Datagram));
+        let ways = |relay: &Self, cx: &Cx<'_, P>| LANES.map(|lane| relay.way(cx.table, cx.now, row, lane));
+        let before = was_open.then(|| ways(self, cx));
         match arrival.relay {
             Some(relay) => self.handle_relayed(cx, row, relay, path),
             None => self.handle_direct(cx, arrival, path),
@@ -274,7 +298,7 @@ impl<P: Peer> Relay<P> {
         if is_found {
             membership.reached(cx, row);
         }
-        is_found && before != Some(self.way(cx.table, cx.now, row, Lane::Datagram))
+        is_found && before != Some(ways(self, cx))
     }
 
     fn handle_relayed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, relay: MemberIndex, path: &Path<P>) {
@@ -287,6 +311,9 @@ impl<P: Peer> Relay<P> {
             } else {
                 Way::Via(self.named(cx.table, row).next().unwrap_or(relay))
             };
+            if let Way::Via(relay) = way {
+                self.look_for_relay(cx, relay);
+            }
             let echo = Path { flags: 0, token: 0, echo: path.token, addr: path.addr.clone() };
             self.send_test(cx, Test { row, way, path: echo, max_len: None });
             // Elsewhere the way back is the way that the test has come.
@@ -324,7 +351,7 @@ impl<P: Peer> Relay<P> {
             // A connection is the last resort of a search, so a late echo changes nothing.
             let is_late =
                 is_only && path.token != 0 && !path.has(flag::KEEP) && self.ways(cx, row).search.next.is_none();
-            if path.echo != token || is_late {
+            if path.echo != token || is_late && !self.nat.is_stream_only() {
                 return;
             }
             if is_only && self.ways(cx, row).search.next.is_some() {
@@ -332,7 +359,7 @@ impl<P: Peer> Relay<P> {
             }
             self.prove(cx, row, from, lane, is_only);
             if path.has(flag::KEEP) {
-                self.relay_answered(cx, row, lane, path);
+                self.relay_answered(cx, arrival, path);
             }
         }
         if path.token == 0 {
@@ -362,11 +389,16 @@ impl<P: Peer> Relay<P> {
         let binding = Binding { addr: addr.clone(), heard: now };
         if lane == Lane::Stream {
             ways.bound[1] = Some(binding);
+            ways.frames.trust();
             if !is_only {
                 return;
             }
             (ways.is_direct, ways.bound[0]) = (false, None);
         } else if is_own || !ways.is_direct || ways.search.next.is_some() {
+            // A connection does not outlive a move.
+            if ways.bound[0].as_ref().is_some_and(|old| old.addr != *addr) {
+                ways.bound[1] = None;
+            }
             (ways.is_direct, ways.bound[0]) = (is_own, (!is_own).then_some(binding));
         }
         (ways.is_stream_only, ways.via, ways.proved, ways.retry) = (is_only, None, Some(now), Retry::soon(now));

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::identity::NodeId;
 use crate::membership::MemberIndex;
 use crate::time::Instant;
 
@@ -13,6 +14,8 @@ const MAX_SIGNALS: usize = 256;
 pub(crate) enum Signal<P> {
     /// A member does not answer.
     Silent(MemberIndex),
+    /// A member answers no frame.
+    FrameLost(MemberIndex),
     /// A helper got an answer from a silent member.
     Reached { row: MemberIndex, helper: MemberIndex },
     /// A contact at this address let this node in. `hidden` means that it may not reach this node's own address.
@@ -29,6 +32,8 @@ pub(crate) enum Signal<P> {
 #[derive(Debug)]
 pub(crate) struct Signals<P> {
     pub(super) raised: Vec<Signal<P>>,
+    /// Members that have let this node join, and the addresses at which they did, the last one first.
+    pub(super) contacts: Vec<(NodeId, P)>,
     /// Whether this node has reached a member through a relay, or knows one that needs relays.
     pub(crate) uses_relays: bool,
     /// Number of questions to contacts since this node had company.
@@ -41,7 +46,14 @@ pub(crate) struct Signals<P> {
 
 impl<P> Signals<P> {
     pub(crate) fn new() -> Self {
-        Self { raised: Vec::new(), uses_relays: false, lonely_joins: 0, lacks_datagrams: false, joins_deaf: false }
+        Self {
+            raised: Vec::new(),
+            contacts: Vec::new(),
+            uses_relays: false,
+            lonely_joins: 0,
+            lacks_datagrams: false,
+            joins_deaf: false,
+        }
     }
 
     pub(crate) fn raise(&mut self, signal: Signal<P>) {
@@ -50,9 +62,13 @@ impl<P> Signals<P> {
         }
     }
 
-    /// Whether a contact may have restarted without this node hearing of it.
-    pub(crate) fn misses_restarts(&self) -> bool {
-        self.lacks_datagrams || self.joins_deaf
+    /// The address at which a member has let this node join. Behind NAT it is not the one in its record.
+    pub(crate) fn contact_address(&self, member: NodeId) -> Option<&P> {
+        self.contacts.iter().find(|(id, _)| *id == member).map(|(_, addr)| addr)
+    }
+
+    pub(crate) fn contacts(&self) -> &[(NodeId, P)] {
+        &self.contacts
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -12,6 +12,8 @@ pub struct Carried<'a> {
     pub other: u32,
     /// The lane that the packet was made for.
     pub lane: Lane,
+    /// Whether each hop should take datagrams if it can, because frames were lost on this way.
+    pub avoids_streams: bool,
     /// The place of the bytes, if they are not the whole packet.
     pub piece: Option<Piece>,
     /// The bytes.
@@ -32,27 +34,29 @@ pub struct Piece {
 impl<'a> Carried<'a> {
     const FRAME: u8 = 1;
     const PIECE: u8 = 2;
+    const AVOIDS_STREAMS: u8 = 4;
 
     /// Reads the body of a section. Returns `None` if it is malformed.
     pub fn read(body: &'a [u8]) -> Option<Self> {
         let mut reader = Reader::plain(body);
         let (other, flags) = (reader.u32().ok()?, reader.u8().ok()?);
         let lane = if flags & Self::FRAME == 0 { Lane::Datagram } else { Lane::Stream };
-        let mut piece = None;
+        let (avoids_streams, mut piece) = (flags & Self::AVOIDS_STREAMS != 0, None);
         if flags & Self::PIECE != 0 {
             let (number, total) = (reader.u16().ok()?, reader.varint_usize().ok()?);
             let offset = reader.varint_usize().ok()?;
             offset.checked_add(reader.rest().len()).filter(|end| *end <= total)?;
             piece = Some(Piece { number, total, offset });
         }
-        (!reader.is_empty()).then(|| Self { other, lane, piece, bytes: reader.rest() })
+        (!reader.is_empty()).then(|| Self { other, lane, avoids_streams, piece, bytes: reader.rest() })
     }
 
     /// Writes the body of a section.
     pub fn write(&self, writer: &mut Writer<'_>) -> Result<(), NoSpace> {
         writer.u32(self.other)?;
         let frame = if self.lane == Lane::Stream { Self::FRAME } else { 0 };
-        writer.u8(frame | self.piece.map_or(0, |_| Self::PIECE))?;
+        let avoids = if self.avoids_streams { Self::AVOIDS_STREAMS } else { 0 };
+        writer.u8(frame | avoids | self.piece.map_or(0, |_| Self::PIECE))?;
         if let Some(piece) = self.piece {
             writer.bytes(&piece.number.to_be_bytes())?;
             writer.varint(piece.total as u64)?;

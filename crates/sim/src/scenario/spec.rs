@@ -320,10 +320,35 @@ pub(crate) enum Barrier {
 /// The behaviour of a NAT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Nat {
-    /// Whether all peers see the same outer port. Otherwise each mapping has a new one.
-    pub keeps_ports: bool,
+    /// How it changes addresses, and what it lets in.
+    pub kind: NatKind,
     /// Time after the last outgoing datagram at which a mapping ends.
     pub expires: Duration,
+}
+
+/// The kinds of NAT. All but [`NatKind::OneToOne`] let only answers in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NatKind {
+    /// Each mapping has a new outer port.
+    Strict,
+    /// All peers see the same outer port.
+    KeepsPorts,
+    /// Everybody reaches the node at its outer address, as in a cloud.
+    OneToOne,
+    /// The address stays as it is.
+    Firewall,
+}
+
+/// The transports that a node is limited to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filter {
+    /// The node receives no datagrams, and accepts no connections.
+    TcpOnly {
+        /// Whether its own datagrams leave.
+        sends_udp: bool,
+    },
+    /// No connection to or from the node is opened.
+    UdpOnly,
 }
 
 /// Processes that stop and run in turn.

@@ -27,11 +27,12 @@ impl Dice {
                 drawn.network.push(("stream", "true".to_owned()));
             }
             _ => {
-                let (keeps_ports, shared, expires) = (self.chance(0.5), self.chance(0.2), self.one_of(&[20, 30, 120]));
+                let kind = self.one_of(&["keeps-ports", "one-to-one", "firewall", "strict", "strict"]);
+                let (shared, expires) = (self.chance(0.2), self.one_of(&[20, 30, 120]));
                 add(
                     0,
                     format!(
-                        "nat = {{ count = {hidden}, keeps_ports = {keeps_ports}, shared = {shared}, expires = \"{expires}s\" }}"
+                        "nat = {{ count = {hidden}, kind = \"{kind}\", shared = {shared}, expires = \"{expires}s\" }}"
                     ),
                 );
                 if self.chance(0.4) {

@@ -5,7 +5,8 @@ mod world;
 
 use std::time::Duration;
 
-use world::{FRIENDLY, Keys, PORT, STRICT, World, behind, kinds, secs};
+use gossip_sim::lab::Filter;
+use world::{CLOUD, FIREWALL, FRIENDLY, Keys, PORT, STRICT, TCP_ONLY, World, behind, kinds, secs};
 
 use crate::size;
 
@@ -108,6 +109,41 @@ fn a_member_that_moves_behind_nat_and_back_does_not_fail() {
 }
 
 #[test]
+fn a_member_that_wakes_up_in_another_network_comes_back() {
+    let networks =
+        [(Some(STRICT), None), (Some(FRIENDLY), None), (None, Some(TCP_ONLY)), (Some(STRICT), Some(TCP_ONLY))];
+    for (seed, keys) in (1..).zip([Keys::Ring, Keys::Pairs]) {
+        for ((nat, filter), pause) in networks.into_iter().flat_map(|network| [(network, 8), (network, 60)]) {
+            let mut world = World::new(seed, 5, keys, |_| ());
+            world.lab.network.reaches = Box::new(|a, b| a != 4 && b != 4);
+            world.run(pause);
+            world.lab.set_nat(&[4], nat);
+            world.lab.set_filter(4, filter);
+            world.lab.network.reaches = Box::new(|_, _| true);
+            world.until(20, &format!("back after {pause} s: {nat:?} {filter:?}"), World::all_alive);
+            world.run(3);
+            world.exchange(3, 4);
+        }
+    }
+}
+
+#[test]
+fn long_messages_arrive_where_connections_fail_or_have_died() {
+    for (seed, keys) in (1..).zip(kinds(Keys::Ring)) {
+        let mut world = World::new(seed, 6, keys, |lab| {
+            lab.set_filter(2, Some(Filter::UdpOnly));
+            lab.set_nat(&[3], Some(FIREWALL));
+            lab.set_nat(&[4], Some(CLOUD));
+            lab.set_nat(&[5], Some(STRICT));
+        });
+        (2..6).for_each(|member| world.exchange(0, member));
+        world.exchange(2, 5);
+        world.lab.set_nat(&[5], Some(STRICT));
+        (0..5).for_each(|member| world.exchange(member, 5));
+    }
+}
+
+#[test]
 fn members_talk_directly_where_the_observed_or_the_private_address_works() {
     let mut world = World::new(1, 6, Keys::Ring, |lab| {
         behind(2..4, FRIENDLY)(lab);
@@ -146,7 +182,7 @@ fn members_with_outgoing_tcp_only_join_and_outlive_a_relay() {
     for (seed, keys) in (1..).zip(kinds(Keys::None)) {
         let mut world = World::new(seed, 7, keys, |lab| {
             behind(4..6, STRICT)(lab);
-            [5, 6].into_iter().for_each(|member| lab.set_tcp_only(member, true));
+            [5, 6].into_iter().for_each(|member| lab.set_filter(member, Some(TCP_ONLY)));
         });
         world.run(90);
         assert!(world.route(6, 6).unwrap().is_stream_only);
@@ -155,7 +191,7 @@ fn members_with_outgoing_tcp_only_join_and_outlive_a_relay() {
         world.lab.crash(relay);
         world.send(5, 6, 10);
         world.run(20);
-        world.lab.set_tcp_only(6, false);
+        world.lab.set_filter(6, None);
         world.until(30, "datagrams again", |world| world.route(6, 6).is_none());
         assert_eq!(world.false_verdicts(), 0, "{keys:?}");
         world.crash(5);

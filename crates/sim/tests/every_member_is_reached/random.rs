@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use gossip_sim::lab::Lab;
+use gossip_sim::lab::{Filter, Lab};
 
-use super::world::{FRIENDLY, Keys, Log, STRICT, World};
+use super::world::{CLOUD, FIREWALL, FRIENDLY, Keys, Log, STRICT, TCP_ONLY, World};
 use crate::size;
 
 /// The kind of network that a member is in.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Place {
     Open,
+    Cloud,
+    Firewall,
+    UdpOnly,
     FriendlyNat,
     StrictNat,
     TcpOnly,
@@ -19,22 +22,30 @@ enum Place {
 
 impl Place {
     fn draw(lab: &mut Lab<Log>) -> Self {
-        [Self::Open, Self::Open, Self::FriendlyNat, Self::StrictNat, Self::TcpOnly, Self::TcpOnlyBehindNat]
-            [lab.below(6)]
+        use Place::*;
+        [Open, Open, Cloud, Firewall, UdpOnly, FriendlyNat, FriendlyNat, StrictNat, TcpOnly, TcpOnlyBehindNat]
+            [lab.below(10)]
     }
 
     fn put(self, lab: &mut Lab<Log>, member: usize) {
         let nat = match self {
-            Self::Open | Self::TcpOnly => None,
+            Self::Open | Self::UdpOnly | Self::TcpOnly => None,
+            Self::Cloud => Some(CLOUD),
+            Self::Firewall => Some(FIREWALL),
             Self::FriendlyNat => Some(FRIENDLY),
             Self::StrictNat | Self::TcpOnlyBehindNat => Some(STRICT),
         };
         lab.set_nat(&[member], nat);
-        lab.set_tcp_only(member, matches!(self, Self::TcpOnly | Self::TcpOnlyBehindNat));
+        let filter = match self {
+            Self::TcpOnly | Self::TcpOnlyBehindNat => Some(TCP_ONLY),
+            Self::UdpOnly => Some(Filter::UdpOnly),
+            _ => None,
+        };
+        lab.set_filter(member, filter);
     }
 }
 
-/// The first two members are open. They are the contacts of the others, and of each other.
+/// Everybody can reach the first two members. They are the contacts of the others, and of each other.
 const CONTACTS: usize = 2;
 
 fn wait_up_to(world: &mut World, millis: usize) {
@@ -71,11 +82,23 @@ fn check(seed: u64) {
     let (count, keys) = (3 + seed as usize % 8, if seed.is_multiple_of(3) { Keys::Pairs } else { Keys::Ring });
     let mut places = vec![Place::Open; count];
     let mut world = World::new(seed, count, keys, |lab| {
-        for (member, place) in places.iter_mut().enumerate().skip(CONTACTS) {
-            *place = Place::draw(lab);
+        for (member, place) in places.iter_mut().enumerate() {
+            *place = if member < CONTACTS { [Place::Open, Place::Cloud][lab.below(2)] } else { Place::draw(lab) };
             place.put(lab, member);
         }
     });
+    let reach = |world: &mut World, places: &[Place], from: usize, to: usize, when: &str| {
+        let took = world.try_send(from, to, 3000);
+        assert!(took.is_some(), "seed {seed}: {from} does not reach {to} {when} in {places:?}");
+    };
+    let pairs = || (0..count).flat_map(|from| (0..count).map(move |to| (from, to))).filter(|(from, to)| from != to);
+    pairs().for_each(|(from, to)| reach(&mut world, &places, from, to, "at first"));
+    for member in (0..count).filter(|member| matches!(places[*member], Place::FriendlyNat | Place::StrictNat)) {
+        places[member].put(&mut world.lab, member);
+        let other = (member + 1 + world.lab.below(count - 1)) % count;
+        reach(&mut world, &places, other, member, "after its move");
+        reach(&mut world, &places, member, other, "after a move");
+    }
     for _ in 0..=world.lab.below(8) {
         disturb(&mut world, &mut places);
         wait_up_to(&mut world, 3000);
@@ -83,10 +106,7 @@ fn check(seed: u64) {
     world.until(45, &format!("seed {seed}: all are back in {places:?}"), World::all_alive);
     world.run(15);
     let verdicts = world.false_verdicts();
-    let pairs = || (0..count).flat_map(|from| (0..count).map(move |to| (from, to))).filter(|(from, to)| from != to);
-    for (from, to) in pairs() {
-        assert!(world.try_send(from, to, 3000).is_some(), "seed {seed}: {from} does not reach {to} in {places:?}");
-    }
+    pairs().for_each(|(from, to)| reach(&mut world, &places, from, to, "in the end"));
     world.run(30);
     assert_eq!(world.false_verdicts(), verdicts, "seed {seed}: {places:?}");
     for (from, to) in pairs().filter(|(from, to)| places[*from] == Place::Open && places[*to] == Place::Open) {

@@ -7,13 +7,16 @@ use gossip_core::config::TransportConfig;
 use gossip_core::{
     Config, Event, Identity, Instant, KeyPair, Keyring, Layer, MemberChange, Node, NodeId, Roster, Route, Stats, Status,
 };
-use gossip_sim::lab::{Lab, Nat};
+use gossip_sim::lab::{Filter, Lab, Nat, NatKind};
 
 use crate::size;
 
 pub(super) const PORT: u8 = 7;
-pub(super) const STRICT: Nat = Nat { keeps_ports: false, expires: Duration::from_secs(30) };
-pub(super) const FRIENDLY: Nat = Nat { keeps_ports: true, ..STRICT };
+pub(super) const STRICT: Nat = Nat { kind: NatKind::Strict, expires: Duration::from_secs(30) };
+pub(super) const FRIENDLY: Nat = Nat { kind: NatKind::KeepsPorts, ..STRICT };
+pub(super) const CLOUD: Nat = Nat { kind: NatKind::OneToOne, ..STRICT };
+pub(super) const FIREWALL: Nat = Nat { kind: NatKind::Firewall, ..STRICT };
+pub(super) const TCP_ONLY: Filter = Filter::TcpOnly { sends_udp: false };
 
 /// Records the arrivals of messages, and the members that are declared down.
 #[derive(Default)]
@@ -100,6 +103,7 @@ impl World {
         self.starts += 1;
         self.lab.start(member, self.starts, config, None, |_| Log::default());
         let keys = self.keys;
+        let contacts: Vec<u64> = contacts.into_iter().map(|contact| self.lab.outer_address(contact)).collect();
         self.lab.with(member, |_, node, now| {
             node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
             if keys != Keys::None {
@@ -108,7 +112,7 @@ impl World {
             if keys == Keys::Pairs {
                 node.set_key_pair(now, key_pair(member), Roster::default()).unwrap();
             }
-            contacts.into_iter().for_each(|contact| node.join(now, contact as u64).unwrap());
+            contacts.into_iter().for_each(|contact| node.join(now, contact).unwrap());
         });
     }
 
@@ -173,7 +177,7 @@ impl World {
     pub(super) fn try_send(&mut self, from: usize, to: usize, len: usize) -> Option<Duration> {
         let (id, start) = (self.lab.id(to), self.lab.now());
         let data: Vec<u8> = start.as_micros().to_le_bytes().into_iter().cycle().take(len).collect();
-        self.lab.with(from, |_, node, now| node.send_to(now, id, PORT, &data).unwrap());
+        self.lab.with(from, |_, node, now| node.send_to(now, id, PORT, &data).ok()).unwrap()?;
         (0..100).find_map(|_| {
             self.lab.run(Duration::from_millis(50));
             let arrival = |log: &Log| log.messages.iter().find(|(_, it)| *it == data).map(|(at, _)| at.since(start));

@@ -9,6 +9,7 @@ use siphasher::sip::SipHasher24;
 use crate::config::MembershipConfig;
 use crate::error::CommandError;
 use crate::identity::{Identity, NodeId};
+use crate::membership::Status;
 use crate::membership::table::Table;
 use crate::peer::Peer;
 use crate::random::Rng;
@@ -77,6 +78,8 @@ pub(in crate::membership) struct Joining<P> {
     /// Number of questions since a contact was added or answered.
     questions: u32,
     stranger: Option<Stranger<P>>,
+    /// The address of the last member that was asked because this node has missed its restart.
+    restarted: Option<P>,
 }
 
 /// An unknown node that probes this one.
@@ -90,7 +93,7 @@ struct Stranger<P> {
 
 impl<P: Peer> Joining<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { contacts: Vec::new(), turn: 0, next: None, questions: 0, stranger: None }
+        Self { contacts: Vec::new(), turn: 0, next: None, questions: 0, stranger: None, restarted: None }
     }
 
     pub(in crate::membership) fn add(
@@ -201,10 +204,21 @@ impl<P: Peer> Joining<P> {
     /// address receives no more than one question at a time.
     pub(in crate::membership) fn meet(&mut self, now: Instant, config: &MembershipConfig, table: &Table<P>) {
         let Some(Stranger { sender, addr, .. }) = self.stranger.take_if(|stranger| stranger.at <= now) else { return };
-        let known = table.find(sender.id).is_some_and(|index| table.row(index).member.generation >= sender.generation);
-        if !known {
+        let row = table.find(sender.id).map(|index| table.row(index));
+        let has_restarted = row.is_some_and(|row| row.member.generation < sender.generation);
+        let has_moved = row.is_some_and(|row| row.member == sender && row.status == Status::Down && row.addr != addr);
+        if row.is_none() || has_restarted || has_moved {
             self.add_quietly(now, config.join_retry * 2 / 3, config, &addr);
         }
+        if has_restarted {
+            self.ask_once(now, config, &addr, true);
+            self.restarted = Some(addr);
+        }
+    }
+
+    /// Whether the member at this address is known to run in a newer generation than the table has.
+    pub(in crate::membership) fn has_restarted(&self, addr: &P) -> bool {
+        self.restarted.as_ref() == Some(addr)
     }
 
     /// Returns a contact whose time is over, if the application has to hear of it.
@@ -275,6 +289,7 @@ impl<P: Peer> Joining<P> {
     pub(in crate::membership) fn welcomed(&mut self, addr: &P) -> bool {
         let Some(contact) = self.contacts.iter_mut().find(|contact| contact.addr == *addr) else { return false };
         (contact.asked_until, contact.met) = (None, true);
+        self.restarted.take_if(|restarted| restarted == addr);
         // An answer is still reported after a reported failure.
         core::mem::take(&mut contact.report)
     }

@@ -1,12 +1,16 @@
 //! The part of membership that relays read and call.
 
+use gossip_collections::SmallVec;
+
+use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::table::row::{Frames, MemberIndex, Row};
-use crate::membership::{Intent, ME, Membership, Table};
+use crate::membership::{Intent, ME, Membership, Status, Table};
 use crate::peer::Peer;
-use crate::protocol::{Cx, Target};
+use crate::protocol::{Cx, Source, Target};
 use crate::relay::Advert;
 use crate::time::Instant;
+use crate::wire::membership::{Claim, Record};
 
 /// Number of unanswered questions to contacts after which they are also asked over the stream lane.
 const DATAGRAM_JOINS: u8 = 2;
@@ -45,6 +49,11 @@ impl<P: Peer> Membership<P> {
         self.clear(cx, index, true);
     }
 
+    /// Whether a join is for any generation at an address. A sealed packet for a former one cannot be opened.
+    pub(crate) fn joins_any_life(&self, table: &Table<P>, contact: &P) -> bool {
+        table.signals.lacks_datagrams || table.signals.joins_deaf || self.joining.has_restarted(contact)
+    }
+
     /// Repeats the question to a contact over the stream lane, if datagrams may not pass.
     pub(in crate::membership) fn join_by_stream(&mut self, cx: &mut Cx<'_, P>, contact: &P) {
         let (is_alone, has_stream) = (cx.table.live().len() == 1, cx.config.transport.stream.is_some());
@@ -54,6 +63,30 @@ impl<P: Peer> Membership<P> {
         signals.joins_deaf = is_deaf;
         if has_stream && (signals.lonely_joins > DATAGRAM_JOINS || signals.lacks_datagrams || is_deaf) {
             let to = Target { lane: Lane::Stream, ..Target::to(contact.clone()) };
+            self.intents.push(cx.stats, to, Intent::Join { cookie: 0 });
+        }
+    }
+
+    /// Notes a sealed packet of a member. If that is held down and sends from another address, it may have moved behind
+    /// NAT while it was cut off. A join with that address tells it of the verdict.
+    pub(crate) fn notice_moved(&mut self, cx: &Cx<'_, P>, index: MemberIndex, from: &P) {
+        let row = cx.table.row(index);
+        if row.status == Status::Down && row.addr != *from && self.is_running() {
+            self.joining.notice(cx.now, &cx.config.membership, row.member, from);
+        }
+    }
+
+    /// Answers a verdict that came as a frame with a join over that connection. Gossip may not get out.
+    pub(in crate::membership) fn refute_by_stream(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        record: &Record<P>,
+    ) {
+        let is_verdict = || record.member == *cx.me && matches!(record.claim, Claim::Down { .. });
+        if from.lane == Lane::Stream && is_verdict() && from.is_known() && self.takes_commands() {
+            self.joining.ask_once(cx.now, &cx.config.membership, from.addr, true);
+            let to = Target { lane: Lane::Stream, ..Target::to(from.addr.clone()) };
             self.intents.push(cx.stats, to, Intent::Join { cookie: 0 });
         }
     }
@@ -71,5 +104,26 @@ impl<P: Peer> Membership<P> {
         if let Some(index) = down.or(open) {
             self.joining.ask_once(cx.now, &cx.config.membership, &table.row(index).addr, true);
         }
+        self.rejoin_behind_nat(cx, |status| status != Status::Left);
+    }
+
+    /// Joins again through one of the chosen contacts that are not reached at the address in their record.
+    pub(in crate::membership) fn rejoin_behind_nat(&mut self, cx: &mut Cx<'_, P>, is_chosen: fn(Status) -> bool) {
+        let table = &*cx.table;
+        let fits = |(id, addr): &&(NodeId, P)| {
+            table.find(*id).map(|index| table.row(index)).is_some_and(|row| is_chosen(row.status) && row.addr != *addr)
+        };
+        let contacts: SmallVec<[&(NodeId, P); 8]> = table.signals.contacts().iter().filter(fits).collect();
+        if !contacts.is_empty() && self.takes_commands() {
+            let addr = &contacts[cx.rng.below(contacts.len())].1;
+            self.joining.ask_once(cx.now, &cx.config.membership, addr, true);
+            // After a restart it may refuse the join, but it asks an unknown prober to let it in.
+            self.intents.push(cx.stats, Target::to(addr.clone()), Intent::Ping { number: cx.rng.u32(), promise: 0 });
+        }
+    }
+
+    /// Asks one of the contacts again. They may all have restarted, and have given the cluster a new identity.
+    pub(crate) fn join_as_if_alone(&mut self, cx: &mut Cx<'_, P>) {
+        self.joining.retry(cx.now, &cx.config.membership, cx.rng);
     }
 }

@@ -216,7 +216,9 @@ impl<P: Peer> Membership<P> {
         if let Some(signer) = &mut self.signing.0 {
             signer.heard = signer.heard.max(record.member.generation);
         }
-        if by_itself || self.is_by_member(cx, record, signatures) {
+        // A node that is alone after a restart may not know the author of its verdict, and cannot learn it while down.
+        let is_alone = heard && cx.table.live().len() == 1 && matches!(record.claim, Claim::Down { .. });
+        if by_itself || is_alone || self.is_by_member(cx, record, signatures) {
             self.apply_to_me(cx, record);
         }
         Applied::Known

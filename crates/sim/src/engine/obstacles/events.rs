@@ -2,7 +2,7 @@
 
 use crate::engine::World;
 use crate::engine::stage::Step;
-use crate::scenario::spec::{Barrier, Obstacle, Pick, Who};
+use crate::scenario::spec::{Barrier, Filter, Obstacle, Pick, Who};
 
 impl World<'_> {
     pub(in crate::engine) fn begin_obstacle(&mut self, event: usize, obstacle: &Obstacle) {
@@ -20,7 +20,7 @@ impl World<'_> {
             Barrier::TcpOnly { who, sends_udp } => {
                 self.targets[event] = self.draw_hidden(event, who);
                 for node in &self.targets[event] {
-                    self.stage.network.obstacles.set_firewall(*node, Some(*sends_udp));
+                    self.stage.network.obstacles.set_filter(*node, Some(Filter::TcpOnly { sends_udp: *sends_udp }));
                 }
             }
             Barrier::Move(who) => {
@@ -41,7 +41,7 @@ impl World<'_> {
         match obstacle.barrier {
             Barrier::Cut { .. } => obstacles.mend(event),
             Barrier::Nat { .. } => obstacles.set_nat(nodes, None),
-            Barrier::TcpOnly { .. } => nodes.iter().for_each(|node| obstacles.set_firewall(*node, None)),
+            Barrier::TcpOnly { .. } => nodes.iter().for_each(|node| obstacles.set_filter(*node, None)),
             Barrier::Move(_) => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Obstacles between nodes that run well: cut paths, NAT, and firewalls that only let outgoing TCP pass.
+//! Obstacles between nodes that run well: cut paths, NAT, and filters that let only one transport pass.
 //!
 //! The address of a node is its number. A NAT shows the node under other addresses, which have a port in their upper half.
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 use gossip_core::Instant;
 use router::Router;
 
-use crate::scenario::spec::Nat;
+use crate::scenario::spec::{Filter, Nat};
 
 /// Time without a frame after which the adapters close a connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,9 +21,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Obstacles {
     cuts: Vec<Cut>,
     routers: HashMap<usize, Router>,
-    /// Nodes that receive no datagrams and accept no connections, and whether their own datagrams leave.
-    firewalls: HashMap<usize, bool>,
-    /// Connections that nodes behind a NAT or a firewall have opened, and the time of their last frame.
+    filters: HashMap<usize, Filter>,
+    /// Connections that nodes behind a NAT or without UDP have opened, and the time of their last frame.
     dialled: HashMap<(usize, usize), Instant>,
     /// The last port that a NAT has used. No port is used twice.
     port: u32,
@@ -85,17 +84,16 @@ impl Obstacles {
         self.routers.get(&node).map(|router| router.nat)
     }
 
-    /// Puts a node behind a firewall, which may let its datagrams out. `None` removes the firewall.
-    pub(crate) fn set_firewall(&mut self, node: usize, sends_udp: Option<bool>) {
-        match sends_udp {
-            Some(sends_udp) => self.firewalls.insert(node, sends_udp),
-            None => self.firewalls.remove(&node),
+    pub(crate) fn set_filter(&mut self, node: usize, filter: Option<Filter>) {
+        match filter {
+            Some(filter) => self.filters.insert(node, filter),
+            None => self.filters.remove(&node),
         };
     }
 
     /// Lets a datagram leave a node. Returns the sender's address as the receiver sees it.
     pub(super) fn leave(&mut self, now: Instant, from: usize, to: u64) -> Option<u64> {
-        if self.firewalls.get(&from) == Some(&false) {
+        if self.filters.get(&from) == Some(&Filter::TcpOnly { sends_udp: false }) {
             return None;
         }
         let is_local = port_of(to) == 0 && self.share_lan(from, node_of(to));
@@ -106,10 +104,10 @@ impl Obstacles {
     /// Whether a datagram from one address to another reaches the receiver's socket.
     pub(super) fn admits(&self, now: Instant, from: u64, to: u64) -> bool {
         let node = node_of(to);
-        !self.firewalls.contains_key(&node)
+        !self.is_tcp_only(node)
             && match (self.routers.get(&node), port_of(to)) {
                 (None, port) => port == 0,
-                (Some(_), 0) => self.share_lan(node_of(from), node),
+                (Some(_), 0) if self.share_lan(node_of(from), node) => true,
                 (Some(router), port) => router.admits(now, from, port),
             }
     }
@@ -117,6 +115,9 @@ impl Obstacles {
     /// Whether a frame can be sent to an address: over a new connection, or over one that the receiver has opened.
     pub(super) fn connect(&mut self, now: Instant, from: usize, to: u64) -> bool {
         let node = node_of(to);
+        if [from, node].iter().any(|end| self.filters.get(end) == Some(&Filter::UdpOnly)) {
+            return false;
+        }
         let is_its_address = to == self.stream_address(node, from);
         if let Some(used) = self.dialled.get_mut(&(node, from))
             && is_its_address
@@ -126,7 +127,8 @@ impl Obstacles {
             return true;
         }
         let accepts = port_of(to) == 0 && (!self.is_hidden(node) || self.share_lan(from, node));
-        let accepts = accepts && !self.firewalls.contains_key(&node);
+        let is_forwarded = self.routers.get(&node).is_some_and(|router| router.forwards(port_of(to)));
+        let accepts = (accepts || is_forwarded) && !self.is_tcp_only(node);
         if accepts && self.is_hidden(from) {
             self.dialled.insert((from, node), now);
         }
@@ -134,7 +136,7 @@ impl Obstacles {
     }
 
     /// The address under which `peer` sees the frames of a node: the outer IP address, and the node's own port.
-    pub(super) fn stream_address(&self, node: usize, peer: usize) -> u64 {
+    pub(crate) fn stream_address(&self, node: usize, peer: usize) -> u64 {
         let router = self.routers.get(&node).filter(|_| !self.share_lan(node, peer));
         address(node, router.map_or(0, |router| router.kept_port))
     }
@@ -145,7 +147,11 @@ impl Obstacles {
     }
 
     fn is_hidden(&self, node: usize) -> bool {
-        self.routers.contains_key(&node) || self.firewalls.contains_key(&node)
+        self.routers.contains_key(&node) || self.is_tcp_only(node)
+    }
+
+    fn is_tcp_only(&self, node: usize) -> bool {
+        matches!(self.filters.get(&node), Some(Filter::TcpOnly { .. }))
     }
 
     fn share_lan(&self, a: usize, b: usize) -> bool {
@@ -156,9 +162,10 @@ impl Obstacles {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::spec::NatKind;
 
-    const KEEPS: Nat = Nat { keeps_ports: true, expires: Duration::from_secs(30) };
-    const STRICT: Nat = Nat { keeps_ports: false, ..KEEPS };
+    const KEEPS: Nat = Nat { kind: NatKind::KeepsPorts, expires: Duration::from_secs(30) };
+    const STRICT: Nat = Nat { kind: NatKind::Strict, ..KEEPS };
 
     fn at(second: u64) -> Instant {
         Instant::from_micros(second * 1_000_000)
@@ -190,6 +197,16 @@ mod tests {
     }
 
     #[test]
+    fn a_one_to_one_nat_admits_everybody_and_a_firewall_keeps_the_address() {
+        let mut net = behind(Nat { kind: NatKind::OneToOne, ..KEEPS });
+        let outer = net.stream_address(0, 1);
+        assert!(net.admits(at(0), 1, outer) && net.connect(at(0), 1, outer) && !net.admits(at(0), 1, 0));
+        let mut net = behind(Nat { kind: NatKind::Firewall, ..KEEPS });
+        assert_eq!(net.leave(at(0), 0, 1), Some(0));
+        assert!(net.admits(at(1), 1, 0) && !net.admits(at(1), 2, 0) && !net.connect(at(1), 1, 0));
+    }
+
+    #[test]
     fn a_new_nat_ends_the_old_address_and_its_connections() {
         let mut net = behind(KEEPS);
         let outer = net.leave(at(0), 0, 1).unwrap();
@@ -213,7 +230,7 @@ mod tests {
     #[test]
     fn a_node_without_udp_is_reached_only_over_its_own_connection_until_that_is_idle() {
         let mut net = Obstacles::default();
-        net.set_firewall(0, Some(false));
+        net.set_filter(0, Some(Filter::TcpOnly { sends_udp: false }));
         assert!(net.leave(at(0), 0, 1).is_none() && !net.admits(at(0), 1, 0) && !net.connect(at(0), 1, 0));
         assert!(net.connect(at(0), 0, 1) && net.connect(at(59), 1, 0) && !net.connect(at(59), 2, 0));
         assert!(!net.connect(at(119), 1, 0));

@@ -1,11 +1,11 @@
-//! The NAT in front of one node. It admits a datagram only from an address that the node has lately written to, and only
-//! outgoing datagrams keep a mapping (address- and port-dependent filtering, RFC 4787).
+//! The NAT in front of one node. Most admit a datagram only from an address that the node has lately written to, and
+//! only outgoing datagrams keep a mapping (address- and port-dependent filtering, RFC 4787).
 
 use std::collections::HashMap;
 
 use gossip_core::Instant;
 
-use crate::scenario::spec::Nat;
+use crate::scenario::spec::{Nat, NatKind};
 
 #[derive(Debug)]
 pub(super) struct Router {
@@ -20,6 +20,7 @@ pub(super) struct Router {
 
 impl Router {
     pub(super) fn new(nat: Nat, lan: u32, kept_port: u32) -> Self {
+        let kept_port = if nat.kind == NatKind::Firewall { 0 } else { kept_port };
         Self { nat, lan, kept_port, mappings: HashMap::new() }
     }
 
@@ -27,7 +28,7 @@ impl Router {
     pub(super) fn map(&mut self, now: Instant, to: u64, last_port: &mut u32) -> u32 {
         let port = match self.port_for(now, to) {
             Some(port) => port,
-            None if self.nat.keeps_ports => self.kept_port,
+            None if self.nat.kind != NatKind::Strict => self.kept_port,
             None => {
                 *last_port += 1;
                 *last_port
@@ -38,7 +39,12 @@ impl Router {
     }
 
     pub(super) fn admits(&self, now: Instant, from: u64, port: u32) -> bool {
-        self.port_for(now, from) == Some(port)
+        self.forwards(port) || self.port_for(now, from) == Some(port)
+    }
+
+    /// Whether everything for this outer port gets in.
+    pub(super) fn forwards(&self, port: u32) -> bool {
+        self.nat.kind == NatKind::OneToOne && port == self.kept_port
     }
 
     fn port_for(&self, now: Instant, peer: u64) -> Option<u32> {
