@@ -206,8 +206,10 @@ impl<P: Peer> Relay<P> {
         if ways.is_none() && !self.nat.is_stream_only() {
             return Way::At(table.row(row).addr.clone(), lane);
         }
+        // A node that has nothing to do with relays keeps to the stream lane, as those of 0.1 do.
+        let has_pieces = (self.limit > 0 || table.signals.uses_relays) && ways.is_some_and(Ways::takes_pieces);
         match self.leg(table, now, row, wanted) {
-            (_, Lane::Datagram) if lane == Lane::Stream && ways.is_some_and(Ways::takes_pieces) => Way::Via(row),
+            (_, Lane::Datagram) if lane == Lane::Stream && has_pieces => Way::Via(row),
             (_, Lane::Datagram) if lane == Lane::Stream => Way::At(table.row(row).addr.clone(), lane),
             (addr, lane) => Way::At(addr, lane),
         }
