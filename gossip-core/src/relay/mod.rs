@@ -6,7 +6,9 @@
 //!
 //! ```text
 //! route    the way to each member, and what arriving packets say about it
-//! search   tests of paths: after silence, and to return to the direct one
+//! echo     the test of one path
+//! search   tests after silence
+//! retry    tests to return to the direct path
 //! frames   pieces in place of a stream that loses frames
 //! nat      the relays of this node, if others cannot reach it
 //! advert   those relays in the profile
@@ -16,10 +18,12 @@
 //! Only answers of the member itself count for failure detection, so a relay cannot hide a crash.
 
 mod advert;
+mod echo;
 mod facade;
 mod frames;
 mod nat;
 mod queue;
+mod retry;
 mod route;
 mod search;
 mod signal;

@@ -1,15 +1,17 @@
 //! The relays of a node that others cannot reach at its own address: it is behind NAT, has moved, or has only outgoing
-//! connections. It keeps the two nearest members that it has found, and keeps its mappings to them open.
+//! connections. It keeps the two best members that it has found, and keeps its mappings to them open.
+
+mod look;
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::advert::{Advert, RELAYS};
-use super::route::{Arrival, Way, advert};
+use super::route::{Arrival, Way};
 use super::{Relay, put_first};
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
-use crate::membership::{ME, MemberIndex, Membership, Status, Table};
+use crate::membership::{ME, MemberIndex, Membership, Table};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
@@ -23,10 +25,6 @@ const DOUBTED: u8 = 3;
 const LOST: u8 = 7;
 /// How long a replaced relay is kept, for members that have not heard of the change.
 const GRACE: Duration = Duration::from_secs(20);
-/// Number of contacts remembered.
-const CONTACTS: usize = 8;
-/// Number of members tested as relays in one round.
-const CANDIDATES: usize = 8;
 /// Number of rounds before other members than the witness are tested, before connections are, and before a node that
 /// never had a relay gives up.
 const WITNESS_ROUNDS: u32 = 2;
@@ -150,6 +148,12 @@ impl<P: Peer> Nat<P> {
         if self.relays.iter().any(|relay| relay.has_stream) { Access::Connections } else { Access::Datagrams }
     }
 
+    /// Whether to keep a new relay on trial. Only a clearly nearer one is worth a new profile.
+    fn wants(&self, new: &Kept<P>) -> bool {
+        let hoped = (false, !new.serves, self.good_access(), new.is_contact, new.rtt * 3 / 2 + CHECK_PAUSE / 100);
+        self.relays.len() < 2 * RELAYS && self.relays.get(RELAYS - 1).is_none_or(|other| hoped < other.rank())
+    }
+
     /// The address at which the best relay sees this node.
     pub(super) fn observed(&self) -> Option<&P> {
         self.relays.first().map(|relay| &relay.sees)
@@ -161,32 +165,6 @@ impl<P: Peer> Relay<P> {
     pub(crate) fn via(&self, table: &Table<P>) -> Option<u32> {
         let first = || self.nat.best().find(|relay| table.live_row(*relay).is_some());
         self.nat.is_hidden.then(|| first().map_or(0, |relay| table.row(relay).short()))
-    }
-
-    pub(super) fn welcomed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: P, hidden: bool) {
-        let Some(is_elsewhere) = cx.table.live_row(row).map(|row| row.addr != addr) else { return };
-        self.remember(row);
-        let id = cx.table.row(row).member.id;
-        cx.table.signals.contacts.retain(|(other, _)| *other != id);
-        put_first(&mut cx.table.signals.contacts, (id, addr.clone()), CONTACTS);
-        if is_elsewhere {
-            self.ways(cx, row).seen = Some(addr);
-        }
-        if hidden && self.nat.relays.is_empty() {
-            // A node that has lost its relays joins in each round. Its look has to go on to the rounds with connections.
-            let open = self.nat.look.filter(|_| self.nat.is_hidden);
-            (self.nat.look, self.nat.witness) = (open.or(Some((0, cx.now))), Some(row));
-            self.wake(cx.now);
-        }
-    }
-
-    /// Finds out whether this node needs relays, because a member does not seem to reach its own address.
-    pub(super) fn doubt_address(&mut self, now: Instant, witness: MemberIndex) {
-        if self.nat.look.is_none() {
-            let at = now.max(self.nat.calm_until);
-            (self.nat.look, self.nat.witness) = (Some((0, at)), Some(witness));
-            self.wake(at);
-        }
     }
 
     /// Tests the relays now, because one may have failed, or this node may have another address.
@@ -268,61 +246,6 @@ impl<P: Peer> Relay<P> {
         }
     }
 
-    /// Tests members as relays: often while there is none, and then ever more rarely, for nearer ones.
-    fn look(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
-        let nat = &mut self.nat;
-        if !nat.is_hidden && round >= DOUBT_ROUNDS {
-            return self.stop_looking(cx.now);
-        }
-        let (is_lost, step) = (nat.relays.is_empty(), cx.config.membership.probe_timeout / 2);
-        let is_good = |relay: &&Kept<P>| relay.serves && !relay.is_contact && relay.access() == nat.good_access();
-        let good = nat.relays.iter().filter(is_good).count();
-        let (factor, longest) = match good {
-            _ if is_lost => (1 << round.saturating_sub(DATAGRAM_ROUNDS).min(8), 2),
-            0 | 1 => (1 << round.min(12), 30),
-            _ => (16 << round.min(12), 600),
-        };
-        nat.look = Some((round + 1, cx.now + (step * factor).min(Duration::from_secs(longest))));
-        let mut candidates: Vec<MemberIndex> = nat.witness.into_iter().collect();
-        if nat.is_hidden || round >= WITNESS_ROUNDS {
-            let table = &*cx.table;
-            candidates.extend(nat.former.iter().filter_map(|(id, _)| table.find(*id)));
-            let contacts = table.signals.contacts.iter().filter_map(|(id, _)| table.find(*id));
-            candidates.extend(self.favourites.iter().copied().chain(contacts).filter(|_| good < RELAYS));
-            // In a cloud all members may be behind NAT, and still be reached at their observed addresses.
-            let takes_hidden = good < RELAYS && round % 2 == 1;
-            let is_observed = |row| advert(table, row).is_some_and(|advert| advert.observed::<P>().is_some());
-            let is_open = |row| !self.is_hidden(table, row) || takes_hidden && is_observed(row);
-            let fits = |row| table.row(row).status == Status::Alive && is_open(row);
-            candidates.extend(table.sample(cx.rng, CANDIDATES, fits));
-        }
-        candidates.sort_unstable();
-        candidates.dedup();
-        candidates.retain(|row| *row != ME && cx.table.live_row(*row).is_some() && !self.nat.has(*row));
-        let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
-        for row in candidates {
-            self.test_addresses(cx, row, flag::KEEP, round >= WITNESS_ROUNDS);
-            // Where datagrams reach some members, only the witness can show that they do not reach all.
-            let is_needed = !self.nat.is_at_home || self.nat.witness == Some(row) && !self.is_hidden(cx.table, row);
-            if by_stream && is_needed && cx.config.transport.stream.is_some() {
-                let addr = Self::outer_address(cx, row);
-                self.test(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
-            }
-        }
-        match &self.nat.former {
-            former if !is_lost || former.is_empty() => (),
-            _ if round > DATAGRAM_ROUNDS && round % 2 == 0 => membership.join_as_if_alone(cx),
-            former => membership.retry_join(cx, &former[round as usize / 2 % former.len()].1),
-        }
-    }
-
-    /// Notes that this node is reached at its own address, or that it has found nobody who helps.
-    fn stop_looking(&mut self, now: Instant) {
-        let publish_at = self.nat.is_hidden.then_some(now);
-        self.nat = Nat { calm_until: now + DOUBT_PAUSE, publish_at, ..Nat::new() };
-        self.wake(now);
-    }
-
     /// Handles the echo of a member that is a relay of this node, or could be one.
     pub(super) fn relay_answered(&mut self, cx: &mut Cx<'_, P>, arrival: &Arrival<'_, P>, path: &Path<P>) {
         let Arrival { row, from, lane, .. } = *arrival;
@@ -357,34 +280,25 @@ impl<P: Peer> Relay<P> {
             (relay.sees, relay.serves, relay.misses, relay.due) = (path.addr.clone(), serves, 0, now + KEEP);
             relay.is_hidden = is_hidden;
         } else {
-            let (addr, sees) = (from.clone(), path.addr.clone());
-            let (is_contact, due) = (nat.witness == Some(row), now + KEEP);
-            // It is named only after it has shown this access.
-            let access = nat.good_access();
-            // Only a clearly nearer member is worth a new profile.
-            let is_better =
-                |other: &Kept<P>| (false, !serves, access, is_contact, rtt * 3 / 2 + CHECK_PAUSE / 100) < other.rank();
-            if nat.relays.len() >= 2 * RELAYS || !nat.relays.get(RELAYS - 1).is_none_or(is_better) {
-                return;
-            }
-            let due = if lane == Lane::Datagram { now } else { due };
-            let (misses, stream_due, wanted, has_stream) = (0, now, now, lane == Lane::Stream);
             let kept = Kept {
                 row,
                 member,
-                addr,
-                sees,
+                addr: from.clone(),
+                sees: path.addr.clone(),
                 rtt,
                 serves,
-                is_contact,
+                is_contact: nat.witness == Some(row),
                 is_hidden,
-                has_stream,
-                misses,
+                has_stream: lane == Lane::Stream,
+                misses: 0,
                 asked,
-                due,
-                stream_due,
-                wanted,
+                due: if lane == Lane::Datagram { now } else { now + KEEP },
+                stream_due: now,
+                wanted: now,
             };
+            if !nat.wants(&kept) {
+                return;
+            }
             nat.relays.push(kept);
             nat.is_at_home = false;
             if !core::mem::replace(&mut nat.is_hidden, true) {

@@ -1,0 +1,103 @@
+//! The look for relays. It also finds out whether this node needs any.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::{DATAGRAM_ROUNDS, DOUBT_PAUSE, DOUBT_ROUNDS, Kept, Nat, WITNESS_ROUNDS};
+use crate::lane::Lane;
+use crate::membership::{ME, MemberIndex, Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::relay::advert::RELAYS;
+use crate::relay::route::{Way, advert};
+use crate::relay::{Relay, put_first};
+use crate::time::Instant;
+use crate::wire::relay::flag;
+
+/// Number of contacts remembered.
+const CONTACTS: usize = 8;
+/// Number of members tested as relays in one round.
+const CANDIDATES: usize = 8;
+
+impl<P: Peer> Relay<P> {
+    pub(in crate::relay) fn welcomed(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: P, hidden: bool) {
+        let Some(is_elsewhere) = cx.table.live_row(row).map(|row| row.addr != addr) else { return };
+        self.remember(row);
+        let id = cx.table.row(row).member.id;
+        cx.table.signals.contacts.retain(|(other, _)| *other != id);
+        put_first(&mut cx.table.signals.contacts, (id, addr.clone()), CONTACTS);
+        if is_elsewhere {
+            self.ways(cx, row).seen = Some(addr);
+        }
+        if hidden && self.nat.relays.is_empty() {
+            // A node that has lost its relays joins in each round. Its look has to go on to the rounds with connections.
+            let open = self.nat.look.filter(|_| self.nat.is_hidden);
+            (self.nat.look, self.nat.witness) = (open.or(Some((0, cx.now))), Some(row));
+            self.wake(cx.now);
+        }
+    }
+
+    /// Finds out whether this node needs relays, because a member does not seem to reach its own address.
+    pub(in crate::relay) fn doubt_address(&mut self, now: Instant, witness: MemberIndex) {
+        if self.nat.look.is_none() {
+            let at = now.max(self.nat.calm_until);
+            (self.nat.look, self.nat.witness) = (Some((0, at)), Some(witness));
+            self.wake(at);
+        }
+    }
+
+    /// Tests members as relays: often while there is none, and then ever more rarely, for nearer ones.
+    pub(super) fn look(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, round: u32) {
+        let nat = &mut self.nat;
+        if !nat.is_hidden && round >= DOUBT_ROUNDS {
+            return self.stop_looking(cx.now);
+        }
+        let (is_lost, step) = (nat.relays.is_empty(), cx.config.membership.probe_timeout / 2);
+        let is_good = |relay: &&Kept<P>| relay.serves && !relay.is_contact && relay.access() == nat.good_access();
+        let good = nat.relays.iter().filter(is_good).count();
+        let (factor, longest) = match good {
+            _ if is_lost => (1 << round.saturating_sub(DATAGRAM_ROUNDS).min(8), 2),
+            0 | 1 => (1 << round.min(12), 30),
+            _ => (16 << round.min(12), 600),
+        };
+        nat.look = Some((round + 1, cx.now + (step * factor).min(Duration::from_secs(longest))));
+        let mut candidates: Vec<MemberIndex> = nat.witness.into_iter().collect();
+        if nat.is_hidden || round >= WITNESS_ROUNDS {
+            let table = &*cx.table;
+            candidates.extend(nat.former.iter().filter_map(|(id, _)| table.find(*id)));
+            let contacts = table.signals.contacts.iter().filter_map(|(id, _)| table.find(*id));
+            candidates.extend(self.favourites.iter().copied().chain(contacts).filter(|_| good < RELAYS));
+            // In a cloud all members may be behind NAT, and still be reached at their observed addresses.
+            let takes_hidden = good < RELAYS && round % 2 == 1;
+            let is_observed = |row| advert(table, row).is_some_and(|advert| advert.observed::<P>().is_some());
+            let is_open = |row| !self.is_hidden(table, row) || takes_hidden && is_observed(row);
+            let fits = |row| table.row(row).status == Status::Alive && is_open(row);
+            candidates.extend(table.sample(cx.rng, CANDIDATES, fits));
+        }
+        candidates.sort_unstable();
+        candidates.dedup();
+        candidates.retain(|row| *row != ME && cx.table.live_row(*row).is_some() && !self.nat.has(*row));
+        let by_stream = self.nat.is_stream_only || is_lost && round >= DATAGRAM_ROUNDS;
+        for row in candidates {
+            self.test_addresses(cx, row, flag::KEEP, round >= WITNESS_ROUNDS);
+            // Where datagrams reach some members, only the witness can show that they do not reach all.
+            let is_needed = !self.nat.is_at_home || self.nat.witness == Some(row) && !self.is_hidden(cx.table, row);
+            if by_stream && is_needed && cx.config.transport.stream.is_some() {
+                let addr = Self::outer_address(cx, row);
+                self.test(cx, row, Way::At(addr, Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
+            }
+        }
+        match &self.nat.former {
+            former if !is_lost || former.is_empty() => (),
+            _ if round > DATAGRAM_ROUNDS && round % 2 == 0 => membership.join_as_if_alone(cx),
+            former => membership.retry_join(cx, &former[round as usize / 2 % former.len()].1),
+        }
+    }
+
+    /// Notes that this node is reached at its own address, or that it has found nobody who helps.
+    pub(super) fn stop_looking(&mut self, now: Instant) {
+        let publish_at = self.nat.is_hidden.then_some(now);
+        self.nat = Nat { calm_until: now + DOUBT_PAUSE, publish_at, ..Nat::new() };
+        self.wake(now);
+    }
+}

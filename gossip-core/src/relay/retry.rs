@@ -1,0 +1,104 @@
+//! Tests of better paths while a relay is in use: the direct path, and a second relay.
+
+use core::time::Duration;
+
+use gossip_collections::SmallVec;
+
+use super::Relay;
+use super::search::{WIDE, WIDE_COST};
+use crate::membership::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::time::Instant;
+
+/// Shortest time between two tests of the direct path, and the longest for a cut link and for a member behind NAT.
+pub(super) const RETRY: Duration = Duration::from_secs(1);
+const RETRY_CUT: Duration = Duration::from_secs(12);
+const RETRY_HIDDEN: Duration = Duration::from_secs(600);
+/// Number of packets to a member behind NAT that make a test of other paths worth its bytes.
+const USES: u8 = 4;
+
+/// The schedule of the tests of the direct path.
+#[derive(Debug, Default)]
+pub(super) struct Retry {
+    at: Instant,
+    pause: Duration,
+    uses: u8,
+}
+
+impl Retry {
+    pub(super) fn soon(now: Instant) -> Self {
+        Self { at: now + RETRY, pause: RETRY, uses: 0 }
+    }
+}
+
+/// A look for a second relay to a member behind a cut.
+#[derive(Debug)]
+pub(super) struct Survey {
+    pub(super) row: MemberIndex,
+    pub(super) relay: MemberIndex,
+    at: Instant,
+    pause: Duration,
+    /// Number of looks since one found another relay.
+    pub(super) misses: u8,
+}
+
+impl<P: Peer> Relay<P> {
+    /// Notes a packet that cannot go to a member as a plain datagram, and tests better paths if that is due.
+    pub(crate) fn detoured(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
+        let (now, uses) = (cx.now, if self.is_hidden(cx.table, row) { USES } else { 0 });
+        let retry = &mut self.ways(cx, row).retry;
+        retry.uses = retry.uses.saturating_add(1);
+        if retry.uses >= uses && retry.at <= now {
+            self.retry(cx, row);
+        }
+    }
+
+    /// Tests the direct path that has waited longest, so that a link that has healed is noticed without traffic.
+    pub(super) fn retry_oldest(&mut self, cx: &mut Cx<'_, P>) {
+        let due = self.routes.iter().filter(|(_, ways)| ways.via.is_some() && ways.retry.at <= cx.now);
+        let cut = due.filter(|(row, _)| !self.is_hidden(cx.table, **row));
+        if let Some((row, _)) = cut.min_by_key(|(_, ways)| ways.retry.at) {
+            self.retry(cx, *row);
+        }
+    }
+
+    fn retry(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex) {
+        let (now, is_hidden) = (cx.now, self.is_hidden(cx.table, row));
+        let named: SmallVec<[MemberIndex; 4]> = self.named(cx.table, row).collect();
+        let ways = self.ways(cx, row);
+        let (factor, longest) = if is_hidden { (4, RETRY_HIDDEN) } else { (2, RETRY_CUT) };
+        let pause = (ways.retry.pause * factor).clamp(RETRY, longest);
+        ways.retry = Retry { at: now + pause, pause, uses: 0 };
+        // The relay that is nearest to the member need not be the best one from here.
+        if ways.via.is_none() && named.iter().any(|relay| *relay != named[0]) {
+            ways.search.is_race = true;
+            let others = named.iter().filter(|relay| **relay != named[0]).take(1);
+            others.chain(&named[..1]).for_each(|relay| self.test_relay(cx, row, *relay, 0));
+        }
+        if !self.nat.is_stream_only() {
+            self.test_addresses(cx, row, 0, true);
+        }
+    }
+
+    /// Looks for a second relay across a cut, at growing intervals.
+    pub(super) fn survey(&mut self, cx: &mut Cx<'_, P>) {
+        let cut = |row: MemberIndex| self.known(cx.table, row)?.via.filter(|_| !self.is_hidden(cx.table, row));
+        let holds = self.budget.survey.as_ref().is_some_and(|survey| cut(survey.row) == Some(survey.relay));
+        if !holds {
+            let first = self.routes.keys().find_map(|row| Some((*row, cut(*row)?)));
+            let (at, pause) = (cx.now + RETRY * 2, RETRY / 2);
+            self.budget.survey = first.map(|(row, relay)| Survey { row, relay, at, pause, misses: 0 });
+        }
+        let Some(survey) = self.budget.survey.as_ref().filter(|survey| survey.at <= cx.now) else { return };
+        // Searches need the budget more.
+        if self.budget.full_at <= cx.now + WIDE_COST * WIDE as u32
+            && self.test_unproved(cx, survey.row, &[survey.relay], 0)
+        {
+            if let Some(survey) = &mut self.budget.survey {
+                survey.pause = (survey.pause * 2).min(RETRY_HIDDEN / 4);
+                (survey.at, survey.misses) = (cx.now + survey.pause, survey.misses.saturating_add(1));
+            }
+        }
+    }
+}
