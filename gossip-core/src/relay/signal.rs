@@ -15,6 +15,7 @@ pub(crate) enum Signal<P> {
     /// A member does not answer.
     Silent(MemberIndex),
     /// A member answers no frame.
+    #[cfg_attr(not(feature = "direct"), allow(dead_code, reason = "direct messages alone confirm frames"))]
     FrameLost(MemberIndex),
     /// A helper got an answer from a silent member.
     Reached { row: MemberIndex, helper: MemberIndex },

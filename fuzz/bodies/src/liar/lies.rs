@@ -39,7 +39,8 @@ pub(super) fn relay(cluster: &mut Cluster, hop: usize, input: &mut Input<'_>) {
     for (at, bytes) in bytes.chunks(step).enumerate() {
         let offset = near((at * step) as u64, input) as usize;
         let piece = (step < total).then(|| Piece { number: 1, total: near(total as u64, input) as usize, offset });
-        let (carried, outer) = (Carried { other, lane: Lane::Datagram, avoids_streams: false, piece, bytes }, true_envelope(cluster, hop));
+        let (carried, outer) =
+            (Carried { other, lane: Lane::Datagram, avoids_streams: false, piece, bytes }, true_envelope(cluster, hop));
         cluster.forge(LIAR, hop, outer.seal(|w| _ = w.section(tag, |w| carried.write(w))));
     }
     let is_own = inner.sender.id == id(LIAR);
