@@ -116,5 +116,5 @@ fn check(seed: u64) {
 
 #[test]
 fn every_member_is_reached_again_after_restarts_moves_and_outages() {
-    size(vec![34, 44, 118, 736, 1464], (1..=500).collect()).into_iter().for_each(check);
+    size(vec![8, 204, 950, 2203, 2885, 3042, 5208], (1..=500).collect()).into_iter().for_each(check);
 }
