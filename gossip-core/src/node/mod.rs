@@ -326,7 +326,7 @@ impl<P: Peer> Node<P> {
     /// until it is back from a restart or a failure. Direct messages that need a frame are still tried.
     pub fn handle_no_stream(&mut self, now: Instant, peer: &P) {
         self.membership.no_stream(&mut self.shared.cx(now), peer);
-        self.relay.no_stream(&self.shared.table, self.shared.now, peer);
+        self.relay.no_stream(self.shared.now, peer);
     }
 
     /// Returns the next event. The answer may change after any call that takes `&mut self`.

@@ -306,11 +306,11 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Forgets the connection with an address that the transport has lost.
-    pub(crate) fn no_stream(&mut self, table: &Table<P>, now: Instant, addr: &P) {
+    pub(crate) fn no_stream(&mut self, now: Instant, addr: &P) {
         for ways in self.routes.values_mut().filter(|ways| ways.is_bound(addr, Lane::Stream)) {
             ways.bound[1] = None;
         }
-        if self.nat.is_stream_only() && table.find_addr(addr).is_some_and(|row| self.nat.has(row)) {
+        if self.nat.is_stream_only() && self.nat.has_address(addr) {
             self.check_relays(now);
         }
     }

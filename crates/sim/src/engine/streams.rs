@@ -64,6 +64,11 @@ impl Stage {
             self.break_stream(from, to, DIAL_TIMEOUT);
             return;
         }
+        if self.network.obstacles.resets(from, to) {
+            let round_trip = self.network.sample_latency(from, to) * 2;
+            self.queue.push(self.now + round_trip, 1, Due::At(from, Input::NoStream { to: address }));
+            return;
+        }
         if !self.network.obstacles.connect(self.now, from, address) {
             self.queue.push(self.now + DIAL_TIMEOUT, 1, Due::At(from, Input::NoStream { to: address }));
             return;

@@ -199,6 +199,24 @@ fn members_with_outgoing_tcp_only_join_and_outlive_a_relay() {
 }
 
 #[test]
+fn a_member_without_udp_that_moves_connects_to_the_outer_address_of_its_relay() {
+    for seed in 1..=size(3, 20) {
+        let mut world = World::new(seed, 4, Keys::Ring, |lab| {
+            lab.set_nat(&[0], Some(CLOUD));
+            lab.set_nat(&[1], Some(FIREWALL));
+            lab.set_filter(2, Some(Filter::UdpOnly));
+            lab.set_nat(&[3], Some(STRICT));
+            lab.set_filter(3, Some(TCP_ONLY));
+        });
+        world.run(30);
+        world.lab.set_nat(&[3], Some(STRICT));
+        assert!(world.send(0, 3, 10) <= secs(3), "seed {seed}");
+        world.run(10);
+        assert_eq!(world.false_verdicts(), 0, "seed {seed}");
+    }
+}
+
+#[test]
 fn an_open_network_searches_and_relays_nothing() {
     let mut world = World::new(1, 10, Keys::Ring, |_| ());
     world.exchange(3, 4);

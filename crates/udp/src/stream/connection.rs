@@ -17,6 +17,7 @@ use gossip_handle::frame::{Decoder, FrameError, Item, Preamble};
 use super::lane::Lane;
 use super::link::Link;
 use super::links::{Links, Reservation};
+use super::source::Source;
 use super::{End, Received};
 use crate::runtime::{Runtime, Stream, Timer};
 
@@ -88,6 +89,7 @@ pub(super) struct Connection<S, T> {
     /// Reading pauses until this time because too much was read.
     throttled: Option<Instant>,
     active: Instant,
+    source: Option<Source>,
 }
 
 /// Completes when the node has accepted the frame, or with false if the node is gone.
@@ -118,7 +120,13 @@ impl<S: Stream, T: Timer> Connection<S, T> {
             writing: Some(now + lane.links.options.write_timeout),
             throttled: None,
             active: now,
+            source: None,
         }
+    }
+
+    /// Makes the connection end when the machine loses this local address.
+    pub(super) fn ending_with(self, source: SocketAddr) -> Self {
+        Self { source: Some(Source::new(source)), ..self }
     }
 
     /// Carries frames until the connection ends. Returns the reason.
@@ -187,6 +195,9 @@ impl<S: Stream, T: Timer> Connection<S, T> {
     fn take(&mut self, len: usize, item: Option<Item>) -> Result<(), End> {
         let now = Instant::now();
         self.active = now;
+        if let Some(source) = &mut self.source {
+            source.heard();
+        }
         match item {
             Some(Item::Preamble(_)) => self.greeting = None,
             Some(Item::Frame(packet)) => {
@@ -223,6 +234,9 @@ impl<S: Stream, T: Timer> Connection<S, T> {
     fn wrote(&mut self, len: usize) {
         self.outgoing.1 += len;
         self.active = Instant::now();
+        if let Some(source) = &mut self.source {
+            source.wrote(self.active);
+        }
         if self.outgoing.1 == self.outgoing.0.len() {
             (self.outgoing, self.writing) = ((Vec::new(), 0), None);
         }
@@ -243,7 +257,8 @@ impl<S: Stream, T: Timer> Connection<S, T> {
         // Received data has no deadline while reading is paused.
         let reads = self.reads();
         let reading = self.reading.filter(|_| reads);
-        let all = [self.greeting.filter(|_| reads), reading, self.writing, self.throttled];
+        let check = self.source.as_ref().and_then(Source::deadline);
+        let all = [self.greeting.filter(|_| reads), reading, self.writing, self.throttled, check];
         all.into_iter().flatten().fold(self.active + self.links.options.idle_timeout, Instant::min)
     }
 
@@ -257,7 +272,9 @@ impl<S: Stream, T: Timer> Connection<S, T> {
             return Ok(());
         }
         let reads = self.reads();
-        if due(self.writing) {
+        if self.source.as_mut().is_some_and(|source| source.is_lost(now)) {
+            Err(End::Closed)
+        } else if due(self.writing) {
             Err(End::NotReading)
         } else if reads && due(self.greeting) {
             Err(End::Handshake)

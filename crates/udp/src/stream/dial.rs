@@ -1,7 +1,7 @@
 //! Connections opened by this node.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -20,12 +20,12 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation
     let peer = reservation.peer;
     let mut timer = lane.runtime.timer(Instant::now() + lane.links.options.dial_timeout);
     let end = match limit::until(&mut timer, connect(&lane, peer)).await {
-        Some(Ok(stream)) => {
+        Some(Ok((stream, source))) => {
             lane.links.counters.dialed.count();
             lane.links.counters.connections.count();
             let greeting = Some(lane.links.options.handshake_timeout);
             let incoming = Incoming::new(stream, lane.max_frame);
-            let end = Connection::new(incoming, timer, &lane, &reservation, greeting).run().await;
+            let end = Connection::new(incoming, timer, &lane, &reservation, greeting).ending_with(source).run().await;
             lane.links.counters.connections.take();
             end
         }
@@ -44,7 +44,8 @@ pub(super) async fn run<R: Runtime>(lane: Arc<Lane<R>>, reservation: Reservation
 }
 
 /// Connects from the bound address, if there is one: the other end takes the address it sees for this node's.
-async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<R::Stream> {
+/// Also returns the local address.
+async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<(R::Stream, SocketAddr)> {
     let to = lane.scope.apply(peer);
     let socket = Socket::new(Domain::for_address(to), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
@@ -53,5 +54,6 @@ async fn connect<R: Runtime>(lane: &Lane<R>, peer: SocketAddr) -> io::Result<R::
     if let Some(ip) = lane.bound_ip.filter(|ip: &IpAddr| ip.is_ipv4() == to.is_ipv4()) {
         socket.bind(&lane.scope.apply(SocketAddr::new(ip, 0)).into())?;
     }
-    lane.runtime.connect(socket, to).await
+    let twin = TcpStream::from(socket.try_clone()?);
+    Ok((lane.runtime.connect(socket, to).await?, twin.local_addr()?))
 }

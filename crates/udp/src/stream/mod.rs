@@ -17,6 +17,7 @@ mod limits;
 mod link;
 mod links;
 mod options;
+mod source;
 
 use std::net::SocketAddr;
 use std::pin::Pin;

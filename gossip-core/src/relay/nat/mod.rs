@@ -134,6 +134,11 @@ impl<P: Peer> Nat<P> {
         self.relays.iter().any(|relay| relay.row == row)
     }
 
+    /// Whether a relay was reached at this address.
+    pub(super) fn has_address(&self, addr: &P) -> bool {
+        self.relays.iter().any(|relay| relay.addr == *addr)
+    }
+
     /// The relays to name, the best first.
     pub(super) fn best(&self) -> impl Iterator<Item = MemberIndex> + '_ {
         self.relays.iter().take(RELAYS).filter(|relay| relay.serves).map(|relay| relay.row)
@@ -235,8 +240,12 @@ impl<P: Peer> Relay<P> {
         if keeps_stream {
             relay.stream_due = cx.now + KEEP_STREAM;
         }
-        let (addr, lane) = self.leg(cx.table, cx.now, row, Lane::Datagram);
+        let (mut addr, lane) = self.leg(cx.table, cx.now, row, Lane::Datagram);
         if self.nat.is_stream_only {
+            if !has_stream {
+                // The address in the record of a relay behind NAT accepts no connection.
+                addr = self.nat.relays[at].addr.clone();
+            }
             self.test(cx, row, Way::At(addr.clone(), Lane::Stream), flag::KEEP | flag::STREAM_ONLY);
         } else if keeps_stream && lane == Lane::Datagram {
             self.test(cx, row, Way::At(addr.clone(), Lane::Stream), 0);

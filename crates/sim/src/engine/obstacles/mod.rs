@@ -5,7 +5,7 @@
 mod events;
 mod router;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use gossip_core::Instant;
@@ -24,6 +24,8 @@ pub(crate) struct Obstacles {
     filters: HashMap<usize, Filter>,
     /// Connections that nodes behind a NAT or without UDP have opened, and the time of their last frame.
     dialled: HashMap<(usize, usize), Instant>,
+    /// Connections that a new NAT does not know. Those who opened them have not noticed yet.
+    orphaned: HashSet<(usize, usize)>,
     /// The last port that a NAT has used. No port is used twice.
     port: u32,
 }
@@ -71,7 +73,8 @@ impl Obstacles {
     pub(crate) fn set_nat(&mut self, nodes: &[usize], nat: Option<Nat>) {
         let lan = self.port;
         for node in nodes {
-            self.hang_up(*node);
+            self.orphaned.extend(self.dialled.keys().filter(|(from, _)| from == node));
+            self.dialled.retain(|(from, to), _| from != node && to != node);
             self.port += 1;
             match nat {
                 Some(nat) => self.routers.insert(*node, Router::new(nat, lan, self.port)),
@@ -135,6 +138,11 @@ impl Obstacles {
         accepts
     }
 
+    /// Whether a frame goes into a connection from before the sender's move. It is lost, and ends that connection.
+    pub(super) fn resets(&mut self, from: usize, to: usize) -> bool {
+        self.orphaned.remove(&(from, to))
+    }
+
     /// The address under which `peer` sees the frames of a node: the outer IP address, and the node's own port.
     pub(crate) fn stream_address(&self, node: usize, peer: usize) -> u64 {
         let router = self.routers.get(&node).filter(|_| !self.share_lan(node, peer));
@@ -144,6 +152,7 @@ impl Obstacles {
     /// Closes the connections of a node.
     pub(super) fn hang_up(&mut self, node: usize) {
         self.dialled.retain(|(from, to), _| *from != node && *to != node);
+        self.orphaned.retain(|(from, to)| *from != node && *to != node);
     }
 
     fn is_hidden(&self, node: usize) -> bool {
@@ -215,6 +224,7 @@ mod tests {
         let moved = net.leave(at(2), 0, 1).unwrap();
         assert!(net.admits(at(3), 1, moved) && !net.admits(at(3), 1, outer));
         assert!(!net.connect(at(3), 1, outer) && !net.connect(at(3), 1, moved));
+        assert_eq!([net.resets(0, 1), net.resets(0, 1), net.resets(1, 0)], [true, false, false]);
     }
 
     #[test]

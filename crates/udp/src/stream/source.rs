@@ -1,0 +1,63 @@
+//! The local address of a connection. A machine that moves to another network loses it. The system does not tell the
+//! connection, which would stay silent until its retransmissions run out.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, UdpSocket};
+use std::time::{Duration, Instant};
+
+/// Time without an answer after which the address is checked.
+const PATIENCE: Duration = Duration::from_millis(300);
+
+/// Checks the local address of a connection while the other end is silent.
+#[derive(Debug)]
+pub(super) struct Source {
+    /// The address, with port 0.
+    addr: SocketAddr,
+    check_at: Option<Instant>,
+}
+
+impl Source {
+    pub(super) fn new(mut addr: SocketAddr) -> Self {
+        addr.set_port(0);
+        Self { addr, check_at: None }
+    }
+
+    pub(super) fn wrote(&mut self, now: Instant) {
+        self.check_at.get_or_insert(now + PATIENCE);
+    }
+
+    pub(super) fn heard(&mut self) {
+        self.check_at = None;
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.check_at
+    }
+
+    /// Runs a check that is due. Returns whether it shows that the machine has lost the address.
+    pub(super) fn is_lost(&mut self, now: Instant) -> bool {
+        self.check_at.take_if(|at| *at <= now).is_some()
+            && UdpSocket::bind(self.addr).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_lost_if_a_write_gets_no_answer_and_the_machine_does_not_have_it() {
+        let start = Instant::now();
+        let [mut own, mut foreign] = ["127.0.0.1:1", "203.0.113.77:1"].map(|addr| Source::new(addr.parse().unwrap()));
+        foreign.wrote(start);
+        foreign.heard();
+        assert!(!foreign.is_lost(start + PATIENCE), "answered");
+        for now in [start, start + PATIENCE / 2] {
+            own.wrote(now);
+            foreign.wrote(now);
+            assert!(!foreign.is_lost(now), "too early");
+        }
+        assert_eq!([own.is_lost(start + PATIENCE), foreign.is_lost(start + PATIENCE)], [false, true]);
+        assert_eq!(own.deadline(), None);
+    }
+}
