@@ -10,7 +10,7 @@ use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, SHORT};
 use crate::peer::Peer;
 use crate::protocol::Target;
-use crate::relay::{Arrival, Route, SMALL, Test, Way};
+use crate::relay::{Arrival, Route, SMALL, Test, Way, Wrapper};
 #[cfg(feature = "sealed")]
 use crate::seal::{Asks, SealContext, TAG};
 use crate::time::Instant;
@@ -235,7 +235,7 @@ impl<P: Peer> Node<P> {
     pub(super) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
         match (detour.way, detour.row) {
             (Way::At(addr, taken), _) if taken == lane => return Some(addr),
-            (Way::At(addr, taken), _) => self.queue(addr, taken, packet, false),
+            (Way::At(addr, taken), _) => self.queue(addr, taken, packet),
             (Way::Via(relay), Some(row)) => self.send_via(row, relay, lane, packet),
             (Way::Via(_), None) => (),
         }
@@ -263,20 +263,48 @@ impl<P: Peer> Node<P> {
         // Pieces of equal length are never short.
         let step = total.div_ceil(count);
         self.relay.pieces = self.relay.pieces.wrapping_add(u16::from(count > 1));
+        let Carried { other, lane: made_for, avoids_streams, .. } = whole;
+        let is_own_frame =
+            made_for == Lane::Stream && (tag == tag::RELAY || other == self.shared.table.row(ME).short());
         let mut outer = core::mem::take(&mut self.relay.outer);
         for (at, bytes) in whole.bytes.chunks(step).enumerate() {
             let piece = (count > 1).then_some(Piece { number: self.relay.pieces, total, offset: at * step });
-            let carried = Carried { piece, bytes, ..whole };
-            let limit = bytes.len() + PIECE_ENVELOPE + 4;
-            if let Some(len) = self.write_own(hop, lane, &mut outer, limit, &|w| w.section(tag, |w| carried.write(w))) {
-                self.queue(addr.clone(), lane, &outer[..len], can_wait);
+            let section = Carried { other, lane: made_for, avoids_streams, piece, bytes: &[] };
+            if can_wait && lane == Lane::Datagram {
+                let hop = (hop, self.shared.table.row(hop).short());
+                let wrapper = Wrapper { to: addr.clone(), hop, tag, section, is_own_frame };
+                self.shared.stats.relay_queue_full += u64::from(!self.relay.queue_patient(now, wrapper, bytes));
+                continue;
+            }
+            let buf = room(&mut outer, bytes.len() + PIECE_ENVELOPE + 4);
+            if let Some(len) = self.wrap(hop, lane, tag, Carried { bytes, ..section }, buf) {
+                self.queue(addr.clone(), lane, &buf[..len]);
             }
         }
         self.relay.outer = outer;
     }
 
-    fn queue(&mut self, to: P, lane: Lane, packet: &[u8], can_wait: bool) {
-        self.shared.stats.relay_queue_full += u64::from(!self.relay.queue(self.shared.now, to, lane, packet, can_wait));
+    fn wrap(&mut self, hop: MemberIndex, lane: Lane, tag: u8, carried: Carried<'_>, buf: &mut [u8]) -> Option<usize> {
+        self.write_own(hop, lane, buf, &|packet| packet.section(tag, |body| carried.write(body)))
+    }
+
+    /// Writes the next datagram that has waited for the uplink. Those for a member that is gone are dropped.
+    fn wrap_patient(&mut self, buf: &mut [u8]) -> Option<(P, usize)> {
+        let (mut bytes, mut packet) = (core::mem::take(&mut self.relay.outer), None);
+        while packet.is_none() {
+            let Some(wrapper) = self.relay.pop_patient(self.shared.now, &mut bytes) else { break };
+            let Wrapper { to, hop: (hop, name), tag, section, .. } = wrapper;
+            if self.shared.table.live_row(hop).is_some_and(|row| row.short() == name) {
+                let carried = Carried { bytes: &bytes, ..section };
+                packet = self.wrap(hop, Lane::Datagram, tag, carried, buf).map(|len| (to, len));
+            }
+        }
+        self.relay.outer = bytes;
+        packet
+    }
+
+    fn queue(&mut self, to: P, lane: Lane, packet: &[u8]) {
+        self.shared.stats.relay_queue_full += u64::from(!self.relay.queue(self.shared.now, to, lane, packet));
     }
 
     /// Writes a packet of this layer for a member. It has the short name, because only members that know this node
@@ -285,14 +313,10 @@ impl<P: Peer> Node<P> {
         &mut self,
         row: MemberIndex,
         #[cfg_attr(not(feature = "sealed"), allow(unused_variables, reason = "only seals name it"))] lane: Lane,
-        buf: &mut Vec<u8>,
-        limit: usize,
+        buf: &mut [u8],
         write: &dyn Fn(&mut Writer<'_>) -> Result<(), NoSpace>,
     ) -> Option<usize> {
-        if buf.len() < limit {
-            buf.resize(limit, 0);
-        }
-        let (shared, buf) = (&mut self.shared, &mut buf[..limit]);
+        let shared = &mut self.shared;
         let (name, takes_frames) = (shared.table.own_short(shared.me)?, shared.config.transport.stream.is_some());
         let fill = |mut packet: Writer<'_>, finish: &dyn Fn(Writer<'_>) -> usize| {
             if takes_frames {
@@ -336,9 +360,9 @@ impl<P: Peer> Node<P> {
             packet.section(tag::PATH, |w| path.write(w))
         };
         let (mut buf, limit) = (core::mem::take(&mut self.relay.inner), max_len.map_or(SHORT, |max| max as usize));
-        if let Some(len) = self.write_own(row, lane, &mut buf, limit.min(SHORT), &write) {
+        if let Some(len) = self.write_own(row, lane, room(&mut buf, limit.min(SHORT)), &write) {
             match way {
-                Way::At(addr, lane) => self.queue(addr, lane, &buf[..len], false),
+                Way::At(addr, lane) => self.queue(addr, lane, &buf[..len]),
                 Way::Via(relay) => self.send_via(row, relay, lane, &buf[..len]),
             }
         }
@@ -357,16 +381,24 @@ impl<P: Peer> Node<P> {
         relay.has_turn = is_idle || !relay.has_turn && !self.membership.has_urgent();
         let (to, len) = match lane {
             Lane::Stream => relay.frames.pop(buf)?,
-            Lane::Datagram if relay.urgent.is_empty() && has_room && relay.has_turn => relay.patient.pop(buf)?,
+            Lane::Datagram if relay.urgent.is_empty() && has_room && relay.has_turn => self.wrap_patient(buf)?,
             Lane::Datagram => relay.urgent.pop(buf)?,
         };
-        relay.has_turn &= !is_idle;
+        self.relay.has_turn &= !is_idle;
         self.count_sent(lane, len);
         if len > SMALL && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
             self.membership.measure_queue_again(&mut self.shared.cx(Instant::ZERO));
         }
         Some(Transmit { to, len })
     }
+}
+
+/// The first `len` bytes of scratch memory, which grows if it must.
+fn room(scratch: &mut Vec<u8>, len: usize) -> &mut [u8] {
+    if scratch.len() < len {
+        scratch.resize(len, 0);
+    }
+    &mut scratch[..len]
 }
 
 /// Writes the section VIA. It does not count as content of the packet.

@@ -193,7 +193,8 @@ impl<P: Peer> Node<P> {
             return Some((to, Purpose::Broadcast(intent)));
         }
         // Everything else waits here, not in front of the next probe in the queue of the uplink.
-        if lane == Lane::Datagram && self.is_uplink_full() {
+        let waits = if lane == Lane::Datagram { self.is_uplink_full() } else { self.relay.holds_frames_back() };
+        if waits {
             return None;
         }
         if let Some((to, intent)) = self.membership.poll_intent(lane) {

@@ -28,6 +28,7 @@ mod route;
 mod search;
 mod signal;
 
+use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -35,8 +36,8 @@ use core::time::Duration;
 pub(crate) use self::advert::Advert;
 pub use self::facade::Route;
 use self::nat::Nat;
-pub(crate) use self::queue::SMALL;
 use self::queue::{Bucket, Partials, Queue};
+pub(crate) use self::queue::{SMALL, Wrapper};
 use self::route::Ways;
 pub(crate) use self::route::{Arrival, Way};
 pub(crate) use self::signal::{Signal, Signals};
@@ -53,6 +54,8 @@ pub const DEFAULT_RELAY_LIMIT: u64 = 16 << 20;
 const SWEEP: Duration = Duration::from_secs(1);
 /// Maximum number of queued tests, and of addresses that join over the stream lane.
 const MAX_WAITING: usize = 256;
+/// Number of waiting pieces of own frames at which no further frame is made.
+const MAX_OWN_PIECES: usize = 32;
 /// How long the packets of a join keep to the stream lane.
 const JOIN_BY_STREAM: Duration = Duration::from_secs(3);
 
@@ -96,8 +99,10 @@ pub(crate) struct Relay<P> {
     pub(crate) tests: VecDeque<Test<P>>,
     /// Datagrams that do not wait for the uplink, those that do, and frames.
     pub(crate) urgent: Queue<P>,
-    pub(crate) patient: Queue<P>,
+    patient: Queue<Wrapper<P>>,
     pub(crate) frames: Queue<P>,
+    /// Number of patient datagrams with pieces of this node's own frames.
+    own_pieces: usize,
     /// Whether a patient datagram goes before this node's own packets. They take turns.
     pub(crate) has_turn: bool,
     /// Number of the last packet that was sent in pieces.
@@ -132,6 +137,7 @@ impl<P: Peer> Relay<P> {
             urgent: Queue::new(),
             patient: Queue::new(),
             frames: Queue::new(),
+            own_pieces: 0,
             has_turn: false,
             pieces: 0,
             inner: Vec::new(),
@@ -161,14 +167,40 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Adds a finished packet to its queue. Returns whether there was room.
-    pub(crate) fn queue(&mut self, now: Instant, to: P, lane: Lane, packet: &[u8], can_wait: bool) -> bool {
+    pub(crate) fn queue(&mut self, now: Instant, to: P, lane: Lane, packet: &[u8]) -> bool {
         self.wake(now + SWEEP);
         self.unpolled[lane as usize] = Some(now);
         match lane {
             Lane::Stream => self.frames.push(to, packet),
-            Lane::Datagram if can_wait => self.patient.push(to, packet),
             Lane::Datagram => self.urgent.push(to, packet),
         }
+    }
+
+    /// Adds bytes that wait for the uplink. Returns whether there was room.
+    pub(crate) fn queue_patient(&mut self, now: Instant, wrapper: Wrapper<P>, bytes: &[u8]) -> bool {
+        self.wake(now + SWEEP);
+        self.unpolled[Lane::Datagram as usize] = Some(now);
+        let (is_own, has_room) = (wrapper.is_own_frame, self.patient.push(wrapper, bytes));
+        self.own_pieces += usize::from(is_own && has_room);
+        has_room
+    }
+
+    /// Moves the oldest bytes that wait for the uplink into `bytes`.
+    pub(crate) fn pop_patient(&mut self, now: Instant, bytes: &mut Vec<u8>) -> Option<Wrapper<P>> {
+        let wrapper = self.patient.pop_with(|wrapper, queued| {
+            queued.clone_into(bytes);
+            wrapper
+        })?;
+        if wrapper.is_own_frame && self.own_pieces == MAX_OWN_PIECES {
+            self.unpolled[Lane::Stream as usize] = Some(now);
+        }
+        self.own_pieces -= usize::from(wrapper.is_own_frame);
+        Some(wrapper)
+    }
+
+    /// Whether the protocols should keep their frames, because the pieces of earlier ones still wait.
+    pub(crate) fn holds_frames_back(&self) -> bool {
+        self.own_pieces >= MAX_OWN_PIECES
     }
 
     /// Makes sure that the timers run by this time.
@@ -205,7 +237,8 @@ impl<P: Peer> Relay<P> {
             self.sweep_at = cx.now + SWEEP;
             self.joining.retain(|(_, until)| cx.now < *until);
             self.partials.expire(cx.now);
-            [&mut self.urgent, &mut self.patient, &mut self.frames].into_iter().for_each(Queue::shrink);
+            [&mut self.urgent, &mut self.frames].into_iter().for_each(Queue::shrink);
+            self.patient.shrink();
             self.sweep(cx, has_room);
         }
         let next = [self.run_searches(cx, has_room), self.keep_relays(cx, membership)];

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use crate::membership::MemberIndex;
 use crate::time::Instant;
-use crate::wire::relay::Piece;
+use crate::wire::relay::{Carried, Piece};
 
 /// Packets up to this length count as probes or answers. They do not wait behind longer ones.
 pub(crate) const SMALL: usize = 256;
@@ -21,7 +21,21 @@ const PARTIAL_LIFE: Duration = Duration::from_secs(5);
 /// Minimum length of all pieces but the last. It bounds their number.
 const MIN_PIECE: usize = 256;
 
-/// Finished packets, oldest first, in one buffer.
+/// The packet around bytes that wait for the uplink. It is sealed only when it leaves. Urgent packets overtake it, and
+/// its receiver would take a number that far behind theirs for a replay.
+#[derive(Debug)]
+pub(crate) struct Wrapper<P> {
+    pub(crate) to: P,
+    /// The member at that address, and its short name.
+    pub(crate) hop: (MemberIndex, u32),
+    pub(crate) tag: u8,
+    /// The section, without its bytes.
+    pub(crate) section: Carried<'static>,
+    /// Whether the bytes belong to a frame of this node.
+    pub(crate) is_own_frame: bool,
+}
+
+/// Packets and where each goes, oldest first, in one buffer.
 #[derive(Debug)]
 pub(crate) struct Queue<P> {
     packets: VecDeque<(P, usize)>,
@@ -49,24 +63,30 @@ impl<P> Queue<P> {
         has_room
     }
 
+    /// Passes the oldest packet to `take`, and removes it.
+    pub(crate) fn pop_with<R>(&mut self, take: impl FnOnce(P, &[u8]) -> R) -> Option<R> {
+        let (to, len) = self.packets.pop_front()?;
+        let taken = take(to, &self.bytes[self.start..self.start + len]);
+        self.start += len;
+        if self.start * 2 >= self.bytes.len() {
+            self.bytes.drain(..core::mem::take(&mut self.start));
+        }
+        Some(taken)
+    }
+
     /// Copies the oldest packet into `buf`. Packets that do not fit are dropped.
     pub(crate) fn pop(&mut self, buf: &mut [u8]) -> Option<(P, usize)> {
-        loop {
-            let (to, len) = self.packets.pop_front()?;
-            let fits = buf.get_mut(..len).map(|buf| buf.copy_from_slice(&self.bytes[self.start..self.start + len]));
-            self.start += len;
-            if self.start * 2 >= self.bytes.len() {
-                self.bytes.drain(..core::mem::take(&mut self.start));
-            }
-            if fits.is_some() {
-                return Some((to, len));
-            }
-        }
+        let mut copy = |to, packet: &[u8]| {
+            buf.get_mut(..packet.len())?.copy_from_slice(packet);
+            Some((to, packet.len()))
+        };
+        core::iter::from_fn(|| self.pop_with(&mut copy)).flatten().next()
     }
 
     /// Returns the memory of a past burst.
     pub(super) fn shrink(&mut self) {
         self.bytes.shrink_to(KEPT);
+        self.packets.shrink_to(KEPT / SMALL);
     }
 }
 

@@ -5,6 +5,7 @@ mod world;
 
 use std::time::Duration;
 
+use gossip_core::config::TransportConfig;
 use gossip_sim::lab::Filter;
 use world::{CLOUD, FIREWALL, FRIENDLY, Keys, PORT, STRICT, TCP_ONLY, World, behind, kinds, secs};
 
@@ -141,6 +142,19 @@ fn long_messages_arrive_where_connections_fail_or_have_died() {
         world.lab.set_nat(&[5], Some(STRICT));
         (0..5).for_each(|member| world.exchange(member, 5));
     }
+}
+
+#[test]
+fn pieces_that_wait_for_the_uplink_are_not_taken_for_replays() {
+    let mut world = World::new(1, 2, Keys::Ring, |lab| lab.set_filter(1, Some(Filter::UdpOnly)));
+    world.exchange(0, 1);
+    let (to, repeated) = (world.lab.id(1), world.sum(|stats| stats.direct_repeated));
+    for len in [TransportConfig::FRAME - 100; 30].into_iter().chain([10; 10]) {
+        world.lab.with(0, |_, node, now| node.send_to(now, to, PORT, &vec![0; len]).unwrap());
+    }
+    world.run(5);
+    assert_eq!(world.sum(|stats| stats.dropped_replayed), 0);
+    assert_eq!(world.sum(|stats| stats.direct_repeated), repeated);
 }
 
 #[test]
