@@ -1,0 +1,194 @@
+//! Packets that take another way than the address in their member's record. `relay/` chooses the way. This file
+//! unpacks those that arrive, and `send` packs and queues those that leave.
+
+mod send;
+
+pub(super) use self::send::{Detour, ENVELOPE, write_via};
+use super::Node;
+use crate::error::PacketError;
+use crate::identity::NodeId;
+use crate::lane::Lane;
+use crate::membership::{ME, MemberIndex};
+use crate::peer::Peer;
+use crate::relay::{Arrival, Route, SMALL};
+use crate::time::Instant;
+use crate::wire::relay::{Carried, Path, flag};
+use crate::wire::{Packet, tag};
+
+/// How far a packet is known to be from the member that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "identities"), allow(dead_code, reason = "only sealed packets prove anything"))]
+pub(super) enum Origin {
+    /// It may be a recording.
+    Old,
+    /// It is not sealed.
+    Claimed,
+    /// Another member may have made it.
+    Shared,
+    Proved,
+}
+
+/// A packet that was decoded, and where it came from.
+pub(super) struct Received<'a, P> {
+    pub(super) packet: &'a Packet<'a>,
+    pub(super) len: usize,
+    pub(super) from: &'a P,
+    pub(super) lane: Lane,
+    pub(super) relay: Option<MemberIndex>,
+    /// The row of exactly this generation of its sender.
+    pub(super) row: Option<MemberIndex>,
+    pub(super) origin: Origin,
+}
+
+/// The work that is left for a packet after this layer has seen it.
+pub(super) enum Rest<P> {
+    Nothing,
+    /// The protocols handle it.
+    AsItCame,
+    /// The protocols handle it as if it came from this address.
+    From(P),
+}
+
+impl<P: Peer> Node<P> {
+    /// Sets how many bytes per second this node relays for other members, of which one member can use half. With 0 it
+    /// relays nothing, but still uses relays itself. A new node has 0, and the UDP adapters set
+    /// [`crate::DEFAULT_RELAY_LIMIT`].
+    pub fn set_relay_limit(&mut self, bytes_per_second: u64) {
+        self.relay.set_limit(bytes_per_second);
+    }
+
+    /// How this node reaches a live member, or for its own id how it is reached. `None` means directly, at the address
+    /// in the member's record.
+    pub fn route(&self, id: NodeId) -> Option<Route<P>> {
+        self.relay.route(&self.shared.table, self.shared.now, self.shared.table.find(id)?)
+    }
+
+    /// Tests the direct path to a live member now. If it works, it replaces a relay. The member notes the test even if
+    /// its answer is lost: see [`Node::tested_by`].
+    pub fn test_direct_path(&mut self, now: Instant, id: NodeId) {
+        let cx = &mut self.shared.cx(now);
+        if let Some(row) = cx.table.find(id).filter(|row| *row != ME && cx.table.live_row(*row).is_some()) {
+            self.relay.test_addresses(cx, row, 0, true);
+        }
+    }
+
+    /// When a test of a member last arrived without a relay. It is remembered for at least half a minute.
+    pub fn tested_by(&self, id: NodeId) -> Option<Instant> {
+        self.relay.tested(&self.shared.table, self.shared.table.find(id)?)
+    }
+
+    /// Whether the last frame from an address that is not a member's asked to join, or came from a member behind NAT.
+    /// Only then should the transport keep the connection, and send frames for that address over it.
+    pub fn is_guest(&self, addr: &P) -> bool {
+        self.relay.is_guest(addr)
+    }
+
+    #[inline]
+    pub(super) fn run_relay(&mut self, now: Instant) {
+        if self.relay.is_active() {
+            self.shared.advance(now);
+            let has_room = self.has_room();
+            self.relay.handle_timeout(&mut self.shared.cx(now), &mut self.membership, has_room);
+        }
+    }
+
+    /// Reads the sections of this layer, and learns the way back to the sender.
+    pub(super) fn receive(&mut self, now: Instant, received: &Received<'_, P>) -> Rest<P> {
+        let Received { packet, len, from, lane, relay, row, origin } = *received;
+        let cx = &mut self.shared.cx(now);
+        if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
+            if lane == Lane::Stream && relay.is_none() {
+                self.relay.joins_by_stream(cx.now, from);
+            }
+            return Rest::AsItCame;
+        }
+        if let Some(row) = row.filter(|_| matches!(origin, Origin::Proved | Origin::Shared) && relay.is_none()) {
+            self.membership.notice_moved(cx, row, from);
+        }
+        let Some(row) = row.filter(|row| *row != ME && cx.table.live_row(*row).is_some() && origin != Origin::Old)
+        else {
+            return Rest::AsItCame;
+        };
+        let own = cx.table.row(row).addr.clone();
+        let told = packet.find(tag::VIA).and_then(|body| body.try_into().ok()).map(u32::from_be_bytes);
+        let is_known = own == *from || told.is_some() || self.relay.is_bound(cx.table, row, from, lane);
+        let is_open = own == *from && told.is_none() && relay.is_none() && lane == Lane::Datagram;
+        let rest = if is_known { Rest::From(own) } else { Rest::AsItCame };
+        if origin == Origin::Shared {
+            return rest;
+        }
+        let unsealed = (origin == Origin::Claimed).then_some(len as u32);
+        let first = packet.find_any(&[tag::RELAY, tag::RELAYED, tag::PATH]);
+        let path = first.filter(|(tag, _)| *tag == tag::PATH).and_then(|(_, body)| Path::read(body));
+        let is_meant = path.as_ref().is_none_or(|path| path.has(flag::SEARCH));
+        let arrival = Arrival { row, from, lane, relay, is_meant, told, unsealed };
+        if is_known || first.is_some() {
+            self.relay.arrived(cx, &arrival);
+        }
+        match first {
+            Some((tag::PATH, _)) => {
+                let Some(path) = path else { return Rest::Nothing };
+                if self.relay.handle_path(cx, &mut self.membership, &arrival, &path) {
+                    #[cfg(feature = "direct")]
+                    self.direct.repeat_now(cx.now, cx.table.row(row).member.id);
+                }
+            }
+            Some((tag, body)) => {
+                let is_member = is_known || origin == Origin::Proved || self.relay.is_hidden(cx.table, row);
+                // A packet is relayed once.
+                let carried = Carried::read(body).filter(|_| is_member && relay.is_none());
+                self.receive_carried(now, row, tag, carried);
+            }
+            None if !is_known => {
+                if origin == Origin::Proved && lane == Lane::Datagram {
+                    self.relay.tell_address(cx, row, from);
+                }
+                return rest;
+            }
+            None => {
+                if is_open {
+                    self.relay.heard_openly(row);
+                }
+                let is_answer = || packet.find_any(&[tag::ACK, tag::DIRECT_ACK]).is_some();
+                // The answer to a ping over the stream lane says nothing about datagrams.
+                let is_usual =
+                    || lane == Lane::Datagram || self.relay.leg(cx.table, cx.now, row, Lane::Datagram).1 == lane;
+                if self.relay.awaits_answer(row) && is_answer() && is_usual() {
+                    self.relay.answered(cx.now, row, relay.is_some());
+                }
+                return rest;
+            }
+        }
+        Rest::Nothing
+    }
+
+    /// Passes on a packet for another member, or keeps one for [`Self::deliver`].
+    fn receive_carried(&mut self, now: Instant, hop: MemberIndex, tag: u8, carried: Option<Carried<'_>>) {
+        let cx = &mut self.shared.cx(now);
+        let other = carried.and_then(|carried| cx.table.find_live(carried.other));
+        let other = other.filter(|other| *other != ME && (tag == tag::RELAYED || *other != hop));
+        let Some((carried, other)) = carried.zip(other) else { return cx.stats.relay_refused += 1 };
+        if !self.relay.unpack(cx, hop, &carried) {
+            return;
+        }
+        if tag == tag::RELAYED {
+            self.relay.delivery = Some((other, hop, carried.lane));
+        } else if self.relay.admits(cx, hop, self.relay.inner.len()) {
+            let (inner, name) = (core::mem::take(&mut self.relay.inner), cx.table.row(hop).short());
+            cx.stats.relay_forwarded += 1;
+            cx.stats.relay_forwarded_bytes += inner.len() as u64;
+            let whole = Carried { other: name, piece: None, bytes: &inner, ..carried };
+            self.carry(other, tag::RELAYED, whole, inner.len() > SMALL);
+            self.relay.inner = inner;
+        }
+    }
+
+    /// Handles the packet that was inside the last one.
+    pub(super) fn deliver(&mut self, now: Instant) -> Result<(), PacketError> {
+        let Some((row, relay, lane)) = self.relay.delivery.take() else { return Ok(()) };
+        let (from, mut inner) = (self.shared.table.row(row).addr.clone(), core::mem::take(&mut self.relay.inner));
+        let handled = self.handle_sections(now, lane, &from, &mut inner, Some((row, relay)));
+        self.relay.inner = inner;
+        handled
+    }
+}
