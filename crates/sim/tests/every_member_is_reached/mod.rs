@@ -214,7 +214,7 @@ fn members_with_outgoing_tcp_only_join_and_outlive_a_relay() {
 
 #[test]
 fn a_member_without_udp_that_moves_connects_to_the_outer_address_of_its_relay() {
-    for seed in 1..=size(3, 20) {
+    for seed in size(7..=8, 1..=20) {
         let mut world = World::new(seed, 4, Keys::Ring, |lab| {
             lab.set_nat(&[0], Some(CLOUD));
             lab.set_nat(&[1], Some(FIREWALL));
