@@ -1,12 +1,14 @@
 # shellcheck shell=bash
 # The releases, for the scripts that compare with them. CONTRIBUTING.md explains how to add one.
-declare -A commits=([0.1.0]=fb338c9 [0.1.1]=83565ed)
+declare -A commits=([0.1.0]=fb338c9 [0.1.1]=83565ed [0.1.2]=2601eddf)
+# The oldest comes first.
+mapfile -t releases < <(printf '%s\n' "${!commits[@]}" | sort -V)
 
 # Prints the commit of a released version.
 commit_of() {
     local commit=${commits[$1]-}
     if [ -z "$commit" ]; then
-        printf 'error: %s is no release\n hint: there are %s\n' "$1" "${!commits[*]}" >&2
+        printf 'error: %s is no release\n hint: there are %s\n' "$1" "${releases[*]}" >&2
         return 2
     fi
     if ! git cat-file -e "$commit^{commit}" 2> /dev/null; then

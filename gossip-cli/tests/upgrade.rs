@@ -157,3 +157,66 @@ fn released_tasks_keep_their_results_and_those_that_waited_run() {
         }
     }
 }
+
+fn services() -> impl Iterator<Item = (Site, Value)> {
+    unpacked("service-killed").chain(unpacked("service-stopped"))
+}
+
+#[test]
+fn a_released_inbox_keeps_its_unread_messages() {
+    for (site, before) in services() {
+        stop(start(&site));
+        let agent = start(&site);
+        let inbox = agent.stream(&["inbox"]);
+        for text in before["messages"].as_array().unwrap() {
+            let message = inbox.next("a message", |line| line["event"] != "start");
+            assert_eq!(message["data"], *text);
+            assert_eq!(message["id"], before["sender"], "{message}");
+        }
+    }
+}
+
+#[test]
+fn released_large_tasks_keep_their_inputs_and_results() {
+    let input = "a large task\n".repeat(20_000);
+    for (site, before) in services() {
+        stop(start(&site));
+        let agent = start(&site);
+        let _worker = agent.stream_of_text(&["work", "--can", "later", "--", "cat"]);
+        let result = |task: &str| agent.run(&["task", "result", "--wait", before[task].as_str().unwrap()]).ok().stdout;
+        assert!(result("done") == input.to_uppercase());
+        assert!(result("waits") == input);
+    }
+}
+
+#[test]
+fn a_released_invite_has_its_key_and_a_released_folder_its_verdicts() {
+    for (site, before) in services() {
+        stop(start(&site));
+        let a = site.start("a", &["--invite-file", &site.arg("invite"), "--data-dir", &site.arg("data")]);
+        let _b = site.start("b", &["--invite-file", &site.arg("invite"), "--join", a.addr()]);
+        a.wait_for_alive(&["b"]);
+        assert_eq!(a.ask(&["keyring"])["lines"][0]["key"], before["keyring"]["lines"][0]["key"]);
+        assert_eq!(gossip_mesh::Invite::read(&site.path("invite")).unwrap().contacts, ["127.0.0.1:9"]);
+        // A score fades with time, towards 0.5.
+        let score = |trust: &Value| trust["members"][0]["own"].as_f64().unwrap_or(0.5);
+        let trust = a.ask(&["trust", "b"]);
+        assert!((score(&trust) - score(&before["trust"])).abs() < 0.02, "{trust}, before: {}", before["trust"]);
+    }
+}
+
+#[test]
+fn a_released_report_goes_on() {
+    for (site, _) in services() {
+        // A report keeps only the last day, so its hours are moved to the present.
+        let mut before: Value = serde_json::from_slice(&fs::read(site.path("data/report.json")).unwrap()).unwrap();
+        let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() * 1000;
+        before["hours"].as_array_mut().unwrap().iter_mut().for_each(|hour| hour["from_ms"] = now_ms.into());
+        site.file("data/report.json", before.to_string());
+
+        let report = start(&site).ask(&["report"]);
+        let [now, before] = [&report, &before].map(|report| &report["total"]["counts"]);
+        assert_eq!(now["starts"], before["starts"].as_u64().unwrap() + 1);
+        assert_eq!(now["tasks_submitted"], before["tasks_submitted"].as_u64().unwrap());
+    }
+}

@@ -19,6 +19,8 @@ mod deciding;
 mod decision;
 mod finding;
 mod founding;
+#[cfg(test)]
+mod golden;
 mod history;
 mod journal;
 mod layer;

@@ -44,7 +44,7 @@ impl Attempt {
 
 impl Note {
     /// The kinds from 16 on are unknown to [`Message`], so version 0.1.1 stops reading there.
-    fn write(self, out: &mut Vec<u8>) {
+    pub(crate) fn write(self, out: &mut Vec<u8>) {
         match self {
             Self::Invite(attempt) => {
                 // Version 0.1.1 answers this with `Need(0)`, which tells it apart from a member that is just slow.

@@ -1,4 +1,4 @@
-//! A cluster of 0.1.1 is upgraded one agent at a time, while it holds locks, agreed keys and tasks.
+//! A released cluster is upgraded one agent at a time, while it holds locks, agreed keys and tasks.
 
 use std::collections::BTreeMap;
 use std::fs;

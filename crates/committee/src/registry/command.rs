@@ -134,7 +134,7 @@ impl Command {
         out
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let command = match reader.byte()? {
             0 => Self::Read { key: reader.text()?.to_owned() },
             1 => Self::Renew { life: reader.integer()? },

@@ -132,6 +132,24 @@ mod tests {
         assert!(!head.is_over(36_000) && head.is_over(36_001));
     }
 
+    /// These are the bytes of version 0.1.2. They never change.
+    #[test]
+    fn questions_and_replies_have_their_released_bytes() {
+        let head = Head { id: 7, name: "load".into(), ms: 5, until: 9, tags: BTreeMap::new() };
+        let request = b"\x05{\"id\":7,\"name\":\"load\",\"ms\":5,\"until\":9}\ndata";
+        assert_eq!([&[REQUEST], &head.encode(b"data")[..]].concat(), request);
+        assert_eq!(Head::decode(&request[1..]), Some((head, &b"data"[..])));
+        for (reply, bytes) in [
+            (Reply::Acknowledged, &b"\x01\0\0\0\0\0\0\x01\x02"[..]),
+            (Reply::Answer(b"0.25".to_vec()), b"\x02\0\0\0\0\0\0\x01\x020.25"),
+            (Reply::Failed("why".into()), b"\x03\0\0\0\0\0\0\x01\x02why"),
+            (Reply::NoHandler, b"\x04\0\0\0\0\0\0\x01\x02"),
+        ] {
+            assert_eq!(reply.encode(258), bytes);
+            assert_eq!(Reply::decode(bytes), Some((258, reply)));
+        }
+    }
+
     #[test]
     fn a_reply_survives_its_bytes() {
         let replies =

@@ -370,6 +370,17 @@ mod tests {
         }
     }
 
+    /// The file has the bytes of version 0.1.2, a message in each line. Its lines never change.
+    #[test]
+    fn each_message_has_its_released_bytes() {
+        let mut listing = String::new();
+        for message in messages().into_iter().chain([Message::Probe]) {
+            listing.extend(message.encode(NOW).iter().map(|byte| alloc::format!("{byte:02x}")));
+            listing.push('\n');
+        }
+        assert_eq!(listing, include_str!("golden.txt"));
+    }
+
     #[test]
     fn the_start_of_a_message_is_no_message_or_a_shorter_list() {
         for message in messages() {
