@@ -575,3 +575,13 @@ fn forged_packets_that_name_one_key_after_the_other_take_no_memory() {
     forge();
     assert_eq!(allocation_counter::measure(|| (0..100).for_each(|_| forge())).count_total, 0);
 }
+
+#[test]
+fn a_goodbye_is_acknowledged_before_the_timeout_of_the_leave() {
+    let mut lab = cluster(3);
+    let now = lab.now;
+    lab.node(3).leave(now);
+    lab.run(1);
+    assert!(std::iter::from_fn(|| lab.node(3).poll_event()).any(|event| event == Event::Left));
+    assert_eq!(lab.node(1).members().get(id(3)).unwrap().status, Status::Left);
+}

@@ -80,6 +80,42 @@ fn a_member_that_leaves_is_never_seen_as_failed() {
 }
 
 #[test]
+fn a_goodbye_is_repeated_until_a_member_has_read_it() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    cluster.run(5);
+    // A full queue drops all packets of 3 for a second.
+    cluster.cut = |from, _| from == 3;
+    let now = cluster.now;
+    cluster.node(3).leave(now);
+    cluster.run(1);
+    cluster.cut = |_, _| false;
+    cluster.until(1, "3 has left", |cluster| cluster.events[&3].contains(&Event::Left));
+    cluster.crash(3);
+    cluster.run(30);
+    for at in [1, 2] {
+        assert_eq!(cluster.status(3, at), Some(Status::Left), "at {at}");
+        assert!(!changes(&cluster, at, 3).contains(&MemberChange::Down), "at {at}");
+    }
+}
+
+#[test]
+fn a_leave_ends_with_the_ack_of_its_goodbye_or_else_at_its_timeout() {
+    let mut config = Config::lan();
+    config.membership.leave_timeout = Duration::from_secs(60);
+    for (seconds_without_acks, ends_within) in [(0, 1), (2, 1), (31, 0)] {
+        let mut cluster = Cluster::joined(3, &config);
+        cluster.run(5);
+        cluster.cut = |_, to| to == 3;
+        let now = cluster.now;
+        cluster.node(3).leave(now);
+        cluster.run(seconds_without_acks);
+        assert_eq!(cluster.events[&3].contains(&Event::Left), ends_within == 0);
+        cluster.cut = |_, _| false;
+        cluster.until(ends_within, "3 has left", |cluster| cluster.events[&3].contains(&Event::Left));
+    }
+}
+
+#[test]
 fn a_goodbye_is_known_to_all_within_two_seconds_though_its_author_ends_at_once() {
     for lost in [0, 100] {
         let mut cluster = Cluster::joined(40, &Config::lan());

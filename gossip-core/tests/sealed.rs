@@ -278,3 +278,13 @@ fn a_new_member_joins_at_once_at_the_address_of_one_that_just_crashed() {
     lab.run(20);
     assert!(lab.nodes.values().all(|node| node.members().at(&3).unwrap().id == id(9)));
 }
+
+#[test]
+fn a_goodbye_is_acknowledged_before_the_timeout_of_the_leave() {
+    let mut lab = sealed(3, 0);
+    let now = lab.now;
+    lab.node(3).leave(now);
+    lab.run(1);
+    assert!(std::iter::from_fn(|| lab.node(3).poll_event()).any(|event| event == Event::Left));
+    assert_eq!(lab.node(1).members().get(id(3)).unwrap().status, Status::Left);
+}

@@ -40,6 +40,8 @@ pub(crate) fn run<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl A
     let mut config = Config { cluster, ..Config::local() };
     // Handshakes may take long on a busy machine. Joins that hang still end before the time limit.
     config.membership.join_timeout = LIMIT / 2;
+    // A leave ends when a member has acknowledged it. On a busy machine that may take longer than the preset allows.
+    config.membership.leave_timeout = LIMIT / 2;
     let mut lab = Lab { adapter, behaviour, config };
     adapter.block_on(body(&mut lab));
 }

@@ -55,6 +55,8 @@ impl<P: Peer> Membership<P> {
             self.knows_me(cx, from);
         } else if cx.uplink.measured(cx.now, probe.number, from.row.map(MemberIndex::number), usual(cx, from.row)) {
             // It told how long the queue of the uplink is.
+        } else if self.goodbye_answered(probe.number) {
+            // The sender knows that this node leaves.
         } else if self.path_answered(probe.number) {
             // It told which packets the path carries.
         } else if let Some((asker, number)) = self.indirect.answered(probe.number, from.sender) {

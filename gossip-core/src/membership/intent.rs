@@ -24,6 +24,8 @@ pub(crate) enum Intent {
     PathProbe(u32),
     /// A ping to an address where a second node may use this node's id, or another member's.
     AskNamesake(u32),
+    /// The record of this node, which leaves, and a ping.
+    Goodbye(u32),
     /// A sealed ping for whichever generation of a silent member is at its address. After a restart the member cannot
     /// open the other pings. A node without a keyring does not send it.
     #[cfg(feature = "sealed")]
@@ -63,6 +65,7 @@ impl Urgency for Intent {
             | Self::Suspicion(_)
             | Self::Veto(_)
             | Self::AskNamesake(_)
+            | Self::Goodbye(_)
             | Self::PathProbe(_)
             | Self::WhoAreYou => 0,
             #[cfg(feature = "sealed")]

@@ -304,8 +304,8 @@ impl<P: Peer> Protocol<P> for Membership<P> {
                 _ = packet.section(tag::PING, |w| ping.write(w));
                 return Self::write_padding(packet);
             }
-            Intent::AskNamesake(number) => {
-                // This node's record makes the question longer than its answer.
+            Intent::AskNamesake(number) | Intent::Goodbye(number) => {
+                // This node's record is the goodbye. It makes the question to a namesake longer than its answer.
                 self.write_records(cx, &[ME], packet);
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 })
             }

@@ -12,7 +12,10 @@ impl<P: Peer> Membership<P> {
     pub(super) fn next_timer(&self) -> Option<Instant> {
         let leaving = match self.phase {
             Phase::Left => return None,
-            Phase::Leaving { until, asked } => {
+            Phase::Leaving { until, goodbye: Some(goodbye), .. } => {
+                return earliest([Some(until), Some(goodbye.send_at), self.gossip_at]);
+            }
+            Phase::Leaving { until, asked, goodbye: None } => {
                 let said = if self.intents.is_empty() { asked } else { until };
                 return Some(self.gossip_at.unwrap_or(said).min(until));
             }

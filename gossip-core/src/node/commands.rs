@@ -44,9 +44,11 @@ impl<P: Peer> Node<P> {
         self.membership.retry_join(&self.shared.cx(now), contact);
     }
 
-    /// Leaves the cluster. The node makes sure that another member holds the writes made here, and says goodbye.
+    /// Leaves the cluster. The node makes sure that another member holds the writes made here, and says goodbye
+    /// until a member acknowledges it.
     /// [`crate::Event::Left`] reports the end, within `membership.leave_timeout`. Keep driving the node until then; it
     /// takes no commands meanwhile.
+    #[inline(never)]
     pub fn leave(&mut self, now: Instant) {
         #[cfg(feature = "kv")]
         self.kv.leave(now);
@@ -128,6 +130,7 @@ impl<P: Peer> Node<P> {
     }
 
     #[cfg(feature = "direct")]
+    #[inline(never)]
     fn send_direct(&mut self, now: Instant, to: NodeId, port: u8, data: Payload<'_>) -> Result<DirectId, CommandError> {
         if !self.membership.takes_commands() {
             return Err(CommandError::Leaving);

@@ -62,6 +62,7 @@ impl Purpose {
             Self::Membership(
                 Intent::Join { .. }
                 | Intent::Ack { .. }
+                | Intent::Goodbye(_)
                 | Intent::PathProbe(_)
                 | Intent::PingReply(_)
                 | Intent::Records(_)
@@ -81,6 +82,7 @@ impl<P: Peer> Node<P> {
     /// `buf` should hold `transport.datagram_mtu` bytes, or `transport.stream` bytes for the stream lane. Content that
     /// does not fit in a shorter one is not sent. Packets queued for one lane do not block the other, but both
     /// share the limits on the sending rate.
+    #[inline(never)]
     pub fn poll_transmit(&mut self, now: Instant, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
         loop {
             self.shared.advance(now);

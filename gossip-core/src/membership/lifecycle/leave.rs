@@ -30,12 +30,22 @@ pub(in crate::membership) enum Phase {
     Leaving {
         until: Instant,
         asked: Instant,
+        /// `None` once a member has acknowledged the goodbye.
+        goodbye: Option<Goodbye>,
     },
     /// Another node keeps this node's id. This node sends nothing of its own any more, but answers until `until`.
     Yielding {
         until: Instant,
     },
     Left,
+}
+
+/// A goodbye that no member has acknowledged yet. Gossip alone may be lost in a full queue, or may still wait in the
+/// transport when that closes. So the goodbye also goes with a ping, whose ack shows that a member has read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::membership) struct Goodbye {
+    ping_number: u32,
+    pub(in crate::membership) send_at: Instant,
 }
 
 impl<P: Peer> Membership<P> {
@@ -63,12 +73,19 @@ impl<P: Peer> Membership<P> {
         true
     }
 
+    /// Handles the ack of a goodbye. Returns whether `number` is that of its ping.
+    pub(in crate::membership) fn goodbye_answered(&mut self, number: u32) -> bool {
+        let Phase::Leaving { goodbye, .. } = &mut self.phase else { return false };
+        goodbye.take_if(|goodbye| goodbye.ping_number == number).is_some()
+    }
+
     /// Whether this node gave up its id to another one.
     pub(in crate::membership) fn has_yielded(&self) -> bool {
         matches!(self.phase, Phase::Yielding { .. })
     }
 
-    /// Begins to leave. [`Event::Left`] follows when the goodbye has spread, or after `membership.leave_timeout`.
+    /// Begins to leave. [`Event::Left`] follows when the goodbye has spread and a member has acknowledged it, or after
+    /// `membership.leave_timeout`.
     pub(crate) fn leave(&mut self, cx: &mut Cx<'_, P>) {
         if self.phase == Phase::Running {
             // Half of the time is for what was written here, half for the goodbye.
@@ -111,8 +128,11 @@ impl<P: Peer> Membership<P> {
         if let Phase::HandingOver { until, next } = self.phase {
             if *cx.handed_over || until <= cx.now || cx.table.live().len() == 1 {
                 let config = &cx.config.membership;
-                self.phase =
-                    Phase::Leaving { until: cx.now + config.leave_timeout / 2, asked: cx.now + config.probe_timeout };
+                self.phase = Phase::Leaving {
+                    until: cx.now + config.leave_timeout / 2,
+                    asked: cx.now + config.probe_timeout,
+                    goodbye: Some(Goodbye { ping_number: cx.rng.u32(), send_at: cx.now }),
+                };
                 self.restate(cx, |_| ());
             } else if next <= cx.now {
                 let number = cx.rng.u32();
@@ -123,17 +143,30 @@ impl<P: Peer> Membership<P> {
                 self.phase = Phase::HandingOver { until, next: cx.now + cx.config.membership.gossip_interval };
             }
         }
-        if let Phase::Leaving { until, asked } = self.phase {
-            let told = !self.updates.contains(ME) && self.intents.is_empty() && asked <= cx.now;
-            if told || until <= cx.now || cx.table.live().is_empty() {
+        if let Phase::Leaving { until, asked, goodbye } = self.phase {
+            let has_spread = !self.updates.contains(ME) && self.intents.is_empty() && asked <= cx.now;
+            if has_spread && goodbye.is_none() || until <= cx.now || cx.table.live().is_empty() {
                 self.has_gone(cx);
+            } else if goodbye.is_some() {
+                self.send_goodbye_if_due(cx);
             } else if asked <= cx.now && !self.intents.is_empty() {
                 // The last packets are about to leave. Look again a little later, not at this moment.
-                self.phase = Phase::Leaving { until, asked: cx.now + cx.config.membership.gossip_interval };
+                self.phase = Phase::Leaving { until, asked: cx.now + cx.config.membership.gossip_interval, goodbye };
             }
         }
         if matches!(self.phase, Phase::Yielding { until } if until <= cx.now) {
             self.has_gone(cx);
+        }
+    }
+
+    fn send_goodbye_if_due(&mut self, cx: &mut Cx<'_, P>) {
+        let Phase::Leaving { goodbye: Some(goodbye), .. } = &mut self.phase else { return };
+        if cx.now < goodbye.send_at {
+            return;
+        }
+        goodbye.send_at = cx.now + cx.config.membership.gossip_interval;
+        for index in cx.table.sample(cx.rng, cx.config.membership.fanout, |_| true) {
+            self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Goodbye(goodbye.ping_number));
         }
     }
 
