@@ -163,7 +163,7 @@ pub(crate) trait Protocol<P: Peer> {
 }
 
 /// Maximum number of intents queued for the stream lane.
-const MAX_FRAMES: usize = 256;
+pub(crate) const MAX_FRAMES: usize = 256;
 
 /// The urgency of an intent, which decides what goes first under a rate limit.
 pub(crate) trait Urgency {

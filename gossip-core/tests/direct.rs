@@ -327,3 +327,22 @@ fn messages_flow_on_past_one_that_is_never_taken() {
     let next = send(&mut cluster, 1, 2, b"x");
     assert_eq!(fate(&mut cluster, 1, next), Ok(()));
 }
+
+#[test]
+fn a_backlog_of_frames_for_one_member_delays_no_frame_for_another() {
+    let mut config = Config::lan();
+    config.transport.stream = Some(65_536);
+    for (stalled, other) in [(2, 3), (3, 2)] {
+        let mut cluster = Cluster::joined(3, &config);
+        cluster.run(5);
+        cluster.frames.clear();
+        cluster.paused.insert(stalled);
+        for _ in 0..config.direct.max_pending_per_peer {
+            send(&mut cluster, 1, stalled, &[7; 5000]);
+        }
+        let sent = send(&mut cluster, 1, other, &[7; 5000]);
+        assert_eq!(fate(&mut cluster, 1, sent), Ok(()));
+        let frames_before = cluster.frames.iter().position(|(_, to, _)| *to == other).unwrap();
+        assert!(frames_before <= 1, "it waited behind {frames_before} frames");
+    }
+}

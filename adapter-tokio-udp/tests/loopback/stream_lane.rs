@@ -8,7 +8,7 @@ use gossip_adapter_tokio_udp::{BindError, TransportStats, UdpNode, bind};
 use gossip_core::Config;
 use gossip_handle::frame::{Preamble, encode};
 
-use super::support::{any_port, cluster, id, join, live, options, start, until, until_counted, with_keys, within};
+use super::support::{any_port, cluster, join, live, options, start, until, until_counted, with_keys, within};
 
 async fn until_keys(node: &UdpNode, keys: usize) {
     let held = |cluster: &super::support::Cluster| cluster.with(|node, _| node.kv().len());
@@ -166,33 +166,6 @@ async fn a_connection_that_nobody_uses_is_closed() {
     until_transport(&full, "closed", |stats| stats.connections == 0).await;
     until_transport(&empty, "closed", |stats| stats.connections == 0).await;
     assert!(full.handle().transport().closed_idle >= 1);
-}
-
-#[tokio::test]
-async fn a_peer_that_never_reads_is_disconnected_and_holds_nobody_up() {
-    let mut hasty = options("a", 1);
-    hasty.stream.write_timeout = Duration::from_millis(200);
-    // Keeps the messages in transit until the connection that does not read is closed.
-    hasty.config.direct.timeout = Duration::from_secs(600);
-    let node = bind(any_port(), hasty).await.unwrap();
-    let (victim, other) = (start("b").await, start("c").await);
-    join(&victim, &node).await;
-    join(&other, &node).await;
-    until(node.handle(), "both are there", |cluster| live(cluster) == 3).await;
-    // The first connection that claims to be b gets b's frames. No frames were sent yet, so it is this one.
-    assert_eq!(node.handle().stats().frames_sent, 0);
-    let deaf = greeted(connect_as(&node, victim.local_addr().port())).await;
-
-    // More than any system buffers for a peer that does not read, and too long for datagrams.
-    let lost: Vec<_> = (0..255).map(|_| node.handle().send_to(id("b"), 0, &[7; 60_000]).unwrap()).collect();
-    let mut inboxes = [&victim, &other].map(|node| node.handle().inbox(0, 1).unwrap());
-    let short = node.handle().send_to(id("b"), 0, b"short").unwrap();
-    let long = node.handle().send_to(id("c"), 0, &[7; 60_000]).unwrap();
-    within("what is short", short).await.unwrap();
-    within("what is for the other one", long).await.unwrap();
-    assert!(inboxes.iter_mut().all(|inbox| inbox.try_recv().is_some()));
-    until_transport(&node, "the deaf one is gone", |stats| stats.closed_not_reading == 1).await;
-    drop((deaf, lost));
 }
 
 #[tokio::test]

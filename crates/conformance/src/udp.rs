@@ -118,8 +118,10 @@ where
     run(adapter, "a peer that never reads is disconnected and delays no other", async |lab| {
         let mut parameters = lab.parameters("a");
         parameters.write_timeout = Some(Duration::from_millis(200));
-        // No message may time out before the stalled peer is disconnected.
+        // Each long message is sent once, as a frame. A repetition would go in datagrams, past the stalled connection.
         parameters.config.direct.timeout = Duration::from_secs(600);
+        parameters.config.membership.probe_interval = Duration::from_secs(60);
+        parameters.config.membership.suspicion.patience = Duration::from_secs(60);
         let node = lab.start_as(parameters).await;
         let (victim, other) = (lab.start("b").await, lab.start("c").await);
         for member in [&victim, &other] {
@@ -129,19 +131,21 @@ where
         // The first connection in the name of b receives what is for b.
         let stalled = lab.within("the preambles are exchanged", impersonate(lab, &node, &victim)).await;
 
-        let [to_victim, to_other] = [&victim, &other].map(|member| {
-            let inbox = lab.handle(member).inbox(0, 1);
-            (member.id, inbox.expect("an inbox"))
-        });
-        // More than any system buffers for a peer that does not read, and too long for datagrams.
-        let send = |to, data: &[u8]| lab.handle(&node).send_to(to, 0, data).expect("the node accepts the message");
-        let lost: Vec<_> = (0..255).map(|_| send(to_victim.0, &[7; 60_000])).collect();
-        let (short, long) = (send(to_victim.0, b"short"), send(to_other.0, &[7; 60_000]));
-        let delivered = [
-            lab.within("the short message is delivered", short).await.is_ok(),
-            lab.within("the message to the other member is delivered", long).await.is_ok(),
-        ];
-        assert_eq!(delivered, [true; 2], "{}", lab.title());
+        let _inboxes = [&victim, &other].map(|member| lab.handle(member).inbox(0, 512).expect("an inbox"));
+        let sender = lab.handle(&node);
+        let send = |to, data: &[u8]| sender.send_to(to, 0, data).expect("the node accepts the message");
+        let mut lost = Vec::new();
+        // The backlog has to exceed the buffers of the system. One burst would overflow the node's queue before that.
+        while sender.transport().closed_not_reading == 0 && lost.len() < 240 {
+            lost.extend((0..8).map(|_| send(victim.id, &[7; 60_000])));
+            let short = send(victim.id, b"short");
+            let long = send(other.id, &[7; 60_000]);
+            let delivered = [
+                lab.within("the short message is delivered", short).await,
+                lab.within("the message to the other member is delivered", long).await,
+            ];
+            assert_eq!(delivered, [Ok(()); 2], "{}", lab.title());
+        }
         lab.until(&node, "the peer that never reads is disconnected", |handle| {
             handle.transport().closed_not_reading == 1
         })

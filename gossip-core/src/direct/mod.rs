@@ -5,6 +5,7 @@ mod facade;
 mod inbox;
 mod message;
 mod outbox;
+mod send_queue;
 
 pub use facade::Directs;
 pub use message::{Direct, DirectId, Undelivered};

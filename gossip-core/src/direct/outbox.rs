@@ -5,6 +5,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use gossip_collections::{BTreeMap, VecDeque};
 
+use super::send_queue::{Round, SendQueue};
 use super::{DirectId, Intent, Undelivered, max_len, settle};
 use crate::config::Config;
 use crate::error::CommandError;
@@ -13,7 +14,7 @@ use crate::lane::Lane;
 use crate::membership::{MemberIndex, SHORT, Status};
 use crate::payload::Payload;
 use crate::peer::Peer;
-use crate::protocol::{Cx, Intents, Target};
+use crate::protocol::{Cx, Target};
 use crate::relay::Signal;
 use crate::time::{Instant, earliest};
 use crate::window::WINDOW;
@@ -22,7 +23,7 @@ use crate::wire::{Item as _, Writer, tag};
 
 #[derive(Debug)]
 pub(super) struct Outbox<P> {
-    intents: Intents<P, Intent>,
+    queue: SendQueue<P>,
     receivers: BTreeMap<NodeId, Receiver>,
     /// Number of messages in flight.
     len: usize,
@@ -44,6 +45,7 @@ struct Receiver {
     used: Instant,
     /// When a message that needs a frame was last answered.
     frame_answered: Instant,
+    last_round: Round,
 }
 
 #[derive(Debug)]
@@ -64,7 +66,7 @@ struct Pending {
 impl<P: Peer> Outbox<P> {
     pub(super) fn new(config: &Config) -> Self {
         Self {
-            intents: Intents::new(config.direct.max_pending),
+            queue: SendQueue::new(config.direct.max_pending),
             receivers: BTreeMap::new(),
             len: 0,
             last: 0,
@@ -117,9 +119,8 @@ impl<P: Peer> Outbox<P> {
         receiver.used = cx.now;
         let sequence = receiver.first + receiver.messages.len() as u64;
         let mut message = Pending::new(cx, port, data.into_bytes());
-        if let Some(target) = target.filter(|target| !self.intents.is_full(target.lane)) {
-            message.queued = true;
-            self.intents.push(cx.stats, target, Intent::Message { to, sequence });
+        if let Some(target) = target {
+            message.queued = self.queue.push(cx.stats, target, DirectId { to, sequence }, &mut receiver.last_round);
         }
         self.timer = earliest([self.timer, Some(message.due())]);
         receiver.messages.push_back(Some(message));
@@ -174,7 +175,7 @@ impl<P: Peer> Outbox<P> {
         }
         self.timer = None;
         let (idle, wait) = (cx.config.direct.timeout, cx.config.membership.probe_interval);
-        let Self { receivers, intents, len, timer, .. } = self;
+        let Self { receivers, queue, len, timer, .. } = self;
         receivers.retain(|to, receiver| {
             let (fate, mut is_silent, mut has_lost_frame) = (receiver.fate(cx), false, false);
             for at in 0..receiver.messages.len() {
@@ -191,10 +192,9 @@ impl<P: Peer> Outbox<P> {
                     let (row, age) = (cx.table.find(*to), idle.saturating_sub(message.deadline.since(cx.now)));
                     is_silent |= message.sent && !message.refused && row.is_some_and(|row| age >= usual_wait(cx, row));
                     has_lost_frame |= message.sent && !message.refused && age >= wait && message.needs_frame(cx.config);
-                    let target = row.and_then(|index| target(cx, index, message.data.len()));
-                    if let Some(target) = target.filter(|target| !intents.is_full(target.lane)) {
-                        message.queued = true;
-                        intents.push(cx.stats, target, Intent::Message { to: *to, sequence });
+                    if let Some(target) = row.and_then(|index| target(cx, index, message.data.len())) {
+                        let id = DirectId { to: *to, sequence };
+                        message.queued = queue.push(cx.stats, target, id, &mut receiver.last_round);
                     }
                 }
                 *timer = earliest([*timer, Some(message.due())]);
@@ -241,11 +241,11 @@ impl<P: Peer> Outbox<P> {
     }
 
     pub(super) fn poll_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
-        self.intents.pop(lane)
+        self.queue.pop(lane)
     }
 
     pub(super) fn has_intents(&self) -> bool {
-        !self.intents.is_empty()
+        !self.queue.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {
@@ -286,6 +286,7 @@ impl Receiver {
             messages: VecDeque::new(),
             used: cx.now,
             frame_answered: Instant::ZERO,
+            last_round: 0,
         }
     }
 

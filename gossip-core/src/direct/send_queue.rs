@@ -1,0 +1,58 @@
+//! Messages that wait for the transport. On the stream lane their receivers take turns, so that a backlog for one
+//! member delays no other.
+
+use gossip_collections::BTreeMap;
+
+use super::{DirectId, Intent};
+use crate::lane::Lane;
+use crate::protocol::{Intents, MAX_FRAMES, Target};
+use crate::stats::Stats;
+
+/// A round of the stream lane, in which each receiver gets at most one frame.
+pub(super) type Round = u64;
+
+#[derive(Debug)]
+pub(super) struct SendQueue<P> {
+    datagrams: Intents<P, Intent>,
+    frames: BTreeMap<(Round, DirectId), Target<P>>,
+    /// The round of the frame that left last.
+    round: Round,
+    max_per_lane: usize,
+}
+
+impl<P> SendQueue<P> {
+    pub(super) fn new(max_per_lane: usize) -> Self {
+        Self { datagrams: Intents::new(max_per_lane), frames: BTreeMap::new(), round: 0, max_per_lane }
+    }
+
+    /// Queues a message, and returns whether there was room. `last_round` is that of the receiver's last frame.
+    pub(super) fn push(&mut self, stats: &mut Stats, target: Target<P>, id: DirectId, last_round: &mut Round) -> bool {
+        match target.lane {
+            Lane::Datagram if self.datagrams.is_full(Lane::Datagram) => return false,
+            Lane::Datagram => self.datagrams.push(stats, target, Intent::Message { to: id.to, sequence: id.sequence }),
+            Lane::Stream => {
+                let round = self.round.max(*last_round) + 1;
+                if round > self.round + MAX_FRAMES as Round || self.frames.len() >= self.max_per_lane {
+                    return false;
+                }
+                *last_round = round;
+                self.frames.insert((round, id), target);
+            }
+        }
+        true
+    }
+
+    pub(super) fn pop(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
+        if lane == Lane::Datagram {
+            return self.datagrams.pop(lane);
+        }
+        let (&(round, id), _) = self.frames.iter().next()?;
+        let target = self.frames.remove(&(round, id))?;
+        self.round = round;
+        Some((target, Intent::Message { to: id.to, sequence: id.sequence }))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.datagrams.is_empty() && self.frames.is_empty()
+    }
+}
