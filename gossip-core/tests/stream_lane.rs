@@ -76,6 +76,14 @@ fn a_stream_lane_that_loses_everything_in_silence_keeps_nothing_from_arriving() 
 }
 
 #[test]
+fn repeated_requests_do_not_fill_a_stalled_stream_lane_with_the_same_keys() {
+    let bytes = |cluster: Cluster| cluster.frames.iter().map(|(.., len)| len).sum::<usize>();
+    let needed = bytes(catch_up(2000, &with_stream(), |_| false));
+    let queued = bytes(catch_up(2000, &with_stream(), |_| true));
+    assert!(queued <= needed * 3 / 2, "{queued} bytes in frames, for {needed} bytes of keys");
+}
+
+#[test]
 fn a_member_that_the_transport_cannot_reach_by_stream_gets_datagrams_for_a_while() {
     let mut cluster = Cluster::joined(2, &with_stream());
     cluster.run(2);

@@ -37,7 +37,7 @@ pub use write::{Expect, KvMut, WriteOptions};
 
 use alloc::vec::Vec;
 
-use gossip_crdt::{Clock, Dot};
+use gossip_crdt::Clock;
 
 use self::data::context::{Context, encode_beyond};
 use self::data::stable::Stability;
@@ -46,6 +46,7 @@ use self::large::fetch::Fetching;
 use self::large::parts::Serving;
 use self::own::signed::OwnKeys;
 use self::repair::compare::{self, Comparison};
+use self::repair::frames_in_flight::FramesInFlight;
 use self::repair::pull::{Pull, Span};
 use self::repair::sync::{DeltaIntent, MAX_BEYOND};
 use self::reports::acks::Awaiting;
@@ -119,8 +120,7 @@ pub(crate) struct KvState<P> {
     pull: Pull<P>,
     /// Number of context pages that differed while few versions were missing.
     mismatches: u32,
-    /// The member last answered over the stream lane, and the first version of that answer.
-    framed: Option<(P, Dot<Identity>)>,
+    frames_in_flight: FramesInFlight<P>,
     comparison: Comparison<P>,
     fetching: Fetching<P>,
     serving: Serving<P>,
@@ -149,7 +149,7 @@ impl<P: Peer> KvState<P> {
             progress: spread::BroadcastProgress::new(Identity::new(NodeId::from_bytes([0; 16]), 0)),
             pull: Pull::new(now),
             mismatches: 0,
-            framed: None,
+            frames_in_flight: FramesInFlight::new(),
             comparison: Comparison::default(),
             fetching: Fetching::default(),
             serving: Serving::default(),

@@ -1,6 +1,7 @@
 //! Anti-entropy, which finds and fetches the writes that a member missed.
 
 pub(super) mod compare;
+pub(super) mod frames_in_flight;
 pub(super) mod news;
 pub(super) mod pull;
 pub(super) mod sync;

@@ -167,21 +167,12 @@ impl<P: Peer> KvState<P> {
         });
     }
 
-    /// Chooses the lane of an answer. Many versions go as frames. If the member still lacks the first version of the
-    /// last frames, those were lost or are late, and this answer goes by datagrams.
+    /// Chooses the lane of an answer. Many versions go as frames, unless the last frames were lost or are late.
     fn answer_target(&mut self, cx: &mut Cx<'_, P>, to: &P, ranges: &[Range], versions: u64) -> Target<P> {
-        let framed = self.framed.take_if(|(with, _)| with == to).map(|(_, dot)| dot);
-        let lacks = |dot: Dot<Identity>| {
-            ranges.iter().any(|(writer, first, last)| *writer == dot.writer && (*first..=*last).contains(&dot.counter))
-        };
-        if versions <= MANY_VERSIONS || framed.is_some_and(lacks) {
+        if versions <= MANY_VERSIONS || self.frames_in_flight.is_awaited(cx.now, to, ranges) {
             return Target::to(to.clone());
         }
-        let target = Target::patient(cx, to.clone());
-        if target.lane == Lane::Stream {
-            self.framed = ranges.first().map(|(writer, first, _)| (to.clone(), Dot::new(*writer, *first)));
-        }
-        target
+        Target::patient(cx, to.clone())
     }
 
     /// Looks in a page for writes under this node's id and for acknowledgements.
@@ -224,6 +215,9 @@ impl<P: Peer> KvState<P> {
         while let Some((writer, first, last)) = ranges.get(done).copied() {
             let is_last = packets == 1 || more && done + 1 == ranges.len();
             let through = self.write_range(cx.now, (writer, first, last), is_last, packet, &|_, _| None);
+            if let Some(through) = through.filter(|_| to.lane == Lane::Stream) {
+                self.frames_in_flight.sent(cx.now, &to.addr, Dot::new(writer, through));
+            }
             match through {
                 Some(through) if through == last => done += 1,
                 Some(through) => {
