@@ -1,29 +1,21 @@
 //! Turns a task into a run of the worker's command, and the run's end into a result.
 
-use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::Path;
 use std::time::Duration;
 
 use gossip_api::Run;
 use tokio::sync::mpsc;
 
+use super::input_argument::{runs_input, with_input};
 use crate::args::WorkArgs;
 use crate::digits;
 use crate::exit::Failure;
 use crate::supervisor::{Capture, Command, Control, End, Ended, check_program};
 
-/// Stands for the input in the command's arguments.
-const PLACE: &[u8] = b"{}";
-
 /// Refuses a command that cannot start, or that would run the input as shell code.
 pub(super) fn check(args: &WorkArgs) -> Result<(), Failure> {
-    let mut from_shell = args.command.iter().skip_while(|word| !is_shell(word));
-    let is_script_flag =
-        |word: &&OsString| word.to_str().is_some_and(|word| word.starts_with('-') && word.ends_with('c'));
-    let script = from_shell.find(is_script_flag).and_then(|_| from_shell.next());
-    if args.arg && script.into_iter().chain(args.command.first()).any(|word| has_place(word)) {
+    if args.arg && runs_input(&args.command) {
         return Err(Failure::input("{} in the program or in a shell's script would let tasks run any command")
             .hint("pass it as an argument: sh -c 'wc -c \"$1\"' sh {}"));
     }
@@ -33,15 +25,6 @@ pub(super) fn check(args: &WorkArgs) -> Result<(), Failure> {
 pub(super) fn cannot_start(args: &WorkArgs, error: &io::Error) -> Failure {
     let program = args.command.first().map(|program| program.to_string_lossy()).unwrap_or_default();
     Failure::failed(format!("cannot start {program}: {error}"))
-}
-
-fn is_shell(word: &OsStr) -> bool {
-    let name = Path::new(word).file_name().and_then(OsStr::to_str).unwrap_or_default();
-    ["sh", "ash", "bash", "dash", "ksh", "zsh", "fish"].contains(&name)
-}
-
-fn has_place(word: &OsStr) -> bool {
-    word.as_bytes().windows(PLACE.len()).any(|bytes| bytes == PLACE)
 }
 
 /// Starts the command for an order of the agent.
@@ -66,21 +49,6 @@ pub(super) fn start(
     let time = order.timeout_ms.map(Duration::from_millis);
     let command = Command { words, variables, grace: args.grace };
     Capture { input, time, max_output: Some(max_output), keeps_errors: true, parts }.start(&command)
-}
-
-/// Puts the input, without its line end, in place of each `{}`, or else behind the last word.
-fn with_input(words: &[OsString], input: &[u8]) -> Vec<OsString> {
-    let input = input.strip_suffix(b"\r\n").or(input.strip_suffix(b"\n")).unwrap_or(input);
-    let fill = |word: &OsString| {
-        let (mut filled, mut rest) = (Vec::new(), word.as_bytes());
-        while let Some(at) = rest.windows(PLACE.len()).position(|bytes| bytes == PLACE) {
-            filled.extend([&rest[..at], input].concat());
-            rest = &rest[at + PLACE.len()..];
-        }
-        OsString::from_vec([&filled, rest].concat())
-    };
-    let last = (!words.iter().any(|word| has_place(word))).then(|| OsString::from_vec(input.into()));
-    words.iter().map(fill).chain(last).collect()
 }
 
 /// The result of a run, or the reason of its failure with its output and the end of its standard error.

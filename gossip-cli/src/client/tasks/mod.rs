@@ -3,6 +3,7 @@
 mod batch;
 mod card;
 mod ends;
+mod input_argument;
 mod interrupt;
 mod job;
 mod ledger;
