@@ -95,3 +95,26 @@ fn after_a_key_change_by_invites_only_the_new_invite_works() {
     a.poll("a refuses the old key", |a| a.log().contains("seals its packets by a key").then_some(()));
     assert!(a.sees("thief").is_none());
 }
+
+#[test]
+fn commands_get_the_invite_only_on_request() {
+    let site = Site::new();
+    let a = site.start("a", &[]);
+    a.run(&["committee", "a"]).ok();
+    let invite = gossip(&["invite", "--new", "127.0.42.3"]).ok().stdout;
+    let under_lock = |pass: &str, words: &[&str]| {
+        let mut command = program();
+        command.args(["--socket", &site.arg("a.sock"), "lock", "l", "--"]).args(words);
+        command.env("GOSSIP_INVITE", invite.trim()).env("GOSSIP_PASS_INVITE", pass).output().unwrap()
+    };
+    for (pass, has_invite) in [("", false), ("0", false), ("1", true)] {
+        let environment = String::from_utf8_lossy(&under_lock(pass, &["env"]).stdout).into_owned();
+        assert!(environment.contains("GOSSIP_LOCK_TOKEN="));
+        assert_eq!(environment.contains(invite.trim()), has_invite, "GOSSIP_PASS_INVITE={pass}");
+    }
+
+    // An agent must not start a cluster of its own for want of the invite.
+    let inner = under_lock("", &[env!("CARGO_BIN_EXE_gossip"), "agent", "--bind", "127.0.0.1:0"]);
+    assert_eq!(inner.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&inner.stderr).contains("GOSSIP_PASS_INVITE=1"), "{inner:?}");
+}

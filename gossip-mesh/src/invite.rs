@@ -9,7 +9,7 @@ use std::path::Path;
 use gossip_core::{Keyring, Status};
 use zeroize::Zeroizing;
 
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
@@ -39,6 +39,8 @@ pub struct Invite {
 impl Invite {
     /// The environment variable that [`Invite::from_env`] reads.
     pub const VARIABLE: &'static str = "GOSSIP_INVITE";
+    /// Set in place of [`Invite::VARIABLE`] for the commands that the `gossip` binary runs.
+    pub const WITHHELD_VARIABLE: &'static str = "GOSSIP_INVITE_WITHHELD";
 
     /// Creates an invite to a cluster without a label.
     pub fn new(keyring: Keyring, contacts: impl IntoIterator<Item: ToString>) -> Self {
@@ -48,9 +50,17 @@ impl Invite {
     /// Reads the variable `GOSSIP_INVITE`. `None` if it is unset or empty.
     ///
     /// # Errors
-    /// As [`Invite::parse`].
+    /// As [`Invite::parse`]. Also if the `gossip` binary has withheld the invite from this program, which would
+    /// otherwise found a cluster of its own.
     pub fn from_env() -> Result<Option<Self>> {
         let value = std::env::var_os(Self::VARIABLE).filter(|value| !value.is_empty());
+        if value.is_none() && std::env::var_os(Self::WITHHELD_VARIABLE).is_some_and(|mark| !mark.is_empty()) {
+            return Err(Error::new(
+                ErrorKind::Invalid,
+                "gossip does not pass GOSSIP_INVITE to the commands that it runs",
+            )
+            .hint("start the outer gossip with GOSSIP_PASS_INVITE=1, or unset GOSSIP_INVITE_WITHHELD to do without"));
+        }
         let parse = |value: std::ffi::OsString| Self::parse(&Zeroizing::new(value.to_string_lossy().into_owned()));
         value.map(parse).transpose().map_err(|error| error.prefixed("GOSSIP_INVITE: "))
     }

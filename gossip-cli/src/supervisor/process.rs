@@ -6,6 +6,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use gossip_mesh::Invite;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout};
@@ -66,6 +67,7 @@ impl Command {
         let (terminal, guarded, is_attached) = (Terminal::get(), Guarded::announce()?, streams.is_none());
         let mut command = tokio::process::Command::new(program);
         command.args(arguments).envs(self.variables.iter().cloned()).env(MARK, &guarded.0).process_group(0);
+        withhold_invite(command.as_std_mut());
         if let Some([stdin, stdout, stderr]) = streams {
             command.stdin(stdin).stdout(stdout).stderr(stderr);
         }
@@ -86,6 +88,16 @@ impl Command {
             status
         });
         Ok((Process { control: Control { orders, grace }, ended }, pipes))
+    }
+}
+
+/// Keeps the cluster's key from a command, unless the user asks for it. A command may print its environment into a
+/// result or a log.
+fn withhold_invite(command: &mut std::process::Command) {
+    let has_invite = std::env::var_os(Invite::VARIABLE).is_some_and(|invite| !invite.is_empty());
+    let is_wanted = std::env::var_os("GOSSIP_PASS_INVITE").is_some_and(|value| value == "1");
+    if has_invite && !is_wanted {
+        command.env_remove(Invite::VARIABLE).env(Invite::WITHHELD_VARIABLE, "1");
     }
 }
 

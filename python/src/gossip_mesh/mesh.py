@@ -81,6 +81,11 @@ class Mesh(Keys, Messages, Tasks, Committee):
         given = {"name": name, "bind": bind, "data-dir": data_dir}
         options = {option: os.fspath(value) for option, value in given.items() if value is not None}
         invite = invite or os.environ.get("GOSSIP_INVITE")
+        if not invite and os.environ.get("GOSSIP_INVITE_WITHHELD"):
+            raise InvalidInput(
+                "gossip does not pass GOSSIP_INVITE to the commands that it runs",
+                "use Mesh.connect(), or start the outer gossip with GOSSIP_PASS_INVITE=1",
+            )
 
         async def join() -> Mesh:
             secret = invite or await asyncio.to_thread(found, find_binary(), options)
