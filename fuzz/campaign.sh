@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs every fuzz target for a while, each with its dictionary, and prints the results as a table.
 #   fuzz/campaign.sh [--json] [SECONDS [TARGET...]]     60 seconds for each of all targets
-# FUZZ_JOBS targets run side by side, by default one for each processor.
+# FUZZ_JOBS targets run side by side, by default one for each processor. FUZZ_SANITIZER=address adds a sanitizer.
 # Exit codes: 0, nothing was found. 1, a target crashed, hung or did not build; its input is in fuzz/artifacts. 2, wrong
 # usage. 3, a tool is missing. Logs and new inputs are in fuzz/found, which is not committed.
 set -euo pipefail
@@ -29,7 +29,7 @@ if ! cargo +nightly --version >/dev/null 2>&1; then
     exit 3
 fi
 if ! cargo +nightly fuzz --version >/dev/null 2>&1; then
-    printf 'fuzzing needs cargo-fuzz: cargo install cargo-fuzz\n' >&2
+    printf 'fuzzing needs cargo-fuzz: cargo install --locked cargo-fuzz\n' >&2
     exit 3
 fi
 
@@ -43,11 +43,13 @@ for target in "${targets[@]}"; do
 done
 [ ${#targets[@]} -gt 0 ] || mapfile -t targets <<<"$known"
 
-# Runs a command of cargo-fuzz for a target. Only `config` needs the package of the binary.
+# Only `config` needs the package of the binary. All targets of a campaign share one build.
+export fuzz_features=
+[[ " ${targets[*]} " != *" config "* ]] || fuzz_features=agent
+
+# Runs a command of cargo-fuzz. The code under test has no `unsafe`, so a sanitizer would check only its dependencies.
 cargo_fuzz() {
-    local features=()
-    [ "$2" != config ] || features=(--features agent)
-    cargo +nightly fuzz "$1" "${features[@]}" "${@:2}"
+    cargo +nightly fuzz "$1" --sanitizer "${FUZZ_SANITIZER:-none}" --codegen-units 16 --features "$fuzz_features" "${@:2}"
 }
 
 # Runs a target for some seconds, and prints its name and its result. Its output goes to its log. Inputs above 4 KiB reach

@@ -156,7 +156,7 @@ impl Consensus {
         if vote.round > round {
             self.ahead[place] += 1;
         }
-        self.ahead[place] <= AHEAD.0 + AHEAD.1 * round.as_u32().unwrap_or(0)
+        self.ahead[place] <= AHEAD.0.saturating_add(AHEAD.1.saturating_mul(round.as_u32().unwrap_or(0)))
     }
 
     /// Handles a proposal, and the votes for its value in an earlier round. Returns the value if it is decided now.

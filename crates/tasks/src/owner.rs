@@ -88,7 +88,7 @@ impl Tasks {
         self.note_change(id);
         let now = self.now;
         self.store.change(id, |record| {
-            record.starts += 1;
+            record.starts = record.starts.saturating_add(1);
             record.state = State::Running(worker);
             record.since = now;
             Given { id, start: record.starts, task: Task { skill: skill.clone(), ..record.task.clone() } }
@@ -98,7 +98,7 @@ impl Tasks {
     /// Asks whether a task may start, if somebody has to permit that. Returns whether it has to wait for the answer.
     fn ask_for_permit(&mut self, id: TaskId) -> bool {
         let Some(record) = self.store.get(id).filter(|record| record.lacks_permit()) else { return false };
-        self.news.push_back(News::MayStart { id, start: record.starts + 1 });
+        self.news.push_back(News::MayStart { id, start: record.starts.saturating_add(1) });
         self.store.change(id, |record| record.permit = Permit::Asked);
         true
     }
@@ -165,7 +165,7 @@ impl Tasks {
         self.store.change(id, |record| record.avoid = Some(worker));
         match why {
             NotGiven::Unseen => {
-                self.store.change(id, |record| record.starts -= 1);
+                self.store.change(id, |record| record.starts = record.starts.saturating_sub(1));
                 self.wait(id);
             }
             NotGiven::Unknown => self.lose(id, worker),

@@ -121,7 +121,7 @@ impl Store {
     pub(crate) fn insert(&mut self, id: TaskId, record: Record) -> bool {
         let size = record.size();
         while self.bytes + size > self.max_bytes {
-            match self.endings.first().copied() {
+            match self.endings.pop_first() {
                 Some((_, oldest)) => _ = self.remove(oldest),
                 // A limit that was lowered must not cost a task that was acknowledged.
                 None if record.is_from_disk && !record.has_ended() => break,
@@ -218,6 +218,7 @@ impl Store {
     /// Forgets tasks that ended long ago.
     pub(crate) fn forget(&mut self, now: Instant) {
         while let Some((_, id)) = self.endings.first().copied().filter(|(at, _)| *at <= now) {
+            self.endings.pop_first();
             self.remove(id);
         }
     }

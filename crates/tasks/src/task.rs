@@ -274,7 +274,7 @@ impl Record {
 
     /// Whether somebody has to permit the next start first.
     pub(crate) fn lacks_permit(&self) -> bool {
-        self.task.needs_permit && self.permit != Permit::Granted(self.starts + 1)
+        self.task.needs_permit && self.permit != Permit::Granted(self.starts.saturating_add(1))
     }
 
     /// The greater one of two ends counts, at each member alike. `None` if the task has not ended.

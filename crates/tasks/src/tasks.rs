@@ -172,6 +172,10 @@ impl Tasks {
             return Err(SubmitError::TooMany { max: self.config.max_tasks });
         }
         self.act(node, now, |tasks| {
+            // A faulty member may have sent a copy with a number that this one has not given yet.
+            while tasks.store.get(TaskId { origin: tasks.me, number: tasks.last + 1 }).is_some() {
+                tasks.last += 1;
+            }
             let id = TaskId { origin: tasks.me, number: tasks.last + 1 };
             if !tasks.make_room_for_input(task.payload.len()) {
                 return Err(SubmitError::Full { max: tasks.config.max_bytes });

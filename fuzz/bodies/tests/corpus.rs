@@ -4,9 +4,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 fn replay(target: &str, body: fn(&[u8])) {
+    replay_some(target, |_| true, body);
+}
+
+/// Whether an input once crashed its target, or made it hang.
+fn is_finding(input: &Path) -> bool {
+    input.file_name().is_some_and(|name| name.to_string_lossy().starts_with("finding-"))
+}
+
+fn replay_some(target: &str, is_wanted: fn(&Path) -> bool, body: fn(&[u8])) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus").join(target);
     let mut inputs: Vec<PathBuf> =
         fs::read_dir(folder).expect("the corpus").map(|entry| entry.expect("an entry").path()).collect();
+    inputs.retain(|input| is_wanted(input));
     inputs.sort();
     assert!(!inputs.is_empty(), "the corpus of {target} is empty");
     for input in inputs {
@@ -89,5 +99,10 @@ fn secrets_stands_its_corpus() {
 
 #[test]
 fn tasks_stands_its_corpus_and_starts_some() {
-    replay("tasks", |input| assert!(gossip_fuzz_bodies::tasks(input) > 0));
+    replay_some("tasks", |input| !is_finding(input), |input| assert!(gossip_fuzz_bodies::tasks(input) > 0));
+}
+
+#[test]
+fn tasks_stands_its_findings() {
+    replay_some("tasks", is_finding, |input| _ = gossip_fuzz_bodies::tasks(input));
 }
