@@ -23,7 +23,9 @@ fn a_demonstration_takes_an_object_or_an_array() {
     let site = Site::new();
     let object: Vec<String> = (0..25).map(|i| format!("\"key-{i}\": {{\"n\": {i}}}")).collect();
     let object = site.file("object.json", format!("{{{}}}", object.join(",")));
-    assert_eq!(gossip(&["demo", "--nodes", "5", "--data", &object, "--json"]).ok().json()["entries"], 25);
+    let shown = gossip(&["demo", "--nodes", "5", "--data", &object]).ok();
+    assert!(shown.stdout.starts_with("5 members, 25 entries"), "{shown:?}");
+    assert!(shown.stderr.contains("declared down.\ncrash: done") && shown.stderr.contains("Try next"), "{shown:?}");
     let broken = site.file("broken.json", "[{\"name\": \"a\"},]");
     gossip(&["demo", "--data", &broken]).refused(2, &[&broken, "line 1"]);
     let few = site.file("few.json", "{\"a\": 1}");

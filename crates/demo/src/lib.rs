@@ -19,6 +19,13 @@ use phases::Demo;
 use show::Show;
 pub use work::SKILL;
 
+const NEXT_STEPS: &str = "
+Try next, as options of this command (with `cargo run`, behind `--`):
+  --nodes 64     a larger cluster
+  --data FILE    your own catalogue: a JSON object with 20 keys or more
+  --keep         the cluster goes on, so that you can look into it
+README.md has a first Rust program, and docs/start.md a first pair of agents.";
+
 /// Runs all phases and prints a report. Fails at the first phase that does not finish in time. Returns the
 /// cluster if it is to be kept.
 pub async fn run(args: DemoArgs, json: bool) -> Result<Option<Kept>, Failure> {
@@ -33,9 +40,15 @@ pub async fn run(args: DemoArgs, json: bool) -> Result<Option<Kept>, Failure> {
             catalogue.len()
         )));
     }
-    let mut demo = Demo::start(args.nodes.into(), catalogue, Show::new()).await?;
+    let mut demo = Demo::start(args.nodes.into(), catalogue, Show::new(!json)).await?;
+    demo.show
+        .explain(&format!("{} members run in this process, each with its own sockets. None is a server.", args.nodes));
     let outcome = demo.run().await;
+    demo.show.explain("");
     let printed = demo.report.print(json);
     outcome.and(printed)?;
+    if !args.keep {
+        demo.show.explain(NEXT_STEPS);
+    }
     args.keep.then(|| Kept::new(demo)).transpose()
 }

@@ -61,7 +61,7 @@ impl Demo {
     }
 
     async fn join(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("join", 10);
+        let begun = self.begin("join", 10, "Each member knows one address. Gossip tells it of all the others.");
         for index in 1..self.fleet.members.len() {
             self.fleet.join(index)?;
         }
@@ -69,7 +69,7 @@ impl Demo {
     }
 
     async fn import(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("import", 12);
+        let begun = self.begin("import", 12, "One member writes the catalogue. All others get a copy of each key.");
         let entries = self.catalogue.clone();
         for (key, value) in &entries {
             self.write(0, |handle| handle.set(Scope::Shared, key.as_bytes(), value.as_bytes()).map(drop), key)?;
@@ -79,7 +79,8 @@ impl Demo {
     }
 
     async fn broadcast(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("broadcast", 5);
+        let begun =
+            self.begin("broadcast", 5, "One member publishes a message. The others pass it on until all have it.");
         let sender = self.fleet.members.len() - 1;
         let handle = self.fleet.mesh(sender)?.handle();
         let message = handle
@@ -89,7 +90,7 @@ impl Demo {
     }
 
     async fn delete(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("delete", 5);
+        let begun = self.begin("delete", 5, "Other members delete ten keys. The keys vanish everywhere.");
         // The deleted keys are spread over the catalogue, and deleted by members that did not write them.
         let step = self.catalogue.len() / DELETED;
         let gone: Vec<Entry> = self.catalogue.iter().step_by(step).take(DELETED).cloned().collect();
@@ -102,7 +103,7 @@ impl Demo {
     }
 
     async fn kill(&mut self) -> Result<Vec<usize>, Failure> {
-        let begun = self.begin("crash", 18);
+        let begun = self.begin("crash", 18, "Three members are killed. They miss their pings, and are declared down.");
         let nodes = self.fleet.members.len();
         let victims: Vec<usize> = (1..=KILLED).map(|which| which * (nodes - 1) / (KILLED + 1) + 1).collect();
         for victim in &victims {
@@ -114,7 +115,7 @@ impl Demo {
     }
 
     async fn revive(&mut self, victims: &[usize]) -> Result<(), Failure> {
-        let begun = self.begin("return", 10);
+        let begun = self.begin("return", 10, "The three start again, empty. They join, and fetch the keys.");
         for victim in victims {
             self.fleet.revive(*victim).await?;
         }
@@ -133,10 +134,10 @@ impl Demo {
         write(mesh.handle()).map_err(|error| Failure::input(format!("{}: the key {key:?}: {error}", mesh.name())))
     }
 
-    pub(crate) fn begin(&mut self, name: &'static str, seconds: u64) -> Begun {
+    pub(crate) fn begin(&mut self, name: &'static str, seconds: u64, explanation: &str) -> Begun {
         let scale = self.fleet.members.len().div_ceil(REFERENCE_NODES).max(1);
         let limit = Duration::from_secs(seconds) * u32::try_from(scale).unwrap_or(1);
-        self.show.begin(name);
+        self.show.begin(name, explanation);
         Begun { name, since: Instant::now(), bytes_before: self.fleet.bytes_sent(), limit }
     }
 

@@ -34,7 +34,7 @@ impl Demo {
     }
 
     async fn hand_out_tasks(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("tasks", 15);
+        let begun = self.begin("tasks", 15, "One member submits 100 tasks. Four workers share them.");
         (1..=WORKERS).try_for_each(|index| start_worker(self.fleet.mesh(index)?, SKILL))?;
         let submitter = self.fleet.mesh(0)?;
         let calls = (0..TASKS).map(|number| run_task(submitter.clone(), SKILL, number)).collect();
@@ -43,7 +43,8 @@ impl Demo {
 
     /// Kills a worker in the middle of its tasks. Another worker finishes them.
     async fn kill_a_worker(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("failover", 30);
+        let begun =
+            self.begin("failover", 30, "A worker is killed in the middle of its tasks. Another one finishes them.");
         let (victim, started) = (self.fleet.members.len() - 1, Arc::new(Notify::new()));
         let starts = Arc::clone(&started);
         let never_ends = move |_| {
@@ -63,7 +64,7 @@ impl Demo {
 
     /// Founds a committee. Its members take one lock in turn, each with a higher token than the one before.
     async fn pass_a_lock_on(&mut self) -> Result<(), Failure> {
-        let begun = self.begin("lock", 30);
+        let begun = self.begin("lock", 30, "Five members form a committee, and hold one lock in turn.");
         let (seats, last_token) = (self.seats()?, Arc::new(AtomicU64::new(0)));
         let names: Vec<String> = seats.iter().map(|mesh| mesh.name().into()).collect();
         let hold = |(index, mesh): (usize, Mesh)| {
@@ -84,7 +85,8 @@ impl Demo {
 
     /// Four of five members agree to a proposal, and all five read the outcome.
     async fn take_a_vote(&mut self) -> Result<(), Failure> {
-        let (begun, seats) = (self.begin("vote", 15), self.seats()?);
+        let begun = self.begin("vote", 15, "They vote on a proposal. All five count the same result, four to one.");
+        let seats = self.seats()?;
         let opened = async {
             let id = seats[0].committee().propose("Release on Friday", 75, Duration::from_secs(60)).await?;
             seats[0].committee().vote(id, false, "not on a Friday").await.map(|()| id)
