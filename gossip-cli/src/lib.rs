@@ -8,6 +8,8 @@ mod args;
 mod client;
 mod config;
 mod demo;
+#[cfg(not(all(feature = "mcp", feature = "sim", feature = "top")))]
+mod features;
 mod identity;
 mod invite;
 mod keyring;
@@ -17,6 +19,7 @@ mod reference;
 mod secret;
 mod socket;
 mod supervisor;
+#[cfg(feature = "top")]
 mod top;
 
 use std::process::ExitCode;
@@ -24,6 +27,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use gossip_api::{change, digits};
 use gossip_cli_common::{catalogue, entries, exit, input, lines, output, redact, task, textfile};
+#[cfg(feature = "sim")]
 use gossip_cli_sim::{maelstrom, sim, tune};
 
 use args::{Cli, Command, ConfigCommand};
@@ -70,10 +74,18 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Invite(args) => block_on(invite::run(args, cli.socket, cli.json)),
         Command::Admit { cluster, file, id } => identity::admit(&file, &cluster, id, cli.json),
         Command::Demo(demo) => block_on(demo::run(demo, cli.socket, cli.json)),
+        #[cfg(feature = "sim")]
         Command::Sim(command) => sim::run(command, cli.json),
+        #[cfg(feature = "top")]
         Command::Top(args) => block_on(top::run(args, cli.socket, cli.json)),
+        #[cfg(feature = "sim")]
         Command::Tune(args) => tune::run(&args, cli.json),
+        #[cfg(feature = "sim")]
         Command::Maelstrom(args) => maelstrom::run(&args),
+        #[cfg(not(feature = "sim"))]
+        Command::Sim { .. } => Err(features::not_built("sim")),
+        #[cfg(not(feature = "top"))]
+        Command::Top(_) => Err(features::not_built("top")),
         Command::Completions(args) => reference::completions(args.shell),
         Command::Man(args) => reference::man(&args),
         Command::Client(command) => block_on(client::run(command, cli.socket, cli.json)),

@@ -55,3 +55,15 @@ fn every_released_route_allows_its_released_methods() {
         assert!(methods.split(' ').all(|method| allowed.contains(&method)), "{line}: {answer:?}");
     }
 }
+
+#[test]
+fn a_build_between_releases_names_no_released_version() {
+    let printed = gossip(&["--version"]).ok().stdout;
+    let version = printed.trim().trim_start_matches("gossip ");
+    let changelog = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../CHANGELOG.md")).unwrap();
+    let sections: Vec<&str> = changelog.lines().filter_map(|line| line.strip_prefix("## ")).collect();
+    match version.strip_suffix("+dev") {
+        Some(next) => assert!(sections[0] == "Unreleased" && !sections.contains(&next), "{version}: {sections:?}"),
+        None => assert_eq!(sections[0], version),
+    }
+}

@@ -3,8 +3,8 @@
 
 pub mod change;
 pub mod digits;
-#[cfg(feature = "routes")]
+#[cfg(feature = "requests")]
 mod http;
 
-#[cfg(feature = "routes")]
+#[cfg(feature = "requests")]
 pub use http::*;

@@ -368,6 +368,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Handles messages whose height has come, and begins a decision if there is a reason.
+    #[inline(never)]
     pub(crate) fn settle(&mut self, now: Instant) {
         loop {
             let next = self.next();

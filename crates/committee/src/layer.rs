@@ -141,6 +141,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Sends and reports what may leave, and brings the cluster's notice up to date.
+    #[inline(never)]
     pub(crate) fn finish<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.note_mode(node, now);
         let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);

@@ -9,6 +9,9 @@ mod health;
 mod leaving;
 mod member;
 mod output;
+#[cfg(feature = "overlay")]
+#[doc(hidden)]
+pub mod overlay;
 #[cfg(all(feature = "tasks", feature = "committee"))]
 mod permits;
 mod profile;

@@ -1,12 +1,10 @@
-//! Overlays for [`Config`]: sets any field by its path, on top of a preset. Used by scenarios and configuration files.
+//! Overlays for [`Config`]: sets any field by its path, on top of a preset.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use gossip_core::Config;
-use toml::{Table, Value};
-
-use crate::scenario::suggestion;
+use gossip_member::overlay::{self, BadKey};
+use toml::Table;
 
 /// A configuration key that could not be set to the given value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,83 +47,12 @@ impl std::error::Error for OverlayError {}
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 pub fn overlay(base: &Config, table: &Table) -> Result<Config, OverlayError> {
-    let mut merged = as_table(base)?;
-    let mut config = base.clone();
-    let mut leaves = Vec::new();
-    collect(table, "", &mut leaves);
-    // Fields are set one at a time, so that an error can only belong to the current key.
-    for (key, value) in leaves {
-        put(&mut merged, &key, value.clone()).map_err(|()| unknown(base, &key))?;
-        config = merged.clone().try_into().map_err(|error: toml::de::Error| {
-            if error.message().starts_with("unknown field") {
-                return unknown(base, &key);
-            }
-            OverlayError { key: key.clone(), problem: format!("{value} does not fit: {}", error.message()) }
-        })?;
-    }
-    config
-        .validate()
-        .map_err(|error| OverlayError { key: error.field.to_owned(), problem: format!("must {}", error.must) })?;
-    Ok(config)
+    overlay::overlay(base, table).map_err(|BadKey { key, problem }| OverlayError { key, problem })
 }
 
 /// Lists the dotted paths of all fields of a configuration.
 pub fn paths(config: &Config) -> Vec<String> {
-    let mut leaves = Vec::new();
-    if let Ok(table) = as_table(config) {
-        collect(&table, "", &mut leaves);
-    }
-    leaves.into_iter().map(|(key, _)| key).collect()
-}
-
-/// Returns the value of each field by its dotted path.
-pub(crate) fn values(config: &Config) -> BTreeMap<String, Value> {
-    let mut leaves = Vec::new();
-    if let Ok(table) = as_table(config) {
-        collect(&table, "", &mut leaves);
-    }
-    leaves.into_iter().collect()
-}
-
-fn as_table(config: &Config) -> Result<Table, OverlayError> {
-    // Fails on values that TOML cannot represent, such as integers above `i64::MAX`. No file can hold them either.
-    Table::try_from(config).map_err(|error| OverlayError { key: String::new(), problem: error.to_string() })
-}
-
-fn collect(table: &Table, prefix: &str, leaves: &mut Vec<(String, Value)>) {
-    for (key, value) in table {
-        let path = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
-        match value {
-            Value::Table(inner) => collect(inner, &path, leaves),
-            leaf => leaves.push((path, leaf.clone())),
-        }
-    }
-}
-
-/// Sets the value at a path. Fails if the path ends at a table or leads through anything else.
-fn put(table: &mut Table, path: &str, value: Value) -> Result<(), ()> {
-    match path.split_once('.') {
-        None if table.get(path).is_some_and(Value::is_table) => Err(()),
-        None => {
-            table.insert(path.to_owned(), value);
-            Ok(())
-        }
-        Some((head, rest)) => match table.get_mut(head) {
-            Some(Value::Table(inner)) => put(inner, rest, value),
-            _ => Err(()),
-        },
-    }
-}
-
-fn unknown(base: &Config, key: &str) -> OverlayError {
-    let known = paths(base);
-    let inner = format!("{key}.");
-    let problem = if known.iter().any(|path| path.starts_with(&inner)) {
-        "is a table of keys, not a value".to_owned()
-    } else {
-        format!("unknown key{}", suggestion(key, known.iter().map(String::as_str)))
-    };
-    OverlayError { key: key.to_owned(), problem }
+    overlay::paths(config)
 }
 
 #[cfg(test)]

@@ -211,6 +211,7 @@ impl Tasks {
 
     /// Takes the time, and follows the node if it has raised its generation. It does so when others remember a higher
     /// one, as after a restart with a clock that was set back. Returns whether it has.
+    #[inline(never)]
     pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         self.now = now;
         if self.me == node.identity() {

@@ -51,6 +51,7 @@ impl Tasks {
     }
 
     /// Matches tasks with free slots, and sends what there is to send.
+    #[inline(never)]
     pub(crate) fn flush<P: Peer>(&mut self, node: &mut Node<P>) {
         self.outbox.retry = self.outbox.retry.filter(|at| *at > self.now);
         loop {

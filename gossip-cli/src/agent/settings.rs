@@ -165,7 +165,7 @@ fn hooks(file: &File, flag: &str) -> Result<Hooks, Failure> {
     Ok(Hooks { rules, limits, ..Hooks::default() })
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "sim"))]
 mod tests {
     #[test]
     fn every_proposal_of_tune_is_a_valid_configuration() {

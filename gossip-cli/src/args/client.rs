@@ -147,6 +147,7 @@ pub(crate) enum ClientCommand {
     #[command(after_help = INFO_EXAMPLES)]
     Info,
     /// Give the cluster to an AI agent, as tools of the Model Context Protocol
+    #[command(hide = cfg!(not(feature = "mcp")))]
     Mcp(McpArgs),
     /// Make the agent join a cluster through other members
     Join(JoinArgs),

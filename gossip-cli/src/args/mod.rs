@@ -18,14 +18,16 @@ use std::path::PathBuf;
 use clap::builder::Resettable;
 use clap::{Parser, Subcommand};
 use gossip_cli_common::duration;
+#[cfg(feature = "sim")]
 use gossip_cli_sim::args::{MaelstromArgs, SimCommand, TuneArgs};
 use gossip_core::NodeId;
 use gossip_demo::DemoArgs;
 
 pub(crate) use agent::{AgentArgs, LogLevel, SocketMode};
+#[cfg(feature = "mcp")]
+pub(crate) use client::McpArgs;
 pub(crate) use client::{
-    CancelArgs, ClientCommand, EventsArgs, ForceLeaveArgs, JoinArgs, McpArgs, MembersArgs, PublishArgs, RttArgs,
-    SubscribeArgs,
+    CancelArgs, ClientCommand, EventsArgs, ForceLeaveArgs, JoinArgs, MembersArgs, PublishArgs, RttArgs, SubscribeArgs,
 };
 pub(crate) use committee::{Ballot, CommitteeArgs, ElectArgs, HoldArgs, LockArgs, ProposeArgs, Share, VoteArgs};
 pub(crate) use direct::{InboxArgs, QueryArgs, ReachabilityArgs, SendArgs};
@@ -110,12 +112,23 @@ pub(crate) enum Command {
     Demo(DemoArgs),
     /// Run scenarios on simulated networks
     #[command(subcommand)]
+    #[cfg(feature = "sim")]
     Sim(SimCommand),
+    /// Not in this build
+    #[cfg(not(feature = "sim"))]
+    #[command(hide = true, aliases = ["tune", "maelstrom"], disable_help_flag = true)]
+    Sim {
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Show the cluster live in the terminal: members, round trips, keys, rates and events
+    #[command(hide = cfg!(not(feature = "top")))]
     Top(TopArgs),
     /// Find a configuration for a network, a budget and a target in the simulator
+    #[cfg(feature = "sim")]
     Tune(TuneArgs),
     /// Be a node of Jepsen's Maelstrom, which tests distributed systems
+    #[cfg(feature = "sim")]
     Maelstrom(MaelstromArgs),
     /// Print a completion script for a shell
     Completions(CompletionsArgs),

@@ -8,6 +8,7 @@ mod direct;
 mod http;
 mod input;
 mod keys;
+#[cfg(feature = "mcp")]
 mod mcp;
 mod members;
 mod messages;
@@ -36,6 +37,7 @@ pub(crate) use stream::described;
 
 /// Runs one command against the agent at `socket`.
 pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
+    #[cfg(feature = "mcp")]
     let given = socket.clone();
     let socket = socket::find(socket)?;
     let client = Client::new(socket.clone());
@@ -76,6 +78,9 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Inbox(args) => direct::inbox(&client, args, json).await,
         ClientCommand::Query(args) => direct::query(&client, args, json).await,
         ClientCommand::Reachability(args) => reachability::ask(&client, &args, json).await,
+        #[cfg(not(feature = "mcp"))]
+        ClientCommand::Mcp(_) => Err(crate::features::not_built("mcp")),
+        #[cfg(feature = "mcp")]
         ClientCommand::Mcp(args) => mcp::serve(given, &args).await,
         ClientCommand::Committee(args) => committee::committee(&client, args, json).await,
         ClientCommand::Lock(args) => committee::lock(&client, &args, json).await,

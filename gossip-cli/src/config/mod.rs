@@ -11,6 +11,7 @@ use std::path::Path;
 
 use gossip_core::Config;
 use gossip_core::config::TransportConfig;
+use gossip_member::overlay;
 use serde::Serialize;
 use toml::{Table, Value};
 
@@ -82,8 +83,7 @@ pub(crate) fn parse(text: &str) -> Result<File, Problem> {
         None => AgentTable::default(),
     };
     let tasks = table.remove("tasks").unwrap_or_else(|| Table::new().into());
-    let node =
-        gossip_sim::config::overlay(&base, &table).map_err(|error| problem(text, error.key(), error.problem()))?;
+    let node = overlay::overlay(&base, &table).map_err(|error| problem(text, &error.key, &error.problem))?;
     let tasks = TasksTable::read(tasks).map_err(|(key, what)| problem(text, &key, what))?;
     Ok(File { node, tasks, agent })
 }
@@ -132,7 +132,7 @@ mod tests {
         let agent = agent.keys().map(|key| format!("agent.{key}"));
         let tasks = Table::try_from(TasksTable::default()).unwrap();
         let tasks = tasks.keys().map(|key| format!("tasks.{key}"));
-        for path in gossip_sim::config::paths(&Config::default()).into_iter().chain(agent).chain(tasks) {
+        for path in overlay::paths(&Config::default()).into_iter().chain(agent).chain(tasks) {
             assert!(spans::line_of(&template, &path).is_some(), "{path}");
         }
     }

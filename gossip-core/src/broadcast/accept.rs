@@ -28,6 +28,7 @@ pub(crate) struct Arrival<'a, P> {
 
 impl<P: Peer> Broadcast<P> {
     /// Takes in a new message and passes it on. Returns `None` if it is known, or if there is no room for its origin.
+    #[inline(never)]
     pub(super) fn accept_message(
         &mut self,
         cx: &mut Cx<'_, P>,

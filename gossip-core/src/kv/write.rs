@@ -80,6 +80,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     ///
     /// # Errors
     /// See [`KvError`].
+    #[inline(never)]
     pub fn set_with(
         &mut self,
         scope: Scope,
@@ -100,6 +101,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     ///
     /// # Errors
     /// See [`KvError`].
+    #[inline(never)]
     pub fn set_bytes(
         &mut self,
         scope: Scope,

@@ -1,4 +1,7 @@
 //! The node, which holds the protocols and merges their deadlines.
+//!
+//! The node is generic, so an optimised build compiles it again in each crate that calls it. Only functions marked
+//! `#[inline(never)]` are taken from a dependency that has them already. So those that reach much code have that mark.
 
 mod commands;
 #[cfg(all(feature = "ablation", debug_assertions, not(test)))]
@@ -161,6 +164,7 @@ impl<P: Peer> Node<P> {
     ///
     /// # Errors
     /// If a field of the configuration is invalid; the error names it.
+    #[inline(never)]
     pub fn new(me: Identity, addr: P, config: Config, seed: [u8; 32], now: Instant) -> Result<Self, ConfigError> {
         config.validate()?;
         let now = now.min(Instant::LAST);
@@ -230,6 +234,7 @@ impl<P: Peer> Node<P> {
     ///
     /// # Errors
     /// A snapshot that is damaged, cut short or of another version is refused as a whole.
+    #[inline(never)]
     pub fn restore(&mut self, now: Instant, snapshot: &[u8]) -> Result<(), SnapshotError> {
         let content = Content::<P>::decode(snapshot)?;
         #[cfg(feature = "kv")]
@@ -253,6 +258,7 @@ impl<P: Peer> Node<P> {
 
     /// Acts on every deadline that has passed. An early call is harmless. A late one delays detection: if it comes much
     /// later than [`Node::poll_timeout`], nobody is accused until the packets that arrived meanwhile could be handled.
+    #[inline(never)]
     pub fn handle_timeout(&mut self, now: Instant) {
         let due = self.poll_timeout();
         // Relays and membership give each other work, so relays have a turn before the protocols and one after them.

@@ -35,6 +35,7 @@ impl<P: Peer> Node<P> {
     ///
     /// # Errors
     /// On an error the packet was dropped, and nothing but counters has changed. A driver need not react to it.
+    #[inline(never)]
     pub fn handle_packet(&mut self, now: Instant, lane: Lane, from: &P, packet: &mut [u8]) -> Result<(), PacketError> {
         let stats = &mut self.shared.stats;
         stats.frames_received += u64::from(lane == Lane::Stream);

@@ -6,7 +6,8 @@
 macro_rules! plain {
     ($($(#[$meta:meta])* pub struct $name:ident;)*) => {$(
         $(#[$meta])*
-        #[derive(Clone, Copy, Debug, Default, schemars::JsonSchema)]
+        #[derive(Clone, Copy, Debug, Default)]
+        #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
         pub struct $name;
 
         impl $crate::http::codec::Input for $name {
@@ -21,7 +22,8 @@ macro_rules! plain {
 macro_rules! parameters {
     ($($(#[$meta:meta])* pub struct $name:ident { $($(#[$about:meta])* pub $field:ident: $type:ty,)* })*) => {$(
         $(#[$meta])*
-        #[derive(Clone, Debug, Default, schemars::JsonSchema)]
+        #[derive(Clone, Debug, Default)]
+        #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
         pub struct $name {
             $($(#[$about])* pub $field: $type,)*
         }
@@ -44,7 +46,8 @@ macro_rules! parameters {
 /// Requests with a JSON body. An unknown field is an error.
 macro_rules! bodies {
     ($($(#[$meta:meta])* pub struct $name:ident $fields:tt)*) => {$(
-        #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+        #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+        #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
         #[serde(deny_unknown_fields)]
         $(#[$meta])*
         pub struct $name $fields
@@ -66,9 +69,10 @@ macro_rules! bodies {
 /// Answers and their parts. A field that an older agent does not send gets its default.
 macro_rules! answers {
     ($($(#[$meta:meta])* pub struct $name:ident $fields:tt)*) => {$(
-        #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+        #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+        #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
         #[serde(default)]
-        #[schemars(!default)]
+        #[cfg_attr(feature = "routes", schemars(!default))]
         $(#[$meta])*
         pub struct $name $fields
 
@@ -79,7 +83,8 @@ macro_rules! answers {
 /// Answers with several forms.
 macro_rules! variants {
     ($($(#[$meta:meta])* pub enum $name:ident $variants:tt)*) => {$(
-        #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+        #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+        #[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
         $(#[$meta])*
         pub enum $name $variants
 
@@ -163,6 +168,7 @@ macro_rules! words {
             }
         }
 
+        #[cfg(feature = "routes")]
         impl schemars::JsonSchema for $name {
             fn schema_name() -> std::borrow::Cow<'static, str> {
                 stringify!($name).into()

@@ -3,11 +3,13 @@
 #[macro_use]
 mod declare;
 mod codec;
+#[cfg(feature = "routes")]
 mod openapi;
 mod routes;
 mod types;
 
 pub use codec::{Encoded, Invalid, Json, Lines, Text, millis};
+#[cfg(feature = "routes")]
 pub use openapi::openapi;
 pub use routes::{Operation, ROUTES, Request, Route};
 pub use types::*;

@@ -1,5 +1,6 @@
 //! The table of routes.
 
+#[cfg(feature = "routes")]
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::codec::{Encoded, Input, Invalid, Lines, Text};
@@ -24,6 +25,7 @@ pub trait Request: Sized {
 
 /// An operation, with its place and its formats.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct Route {
     pub operation: Operation,
     pub method: &'static str,
@@ -33,8 +35,11 @@ pub struct Route {
     /// The media type of the answer.
     pub media_type: &'static str,
     /// The `operationId` in the OpenAPI document.
+    #[cfg(feature = "routes")]
     pub(super) id: &'static str,
+    #[cfg(feature = "routes")]
     pub(super) request: fn(&mut SchemaGenerator) -> Schema,
+    #[cfg(feature = "routes")]
     pub(super) answer: fn(&mut SchemaGenerator) -> Schema,
 }
 
@@ -64,8 +69,11 @@ macro_rules! routes {
             path: $path,
             has_body: $request::HAS_BODY,
             media_type: $media_type,
+            #[cfg(feature = "routes")]
             id: $id,
+            #[cfg(feature = "routes")]
             request: $request::json_schema,
+            #[cfg(feature = "routes")]
             answer: SchemaGenerator::subschema_for::<$answer>,
         }),*];
 

@@ -335,6 +335,7 @@ impl Client {
     }
 
     /// Takes the committee's news, and asks for the commands that are due.
+    #[inline(never)]
     fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         // A lease that is over ends its claims before a late answer can extend it.
         self.update_claims(now);

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+pub(super) use gossip_member::overlay::suggestion;
+
 /// A mistake in a scenario, and its location. It is always a usage error: nothing has run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScenarioError {
@@ -54,30 +56,3 @@ impl fmt::Display for ScenarioError {
 }
 
 impl std::error::Error for ScenarioError {}
-
-/// Returns a text such as `, did you mean ...` if one of `known` is similar to `written`, otherwise nothing.
-pub(crate) fn suggestion<'a>(written: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    let closest = known.into_iter().map(|name| (strsim::osa_distance(written, name), name)).min();
-    match closest {
-        Some((distance, name)) if distance <= 1 + written.len().max(name.len()) / 4 => {
-            format!(", did you mean `{name}`?")
-        }
-        _ => String::new(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_slip_of_the_fingers_is_recognised() {
-        assert_eq!(suggestion("latncy", ["loss", "latency"]), ", did you mean `latency`?");
-        assert_eq!(suggestion("lsos", ["loss", "latency"]), ", did you mean `loss`?");
-    }
-
-    #[test]
-    fn a_word_of_another_world_gets_no_suggestion() {
-        assert_eq!(suggestion("colour", ["loss", "latency"]), "");
-    }
-}

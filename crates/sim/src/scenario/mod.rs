@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use document::Document;
 pub use error::ScenarioError;
-pub(crate) use error::suggestion;
 pub(crate) use spec::Spec;
 
 /// A cluster, its network, and the events of a run.

@@ -11,9 +11,8 @@ use super::keys::{aggregates, diff, import, listing, plain, typed, watch};
 use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
-use super::status::{card, health, info, keyring, metrics, page};
+use super::status::{card, health, info, keyring, metrics, openapi, page};
 use super::{task_batches, tasks, trust};
-use crate::config::File;
 
 /// Reads the request, and passes it to its handler.
 pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body) -> Result<Answer, ApiError> {
@@ -33,7 +32,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
     }
     Ok(handlers! {
         GetPage(_) => page::show()?,
-        GetOpenApi(_) => Object(api::openapi(&serde_json::to_value(File::default()).unwrap_or_default())),
+        GetOpenApi(_) => Object(openapi::show()),
         GetMetrics(_) => metrics::show(state),
         GetCard(_) => Object(card::show(state)?),
         GetInfo(_) => info::show(state),

@@ -189,7 +189,8 @@ mod tests {
     #[test]
     #[ignore = "takes minutes: prints the figures for 10 000 members"]
     fn figures_for_ten_thousand_members() {
-        for seed in 1..=10 {
+        let seeds = if std::env::var_os("GOSSIP_LONG").is_some() { 10 } else { 1 };
+        for seed in 1..=seeds {
             let (calm, lossy) = (rounds(10_000, 0, even, seed), rounds(10_000, 200, even, seed));
             let (far, worst) = (rounds(10_000, 0, skewed, seed), rounds(10_000, 200, skewed, seed));
             println!("seed {seed}: rounds to 1e-3 and 1e-6 {calm:?}, 20 % loss {lossy:?}; skewed {far:?}, {worst:?}");

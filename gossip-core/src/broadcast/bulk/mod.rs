@@ -314,6 +314,7 @@ impl<P: Peer> Bulk<P> {
         self.bodies.unsettled().any(|(_, body)| body.is_asked_for(now))
     }
 
+    #[inline(never)]
     fn tick(&mut self, cx: &mut Cx<'_, P>) {
         self.forget_old(cx);
         self.drop_early(cx);

@@ -71,6 +71,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Fetches payloads whose manifest came, pushes parts after manifests, and drops payloads of withdrawn messages.
+    #[inline(never)]
     pub(in crate::broadcast) fn follow_manifests(&mut self, cx: &mut Cx<'_, P>) {
         if !self.manifests.is_empty() {
             self.begin_fetches(cx);

@@ -330,6 +330,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Updates the route after a change, and sends adverts to neighbours.
+    #[inline(never)]
     pub(super) fn tend_tree(&mut self, cx: &mut Cx<'_, P>) {
         let Some(me) = cx.table.own_short(*cx.me) else { return };
         let due = self.tree.poll_timeout().is_some_and(|due| due <= cx.now);

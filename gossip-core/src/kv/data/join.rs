@@ -41,6 +41,7 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Merges what another member or a snapshot knows of a key, and reports the change to the application.
+    #[inline(never)]
     pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
         let before = self.store.open(key);
         let known = before.is_some();

@@ -59,6 +59,7 @@ impl<P: Peer> Node<P> {
 
     /// How this node reaches a live member, or for its own id how it is reached. `None` means directly, at the address
     /// in the member's record.
+    #[inline(never)]
     pub fn route(&self, id: NodeId) -> Option<Route<P>> {
         self.relay.route(&self.shared.table, self.shared.now, self.shared.table.find(id)?)
     }

@@ -8,9 +8,12 @@ use super::members::Status;
 pub type Counters = BTreeMap<String, u64>;
 
 /// A JSON object whose form is defined elsewhere.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[schemars(inline)]
-pub struct Object(#[schemars(with = "serde_json::Map<String, serde_json::Value>")] pub serde_json::Value);
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "routes", schemars(inline))]
+pub struct Object(
+    #[cfg_attr(feature = "routes", schemars(with = "serde_json::Map<String, serde_json::Value>"))] pub serde_json::Value,
+);
 
 json_for!(Object);
 
@@ -203,9 +206,9 @@ answers! {
         /// Number of members that had a message about which they were asked.
         pub have: usize,
         /// Number of members that were asked and answered.
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub asked: usize,
-        #[schemars(range(min = 0, max = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]
         pub coverage: f64,
     }
 
@@ -243,7 +246,7 @@ answers! {
 
     pub struct Configuration {
         /// Fields as listed by `gossip config default`.
-        #[schemars(extend("$ref" = "#/components/schemas/Config"))]
+        #[cfg_attr(feature = "routes", schemars(extend("$ref" = "#/components/schemas/Config")))]
         pub config: serde_json::Value,
         /// Dotted paths of the fields that the command line overrides.
         pub command_line: Vec<String>,

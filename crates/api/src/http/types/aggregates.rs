@@ -1,6 +1,5 @@
 //! Aggregates over the values that members contribute.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::http::codec::computed;
@@ -33,7 +32,8 @@ bodies! {
     }
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "`value` must be a number or a text")]
 pub enum Contribution {
     Number(f64),
@@ -125,10 +125,10 @@ answers! {
         #[serde(deserialize_with = "computed")]
         pub error: f64,
         /// Maximum relative error of quantiles and of the edges of the histogram; 0 if they are exact.
-        #[schemars(range(min = 0))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub quantile_error: f64,
         /// Standard error of `distinct`, relative to it; 0 if it is exact.
-        #[schemars(range(min = 0))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub distinct_error: f64,
         /// Number of live members whose value is in the answer.
         pub covered: usize,

@@ -16,7 +16,7 @@ parameters! {
         /// Only this proposal.
         pub id: Option<u64>,
         /// Answer once there is an outcome, or after this time.
-        #[schemars(range(max = 60_000))]
+        #[cfg_attr(feature = "routes", schemars(range(max = 60_000)))]
         pub wait_ms: Option<u64>,
     }
 
@@ -27,7 +27,7 @@ parameters! {
         /// Answer at once, with the value that this agent knows. Otherwise the answer contains every earlier write.
         pub local: bool,
         /// Maximum time to wait for the committee.
-        #[schemars(extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -38,7 +38,7 @@ parameters! {
         /// Delete only if the key has this version.
         pub if_version: Option<u64>,
         /// Maximum time to wait for the committee.
-        #[schemars(extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -54,11 +54,11 @@ bodies! {
     pub struct SetCommittee {
         /// Names or ids.
         #[serde(default)]
-        #[schemars(length(max = 13))]
+        #[cfg_attr(feature = "routes", schemars(length(max = 13)))]
         pub members: Vec<String>,
         /// Instead of `members`: the committee grows to this size by itself.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1, max = 13))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 13)))]
         pub size: Option<u64>,
         /// Tags that its members must have, as KEY=VALUE. Without `size`, all of them are chosen, once.
         #[serde(default)]
@@ -68,7 +68,7 @@ bodies! {
         pub byzantine: bool,
         /// Maximum time to wait for the committee.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -103,15 +103,15 @@ bodies! {
         pub fraction: Option<String>,
         /// Share of the voters that has to agree.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1, max = 100), extend("default" = 66))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 100), extend("default" = 66)))]
         pub percent: Option<u64>,
         /// Time for which it is open.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(extend("default" = 86_400_000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 86_400_000)))]
         pub open_ms: Option<u64>,
         /// Maximum time to wait for the committee.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -124,7 +124,7 @@ bodies! {
         pub reason: String,
         /// Maximum time to wait for the committee.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -141,7 +141,7 @@ bodies! {
         pub if_version: Option<u64>,
         /// Maximum time to wait for the committee.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 }
@@ -204,7 +204,7 @@ variants! {
         Timeout,
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 }

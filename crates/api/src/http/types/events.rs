@@ -177,7 +177,7 @@ variants! {
         Lagged { missed: u64 },
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 }
@@ -211,17 +211,17 @@ impl Event {
 }
 
 answers! {
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct Split {
         /// Number of live members, including this one.
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub reachable: usize,
         /// Number of live members and of those that went down since one minute before the partition began.
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub roster: usize,
     }
 
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct Divergence {
         /// Number of members that lack writes.
         pub lagging: usize,
@@ -229,7 +229,7 @@ answers! {
         pub known: usize,
     }
 
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct Message {
         pub from: String,
         pub version: String,

@@ -5,6 +5,7 @@ use crate::change::{Change, Stored};
 use crate::http::codec::whole;
 
 /// The form of `wait`.
+#[cfg(feature = "routes")]
 const QUORUM: &str = "^([1-9][0-9]*|all|majority)$";
 
 parameters! {
@@ -26,10 +27,10 @@ parameters! {
         pub if_version: Option<String>,
         /// Members that must have the write before it is answered: a number of other members, all live ones, or a
         /// majority of the live ones, including this one. The answer shows whether this was reached in time.
-        #[schemars(regex(pattern = QUORUM))]
+        #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
-        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -64,24 +65,27 @@ parameters! {
         /// Name or id of the member.
         pub member: String,
         /// Maximum number of keys to list.
-        #[schemars(extend("default" = 100))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 100)))]
         pub limit: Option<u64>,
         /// Maximum time to wait for the member, in milliseconds.
-        #[schemars(range(min = 100, max = 60_000), extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 100, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 }
 
 bodies! {
     /// Write a key.
-    #[schemars(extend("oneOf" = [{ "required": ["value"] }, { "required": ["value_hex"] }, { "required": ["pick"] }]))]
+    #[cfg_attr(
+        feature = "routes",
+        schemars(extend("oneOf" = [{ "required": ["value"] }, { "required": ["value_hex"] }, { "required": ["pick"] }]))
+    )]
     pub struct SetKey {
         /// A shared key, at most 255 bytes; it may not start with @.
         pub key: String,
         /// Text that replaces everything in the key, as far as this agent has seen it.
         pub value: Option<String>,
         /// Bytes as pairs of hexadecimal digits, instead of `value`.
-        #[schemars(regex(pattern = "^([0-9a-fA-F]{2})*$"))]
+        #[cfg_attr(feature = "routes", schemars(regex(pattern = "^([0-9a-fA-F]{2})*$")))]
         pub value_hex: Option<String>,
         /// Version of the sibling to keep, instead of a value. Status 412 if there is none.
         pub pick: Option<String>,
@@ -89,7 +93,7 @@ bodies! {
         #[serde(default)]
         pub own: bool,
         /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub expires_ms: Option<u64>,
         /// Write only if this agent sees no such key. Otherwise status 412.
         #[serde(default)]
@@ -98,10 +102,10 @@ bodies! {
         pub if_version: Option<String>,
         /// Members that must have the write before it is answered: a number of other members, all live ones, or a
         /// majority of the live ones, including this one. The answer shows whether this was reached in time.
-        #[schemars(regex(pattern = QUORUM))]
+        #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
-        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -114,7 +118,7 @@ bodies! {
         #[serde(default)]
         pub own: bool,
         /// Time in milliseconds after which the key is removed everywhere, unless it is written again.
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub expires_ms: Option<u64>,
         /// Write only if this agent sees no such key. Otherwise status 412.
         #[serde(default)]
@@ -123,10 +127,10 @@ bodies! {
         pub if_version: Option<String>,
         /// Members that must have the write before it is answered: a number of other members, all live ones, or a
         /// majority of the live ones, including this one. The answer shows whether this was reached in time.
-        #[schemars(regex(pattern = QUORUM))]
+        #[cfg_attr(feature = "routes", schemars(regex(pattern = QUORUM)))]
         pub wait: Option<String>,
         /// Maximum time to wait, in milliseconds. Only with `wait`.
-        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -151,11 +155,11 @@ bodies! {
         pub member: String,
         /// Maximum number of keys to list.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(extend("default" = 100))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 100)))]
         pub limit: Option<u64>,
         /// Maximum time to wait for the member, in milliseconds.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 100, max = 60_000), extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 100, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 }
@@ -189,7 +193,7 @@ variants! {
 
     /// One line. The field `event` has its kind.
     #[serde(tag = "event", rename_all = "lowercase")]
-    #[schemars(rename = "Change")]
+    #[cfg_attr(feature = "routes", schemars(rename = "Change"))]
     pub enum WatchLine {
         Start {
             name: String,
@@ -211,7 +215,7 @@ variants! {
         },
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 }
@@ -271,7 +275,7 @@ answers! {
         pub missing: Vec<String>,
     }
 
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct KeyChange {
         pub key: String,
         /// The version of the write.
@@ -292,7 +296,7 @@ answers! {
         pub version: Option<String>,
         /// Number of entries left out, if there are any.
         #[serde(skip_serializing_if = "Option::is_none")]
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub left_out: Option<usize>,
         /// Reason for the first one left out.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -315,7 +319,7 @@ answers! {
         pub keys: Vec<Difference>,
         pub comparison: Cost,
         pub exchange: Cost,
-        #[schemars(range(min = 0))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub time_ms: f64,
     }
 

@@ -46,7 +46,7 @@ bodies! {
     /// Join a cluster through other members; one that answers is enough.
     pub struct Join {
         /// Each as `HOST[:PORT]`.
-        #[schemars(length(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(length(min = 1)))]
         pub contacts: Vec<String>,
     }
 
@@ -59,7 +59,7 @@ bodies! {
     /// Find links between members that are broken or work in one direction only.
     pub struct TestReachability {
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 100, max = 60_000), extend("default" = 5000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 100, max = 60_000), extend("default" = 5000)))]
         pub timeout_ms: Option<u64>,
     }
 }
@@ -167,7 +167,7 @@ answers! {
         pub id: String,
         /// Round-trip time in milliseconds, measured by this agent's probes or estimated from network coordinates; null
         /// while neither is known.
-        #[schemars(range(min = 0))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub rtt_ms: Option<f64>,
     }
 

@@ -2,7 +2,6 @@
 
 use std::num::NonZeroU64;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::http::codec::whole;
@@ -31,7 +30,7 @@ bodies! {
         pub class: Class,
         /// Time in milliseconds after which the message is no longer delivered.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub expires_ms: Option<u64>,
         /// 1 to 64 bytes. The message replaces older ones of this agent with the same topic and key that are still
         /// spreading.
@@ -40,11 +39,11 @@ bodies! {
         #[serde(default)]
         pub ordered: bool,
         /// Answer when this share of the other members have the message with 95 % confidence, or after the timeout.
-        #[schemars(range(min = 0, max = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]
         pub wait_coverage: Option<f64>,
         /// Maximum time to wait, in milliseconds. Only with `wait_coverage`.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1, max = 60_000), extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -63,14 +62,14 @@ bodies! {
         pub class: Class,
         /// Time in milliseconds after which a message is no longer delivered.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub expires_ms: Option<u64>,
         /// Deliver each message after earlier ordered messages of this agent, on every member.
         #[serde(default)]
         pub ordered: bool,
         /// Maximum time to wait for room, in milliseconds.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 0, max = 60_000), extend("default" = 10_000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 60_000), extend("default" = 10_000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -100,7 +99,7 @@ bodies! {
     pub struct ReserveMessages {
         /// Maximum number of messages.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1, max = 100), extend("default" = 100))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 100), extend("default" = 100)))]
         pub count: Option<u64>,
     }
 
@@ -129,7 +128,7 @@ bodies! {
         pub tags: Vec<String>,
         /// Maximum time to wait for answers, in milliseconds.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1, max = 3_600_000), extend("default" = 5000))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 3_600_000), extend("default" = 5000)))]
         pub timeout_ms: Option<u64>,
     }
 
@@ -156,7 +155,8 @@ bodies! {
 }
 
 /// Urgent messages use more links, bulk messages are sent when nothing else waits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Class {
     Urgent,
@@ -191,7 +191,7 @@ variants! {
         },
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 
@@ -215,7 +215,7 @@ variants! {
         },
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 
@@ -244,7 +244,7 @@ variants! {
         End(QueryCounts),
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 }
@@ -304,7 +304,7 @@ answers! {
         pub delivered: bool,
     }
 
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct QueryCounts {
         pub asked: usize,
         pub acknowledged: usize,

@@ -19,7 +19,7 @@ parameters! {
         /// List only tasks for this skill.
         pub can: Option<String>,
         /// Maximum number of tasks.
-        #[schemars(extend("default" = 1000))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 1000)))]
         pub limit: Option<u64>,
     }
 
@@ -48,22 +48,22 @@ bodies! {
         pub can: String,
         /// Further skills. One worker needs more than `share` percent of these and `can`, or all. The best match comes first.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        #[schemars(length(max = 15))]
+        #[cfg_attr(feature = "routes", schemars(length(max = 15)))]
         pub skills: Vec<String>,
         /// A percentage: see `skills`.
         #[serde(skip_serializing_if = "Option::is_none")]
-        #[schemars(range(max = 100), extend("default" = 70))]
+        #[cfg_attr(feature = "routes", schemars(range(max = 100), extend("default" = 70)))]
         pub share: Option<u8>,
         /// Tags that the worker's member needs.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         pub tags: BTreeMap<String, String>,
         /// Tasks with the same key go to the same worker while it lives.
         #[serde(skip_serializing_if = "Option::is_none")]
-        #[schemars(length(min = 1, max = 256))]
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 256)))]
         pub key: Option<String>,
         /// The least trust of this agent in the worker. A worker of which nothing is known has 0.5.
         #[serde(skip_serializing_if = "Option::is_none")]
-        #[schemars(range(min = 0, max = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]
         pub min_trust: Option<f64>,
         /// Input as text.
         pub data: Option<String>,
@@ -76,22 +76,22 @@ bodies! {
         #[serde(default)]
         pub priority: u8,
         /// How often the task may start again after a failure.
-        #[schemars(extend("default" = 2))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 2)))]
         pub retries: Option<u8>,
         /// The committee permits the start, so that the task starts once in all, even in a partition. `retries` is 0 then.
         #[serde(default)]
         pub once: bool,
         /// The task ends as `expired` if it has to wait longer.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub expires_ms: Option<u64>,
         /// A run that takes longer has failed.
         #[serde(default, deserialize_with = "whole")]
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub timeout_ms: Option<u64>,
         /// While this agent remembers a task with the same key, the answer is that task, and no second one is made.
         #[serde(skip_serializing_if = "Option::is_none")]
-        #[schemars(length(min = 1, max = 128))]
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 128)))]
         pub idempotency_key: Option<String>,
         /// The answer to an earlier submission with this key was lost. An agent that has just started first waits for its
         /// tasks to come back from other members, for 6 s at most.
@@ -105,7 +105,7 @@ bodies! {
     /// The answer ends after the last event. A client that goes away cancels nothing.
     pub struct SubmitTasks {
         /// The tasks, as for POST /v1/tasks.
-        #[schemars(length(min = 1, max = 1024))]
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
         pub tasks: Vec<SubmitTask>,
         /// Also send the events `part` and `ended` for each task that was accepted.
         #[serde(default)]
@@ -135,14 +135,14 @@ bodies! {
     /// elsewhere.
     pub struct Work {
         /// Skills of this worker.
-        #[schemars(length(min = 1, max = 16))]
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 16)))]
         pub can: Vec<String>,
         /// Number of tasks to run at a time.
-        #[schemars(range(min = 1))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub slots: u16,
         /// The worker takes no tasks above this processor load of the agent's machine, in percent, and begins again below 30.
         #[serde(skip_serializing_if = "Option::is_none")]
-        #[schemars(range(min = 1, max = 100))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 1, max = 100)))]
         pub max_load: Option<u8>,
     }
 
@@ -162,7 +162,7 @@ bodies! {
     /// /v1/tasks/accept, the task waits again and has not used up a try. End it with /v1/tasks/end.
     pub struct ReserveTask {
         /// Skills of this worker.
-        #[schemars(length(min = 1, max = 16))]
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 16)))]
         pub can: Vec<String>,
     }
 
@@ -213,7 +213,7 @@ bodies! {
     /// End many tasks that run at this agent.
     pub struct EndTasks {
         /// The ends, as for /v1/tasks/end.
-        #[schemars(length(min = 1, max = 1024))]
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
         pub tasks: Vec<EndTask>,
     }
 }
@@ -255,7 +255,7 @@ variants! {
         },
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 
@@ -268,13 +268,13 @@ variants! {
         Ended(TaskEnded),
         /// A line of a newer version.
         #[serde(other)]
-        #[schemars(skip)]
+        #[cfg_attr(feature = "routes", schemars(skip))]
         Unknown,
     }
 }
 
 answers! {
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct TaskAccepted {
         /// Place of the task in the request, from 0.
         pub index: usize,
@@ -290,7 +290,7 @@ answers! {
         pub details: Option<Box<Task>>,
     }
 
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct TaskRefused {
         /// Place of the task in the request, from 0.
         pub index: usize,
@@ -301,7 +301,7 @@ answers! {
     }
 
     /// Bytes of a result, while the task runs. The parts of a try have no gaps, but the last ones may be missing.
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct TaskPart {
         /// Place of the task in the request of a batch, from 0.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -325,7 +325,7 @@ answers! {
         pub length: usize,
     }
 
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct TaskEnded {
         /// Place of the task in the request, from 0.
         pub index: usize,
@@ -347,7 +347,7 @@ answers! {
         pub result_hex: Option<String>,
     }
 
-    #[schemars(inline)]
+    #[cfg_attr(feature = "routes", schemars(inline))]
     pub struct Run {
         /// Id of the task, the same for each start.
         pub task: String,
@@ -459,12 +459,12 @@ answers! {
         pub can: Vec<String>,
         pub slots: u32,
         /// Tasks of this agent that the worker did. Old ones count less: half after ten minutes.
-        #[schemars(range(min = 0))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub done: f64,
-        #[schemars(range(min = 0))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub failed: f64,
         /// Tasks that disappeared with the worker.
-        #[schemars(range(min = 0))]
+        #[cfg_attr(feature = "routes", schemars(range(min = 0)))]
         pub lost: f64,
         /// Typical time from the start of a task to its result.
         pub typical_ms: Option<u64>,

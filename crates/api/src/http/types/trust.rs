@@ -18,10 +18,10 @@ parameters! {
         /// Rank only members with these tags, as KEY=VALUE.
         pub tag: Vec<String>,
         /// A worker needs more than this percentage of the skills, or all of them.
-        #[schemars(extend("default" = 70))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 70)))]
         pub share: Option<u64>,
         /// Maximum number of members.
-        #[schemars(extend("default" = 3))]
+        #[cfg_attr(feature = "routes", schemars(extend("default" = 3)))]
         pub limit: Option<u64>,
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::change::Bytes;
@@ -25,7 +24,8 @@ words! {
 }
 
 /// A value and its type.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 pub struct Typed {
     #[serde(rename = "type")]
     pub kind: ValueType,
@@ -56,13 +56,14 @@ impl Typed {
 }
 
 /// A value. Its form depends on its type.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "routes", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Value {
     /// A register, or the digits of a counter that has more than 64 bits.
     Text(String),
     /// A counter, a maximum or a minimum.
-    Integer(#[schemars(with = "i128")] serde_json::Number),
+    Integer(#[cfg_attr(feature = "routes", schemars(with = "i128"))] serde_json::Number),
     /// A flag.
     Flag(bool),
     /// The elements of a set, in ascending order.
@@ -72,5 +73,5 @@ pub enum Value {
     /// The count of the numbers in a sketch, and their quantiles `min`, `p50`, `p90`, `p99` and `max`.
     Sketch(BTreeMap<String, Option<u64>>),
     /// Null if a maximum or a minimum has no number. A type of a newer version may have any form.
-    Other(#[schemars(with = "()")] serde_json::Value),
+    Other(#[cfg_attr(feature = "routes", schemars(with = "()"))] serde_json::Value),
 }

@@ -5,4 +5,5 @@ pub(super) mod health;
 pub(super) mod info;
 pub(super) mod keyring;
 pub(super) mod metrics;
+pub(super) mod openapi;
 pub(super) mod page;
