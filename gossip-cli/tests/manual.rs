@@ -132,7 +132,7 @@ fn the_commands_of_the_start_page_work() {
 
 #[test]
 fn the_program_of_the_readme_is_the_example_of_gossip_mesh() {
-    let example = fs::read_to_string(root().join("gossip-mesh/examples/service.rs")).unwrap();
+    let example = fs::read_to_string(root().join("gossip-mesh/examples/hello.rs")).unwrap();
     assert_eq!(blocks("README.md", "rust"), [example]);
 }
 

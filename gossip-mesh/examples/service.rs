@@ -19,9 +19,13 @@ async fn main() -> Result<(), BoxError> {
         node.found_committee([name]).await?;
     }
 
-    let (services, mut deploys) = (node.map::<Service>("svc/"), node.topic("deploy").subscribe());
-    let lock = node.lock("deploy").await?;
+    // Only this member writes its key. With several writers, `get` and `set` lose updates even under a lock, because
+    // `get` reads the local copy. Use `node.counter()` or `node.agreed()` then.
+    let services = node.map::<Service>("svc/");
     services.set(name, Service { starts: services.get(name)?.map_or(1, |it| it.starts + 1) }).await?;
+
+    let mut deploys = node.topic("deploy").subscribe();
+    let lock = node.lock("deploy").await?;
     node.topic("deploy").publish(format!("token {}", lock.token())).await?;
     drop(lock);
     println!("{name} at {} got {:?}", node.local_addr(), deploys.next().await.transpose()?.map(|it| it.payload));
