@@ -4,6 +4,9 @@ use crate::support::{Agent, Ended, Site};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+/// A wait for a silent member takes this long. The other members answer within it, also on a busy machine.
+const TIMEOUT: &str = "3s";
+
 /// Starts agents `a` to `e`, which know each other, and which wait a minute before they hold a silent member down.
 fn five(site: &Site, more: &[&str]) -> Vec<Agent> {
     site.file("gossip.toml", "preset = \"local\"\n[membership.suspicion]\npatience = \"60s\"\n");
@@ -40,7 +43,7 @@ fn who_is_stopped_is_named_and_a_majority_does_without_it() {
     let site = Site::new();
     let agents = five(&site, &[]);
     agents[3].signal(Signal::STOP);
-    let all = agents[0].run(&["--json", "set", "k", "v", "--wait", "all", "--timeout", "500ms"]);
+    let all = agents[0].run(&["--json", "set", "k", "v", "--wait", "all", "--timeout", TIMEOUT]);
     timed_out(&all);
     assert_eq!(all.json()["acks"], json!({ "enough": false, "have": ["b", "c", "e"], "missing": ["d"] }));
     let error: Value = serde_json::from_str(&all.stderr).unwrap();
@@ -51,7 +54,7 @@ fn who_is_stopped_is_named_and_a_majority_does_without_it() {
     assert_eq!(most["acks"]["enough"], true);
     assert!(most["acks"]["have"].as_array().unwrap().len() >= 2, "{most}");
     agents[0].run(&["set", "k", "v", "--wait", "3"]).ok();
-    let text = agents[0].run(&["set", "k", "v", "--wait", "4", "--timeout", "300ms"]);
+    let text = agents[0].run(&["set", "k", "v", "--wait", "4", "--timeout", TIMEOUT]);
     timed_out(&text);
     let lines: Vec<&str> = text.stdout.lines().collect();
     assert_eq!(lines[1..], ["acknowledged by 3 of 4: b c e", "missing: d"]);
@@ -67,7 +70,7 @@ fn who_is_killed_while_it_is_awaited_is_named() {
     let site = Site::new();
     let mut agents = five(&site, &[]);
     agents.remove(4).kill();
-    let answer = agents[0].run(&["--json", "set", "k", "v", "--wait", "all", "--timeout", "500ms"]);
+    let answer = agents[0].run(&["--json", "set", "k", "v", "--wait", "all", "--timeout", TIMEOUT]);
     timed_out(&answer);
     assert_eq!(answer.json()["acks"]["missing"], json!(["e"]));
 }

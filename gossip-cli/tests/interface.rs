@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::net::UnixStream;
 
 use crate::support::{Site, gossip};
 use crate::upgrade::released;
@@ -46,12 +48,15 @@ fn a_configuration_with_every_released_key_is_valid() {
 #[test]
 fn every_released_route_allows_its_released_methods() {
     let site = Site::new();
-    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let _agent = site.start("a", &[]);
     for line in BTreeSet::from_iter(listed("route ").concat()) {
         let (path, methods) = line.split_once(' ').unwrap();
         // No route has this method, so the agent does nothing but name those that it has.
-        let answer = agent.http("TRACE", path, &[("Content-Type", "application/json")], "");
-        let allowed: Vec<&str> = answer.field("allow").unwrap_or_default().split(", ").collect();
+        let mut socket = UnixStream::connect(site.path("a.sock")).unwrap();
+        write!(socket, "TRACE {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+        let answer = io::read_to_string(socket).unwrap();
+        let allowed = answer.lines().find_map(|line| line.strip_prefix("allow: ")).unwrap_or_default();
+        let allowed: Vec<&str> = allowed.split(", ").collect();
         assert!(methods.split(' ').all(|method| allowed.contains(&method)), "{line}: {answer:?}");
     }
 }

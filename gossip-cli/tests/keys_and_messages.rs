@@ -188,6 +188,8 @@ fn a_publisher_that_is_alone_is_told_that_nobody_heard_it() {
 #[test]
 fn a_share_that_is_not_reached_in_time_is_code_4() {
     let site = Site::new();
+    // The killed member has to count as live for as long as the test takes.
+    site.file("gossip.toml", "preset = \"local\"\n[membership.suspicion]\npatience = \"60s\"\n");
     let (a, b) = two(&site);
     b.kill();
     let ended = a.run(&["publish", "t", "--text", "p", "--wait-coverage", "1", "--timeout", "300ms"]);

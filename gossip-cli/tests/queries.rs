@@ -83,7 +83,7 @@ fn a_handler_that_fails_or_says_too_much_is_answered_as_such() {
 fn a_handler_that_takes_too_long_is_killed_and_the_query_ends_in_time() {
     let site = Site::new();
     let agent = site.start("a", &["--on-query", "slow=sleep 1000"]);
-    agent.run(&["query", "slow", "--timeout", "200ms"]).refused(1, &["asked 1, acknowledged 1, answered 0"]);
+    agent.run(&["query", "slow", "--timeout", "2s"]).refused(1, &["asked 1, acknowledged 1, answered 0"]);
     agent.poll("the kill counted", |agent| (agent.ask(&["info"])["on_query"]["timed_out"] == 1).then_some(()));
 }
 

@@ -19,11 +19,8 @@ async fn main() -> Result<(), BoxError> {
         node.found_committee([name]).await?;
     }
 
-    // Only this member writes its key. With several writers, `get` and `set` lose updates even under a lock, because
-    // `get` reads the local copy. Use `node.counter()` or `node.agreed()` then.
-    let services = node.map::<Service>("svc/");
+    let services = node.map::<Service>("svc/"); // Each key has one writer. Several would need `node.agreed()`.
     services.set(name, Service { starts: services.get(name)?.map_or(1, |it| it.starts + 1) }).await?;
-
     let mut deploys = node.topic("deploy").subscribe();
     let lock = node.lock("deploy").await?;
     node.topic("deploy").publish(format!("token {}", lock.token())).await?;
@@ -34,7 +31,6 @@ async fn main() -> Result<(), BoxError> {
         println!("{} {:?} has the load {:?}", member.name, member.tags, node.request(&member.name, "load", "").await);
     }
     println!("the task gave {:?}", node.submit("upper", "hello").await?.result().await?);
-    node.contribute("connections", 12.0)?;
 
     let mut changes = services.watch(); // Lists first, and survives lag.
     while let Some(change) = changes.next().await {

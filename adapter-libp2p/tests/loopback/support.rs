@@ -26,7 +26,11 @@ pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T 
 }
 
 pub(crate) fn config() -> Config {
-    Config::new(gossip_core::Config::local())
+    let mut config = gossip_core::Config::local();
+    // Handshakes may take long on a busy machine.
+    config.membership.join_timeout = LIMIT / 2;
+    config.membership.leave_timeout = LIMIT / 2;
+    Config::new(config)
 }
 
 /// Creates a swarm over TCP, Noise and Yamux that closes connections unused for `idle`.
@@ -161,8 +165,9 @@ pub(crate) async fn until(cluster: &Cluster, what: &str, condition: impl Fn(&Clu
 /// Waits until `condition` holds. For counters, whose changes cause no events.
 pub(crate) async fn until_counted(cluster: &Cluster, what: &str, condition: impl Fn(&Cluster) -> bool) {
     within(what, async {
+        let mut checks = tokio::time::interval(Duration::from_millis(5));
         while !condition(cluster) {
-            tokio::task::yield_now().await;
+            checks.tick().await;
         }
     })
     .await;

@@ -11,7 +11,7 @@ async fn a_named_node_is_heard_after_a_restart_and_agents_can_read_its_name() {
     let other = start("other").await;
     let mut topic = other.handle().topic(b"t").unwrap();
     for run in [b"1", b"2"] {
-        let node = bind(any_port(), Options::named("knoten-ä.1", Config::local())).await.unwrap();
+        let node = bind(any_port(), Options::named("knoten-ä.1", options("other", 1).config)).await.unwrap();
         join(&node, &other).await;
         node.handle().publish(b"t", run).unwrap();
         assert_eq!(within("the message", topic.recv()).await.unwrap().unwrap().payload(), run);

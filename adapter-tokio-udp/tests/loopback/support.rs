@@ -25,7 +25,10 @@ pub(crate) fn id(name: &str) -> NodeId {
 }
 
 pub(crate) fn options(name: &str, generation: u64) -> Options {
-    Options::new(Identity::new(id(name), generation), Config::local())
+    // A test may get a port that the members of another one still send to. The label keeps them apart.
+    let mut config = Config { cluster: format!("{:?}", std::thread::current().id()), ..Config::local() };
+    config.membership.leave_timeout = LIMIT / 2;
+    Options::new(Identity::new(id(name), generation), config)
 }
 
 pub(crate) fn any_port() -> SocketAddr {
@@ -88,8 +91,9 @@ pub(crate) async fn until(cluster: &Cluster, what: &str, condition: impl Fn(&Clu
 /// Waits until `condition` holds. For counters, whose changes cause no events.
 pub(crate) async fn until_counted(cluster: &Cluster, what: &str, condition: impl Fn(&Cluster) -> bool) {
     within(what, async {
+        let mut checks = tokio::time::interval(Duration::from_millis(5));
         while !condition(cluster) {
-            tokio::task::yield_now().await;
+            checks.tick().await;
         }
     })
     .await;

@@ -90,8 +90,10 @@ pub(crate) fn gossip_without_reader(args: &[&str]) -> Ended {
     Ended { code: output.status.code().unwrap_or(-1), stdout: String::new(), stderr, bytes: Vec::new() }
 }
 
+/// `GOSSIP_TEST_BIN` may name a release build, for tests that measure.
 fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
+    let binary = std::env::var_os("GOSSIP_TEST_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_gossip").into());
+    let mut command = Command::new(binary);
     command.args(args).env_remove("GOSSIP_SOCKET").env_remove("GOSSIP_LOG");
     command
 }
