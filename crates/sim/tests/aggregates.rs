@@ -129,7 +129,7 @@ fn members_that_are_replaced_in_a_large_cluster_do_not_hold_up_the_answer() {
 #[test]
 #[ignore = "takes minutes: prints the figures for 1000 members"]
 fn figures_for_a_thousand_members() {
-    for seed in 1..=3 {
+    for seed in 1..=crate::size(1, 3) {
         println!("seed {seed}: all at once {:?}", at_once(1000, seed));
         for (how, leaves) in [("leave", true), ("crash", false)] {
             let time = replaced(1000, 50, Duration::from_millis(1200), leaves, seed);

@@ -49,6 +49,9 @@ mod outbox;
 #[cfg_attr(target_os = "linux", path = "platform_linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "platform_other.rs")]
 mod platform;
+#[cfg(all(test, target_os = "linux"))]
+#[allow(dead_code, reason = "it is only compiled, so that a change on Linux does not break it unseen")]
+mod platform_other;
 mod running;
 pub mod runtime;
 mod shards;

@@ -9,10 +9,13 @@ use gossip_committee::{Answer, Committee, Faults, Machine, Moment, News, Put, Re
 use gossip_core::{Config, Instant, KeyPair, NodeId};
 use gossip_sim::lab::{Lab, Step};
 
-/// The seeds to run: a few, or those of `COMMITTEE_SEEDS`, which is a number of seeds or a single one such as `=17`.
+/// The seeds to run: a few, or those of `COMMITTEE_SEEDS`: their number, a range such as `5..9`, or one such as `=17`.
 pub(crate) fn seeds(few: u64) -> std::ops::RangeInclusive<u64> {
     let Ok(chosen) = std::env::var("COMMITTEE_SEEDS") else { return 1..=few };
-    let number = |text: &str| text.parse().expect("COMMITTEE_SEEDS is a number, or = and a number");
+    let number = |text: &str| text.parse().expect("COMMITTEE_SEEDS is N, A..B or =N");
+    if let Some((first, last)) = chosen.split_once("..") {
+        return number(first)..=number(last);
+    }
     chosen.strip_prefix('=').map_or_else(|| 1..=number(&chosen), |seed| number(seed)..=number(seed))
 }
 

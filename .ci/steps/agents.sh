@@ -1,0 +1,104 @@
+# shellcheck shell=bash disable=SC2154
+# Parts of .ci/full that run real processes on real sockets.
+
+clients_browser() {
+    need chromedriver "Debian has it in chromium-driver"
+    tests --test cli page::
+}
+
+clients_mcp() {
+    local tools=$target/mcp-client
+    python3 -m venv "$tools"
+    "$tools/bin/pip" install -q --disable-pip-version-check mcp==2.4.1
+    build_binary
+    "$tools/bin/python" .ci/mcp-client "$gossip"
+}
+
+# Installs the package outside the checkout. WHEEL names a wheel that is built already, and PYTHON another interpreter.
+clients_python() {
+    local place source interpreter=${PYTHON:-python3}
+    place=$(mktemp -d)
+    # shellcheck disable=SC2064
+    trap "rm -rf '$place'" EXIT
+    export PIP_DISABLE_PIP_VERSION_CHECK=1 PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$place/bytecode CARGO_TARGET_DIR
+    CARGO_TARGET_DIR=$(realpath -m "$target")
+    unset GOSSIP_BIN PYTHONPATH
+    "$interpreter" -m venv "$place/wheel"
+    [ -n "${WHEEL:-}" ] || "$place/wheel/bin/pip" wheel -q --wheel-dir "$place" ./python
+    "$place/wheel/bin/pip" install -q "${WHEEL:-$(echo "$place"/*.whl)}" 'langgraph>=1,<1.4' mypy==2.5.0
+    "$place/wheel/bin/gossip" --version
+    "$place/wheel/bin/mypy" --strict --cache-dir "$place/mypy" python/examples
+    GOSSIP_LONG=1 "$place/wheel/bin/python" -m unittest discover -s python
+    # An install from git compiles the binary again.
+    $long || return 0
+    source=git+file://$PWD@$(git rev-parse HEAD)#subdirectory=python
+    "$interpreter" -m venv "$place/git"
+    "$place/git/bin/pip" install -q "$source"
+    "$place/git/bin/python" -m unittest discover -s python -k first_program
+}
+
+busy_sockets() {
+    build_tests
+    trap 'jobs -p | xargs kill' EXIT
+    for _ in 1 2 3 4; do
+        timeout 3600 sh -c 'while :; do :; done' &
+    done
+    for _ in $(seq "$(size 1 4)"); do
+        cargo test --locked --workspace --no-fail-fast --test adapter --test mesh --test cli
+    done
+}
+
+crashes_kills() {
+    GOSSIP_SEED=$seed GOSSIP_KILLS=$(size 30 200) tests --test cli durability::no_kill -- --nocapture
+}
+
+crashes_workers() {
+    GOSSIP_SEED=$seed GOSSIP_TASKS=$(size 40 200) tests --test cli processes::chaos -- --nocapture
+}
+
+crashes_damage() {
+    GOSSIP_DAMAGES=$(size 20 100) tests --test store damage::
+}
+
+crashes_large_tasks() {
+    on_release_binary --test cli large_tasks::a_hundred -- --ignored --nocapture
+}
+
+# Runs tests of the agent that need its real speed.
+on_release_binary() {
+    build_binary
+    GOSSIP_TEST_BIN=$(realpath "$gossip") tests "$@"
+}
+
+need_namespaces() {
+    [ "$(id -u)" -eq 0 ] || skip "network namespaces need root"
+    need ip "Debian has it in iproute2"
+    need nft "Debian has it in nftables"
+}
+
+# Takes options of .ci/nemesis.
+nemesis() {
+    local run
+    need_namespaces
+    python3 -c 'from asyncio import TaskGroup' 2> /dev/null || skip "Python 3.11 is missing"
+    PYTHONPATH=.ci python3 -B -m unittest -q nemesis.test_checkers
+    build_binary
+    for run in $(seq "$(size 1 3)"); do
+        PYTHONPATH=.ci python3 -B -m nemesis "$gossip" "$@" --seed $((seed + run)) --seconds "$(size 45 120)"
+    done
+}
+
+nemesis_plain() {
+    nemesis
+}
+
+nemesis_secure() {
+    nemesis --secure
+}
+
+# The runs mostly wait, so they go side by side.
+networks_places() {
+    need_namespaces
+    build_binary
+    seq "$seed" $((seed + $(size 1 5))) | GOSSIP_BIN=$gossip xargs -P 6 -n 1 .ci/networks --seed
+}

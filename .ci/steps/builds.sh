@@ -1,0 +1,130 @@
+# shellcheck shell=bash disable=SC2154
+# Parts of .ci/full that build the project in other ways, and compare it with its releases.
+
+build_tests() {
+    cargo test --locked --workspace --no-run
+}
+
+build_binary() {
+    cargo build --locked --release -p gossip-cli
+}
+
+# The long form is the command of earlier READMEs.
+build_demo() {
+    cargo run --locked --profile "$(size dev release)" -p gossip-demo
+}
+
+features_sets() {
+    local set lint=(cargo clippy --locked -q --all-targets --no-default-features)
+    for set in "" std serde fast broadcast coordinates direct kv values reports broadcast,kv \
+        broadcast,direct,kv,std,serde sealed identities; do
+        "${lint[@]}" -p gossip-core --features "$set" -- -D warnings
+    done
+    for set in "" fast values; do
+        "${lint[@]}" -p gossip-crdt --features "$set" -- -D warnings
+    done
+    for set in "" tokio smol libp2p tokio,{committee,data-dir,encryption,serde,tasks,testing}; do
+        cargo clippy --locked -q -p gossip-mesh --no-default-features --features "$set" -- -D warnings
+    done
+    for set in "" mcp sim top; do
+        cargo clippy --locked -q -p gossip-cli --no-default-features --features "$set" -- -D warnings
+    done
+    "${lint[@]}" -p gossip-collections -p gossip-reconcile -- -D warnings
+    # Tests the map of a node without the optional features, as a small device runs it.
+    cargo test --locked -q -p gossip-core --no-default-features --features kv --test node -- kv:: membership::
+}
+
+features_quic() {
+    cargo test --locked --workspace --features gossip-adapter-libp2p/all-protocols --test adapter composed::
+}
+
+features_documentation() {
+    RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --workspace -q
+}
+
+systems_no_std() {
+    .ci/no-std
+}
+
+# Takes Rust 1.85 from rustup if it is installed, or else from conda-forge.
+systems_oldest_rust() {
+    local folder check
+    folder=$(realpath -m "$target")/oldest
+    check=(check --locked -q -p gossip-core -p gossip-tasks --features gossip-core/identities --target-dir "$folder")
+    if rustup run 1.85 rustc --version 2> /dev/null; then
+        rustup run 1.85 cargo "${check[@]}"
+    elif [ -x "$folder/rust/bin/cargo" ] || micromamba create -qy -p "$folder/rust" -c conda-forge rust=1.85; then
+        PATH=$folder/rust/bin:$PATH cargo "${check[@]}"
+    else
+        skip "Rust 1.85 is missing: rustup toolchain install 1.85"
+    fi
+}
+
+systems_bare_metal() {
+    or_skip examples/bare-metal/run
+}
+
+systems_cross() {
+    or_skip .ci/systems
+}
+
+packages_files() {
+    .ci/packages > /dev/null
+}
+
+# Advisories change without a commit, and need the network.
+packages_licences() {
+    local checks=(bans licenses sources)
+    need cargo-deny "cargo install --locked cargo-deny"
+    ! $long || checks+=(advisories)
+    cargo deny --locked check "${checks[@]}"
+}
+
+packages_workflow() {
+    need actionlint "conda-forge and Homebrew have it"
+    actionlint
+}
+
+packages_service() {
+    local variants
+    mapfile -t variants < <(in_rotation git packages smol libp2p)
+    build_binary
+    .ci/service "$gossip" minimal "${variants[@]}"
+}
+
+# The long form also builds each crate from its archive. The part `service` does that for those of gossip-mesh.
+packages_archives() {
+    local listed names options=(--locked --allow-dirty)
+    listed=$(.ci/packages)
+    mapfile -t names <<< "$listed"
+    $long || options+=(--no-verify)
+    cargo package "${options[@]}" "${names[@]/#/--package=}"
+}
+
+semver_libraries() {
+    need cargo-semver-checks "cargo install --locked cargo-semver-checks"
+    .ci/semver "${releases[-1]}"
+}
+
+released_rust() {
+    local version
+    for version in $(in_rotation "${releases[@]}"); do
+        .ci/released run "$version" libraries sim agent
+    done
+}
+
+# The package began with the third release.
+released_python() {
+    local version
+    build_binary
+    for version in $(in_rotation "${releases[@]:2}"); do
+        .ci/released python "$version" "$gossip"
+    done
+}
+
+mixed_agents() {
+    local version
+    for version in $(in_rotation "${releases[@]}"); do
+        .ci/mixed "$version"
+    done
+}

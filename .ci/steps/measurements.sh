@@ -1,0 +1,63 @@
+# shellcheck shell=bash disable=SC2154
+# Parts of .ci/full that measure. The short forms check limits, and that each program works. Take figures from --long.
+
+load_clients() {
+    local test=(on_release_binary --test cli -- --nocapture --test-threads 1) seconds
+    seconds=$(size 10 60)
+    GOSSIP_WRITES=16000 "${test[@]}" durability::many_clients
+    GOSSIP_LOAD_RATE=$(size 3000 10000) GOSSIP_LOAD_SECONDS=$seconds "${test[@]}" load:: --skip=reload::
+    COMMITTEE_CLIENTS=100 COMMITTEE_SECONDS=$seconds "${test[@]}" committee::locks_protect
+}
+
+load_connections() {
+    GOSSIP_CONNECTIONS=20000 tests --test adapter connections:: -- --nocapture
+}
+
+# Runs an example of the workspace: name, arguments.
+example() {
+    cargo build --locked -q --workspace --profile "$(size test release)" --features gossip-benches/identities --example "$1"
+    "$target/$(size debug release)/examples/$1" "${@:2}"
+}
+
+load_idle() {
+    local runtime
+    GOSSIP_IDLE_AGENTS=$(size 16 64) GOSSIP_IDLE_SECONDS=$(size 5 60) tests --lib agent::idle -- --nocapture
+    for runtime in $(in_rotation tokio smol); do
+        example idle-nodes "$runtime" 64
+    done
+}
+
+load_size() {
+    tests --test costs size:: -- --ignored --nocapture
+}
+
+benchmarks_speed() {
+    example throughput --rounds "$(size 2 15)"
+    example sealing
+    example sealing_join
+}
+
+benchmarks_reconcile() {
+    if $long; then
+        cargo bench --locked -p gossip-benches --features peers --bench reconcile -- --warm-up-time 0.3 --measurement-time 1
+    else
+        tests --features gossip-benches/peers --bench reconcile
+    fi
+}
+
+# COMPARE='--rows lock --rounds 1' measures less. GOSSIP_BIN names a binary that is built already.
+compare_servers() {
+    local tools=$target/compare program options
+    for program in etcd nats-server redis-server strace; do
+        need "$program" "Debian has etcd-server, nats-server, redis-server and strace"
+    done
+    python3 -m venv "$tools"
+    "$tools/bin/pip" install -q --disable-pip-version-check -r benches/compare/requirements.txt mypy==2.5.0
+    MYPYPATH=python/src "$tools/bin/mypy" --strict --config-file benches/compare/mypy.ini --cache-dir "$tools/mypy" \
+        benches/compare
+    [ -n "${GOSSIP_BIN:-}" ] || build_binary
+    read -ra options <<< "${COMPARE:---rounds $(size 1 5) --seconds $(size 0.3 1)}"
+    # An installed package has its bytecode, so the time of an import must not include the compiler's.
+    PYTHONPATH=benches:python/src PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
+        "$tools/bin/python" -m compare "${GOSSIP_BIN:-$gossip}" "${options[@]}"
+}

@@ -1,0 +1,114 @@
+# shellcheck shell=bash disable=SC2154
+# Parts of .ci/full that run in virtual time: long tests, scenarios, random runs and fuzzing.
+
+# Prefixes of all scenarios that have thresholds, but for those of the table `basic`.
+scenario_groups=(
+    membership/{join,crash,group-crash,mass-crash,plane,stale,steady,loss,late,pause}
+    membership/{link,flip-flop,partition,split-three,restart,forge,churn}
+    broadcast/{normal,one-sender,fixed,plane,urgent,large,loss,partition,crash,all-at-once,rapid,bulk,topics}
+    kv/{write,join,idle,return,storm}
+    cliffs/{broadcast,rapid,idle,uplinks,crash,after-lag,loss-jitter,large,values,map,full-table,burst}
+    congestion
+)
+# These have rows of 10 000 members, which take 15 GB. Only --long runs them.
+huge_scenario_groups=(broadcast/textbook-{pull,eager,push,median,rumour})
+# The short forms run one of this many scenario groups, and one of this many long tests.
+share=8
+
+check_scenario_groups() {
+    local scenario prefix
+    while read -r scenario; do
+        for prefix in "${scenario_groups[@]}" "${huge_scenario_groups[@]}"; do
+            [[ $scenario != "$prefix"* ]] || continue 2
+        done
+        fail 1 "no step checks the thresholds of $scenario"
+    done < <(grep -h --exclude=basic.toml '^scenario = ' crates/sim/floors/*.toml | cut -d '"' -f 2)
+}
+
+# Passes on the lines whose turn it is, or with --long all of them.
+share_of_lines() {
+    awk -v share="$(size $share 1)" -v seed="$seed" '(NR + seed) % share == 0'
+}
+
+# Tests that are marked `#[ignore]` run too. Some of these belong to other steps, and one writes a fixture.
+long_tests_share() {
+    local test=(cargo test --locked --workspace --no-fail-fast --tests -- --include-ignored) listed names
+    listed=$("${test[@]}" --list --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
+        --skip={size::a_member_among,mixed_versions::,upgrade::write})
+    mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | share_of_lines)
+    GOSSIP_LONG=1 "${test[@]}" --exact "${names[@]}"
+}
+
+# 1 000 members take 30 s and 1 GiB at most, and the same seed gives the same bytes.
+thresholds_scale() {
+    local scenario
+    build_binary
+    (ulimit -v $((1024 * 1024)) && time timeout 30 "$gossip" sim run scale-1000)
+    for scenario in join-256 crash-256-loss10 broadcast-256-loss10 partition-64 kv-64-loss10-corrupt1; do
+        cmp <("$gossip" sim run "$scenario" --seeds 3 --json) <("$gossip" sim run "$scenario" --seeds 3 --json)
+        printf '%s, seed 3: the same bytes twice\n' "$scenario"
+    done
+}
+
+thresholds_basic() {
+    build_binary
+    "$gossip" sim check --only basic
+}
+
+# Runs a command for scenario groups. A missed threshold does not keep the later ones from being measured.
+each_scenario_group() {
+    local prefix code=0 groups=("${scenario_groups[@]}") options=()
+    # Thresholds are set for the first seeds of a scenario, and some have only one. So the groups take turns instead.
+    if $long; then groups+=("${huge_scenario_groups[@]}"); else options=(--seeds 1); fi
+    build_binary
+    for prefix in $(printf '%s\n' "${groups[@]}" | share_of_lines); do
+        "$@" --only "$prefix" "${options[@]}" || code=1
+    done
+    return $code
+}
+
+thresholds_plain() {
+    each_scenario_group "$gossip" sim check
+}
+
+thresholds_sealed() {
+    scenario_groups+=(basic)
+    each_scenario_group .ci/judge "$gossip" sealed
+}
+
+random_nodes() {
+    build_binary
+    .ci/judge "$gossip" weather "$(seeds 60 1000)"
+}
+
+random_members() {
+    build_binary
+    "$gossip" sim random --members --seeds "$(seeds 60 2000)"
+}
+
+layers_committees() {
+    COMMITTEE_SEEDS=$(seeds 10 1000) GOSSIP_LONG=1 tests --test committee -- faults:: client::size --nocapture
+}
+
+layers_liars() {
+    COMMITTEE_SEEDS=$(seeds 5 200) tests --lib liars::
+}
+
+layers_trust() {
+    local one=$((seed % 10 + 1))
+    TRUST_SEEDS=${TRUST_SEEDS:-$(size $one..$one 1..10)} GOSSIP_LONG=1 tests --test sim trust::figures:: -- --nocapture
+}
+
+layers_tasks() {
+    SEEDS=$(size 1 10) tests --test tasks table:: -- --ignored --nocapture
+}
+
+layers_aggregates() {
+    ! $long || export GOSSIP_LONG=1
+    tests --lib --test sim figures_for_ -- --ignored --nocapture
+}
+
+fuzz_targets() {
+    # The short form spends most of its time on the build.
+    CARGO_PROFILE_RELEASE_OPT_LEVEL=$(size 1 3) or_skip fuzz/campaign.sh "$(size 10 60)"
+}

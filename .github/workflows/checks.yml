@@ -1,0 +1,43 @@
+name: checks
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The checks read the released commits.
+      - run: rustup toolchain install 1.95 --component clippy,rustfmt && rustup default 1.95
+      - run: .ci/run
+
+  full:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - name: Install the tools
+        run: |
+          sudo apt-get update
+          sudo apt-get install -y etcd-server nats-server nftables qemu-system-arm redis-server strace
+          cargo install --locked cargo-deny cargo-fuzz cargo-semver-checks
+          GOBIN="$HOME/.cargo/bin" go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+          rustup toolchain install 1.85 nightly --profile minimal
+          rustup toolchain install 1.95 --component clippy --target thumbv7m-none-eabi
+          rustup default 1.95
+      # Network namespaces need root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/full --seed "$GITHUB_RUN_NUMBER" all
