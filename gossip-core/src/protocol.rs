@@ -253,10 +253,11 @@ impl<P, I: Urgency> Intents<P, I> {
         self.datagrams.iter_mut().rev().find_map(VecDeque::back_mut)
     }
 
-    /// Drops the intents for datagrams that `keep` refuses. It may change the others.
+    /// Drops the intents that `keep` refuses. It may change the others.
     #[cfg(feature = "kv")]
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Target<P>, &mut I) -> bool) {
         self.datagrams.iter_mut().for_each(|queue| queue.retain_mut(|(to, intent)| keep(to, intent)));
+        self.frames.retain_mut(|(to, intent)| keep(to, intent));
         self.waiting = self.datagrams.iter().map(|queue| queue.len()).sum();
     }
 

@@ -83,8 +83,8 @@ fn a_member_that_leaves_is_never_seen_as_failed() {
 fn a_goodbye_is_repeated_until_a_member_has_read_it() {
     let mut cluster = Cluster::joined(3, &Config::lan());
     cluster.run(5);
-    // A full queue drops all packets of 3 for a second.
-    cluster.cut = |from, _| from == 3;
+    // Full queues drop all packets of 3 for a second.
+    cluster.cut = |from, to| from == 3 || to == 3;
     let now = cluster.now;
     cluster.node(3).leave(now);
     cluster.run(1);
@@ -96,6 +96,19 @@ fn a_goodbye_is_repeated_until_a_member_has_read_it() {
         assert_eq!(cluster.status(3, at), Some(Status::Left), "at {at}");
         assert!(!changes(&cluster, at, 3).contains(&MemberChange::Down), "at {at}");
     }
+}
+
+#[test]
+fn a_lone_survivor_hears_the_goodbyes_of_members_that_leave_among_dead_ones() {
+    let mut cluster = Cluster::joined(16, &Config::lan());
+    (6..=16).for_each(|at| cluster.crash(at));
+    for at in 2..=5 {
+        let now = cluster.now;
+        cluster.node(at).leave(now);
+        cluster.run_for(Duration::from_millis(20));
+    }
+    cluster.run(4);
+    assert_eq!([2, 3, 4, 5].map(|at| cluster.status(at, 1)), [Some(Status::Left); 4]);
 }
 
 #[test]

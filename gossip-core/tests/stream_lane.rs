@@ -133,7 +133,7 @@ fn a_low_rate_keeps_frames_short_so_that_probes_go_on() {
     write(&mut cluster, 1000);
     cluster.run(1);
     cluster.cut = |_, _| false;
-    cluster.until(60, "caught up", |cluster| cluster.nodes[&2].kv().len() == 1000);
+    cluster.until(25, "caught up", |cluster| cluster.nodes[&2].kv().len() == 1000);
     assert!(cluster.frames.iter().all(|(.., len)| *len <= 5000), "{:?}", cluster.frames);
     assert_eq!(cluster.nodes[&2].members().get(id(1)).map(|member| member.status), Some(Status::Alive));
 }

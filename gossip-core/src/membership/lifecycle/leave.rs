@@ -15,6 +15,8 @@ use crate::time::Instant;
 
 /// Maximum number of members that get a forced goodbye directly from this node.
 const TOLD_DIRECTLY: usize = 64;
+/// Number of members that get this node's own goodbye at a time. Most of them may be dead, or about to leave too.
+const GOODBYE_FANOUT: usize = 16;
 
 /// Whether this node takes part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,7 +167,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
         goodbye.send_at = cx.now + cx.config.membership.gossip_interval;
-        for index in cx.table.sample(cx.rng, cx.config.membership.fanout, |_| true) {
+        for index in cx.table.sample(cx.rng, GOODBYE_FANOUT, |_| true) {
             self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Goodbye(goodbye.ping_number));
         }
     }
