@@ -91,8 +91,11 @@ impl Tasks {
         });
         let mut chosen: Vec<NodeId> = drawn.into_iter().collect();
         chosen.sort_by_cached_key(|worker| {
-            let tickets = self.trust.peek(self.now, *worker).value * 1e6;
-            Reverse(self.draw(1 + tickets as usize))
+            let score = self.trust.peek(self.now, *worker);
+            // By its low score, a worker on trial would lose nearly every draw.
+            let is_trial = score.is_avoided && self.routing.since_trial >= STARTS_PER_TRIAL;
+            let tickets = score.value * 1e6;
+            Reverse((is_trial, self.draw(1 + tickets as usize)))
         });
         chosen.truncate(count);
         chosen
