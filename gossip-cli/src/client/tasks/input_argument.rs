@@ -7,12 +7,12 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 const PLACE: &[u8] = b"{}";
 
 /// Shells whose script is their first operand, if any option has the letter `c`.
-const POSIX_SHELLS: [&str; 17] = [
-    "ash", "bash", "dash", "hush", "ksh", "lksh", "loksh", "mksh", "oksh", "osh", "pdksh", "posh", "rbash", "rksh",
-    "sh", "yash", "zsh",
+const SHELLS: [&str; 17] = [
+    "ash", "bash", "csh", "dash", "hush", "ksh", "lksh", "loksh", "mksh", "oksh", "osh", "pdksh", "posh", "sh", "tcsh",
+    "yash", "zsh",
 ];
 /// Shells whose script is the value of an option. More options may follow it, so an input there could add a script.
-const OTHER_SHELLS: [&str; 7] = ["csh", "elvish", "fish", "nu", "pwsh", "tcsh", "xonsh"];
+const OTHER_SHELLS: [&str; 5] = ["elvish", "fish", "nu", "pwsh", "xonsh"];
 /// Programs that pass the value of `-c` to a shell. A file, a user or a group may stand before that option.
 const SHELL_STARTERS: [&str; 5] = ["flock", "runuser", "script", "sg", "su"];
 /// Long options that take no value. Any other one may take the next word.
@@ -48,32 +48,40 @@ fn has_place(word: impl AsRef<OsStr>) -> bool {
     word.as_ref().as_bytes().windows(PLACE.len()).any(|bytes| bytes == PLACE)
 }
 
-/// Whether the input would become the program, or code of a shell. A word counts as code unless it is known to be data.
-pub(super) fn runs_input(command: &[OsString]) -> bool {
+/// Returns the word of a command that would run the input: as the program, or as a shell's code. An option that is not
+/// known counts against the command.
+pub(super) fn runner_of_input(command: &[OsString]) -> Option<String> {
     let words: Vec<String> = with_input(command, PLACE).iter().map(|word| word.to_string_lossy().into()).collect();
-    if words.first().is_some_and(has_place) {
-        return true;
-    }
-
-    // A shell may stand anywhere, as behind `nice` or `timeout 5`.
-    let mut rest = words.as_slice();
-    while let Some((word, arguments)) = rest.split_first() {
+    // A shell may stand anywhere, as behind `nice` or `timeout 5`. But `grep fish {}` has none.
+    let mut name_of_script = None;
+    for (at, word) in words.iter().enumerate() {
         let name = program_name(word);
-        let code = if POSIX_SHELLS.contains(&name) {
-            code_of_posix_shell(arguments)
+        let arguments = &words[at + 1..];
+        let runs_input = if name_of_script == Some(at) {
+            false
+        } else if is_shell(name) {
+            let code = through_first_operand(arguments, &['o', 'O', 'R', 'T']);
+            let has_script = code.iter().any(|word| is_script_option(word, &['c']));
+            name_of_script = has_script.then_some(at + code.len() + 1);
+            has_script && code.iter().any(has_place)
         } else if OTHER_SHELLS.contains(&name) {
-            code_of_other_shell(arguments)
+            let options = through_first_operand(arguments, &['c', 'C', 'd', 'f', 'o', 'p']);
+            is_input_a_script(options, at == 0)
         } else if SHELL_STARTERS.contains(&name) {
-            code_of_starter(arguments)
+            is_input_a_script(options_of_starter(arguments), at == 0 && name != "flock")
         } else {
-            &[]
+            false
         };
-        if code.iter().any(has_place) {
-            return true;
+        if runs_input || at == 0 && has_place(word) {
+            return Some(word.clone());
         }
-        rest = arguments;
     }
-    false
+    None
+}
+
+/// Restricted shells have an `r` before their name.
+fn is_shell(name: &str) -> bool {
+    SHELLS.contains(&name) || name.strip_prefix('r').is_some_and(|name| SHELLS.contains(&name))
 }
 
 /// The name of a program without its folder and its version: `ksh` for `/bin/ksh93`.
@@ -82,30 +90,23 @@ fn program_name(word: &str) -> &str {
     file.trim_end_matches("-static").trim_end_matches(|letter: char| letter.is_ascii_digit() || ".-".contains(letter))
 }
 
-/// Returns the options and the script, or nothing if the shell runs a file.
-fn code_of_posix_shell(arguments: &[String]) -> &[String] {
-    let code = through_first_operand(arguments, &['o', 'O', 'R', 'T']);
-    if code.iter().any(|word| is_script_option(word, &['c'])) { code } else { &[] }
+/// Whether the input is the value of an option such as `-c`, or could be such an option itself. `takes_options` says
+/// that the program is known to read options there, even if the command has no script.
+fn is_input_a_script(options: &[String], takes_options: bool) -> bool {
+    let options = options.split(|word| word == "--").next().unwrap_or(options);
+    let is_option = |word: &String| is_script_option(word, &['c', 'C']);
+    let is_in_option = options.iter().any(|word| is_option(word) && has_place(word));
+    let is_behind_option = options.windows(2).any(|pair| is_option(&pair[0]) && has_place(&pair[1]));
+    let begins_a_word = options.iter().any(|word| word.as_bytes().starts_with(PLACE));
+    is_in_option || is_behind_option || begins_a_word && (takes_options || options.iter().any(is_option))
 }
 
-/// Returns the words that may be options or their values, or nothing if the shell runs a file.
-fn code_of_other_shell(arguments: &[String]) -> &[String] {
-    let code = before_dashes(through_first_operand(arguments, &['c', 'C', 'd', 'f', 'o', 'p']));
-    if code.iter().any(|word| is_script_option(word, &['c', 'C'])) { code } else { &[] }
-}
-
-/// Returns the words from `-c` on, or nothing if the program starts a command without a shell.
-fn code_of_starter(arguments: &[String]) -> &[String] {
-    let with_value = ['E', 'g', 'G', 's', 'u', 'w'];
-    let arguments = before_dashes(arguments);
+/// Returns the words up to the second operand, where a command with options of its own begins.
+fn options_of_starter(arguments: &[String]) -> &[String] {
+    let with_value = ['c', 'E', 'g', 'G', 's', 'u', 'w'];
     let first = through_first_operand(arguments, &with_value).len();
     let second = through_first_operand(&arguments[first..], &with_value).len();
-    let option = arguments[..first + second].iter().position(|word| is_script_option(word, &['c']));
-    option.map_or(&[], |at| &arguments[at..])
-}
-
-fn before_dashes(words: &[String]) -> &[String] {
-    words.split(|word| word == "--").next().unwrap_or(words)
+    &arguments[..first + second]
 }
 
 /// Returns the options, their values and the first operand. Each of the letters `with_value` takes a word as its value.
@@ -161,12 +162,16 @@ mod tests {
             "timeout 5 /bin/ksh93 -c x{}",
             "busybox sh -c x{}",
             "sh wrapper.sh bash -c x{}",
+            "rzsh -c x{}",
+            "tcsh -fc x{}",
+            "script -q log {}",
+            "fish",
             "fish --command=x{}",
-            "fish -c script {}",
+            "fish -c code {}",
             "su - user -s /bin/sh -c x{}",
             "flock -w 5 file -c x{}",
         ] {
-            assert!(runs_input(&words(line)), "{line}");
+            assert!(runner_of_input(&words(line)).is_some(), "{line}");
         }
     }
 
@@ -174,17 +179,22 @@ mod tests {
     fn an_input_that_stays_data_is_accepted() {
         for line in [
             "wc -c",
-            "sh -c script",
-            "sh -c script sh {} {}",
-            "bash --norc -euo pipefail -c script {}",
+            "sh -c code",
+            "sh -c code sh {} {}",
+            "bash --norc -euo pipefail -c code {}",
             "bash job.sh -c {}",
             "pygmentize -l bash {}",
-            "fish -c script -- {}",
+            "grep fish {}",
+            "sh -c code sh -c {}",
+            "tcsh -fc code {}",
+            "script -qc code ./{}.log",
+            "fish -c code ./{}",
+            "fish -c code -- {}",
             "flock {}.lock wc -c {}",
-            "flock file sh -c script sh {}",
+            "flock file sh -c code sh {}",
             "runuser -u user -- wc -c {}",
         ] {
-            assert!(!runs_input(&words(line)), "{line}");
+            assert_eq!(runner_of_input(&words(line)), None, "{line}");
         }
     }
 
@@ -201,7 +211,7 @@ mod tests {
             let output = Command::new(shell).args(&filled[1..]).stdin(Stdio::null()).output();
             if output.is_ok_and(|output| output.status.code() == Some(42)) {
                 executed += 1;
-                assert!(runs_input(&command), "{command:?}");
+                assert!(runner_of_input(&command).is_some(), "{command:?}");
             }
         }
         assert!(executed > 20, "only {executed} commands ran the input");

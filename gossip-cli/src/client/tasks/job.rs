@@ -7,7 +7,7 @@ use std::time::Duration;
 use gossip_api::Run;
 use tokio::sync::mpsc;
 
-use super::input_argument::{runs_input, with_input};
+use super::input_argument::{runner_of_input, with_input};
 use crate::args::WorkArgs;
 use crate::digits;
 use crate::exit::Failure;
@@ -15,9 +15,15 @@ use crate::supervisor::{Capture, Command, Control, End, Ended, check_program};
 
 /// Refuses a command that cannot start, or that would run the input as shell code.
 pub(super) fn check(args: &WorkArgs) -> Result<(), Failure> {
-    if args.arg && runs_input(&args.command) {
-        return Err(Failure::input("{} in the program or in a shell's script would let tasks run any command")
-            .hint("pass it as an argument: sh -c 'wc -c \"$1\"' sh {}"));
+    if args.arg
+        && let Some(runner) = runner_of_input(&args.command)
+    {
+        let problem =
+            format!("{{}} in the program or in a shell's script would let tasks run any command, here by `{runner}`");
+        return Err(Failure::input(problem).hint(
+            "pass it behind the script and a name: sh -c 'wc -c \"$1\"' sh {}. Or move the command to a script file, \
+             where {} stays as it is",
+        ));
     }
     args.command.first().map_or(Ok(()), |program| check_program(program)).map_err(|error| cannot_start(args, &error))
 }
