@@ -20,7 +20,7 @@ pub struct DemoArgs {
     /// Number of members, each with its own UDP socket
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u16).range(5..=512))]
     pub nodes: u16,
-    /// Catalogue to share: a JSON array of objects with a `name`, or one JSON object. Default: a built-in sample
+    /// Catalogue of 20 entries or more: a JSON array of objects with a `name`, or one JSON object. Default: a built-in sample
     #[arg(long, value_name = "FILE")]
     pub data: Option<PathBuf>,
     /// Keep the cluster at work until Ctrl-C. `gossip demo` adds an agent, which serves its page and takes commands

@@ -38,11 +38,15 @@ pub async fn run(args: DemoArgs, json: bool) -> Result<Option<Kept>, Failure> {
         return Err(Failure::input(format!(
             "the catalogue has {} entries; at least {least} are needed",
             catalogue.len()
-        )));
+        ))
+        .hint("only the outermost array or object counts; `jq .NAME` takes an inner one out"));
     }
     let mut demo = Demo::start(args.nodes.into(), catalogue, Show::new(!json)).await?;
-    demo.show
-        .explain(&format!("{} members run in this process, each with its own sockets. None is a server.", args.nodes));
+    demo.show.explain(&format!(
+        "{} members run in this process, each with its own sockets. None is a server.\n\
+         Each phase counts the checks that have passed.",
+        args.nodes
+    ));
     let outcome = demo.run().await;
     demo.show.explain("");
     let printed = demo.report.print(json);
