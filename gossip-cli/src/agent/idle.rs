@@ -4,6 +4,7 @@
 //! `GOSSIP_IDLE_AGENTS=64 GOSSIP_IDLE_SECONDS=60 cargo test --release -p gossip-cli --lib idle -- --nocapture`.
 //! With `GOSSIP_IDLE_DATA=1` each agent has a data directory.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -78,10 +79,15 @@ fn status(path: &Path, name: &str) -> u64 {
     line.trim_end_matches("kB").trim().parse().expect("a number")
 }
 
-/// Number of times that the threads of this process were woken.
-fn wakeups() -> u64 {
+/// Number of times that each thread of this process was woken.
+fn wakeups() -> BTreeMap<PathBuf, u64> {
     let threads = std::fs::read_dir("/proc/self/task").expect("threads");
-    threads.flatten().map(|thread| status(&thread.path(), "voluntary_ctxt_switches:")).sum()
+    threads.flatten().map(|thread| (thread.path(), status(&thread.path(), "voluntary_ctxt_switches:"))).collect()
+}
+
+/// Number of wakeups since `before`. A thread that has ended takes its count along, so totals cannot be subtracted.
+fn wakeups_since(before: &BTreeMap<PathBuf, u64>) -> u64 {
+    wakeups().iter().map(|(thread, count)| count.saturating_sub(before.get(thread).copied().unwrap_or(0))).sum()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,7 +113,9 @@ async fn idle_agents_in_one_process_cost_little() {
     let (settled, used, woken) = (resident(), cpu(), wakeups());
     let length = Duration::from_secs(seconds);
     let _ = timeout(length, pending::<()>()).await;
-    let (used, woken, grown) = (cpu() - used, wakeups() - woken, resident().saturating_sub(settled));
+    let used = cpu() - used;
+    let woken = wakeups_since(&woken);
+    let grown = resident().saturating_sub(settled);
     let each = settled.saturating_sub(before) / agents;
     let permille = used.as_secs_f64() * 1000.0 / length.as_secs_f64();
     println!(
