@@ -31,8 +31,11 @@ use crate::exit::Failure;
 use crate::socket;
 pub(crate) use check::check;
 pub(crate) use http::Client;
+#[cfg(feature = "top")]
 pub(crate) use members::route;
+#[cfg(feature = "top")]
 pub(crate) use reply::{Reply, Stream};
+#[cfg(feature = "top")]
 pub(crate) use stream::described;
 
 /// Runs one command against the agent at `socket`.

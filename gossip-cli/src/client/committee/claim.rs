@@ -4,8 +4,6 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use gossip_api::{ClaimLine, ClaimLock, GetCommittee, Mode, millis};
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::http::Client;
@@ -69,37 +67,6 @@ impl Claim {
 
     pub(super) fn connection(&mut self) -> Option<OwnedFd> {
         self.lines.lines.connection.take()
-    }
-
-    /// Reads the renewals of a granted claim in the background.
-    pub(in crate::client) fn keep(mut self, token: u64, valid: Instant) -> Kept {
-        let (renewed, valid) = watch::channel(valid);
-        let reader = crate::task::spawn(async move {
-            while let Ok(Some(Reply { typed: ClaimLine::Granted { valid_ms, .. }, .. })) = self.next().await {
-                renewed.send_replace(self.valid_until(valid_ms));
-            }
-        });
-        Kept { token, valid, reader }
-    }
-}
-
-/// A lock that is held until this is dropped.
-pub(in crate::client) struct Kept {
-    token: u64,
-    valid: watch::Receiver<Instant>,
-    reader: JoinHandle<()>,
-}
-
-impl Kept {
-    /// The fencing token, while the lease runs.
-    pub(in crate::client) fn token(&self) -> Option<u64> {
-        (!self.reader.is_finished() && *self.valid.borrow() > now()).then_some(self.token)
-    }
-}
-
-impl Drop for Kept {
-    fn drop(&mut self) {
-        self.reader.abort();
     }
 }
 

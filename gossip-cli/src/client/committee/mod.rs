@@ -2,6 +2,8 @@
 
 pub(super) mod agreed;
 pub(super) mod claim;
+#[cfg(feature = "mcp")]
+pub(super) mod held_lock;
 mod lock;
 mod show;
 mod votes;

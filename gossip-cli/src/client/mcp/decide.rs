@@ -11,7 +11,8 @@ use rmcp::{RoleServer, tool, tool_router};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::super::committee::claim::{Kept, Wish};
+use super::super::committee::claim::Wish;
+use super::super::committee::held_lock::HeldLock;
 use super::answer::{List, Outcome, answer, stopped};
 use super::arguments::{Lock, Propose, ReadDecisions, Vote};
 use super::calls::deadline;
@@ -67,7 +68,7 @@ impl Mesh {
     async fn hold(&self, call: &RequestId, args: Lock) -> Outcome {
         let Lock { name, release, wait_seconds } = args;
         let mut locks = self.locks.lock().await;
-        let token = locks.get(&name).map(Kept::token);
+        let token = locks.get(&name).map(HeldLock::token);
         if release || token == Some(None) {
             locks.remove(&name);
         }
@@ -88,7 +89,9 @@ impl Mesh {
             Wish { client: &client, name: &name, is_role: false, note: "mcp".into(), timeout: Some(wait), json: true };
         let granted = self.calls.wait(Instant::now() + Duration::from_secs(60), wish.granted()).await;
         let (claim, token, valid) = granted.ok_or_else(stopped)??;
-        let (kept, locks, key) = (claim.keep(token, valid), Arc::clone(&self.locks), name.clone());
+        let kept = HeldLock::new(claim, token, valid);
+        let locks = Arc::clone(&self.locks);
+        let key = name.clone();
         // A model that never gets this answer must not have the lock.
         self.calls.on_delivery(call, async move { _ = locks.lock().await.insert(key, kept) });
         Ok(("You have the lock. Its token is higher for each holder.".into(), state(Some(token))))

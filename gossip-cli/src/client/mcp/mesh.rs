@@ -9,7 +9,7 @@ use rmcp::handler::server::router::tool::ToolRouter;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
-use super::super::committee::claim::Kept;
+use super::super::committee::held_lock::HeldLock;
 use super::super::http::Client;
 use super::super::reply::Reply;
 use super::calls::Calls;
@@ -26,7 +26,7 @@ pub(super) struct Mesh {
     /// The tasks that the AI agent works on.
     pub(super) taken: Arc<Mutex<HashMap<String, Taken>>>,
     /// The locks that the AI agent has taken, by name.
-    pub(super) locks: Arc<Mutex<HashMap<String, Kept>>>,
+    pub(super) locks: Arc<Mutex<HashMap<String, HeldLock>>>,
     pub(super) tools: ToolRouter<Self>,
 }
 

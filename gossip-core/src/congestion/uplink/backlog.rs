@@ -389,6 +389,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "broadcast")]
     fn the_queue_is_shorter_where_members_have_little_patience() {
         let rooms = |millis| {
             let backlog = Backlog::new(Instant::ZERO, Duration::from_millis(millis));
