@@ -36,6 +36,8 @@ long_tests_share() {
     listed=$("${test[@]}" --list --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
         --skip={size::a_member_among,mixed_versions::,upgrade::write})
     mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | share_of_lines)
+    # Its 500 seeds take six minutes.
+    $long || test+=(--skip every_member_is_reached::random::every_member_is_reached_again_after_restarts_moves_and_outages)
     GOSSIP_LONG=1 "${test[@]}" --exact "${names[@]}"
 }
 

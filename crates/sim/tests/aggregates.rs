@@ -129,10 +129,11 @@ fn members_that_are_replaced_in_a_large_cluster_do_not_hold_up_the_answer() {
 #[test]
 #[ignore = "takes minutes: prints the figures for 1000 members"]
 fn figures_for_a_thousand_members() {
+    let members = crate::size(200, 1000);
     for seed in 1..=crate::size(1, 3) {
-        println!("seed {seed}: all at once {:?}", at_once(1000, seed));
+        println!("seed {seed}: all at once {:?}", at_once(members, seed));
         for (how, leaves) in [("leave", true), ("crash", false)] {
-            let time = replaced(1000, 50, Duration::from_millis(1200), leaves, seed);
+            let time = replaced(members, members / 20, Duration::from_millis(1200), leaves, seed);
             println!("seed {seed}: 10 % loss, and 5 % {how} in a minute {time:?}");
         }
     }
