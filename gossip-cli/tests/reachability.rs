@@ -65,6 +65,8 @@ fn a_link_that_carries_in_one_direction_is_named_with_its_direction_wherever_it_
     let agents = relay.start(&site, &["a", "b", "c"]);
     agents.iter().for_each(|agent| agent.wait_for_alive(&["a", "b", "c"]));
     relay.cut(0, 1);
+    // A round counts the path tests of the second before it, and a slow start has some. This round outlasts them.
+    assert_eq!(found(&agents[2], "5s").0["answered"], 3);
     // The question comes from a member outside the broken link, then from its receiver, then from its sender.
     for agent in [&agents[2], &agents[1], &agents[0]] {
         let (answer, code) = found(agent, "5s");
