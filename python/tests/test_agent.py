@@ -38,6 +38,11 @@ class AgentTest(Case):
         with self.assertRaisesRegex(AgentUnreachable, "closed"):
             await b.get("k")
 
+    async def test_a_child_without_the_invite_founds_no_cluster_of_its_own(self) -> None:
+        withheld = mock.patch.dict(os.environ, GOSSIP_INVITE="", GOSSIP_INVITE_WITHHELD="1")
+        with withheld, self.assertRaisesRegex(InvalidInput, "does not pass GOSSIP_INVITE"):
+            Mesh.join(bind=LOOPBACK)
+
     async def test_the_agent_ends_with_a_killed_parent_whose_fork_lives_on(self) -> None:
         await self.member("a")
         parent = await self.program("""
