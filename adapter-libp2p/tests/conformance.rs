@@ -64,7 +64,8 @@ impl Adapter for Libp2p {
             .with_behaviour(|key| Ok(Behaviour::new(key.public().to_peer_id(), config)?))
             .map_err(io::Error::other)?
             .build();
-        let at = start.at.unwrap_or_else(|| "/ip4/127.0.0.1/tcp/0".parse().unwrap());
+        let unused = || format!("/ip4/127.0.0.1/tcp/{}", gossip_conformance::unused_addr().port());
+        let at = start.at.unwrap_or_else(|| unused().parse().unwrap());
         let tcp: Multiaddr = at.iter().filter(|part| !matches!(part, Protocol::P2p(_))).collect();
         if let Some(port) = stream_address(&tcp) {
             // libp2p sets `SO_REUSEPORT`, and would listen on a port that is already in use.

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use gossip_conformance::unused_addr;
+
 use crate::support::{Agent, Site};
 
 /// Returns true if the test may mount files of its own, which define the names that it invents.
@@ -95,11 +97,11 @@ fn a_member_that_the_others_see_elsewhere_says_so() {
 fn an_address_that_is_used_again_does_not_make_two_clusters_one() {
     let site = Site::new();
     let a = site.start("a", &[]);
-    let b = site.start("b", &["--join", a.addr()]);
+    let addr = unused_addr().to_string();
+    let b = site.start("b", &["--bind", &addr, "--join", a.addr()]);
     a.wait_for_alive(&["a", "b"]);
     let strangers = a.stream(&["events", "--only", "stranger"]);
     strangers.next("the start", |line| line["event"] == "start");
-    let addr = b.addr().to_string();
     b.kill();
     a.wait("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
     let other = site.start("other", &["--bind", &addr]);
@@ -117,9 +119,9 @@ fn an_address_that_is_used_again_does_not_make_two_clusters_one() {
 fn a_member_that_lost_its_memory_is_known_by_its_name() {
     let site = Site::new();
     let a = site.start("a", &[]);
-    let b = site.start("b", &["--join", a.addr()]);
+    let addr = unused_addr().to_string();
+    let b = site.start("b", &["--bind", &addr, "--join", a.addr()]);
     a.wait_for_alive(&["a", "b"]);
-    let addr = b.addr().to_string();
     b.kill();
     a.wait("b down", |agent| (agent.status_of("b")? == "down").then_some(()));
     // The restarted agent has no contact, only its former name and address.

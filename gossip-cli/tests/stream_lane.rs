@@ -1,5 +1,7 @@
 //! Agents with and without a stream lane.
 
+use gossip_conformance::unused_addr;
+
 use crate::support;
 use std::net::{TcpListener, TcpStream};
 
@@ -19,7 +21,7 @@ fn an_agent_without_a_stream_lane_opens_no_tcp_port_and_gets_everything() {
     let also_with = site.start("b", &["--join", with.addr()]);
     let has_all = |agent: &support::Agent| (agent.ask(&["info"])["kv"]["entries"] == json!(3000)).then_some(());
     also_with.wait("all keys", has_all);
-    let without = site.start("c", &["--join", with.addr(), "--no-stream"]);
+    let without = site.start("c", &["--bind", &unused_addr().to_string(), "--join", with.addr(), "--no-stream"]);
     without.wait("all keys", has_all);
     assert!(TcpStream::connect(with.addr()).is_ok());
     assert!(TcpStream::connect(without.addr()).is_err());
@@ -31,7 +33,7 @@ fn an_agent_without_a_stream_lane_opens_no_tcp_port_and_gets_everything() {
 #[test]
 fn a_port_that_is_taken_for_tcp_is_refused_with_a_hint() {
     let site = Site::new();
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = TcpListener::bind(unused_addr()).unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     site.agent_that_fails("a", &["--bind", &addr]).refused(1, &["TCP", &addr, "--no-stream"]);
 }

@@ -3,6 +3,7 @@
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 
 use gossip_adapter_tokio_udp::{JoinFailure, bind};
+use gossip_conformance::unused_addr;
 
 use super::support::{any_port, cluster, join, live, options, start, until, until_counted, with_keys, within};
 
@@ -44,7 +45,7 @@ async fn a_node_of_another_cluster_is_refused_and_counted() {
 
 #[tokio::test]
 async fn a_contact_whose_port_is_closed_fails_the_join_but_not_the_node() {
-    let closed = UdpSocket::bind(any_port()).unwrap().local_addr().unwrap();
+    let closed = unused_addr();
     let mut hasty = options("a", 1);
     hasty.config.membership.join_timeout = hasty.config.membership.join_retry * 5;
     let node = bind(any_port(), hasty).await.unwrap();

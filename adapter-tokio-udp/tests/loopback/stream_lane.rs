@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use gossip_adapter_tokio_udp::{BindError, TransportStats, UdpNode, bind};
+use gossip_conformance::unused_addr;
 use gossip_core::Config;
 use gossip_handle::frame::{Preamble, encode};
 
@@ -68,7 +69,7 @@ async fn a_node_without_a_stream_lane_opens_no_port_and_catches_up_by_datagrams(
     let full = with_keys(options("a", 1), 500, any_port()).await;
     let mut without = options("b", 1);
     without.config.transport.stream = None;
-    let empty = bind(any_port(), without).await.unwrap();
+    let empty = bind(unused_addr(), without).await.unwrap();
     assert!(TcpStream::connect(empty.local_addr()).is_err());
     join(&empty, &full).await;
     until_keys(&empty, 500).await;
@@ -197,13 +198,13 @@ async fn no_more_connections_of_one_host_are_taken_than_may() {
 
 #[tokio::test]
 async fn port_0_is_one_port_for_both_lanes() {
-    let node = start("a").await;
+    let node = bind(any_port(), options("a", 1)).await.unwrap();
     assert!(TcpStream::connect(node.local_addr()).is_ok());
 }
 
 #[tokio::test]
 async fn a_port_that_is_taken_for_tcp_is_named_with_a_hint() {
-    let taken = TcpListener::bind(any_port()).unwrap();
+    let taken = TcpListener::bind(unused_addr()).unwrap();
     let addr: SocketAddr = taken.local_addr().unwrap();
     let error = bind(addr, options("a", 1)).await.unwrap_err();
     assert!(matches!(error, BindError::Listener { .. }), "{error}");

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use gossip_adapter_tokio_udp::{Handle, Options, UdpNode, bind};
+use gossip_conformance::unused_addr;
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Identity, MemberChange, NodeId, Status};
 
@@ -37,7 +38,7 @@ pub(crate) fn any_port() -> SocketAddr {
 
 /// Starts a node of this name in its first generation.
 pub(crate) async fn start(name: &str) -> UdpNode {
-    bind(any_port(), options(name, 1)).await.unwrap()
+    bind(unused_addr(), options(name, 1)).await.unwrap()
 }
 
 /// Starts a node at `addr` with `keys` keys from a snapshot, which are no longer pushed.

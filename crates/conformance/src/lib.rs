@@ -64,12 +64,14 @@ mod adapter;
 pub mod behaviour;
 mod lab;
 mod mixed;
+mod ports;
 pub mod relay;
 pub mod udp;
 mod udp_adapter;
 
 pub use adapter::{Adapter, Start};
 pub use mixed::{Either, Mixed};
+pub use ports::unused_addr;
 pub use udp_adapter::{Bind, Udp};
 
 /// Creates a test for each behaviour that every adapter must have.

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 use std::future::Future;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 
 use gossip_handle::{Handle, JoinFailure};
 use gossip_udp::{BindError, Options, UdpNode};
@@ -36,7 +36,7 @@ impl<B: Bind> Adapter for Udp<B> {
         let mut options = Options::new(self.identity(start.name, start.generation), start.config);
         options.advertise = start.advertise;
         options.stream.write_timeout = start.write_timeout.unwrap_or(options.stream.write_timeout);
-        self.0.bind(start.at.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()), options).await
+        self.0.bind(start.at.unwrap_or_else(crate::unused_addr), options).await
     }
 
     fn handle<'n>(&self, node: &'n UdpNode) -> &'n Handle<SocketAddr> {
