@@ -71,11 +71,17 @@ impl Command {
         if let Some([stdin, stdout, stderr]) = streams {
             command.stdin(stdin).stdout(stdout).stderr(stderr);
         }
-        let mut child = command.spawn()?;
-        let pid = child.id().and_then(|pid| i32::try_from(pid).ok());
-        let group = Group(Pid::from_raw(pid.ok_or_else(|| io::Error::other("the process has no id"))?));
-        guarded.set(group);
-        terminal.inspect(|terminal| terminal.add(group, is_attached));
+        let mut spawn = || {
+            let child = command.spawn()?;
+            let pid = child.id().and_then(|pid| i32::try_from(pid).ok());
+            let group = Group(Pid::from_raw(pid.ok_or_else(|| io::Error::other("the process has no id"))?));
+            guarded.set(group);
+            Ok((child, group))
+        };
+        let (mut child, group) = match terminal {
+            Some(terminal) => terminal.start_job(is_attached, spawn)?,
+            None => spawn()?,
+        };
         let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let (orders, received) = mpsc::unbounded_channel();
         let grace = self.grace;

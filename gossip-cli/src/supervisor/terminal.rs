@@ -66,9 +66,17 @@ impl Terminal {
         self.state().is_foreground(getpgrp())
     }
 
-    pub(super) fn add(&self, group: Group, is_attached: bool) {
-        self.state().jobs.push(Job { group, is_attached, wants_terminal: is_attached && is_alone() });
+    /// Starts a command under job control. Ctrl-Z waits meanwhile: it would stop this process, but miss the command.
+    pub(super) fn start_job<T>(
+        &self,
+        is_attached: bool,
+        spawn: impl FnOnce() -> std::io::Result<(T, Group)>,
+    ) -> std::io::Result<(T, Group)> {
+        let mut state = self.state();
+        let (child, group) = spawn()?;
+        state.jobs.push(Job { group, is_attached, wants_terminal: is_attached && is_alone() });
         self.changed.notify_one();
+        Ok((child, group))
     }
 
     /// Takes the terminal back from a command that has ended.
