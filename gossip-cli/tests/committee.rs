@@ -133,7 +133,9 @@ fn without_a_majority_the_committee_is_read_only_and_says_so() {
     a.run(&["set", "k", "v"]).ok();
     let others = ["b", "c"].map(|name| start(&site, name, Some(a)));
     events.next("the majority", |event| event["mode"] == "normal");
-    assert_eq!(others[0].run(&["get", "--agreed", "k"]).ok().stdout, "after\n", "what waited is decided");
+    // The write was never answered, so a read at another member may be decided before it.
+    others[0]
+        .poll("the write that waited", |b| (b.run(&["get", "--agreed", "k"]).ok().stdout == "after\n").then_some(()));
 }
 
 #[test]
