@@ -20,6 +20,8 @@ const KILLED: usize = 3;
 const SETTLE: Duration = Duration::from_millis(10);
 /// Number of members that the time limits below are made for. Larger clusters get more time.
 const REFERENCE_NODES: usize = 32;
+/// Factor for the time limits. `cargo run` builds without the optimiser, and the members then run slower.
+const SLOWDOWN: u64 = if cfg!(debug_assertions) { 5 } else { 1 };
 
 pub(crate) struct Demo {
     pub(crate) fleet: Fleet,
@@ -136,7 +138,7 @@ impl Demo {
 
     pub(crate) fn begin(&mut self, name: &'static str, seconds: u64, explanation: &str) -> Begun {
         let scale = self.fleet.members.len().div_ceil(REFERENCE_NODES).max(1);
-        let limit = Duration::from_secs(seconds) * u32::try_from(scale).unwrap_or(1);
+        let limit = Duration::from_secs(seconds * SLOWDOWN) * u32::try_from(scale).unwrap_or(1);
         self.show.begin(name, explanation);
         Begun { name, since: Instant::now(), bytes_before: self.fleet.bytes_sent(), limit }
     }
