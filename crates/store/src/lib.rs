@@ -7,11 +7,15 @@ mod error;
 #[cfg(all(unix, feature = "data-dir"))]
 mod identity;
 #[cfg(all(unix, feature = "data-dir"))]
+pub mod inbox;
+#[cfg(all(unix, feature = "data-dir"))]
 mod journal;
 mod log;
 mod mark;
 #[cfg(all(unix, feature = "data-dir"))]
 mod part;
+#[cfg(all(unix, feature = "data-dir"))]
+pub mod report;
 #[cfg(all(unix, feature = "data-dir"))]
 mod seen;
 

@@ -2,8 +2,11 @@
 //! histories, and must not hand them out again.
 //!
 //! ```text
-//! messages.seen, messages.seen.old    id 16 | generation 8 | number 8, for each message
+//! messages.seen, messages.seen.old    "gossipS2" | records
+//! record                              id 16 | generation 8 | number 8 | checksum of these 8
 //! ```
+//! Files up to version 0.1.2 have neither the first 8 bytes nor checksums.
+//!
 //! Ids are written without waiting for the disk. They survive the process, and a loss of power costs a repetition.
 
 use std::collections::HashSet;
@@ -15,9 +18,14 @@ use std::path::{Path, PathBuf};
 use gossip_core::NodeId;
 use gossip_core::broadcast::MessageId;
 
+use crate::{atomic, checksum};
+
 const FILE: &str = "messages.seen";
 const OLD: &str = "messages.seen.old";
-const LEN: usize = 32;
+const MAGIC: &[u8] = b"gossipS2";
+/// Length of an id, and of an id with its checksum, in bytes.
+const ID_LEN: usize = 32;
+const RECORD_LEN: usize = ID_LEN + 8;
 
 /// The ids of the last received messages, so that a restarted member does not hand those out again.
 #[derive(Debug)]
@@ -31,24 +39,37 @@ pub struct Seen {
 
 impl Seen {
     /// Reads the ids that former generations received. None if there was no such generation, or it was always alone.
+    /// Damaged ids are left out, with a warning.
     pub fn read(folder: &Path) -> io::Result<Option<HashSet<MessageId>>> {
         let mut seen = None;
         for name in [OLD, FILE] {
-            match std::fs::read(folder.join(name)) {
-                Ok(bytes) => seen.get_or_insert_with(HashSet::new).extend(bytes.chunks_exact(LEN).filter_map(decode)),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
+            let path = folder.join(name);
+            let Some(bytes) = read_file(&path)? else { continue };
+            let records = decode_all(&bytes);
+            if let damaged @ 1.. = records.iter().filter(|record| record.is_none()).count() {
+                tracing::warn!("{} is damaged, so up to {damaged} messages may be repeated", path.display());
             }
+            seen.get_or_insert_with(HashSet::new).extend(records.into_iter().flatten());
         }
         Ok(seen)
     }
 
     /// Opens the file, or creates it. At least the last `max` ids are kept.
     pub fn open(folder: &Path, max: usize) -> io::Result<Self> {
-        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(folder.join(FILE))?;
+        let path = folder.join(FILE);
+        let bytes = read_file(&path)?.unwrap_or_default();
+        // The ids are written again, so that a released file is converted, and damage is reported only once.
+        let ids: Vec<MessageId> = decode_all(&bytes).into_iter().flatten().collect();
+        let mut content = MAGIC.to_vec();
+        content.extend(ids.iter().flat_map(|id| encode(*id)));
+        let is_unchanged = bytes.starts_with(&content) && bytes.len() - content.len() < RECORD_LEN;
+        if !is_unchanged && !ids.is_empty() {
+            atomic::write(folder, FILE, &content)?;
+        }
+        let file = OpenOptions::new().write(true).create(true).truncate(ids.is_empty()).mode(0o600).open(path)?;
+        file.write_all_at(MAGIC, 0)?;
         // A crash may have cut off the last id. The next one overwrites it.
-        let len = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
-        Ok(Self { folder: folder.to_path_buf(), file, len: len / LEN, max })
+        Ok(Self { folder: folder.to_path_buf(), file, len: ids.len(), max })
     }
 
     /// Adds an id. A full file is put aside first, and a new one begun.
@@ -60,14 +81,39 @@ impl Seen {
             }
             *self = Self::open(&self.folder, self.max)?;
         }
-        let mut bytes = [0; LEN];
-        bytes[..16].copy_from_slice(id.origin.as_bytes());
-        bytes[16..24].copy_from_slice(&id.generation.to_be_bytes());
-        bytes[24..].copy_from_slice(&id.sequence.to_be_bytes());
         // The next id overwrites the half of one that a full disk took.
-        self.file.write_all_at(&bytes, (self.len * LEN) as u64)?;
+        self.file.write_all_at(&encode(id), (MAGIC.len() + self.len * RECORD_LEN) as u64)?;
         self.len += 1;
         Ok(())
+    }
+}
+
+fn read_file(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    match std::fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+fn encode(id: MessageId) -> [u8; RECORD_LEN] {
+    let mut bytes = [0; RECORD_LEN];
+    bytes[..16].copy_from_slice(id.origin.as_bytes());
+    bytes[16..24].copy_from_slice(&id.generation.to_be_bytes());
+    bytes[24..ID_LEN].copy_from_slice(&id.sequence.to_be_bytes());
+    let sum = checksum(&[&bytes[..ID_LEN]]);
+    bytes[ID_LEN..].copy_from_slice(&sum);
+    bytes
+}
+
+/// Returns the id of each whole record of a file, or `None` for a damaged one.
+fn decode_all(bytes: &[u8]) -> Vec<Option<MessageId>> {
+    let checked = |record: &[u8]| decode(&record[..ID_LEN]).filter(|id| encode(*id) == record);
+    let records = bytes.get(MAGIC.len()..).unwrap_or_default().chunks_exact(RECORD_LEN).map(checked);
+    // A good first record shows the format even if the bytes before it are damaged.
+    if bytes.starts_with(MAGIC) || records.clone().next().flatten().is_some() {
+        records.collect()
+    } else {
+        bytes.chunks_exact(ID_LEN).map(decode).collect()
     }
 }
 
@@ -101,9 +147,35 @@ mod tests {
     fn half_an_id_of_a_failed_write_costs_none_of_the_later_ones() {
         let folder = tempfile::tempdir().unwrap();
         let mut seen = Seen::open(folder.path(), 10).unwrap();
-        std::fs::write(folder.path().join(FILE), [9; 7]).unwrap();
+        std::fs::write(folder.path().join(FILE), [MAGIC, &[9; 7]].concat()).unwrap();
         seen.add(id(1)).unwrap();
         assert_eq!(Seen::read(folder.path()).unwrap(), Some([id(1)].into()));
+    }
+
+    #[test]
+    fn a_flipped_bit_costs_one_id_at_most_and_makes_up_none() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        let mut seen = Seen::open(folder.path(), 10).unwrap();
+        (1..=2).for_each(|sequence| seen.add(id(sequence)).unwrap());
+        let good = std::fs::read(&file).unwrap();
+        for bit in 0..8 * good.len() {
+            let mut bad = good.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            std::fs::write(&file, bad).unwrap();
+            let kept = Seen::read(folder.path()).unwrap().unwrap();
+            assert!(!kept.is_empty() && kept.is_subset(&[id(1), id(2)].into()), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn a_file_of_the_released_version_is_read_and_continued() {
+        let folder = tempfile::tempdir().unwrap();
+        let released = [&encode(id(1))[..ID_LEN], &encode(id(2))[..ID_LEN]].concat();
+        std::fs::write(folder.path().join(FILE), released).unwrap();
+        assert_eq!(Seen::read(folder.path()).unwrap(), Some([id(1), id(2)].into()));
+        Seen::open(folder.path(), 10).unwrap().add(id(3)).unwrap();
+        assert_eq!(Seen::read(folder.path()).unwrap(), Some([id(1), id(2), id(3)].into()));
     }
 
     #[test]

@@ -1,0 +1,124 @@
+//! Direct messages that nobody has read yet.
+//!
+//! ```text
+//! inbox         a line for each message: the sender's id and the data, in hexadecimal digits
+//! inbox.mark    the checksums of `inbox` before and after its last write, 8 bytes each
+//! ```
+//! The mark is synced first, so one of its checksums holds after a crash. Version 0.1.2 has no mark.
+
+use std::path::Path;
+
+use gossip_core::NodeId;
+
+use crate::error::Error;
+use crate::mark::{self, Mark};
+use crate::{atomic, checksum};
+
+const FILE: &str = "inbox";
+const MARK: &str = "inbox.mark";
+const HINT: &str = "restore it from a backup, or move it away to start without the unread messages; if version 0.1.2 \
+                    has written it last, remove inbox.mark instead";
+
+/// Reads the sender and the data of each message, the oldest first. A folder without the file has none.
+///
+/// # Errors
+/// If the file cannot be read, or its checksum does not match.
+pub fn read(folder: &Path) -> Result<Vec<(NodeId, Vec<u8>)>, Error> {
+    let path = folder.join(FILE);
+    let bytes = atomic::read(&path)?.unwrap_or_default();
+    // Version 0.1.2 leaves an empty file when all is read, and does not update the mark.
+    if bytes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sums = mark::read::<16>(&folder.join(MARK)).map_err(|error| error.hint("remove it: it only has checksums"))?;
+    let sum = checksum(&[&bytes]);
+    if sums.is_some_and(|sums| !sums.starts_with(&sum) && !sums.ends_with(&sum)) {
+        return Err(Error::damaged(&path, "its checksum does not match").hint(HINT));
+    }
+    let text = String::from_utf8_lossy(&bytes);
+    let messages: Vec<_> = text.lines().filter_map(decode).collect();
+    // Only a file of 0.1.2 can have such lines, and that version starts without them.
+    if let damaged @ 1.. = text.lines().count() - messages.len() {
+        tracing::error!("{damaged} lines of {} are damaged, and left out", path.display());
+    }
+    Ok(messages)
+}
+
+/// Replaces the messages. They are on disk when this returns.
+///
+/// # Errors
+/// If the disk refuses. The file is unchanged then.
+pub fn write<'a>(folder: &Path, messages: impl IntoIterator<Item = (NodeId, &'a [u8])>) -> Result<(), Error> {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    let mut lines = Vec::new();
+    for (sender, data) in messages {
+        lines.extend(format!("{sender} ").bytes());
+        lines.extend(data.iter().flat_map(|byte| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]));
+        lines.push(b'\n');
+    }
+    let path = folder.join(FILE);
+    let before = atomic::read(&path)?.unwrap_or_default();
+    let sums = [checksum(&[&before]), checksum(&[&lines])].concat();
+    let marked = Mark::open(folder, MARK, &sums).and_then(|mark| mark.set(&sums).and_then(|()| mark.sync()));
+    marked.map_err(|error| Error::cannot("write", &folder.join(MARK), &error))?;
+    atomic::write(folder, FILE, &lines).map_err(|error| Error::cannot("write", &path, &error))
+}
+
+fn decode(line: &str) -> Option<(NodeId, Vec<u8>)> {
+    let (sender, digits) = line.split_once(' ')?;
+    let digit = |digit: u8| char::from(digit).to_digit(16);
+    let byte = |pair: &[u8]| u8::try_from(digit(*pair.first()?)? << 4 | digit(*pair.get(1)?)?).ok();
+    let data = digits.as_bytes().chunks(2).map(byte).collect::<Option<_>>()?;
+    Some((sender.parse().ok()?, data))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn messages() -> Vec<(NodeId, Vec<u8>)> {
+        vec![(NodeId::from_name("a"), b"pay 100\xff".to_vec()), (NodeId::from_name("b"), Vec::new())]
+    }
+
+    #[test]
+    fn each_flipped_bit_and_each_cut_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        write(folder.path(), messages().iter().map(|(sender, data)| (*sender, &data[..]))).unwrap();
+        assert_eq!(read(folder.path()), Ok(messages()));
+        let good = fs::read(&file).unwrap();
+        for bit in 0..8 * good.len() {
+            let mut bad = good.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            fs::write(&file, bad).unwrap();
+            let error = read(folder.path()).unwrap_err();
+            assert_eq!((&error.path, error.hint.as_deref()), (&file, Some(HINT)), "bit {bit}");
+        }
+        for len in 1..good.len() {
+            fs::write(&file, &good[..len]).unwrap();
+            assert!(read(folder.path()).is_err(), "{len} bytes");
+        }
+    }
+
+    #[test]
+    fn writes_that_end_between_the_mark_and_the_file_keep_the_old_messages() {
+        let folder = tempfile::tempdir().unwrap();
+        write(folder.path(), messages().iter().map(|(sender, data)| (*sender, &data[..]))).unwrap();
+        fs::create_dir(folder.path().join("inbox.new")).unwrap();
+        for data in [b"x", b"y"] {
+            assert!(write(folder.path(), [(NodeId::from_name("c"), &data[..])]).is_err());
+            assert_eq!(read(folder.path()), Ok(messages()));
+        }
+    }
+
+    #[test]
+    fn a_file_of_the_released_version_is_read_without_its_damaged_lines() {
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(read(folder.path()), Ok(Vec::new()));
+        let [a, b] = ["a", "b"].map(NodeId::from_name);
+        fs::write(folder.path().join(FILE), format!("{a} 70617920313030ff\n{a} 7\n{b} \n")).unwrap();
+        assert_eq!(read(folder.path()), Ok(messages()));
+    }
+}
