@@ -62,6 +62,8 @@ pub(crate) struct Inboxes {
     ports: [Option<Arc<Queue>>; PORTS as usize],
     /// A port whose messages are accepted and dropped while nobody reads it.
     pub(crate) discarded: Option<u8>,
+    /// The ports whose room a protocol sets by itself.
+    pub(crate) delegated: [bool; PORTS as usize],
     closed: bool,
 }
 
@@ -81,7 +83,7 @@ impl Inboxes {
 
     /// Updates the free capacity of each inbox in the node. Call this before each packet that the node handles.
     pub(crate) fn update_rooms<P: Peer>(&self, node: &mut Node<P>) {
-        for (port, queue) in (0..).zip(&self.ports) {
+        for (port, queue) in (0..).zip(&self.ports).filter(|(port, _)| !self.delegated[usize::from(*port)]) {
             let queue = queue.as_ref().filter(|queue| queue.is_read());
             let unread = if self.discarded == Some(port) { usize::MAX } else { 0 };
             node.set_inbox_room(port, queue.map_or(unread, |queue| queue.room()));

@@ -25,6 +25,20 @@ impl<P: Peer> Handle<P> {
         self.try_inbox(port, capacity).ok()
     }
 
+    /// Leaves a port to an attached protocol that limits its messages by [`Node::set_inbox_room`](gossip_core::Node::set_inbox_room).
+    /// `room` counts until then. The protocol must not name the port in [`Layer::uses_port`]: those ports have no limit.
+    ///
+    /// # Errors
+    /// If the port is in use or does not exist.
+    pub fn delegate_port(&self, port: u8, room: usize) -> Result<(), PortError> {
+        self.run(|state, _| {
+            state.check_port(port)?;
+            state.inboxes.delegated[usize::from(port)] = true;
+            state.node.node_mut().set_inbox_room(port, room);
+            Ok(())
+        })
+    }
+
     /// Runs a protocol above the node, for as long as the node runs.
     ///
     /// # Errors
@@ -48,7 +62,7 @@ impl<P: Peer> State<P> {
     fn check_port(&self, port: u8) -> Result<(), PortError> {
         if port >= PORTS {
             Err(PortError::Unknown(port))
-        } else if self.layers.has(port) {
+        } else if self.layers.has(port) || self.inboxes.delegated[usize::from(port)] {
             Err(PortError::Attached(port))
         } else if self.inboxes.is_open(port) {
             Err(PortError::InboxOpen(port))

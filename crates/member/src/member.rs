@@ -17,6 +17,7 @@ use crate::contacts::Contacts;
 #[cfg(feature = "tasks")]
 use crate::disk::TaskFiles;
 use crate::disk::{Disk, KeyFiles, Pieces, Stored};
+use crate::inbox::{Inbox, Letter};
 use crate::output::Output;
 use crate::profile::{Profile, ProfileError};
 #[cfg(feature = "tasks")]
@@ -47,6 +48,9 @@ pub struct Settings<P> {
     pub signing: Option<(KeyPair, Roster)>,
     /// Members to join through. The driver resolves these names: see [`Output::Lookup`].
     pub contacts: Vec<String>,
+    /// Gives the member an [`Inbox`], with the messages of the last [`Output::WriteInbox`]. Without one, the driver
+    /// gets the direct messages at that port as events.
+    pub inbox: Option<Vec<Letter>>,
     /// The limits of tasks.
     #[cfg(feature = "tasks")]
     pub tasks: TasksConfig,
@@ -67,6 +71,7 @@ impl<P> Settings<P> {
             #[cfg(feature = "identities")]
             signing: None,
             contacts: Vec::new(),
+            inbox: None,
             #[cfg(feature = "tasks")]
             tasks: TasksConfig::default(),
         }
@@ -148,7 +153,7 @@ impl<P: Peer> Member<P> {
         now: Instant,
     ) -> Result<Self, OpenError> {
         let (stored, pieces) = disk.unzip();
-        let Settings { profile, id, generation, addr, mut config, unix_ms, contacts, .. } = settings;
+        let Settings { profile, id, generation, addr, mut config, unix_ms, contacts, inbox, .. } = settings;
         #[cfg(feature = "identities")]
         let key = settings.signing.as_ref().map(|(key, _)| key.clone());
         #[cfg(feature = "identities")]
@@ -194,8 +199,14 @@ impl<P: Peer> Member<P> {
         let mut reputation = Reputation::default();
         #[cfg(feature = "tasks")]
         reputation.read_all(&mut tasks, &node, now);
+        let mut inbox = inbox.map(Inbox::new);
+        if let Some(inbox) = &mut inbox {
+            inbox.set_refusing(&mut node, false);
+        }
         let services = Services::new(
+            now,
             Contacts::new(contacts, now),
+            inbox,
             #[cfg(feature = "committee")]
             committee,
             #[cfg(feature = "tasks")]

@@ -7,6 +7,7 @@ use gossip_core::Event;
 use gossip_tasks::{News, TaskId};
 
 use crate::disk::Write;
+use crate::inbox::Letter;
 use crate::query;
 use crate::reach::Findings;
 
@@ -50,4 +51,18 @@ pub enum Output<P> {
     WorkStopped,
     /// After that: other members have the tasks, or the time for that is over. The node may leave now.
     HandedOver,
+    /// Replace the inbox on disk atomically, and then call
+    /// [`Services::handle_inbox_written`](crate::Services::handle_inbox_written). Only a member with
+    /// [`Settings::inbox`](crate::Settings::inbox) asks for that.
+    WriteInbox(Vec<Letter>),
+    /// New messages are in the [`Inbox`](crate::Inbox).
+    Letters,
+    /// The outcome of [`Services::cancel_task`](crate::Services::cancel_task).
+    #[cfg(feature = "tasks")]
+    Cancelled {
+        /// Id of the task.
+        id: TaskId,
+        /// The reason why the task may still run, if there is one.
+        result: Result<(), crate::CancelError>,
+    },
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::kv::Scope;
-use gossip_member::{File, Kind, Member, OpenError, Output, Stored, Write};
+use gossip_member::{CancelError, File, Kind, Member, OpenError, Output, Stored, Write};
 use gossip_tasks::{News, Task, TaskId};
 
 use crate::support::{Alone, settings};
@@ -192,4 +192,27 @@ fn damage_is_named_by_its_file() {
     assert!(matches!(open(|disk| disk.node.as_mut().unwrap()[20] ^= 1), Some(OpenError::Snapshot(_))));
     assert!(matches!(open(|disk| disk.keys[0].bytes[20] ^= 1), Some(OpenError::Journal(_))));
     assert_eq!(open(|disk| disk.tasks[0].bytes.truncate(5)), Some(OpenError::Tasks));
+}
+
+#[test]
+fn a_cancellation_is_answered_when_it_is_on_disk_or_the_disk_has_refused_it() {
+    let outcomes = |alone: &mut Alone| {
+        let outcome = |news| if let Output::Cancelled { result, .. } = news { Some(result) } else { None };
+        alone.news.drain(..).filter_map(outcome).collect::<Vec<_>>()
+    };
+    for expected in [Ok(()), Err(CancelError::NotSaved("no room".into()))] {
+        let mut alone = Alone::new();
+        let id = submit(&mut alone, b"input");
+        alone.finish(File::Tasks);
+        alone.member.services.cancel_task(&mut alone.member.node, alone.now, id);
+        alone.pass(5 * SECOND);
+        assert_eq!(outcomes(&mut alone), []);
+        if expected.is_ok() {
+            alone.finish(File::Tasks);
+            assert!(alone.restarted().member.services.tasks().get(id).unwrap().has_ended());
+        } else {
+            alone.fail(File::Tasks);
+        }
+        assert_eq!(outcomes(&mut alone), [expected]);
+    }
 }

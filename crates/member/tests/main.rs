@@ -6,5 +6,6 @@ mod contacts;
 mod disk;
 mod growth;
 mod health;
+mod inbox;
 mod queries;
 mod reachability;

@@ -2,6 +2,7 @@
 //! for it, the changes of one turn share a write, and a write that failed is repeated.
 
 mod contract;
+mod inbox;
 mod journal;
 mod keys;
 #[cfg(feature = "tasks")]
@@ -10,16 +11,18 @@ mod tasks;
 use gossip_core::{Instant, Node, Peer};
 
 pub use contract::{Batch, DiskStats, File, Pieces, Stored, Write};
+use inbox::InboxFile;
 pub(crate) use keys::KeyFiles;
 #[cfg(feature = "tasks")]
 pub(crate) use tasks::TaskFiles;
 
-/// The state of the files of keys and tasks. The committee keeps that of its log.
+/// The state of the files of keys, tasks and the inbox. The committee keeps that of its log.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     pub(crate) keys: KeyFiles,
     #[cfg(feature = "tasks")]
     pub(crate) tasks: TaskFiles,
+    pub(crate) inbox: InboxFile,
     full: Option<Refusal>,
 }
 
@@ -45,12 +48,22 @@ impl Disk {
         self.keys.refusal().or(self.full.as_ref())
     }
 
-    /// The reason why keys or tasks are refused.
+    pub(crate) fn handle_inbox_written(&mut self, now: Instant, result: Result<(), String>) {
+        self.inbox.handle_written(now, result, self.full.is_some());
+    }
+
+    /// Whether a further direct message might not get onto the disk.
+    pub(crate) fn refuses_letters(&self) -> bool {
+        self.inbox.refusal().is_some() || self.full.is_some()
+    }
+
+    /// The reason why keys, tasks or direct messages are refused.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         let refusals = [
             self.key_refusal(),
             #[cfg(feature = "tasks")]
             self.tasks.refusal(),
+            self.inbox.refusal(),
         ];
         refusals.into_iter().flatten().next()
     }
@@ -67,12 +80,14 @@ impl Disk {
     /// Ends all pauses, so that every file with changes is written once more.
     pub(crate) fn close(&mut self) {
         self.keys.close();
+        self.inbox.close();
         #[cfg(feature = "tasks")]
         self.tasks.handle_timeout(Instant::FAR_FUTURE);
     }
 
     pub(crate) fn handle_timeout<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.keys.handle_timeout(node, now);
+        self.inbox.handle_timeout(now);
         #[cfg(feature = "tasks")]
         self.tasks.handle_timeout(now);
     }
@@ -80,6 +95,7 @@ impl Disk {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let deadlines = [
             self.keys.poll_timeout(),
+            self.inbox.poll_timeout(),
             #[cfg(feature = "tasks")]
             self.tasks.poll_timeout(),
         ];

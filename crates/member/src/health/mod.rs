@@ -66,7 +66,7 @@ kinds! {
     KeysFull = "keys_full": "The key-value store has no room for new keys.",
     Coverage = "coverage": "Recent messages have not reached many members.",
     MessagesLost = "messages_lost": "Messages are gone that this member never received.",
-    Disk = "disk": "The disk refuses keys or tasks.",
+    Disk = "disk": "The disk refuses keys, tasks or direct messages.",
     Snapshot = "snapshot": "The disk refuses a snapshot.",
     CommitteeReadOnly = "committee_read_only": "This member reaches no majority of the committee.",
     CommitteeStalled = "committee_stalled": "The committee has a majority, and does not decide.",

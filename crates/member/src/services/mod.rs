@@ -1,5 +1,11 @@
 //! Everything above the node, as one layer.
 
+mod inbox;
+#[cfg(feature = "committee")]
+mod locks;
+#[cfg(feature = "tasks")]
+mod tasks;
+
 use std::collections::VecDeque;
 
 #[cfg(feature = "committee")]
@@ -7,8 +13,10 @@ use gossip_committee::registry::{Client, ClientNews};
 use gossip_core::reserved::port;
 use gossip_core::{Event, Instant, Layer, Node, Peer};
 #[cfg(feature = "tasks")]
-use gossip_tasks::{News, Tasks};
+use gossip_tasks::Tasks;
 
+#[cfg(feature = "tasks")]
+use crate::cancels::Cancels;
 use crate::contacts::Contacts;
 #[cfg(feature = "committee")]
 use crate::disk::Write;
@@ -16,6 +24,7 @@ use crate::disk::{Disk, DiskStats, File};
 #[cfg(feature = "committee")]
 use crate::growth::Growing;
 use crate::health::{self, Problem, Symptoms};
+use crate::inbox::Inbox;
 #[cfg(feature = "tasks")]
 use crate::leaving::Leaving;
 use crate::output::Output;
@@ -25,12 +34,17 @@ use crate::query::Queries;
 use crate::reach::Reach;
 #[cfg(feature = "tasks")]
 use crate::reputation::Reputation;
+#[cfg(feature = "committee")]
+pub use locks::TIME_TO_STOP;
 
 /// The parts of a member above its node, and the rules between them. It is one [`Layer`], from
 /// [`Member::open`](crate::Member::open). Whenever it [has news](Layer::has_news), call [`Services::poll`] until `None`.
 #[derive(Debug)]
 pub struct Services<P: Peer> {
+    #[cfg(feature = "tasks")]
+    started: Instant,
     contacts: Contacts<P>,
+    inbox: Option<Inbox>,
     queries: Queries,
     reach: Reach,
     #[cfg(feature = "committee")]
@@ -41,6 +55,8 @@ pub struct Services<P: Peer> {
     tasks: Tasks,
     #[cfg(all(feature = "tasks", feature = "committee"))]
     permits: Permits,
+    #[cfg(feature = "tasks")]
+    cancels: Cancels,
     #[cfg(feature = "tasks")]
     leaving: Leaving,
     #[cfg(feature = "tasks")]
@@ -54,8 +70,11 @@ pub struct Services<P: Peer> {
 }
 
 impl<P: Peer> Services<P> {
+    #[allow(clippy::too_many_arguments, reason = "one for each part")]
     pub(crate) fn new(
+        #[cfg_attr(not(feature = "tasks"), allow(unused_variables))] now: Instant,
         contacts: Contacts<P>,
+        inbox: Option<Inbox>,
         #[cfg(feature = "committee")] committee: Client,
         #[cfg(feature = "tasks")] tasks: Tasks,
         #[cfg(feature = "tasks")] reputation: Reputation,
@@ -63,7 +82,10 @@ impl<P: Peer> Services<P> {
         seed: u64,
     ) -> Self {
         Self {
+            #[cfg(feature = "tasks")]
+            started: now,
             contacts,
+            inbox,
             queries: Queries::new(seed),
             reach: Reach::new(seed),
             #[cfg(feature = "committee")]
@@ -74,6 +96,8 @@ impl<P: Peer> Services<P> {
             tasks,
             #[cfg(all(feature = "tasks", feature = "committee"))]
             permits: Permits::default(),
+            #[cfg(feature = "tasks")]
+            cancels: Cancels::default(),
             #[cfg(feature = "tasks")]
             leaving: Leaving::No,
             #[cfg(feature = "tasks")]
@@ -186,7 +210,10 @@ impl<P: Peer> Services<P> {
     /// Asks for the last writes, after the node has left. The member may end when [`Self::poll`] returns `None` and no write
     /// is in flight.
     pub fn close(&mut self) {
-        self.disk.iter_mut().for_each(Disk::close);
+        if let Some(disk) = &mut self.disk {
+            disk.close();
+            self.inbox.iter_mut().for_each(Inbox::freeze);
+        }
     }
 
     /// Everything that is wrong with this member or its cluster. The list is empty if all parts work.
@@ -231,11 +258,11 @@ impl<P: Peer> Services<P> {
                 self.disk.as_mut().and_then(|disk| disk.tasks.poll_write(&mut self.tasks, now, node.wall_clock(now)))
             {
                 return Some(Output::Write(write));
-            } else if let Some(news) = self.are_tasks_saved().then(|| self.tasks.poll_news()).flatten() {
-                self.handle_task_news(node, now, news);
+            } else if self.are_tasks_saved() && self.take_task_news(node, now) {
                 continue;
             }
-            let output = (self.contacts.poll_lookup().map(Output::Lookup))
+            let output = (self.poll_inbox(node, now))
+                .or_else(|| self.contacts.poll_lookup().map(Output::Lookup))
                 .or_else(|| self.queries.poll_news().map(Output::Query))
                 .or_else(|| self.reach.poll_news().map(|(round, findings)| Output::Reach(round, findings)));
             #[cfg(feature = "tasks")]
@@ -256,12 +283,6 @@ impl<P: Peer> Services<P> {
         layers.into_iter()
     }
 
-    /// Whether no change of the tasks is on its way to the disk.
-    #[cfg(feature = "tasks")]
-    fn are_tasks_saved(&self) -> bool {
-        self.disk.as_ref().is_none_or(|disk| !disk.tasks.is_writing())
-    }
-
     #[cfg_attr(not(feature = "tasks"), allow(unused_variables))]
     #[cfg(feature = "committee")]
     fn handle_committee_news(&mut self, node: &mut Node<P>, now: Instant, news: ClientNews) {
@@ -275,22 +296,6 @@ impl<P: Peer> Services<P> {
             return;
         }
         self.outputs.push_back(Output::Committee(news));
-    }
-
-    #[cfg_attr(not(feature = "committee"), allow(unused_variables))]
-    #[cfg(feature = "tasks")]
-    fn handle_task_news(&mut self, node: &mut Node<P>, now: Instant, news: News) {
-        match (news, self.disk.as_ref().and_then(|disk| disk.tasks.refusal())) {
-            #[cfg(feature = "committee")]
-            (News::MayStart { id, start }, _) => {
-                let cx = &mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
-                self.permits.obtain(cx, id, start);
-            }
-            (News::Kept(id), Some(refusal)) => {
-                self.outputs.push_back(Output::TaskNotSaved { id, reason: refusal.reason.clone() });
-            }
-            (news, _) => self.outputs.push_back(Output::Task(news)),
-        }
     }
 }
 
@@ -312,6 +317,9 @@ impl<P: Peer> Layer<P> for Services<P> {
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
+        if self.inbox.as_mut().is_some_and(|inbox| inbox.handle_event(event)) {
+            return true;
+        }
         self.contacts.handle_event(node, now, event);
         self.symptoms.handle_event(node, now, event);
         #[cfg(feature = "tasks")]
@@ -335,6 +343,8 @@ impl<P: Peer> Layer<P> for Services<P> {
         #[cfg(all(feature = "tasks", feature = "committee"))]
         self.permits.handle_timeout(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee });
         #[cfg(feature = "tasks")]
+        self.cancels.handle_timeout(&mut self.tasks, node, now);
+        #[cfg(feature = "tasks")]
         self.outputs.extend(self.leaving.poll(&mut self.tasks, node, now));
         #[cfg(feature = "tasks")]
         self.reputation.handle_timeout(&mut self.tasks, node, now);
@@ -355,6 +365,8 @@ impl<P: Peer> Layer<P> for Services<P> {
             #[cfg(all(feature = "tasks", feature = "committee"))]
             self.permits.poll_timeout(),
             #[cfg(feature = "tasks")]
+            self.cancels.poll_timeout(),
+            #[cfg(feature = "tasks")]
             self.leaving.poll_timeout(),
             #[cfg(feature = "tasks")]
             self.reputation.poll_timeout(),
@@ -369,7 +381,7 @@ impl<P: Peer> Layer<P> for Services<P> {
             return true;
         }
         #[cfg(feature = "tasks")]
-        if (self.are_tasks_saved() && Layer::<P>::has_news(&self.tasks))
+        if (self.are_tasks_saved() && (Layer::<P>::has_news(&self.tasks) || self.cancels.has_outcome()))
             || self.leaving.is_done(&self.tasks)
             || self.reputation.is_behind(&self.tasks)
         {
@@ -380,5 +392,6 @@ impl<P: Peer> Layer<P> for Services<P> {
             || Layer::<P>::has_news(&self.queries)
             || Layer::<P>::has_news(&self.reach)
             || self.contacts.has_lookups()
+            || self.has_inbox_news()
     }
 }

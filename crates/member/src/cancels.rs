@@ -1,0 +1,86 @@
+//! Cancellations that wait for their outcome. A task counts as cancelled once its owner has ended it, and this
+//! member's disk has that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, Peer};
+use gossip_tasks::{Record, TaskId, Tasks};
+
+/// Pause between two questions to the owner. It gets the cancellation and a question in any order.
+const QUESTION_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum time to wait for the owner. A failed one is replaced sooner.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The reason why a task may still run after [`Services::cancel_task`](crate::Services::cancel_task).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CancelError {
+    /// The task's owner has not confirmed the end in time.
+    Unconfirmed,
+    /// The task has ended, but this member's disk refuses to store that, for this reason. The write is repeated.
+    NotSaved(String),
+}
+
+#[derive(Debug)]
+struct Cancel {
+    ask_at: Instant,
+    give_up_at: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Cancels {
+    open: BTreeMap<TaskId, Cancel>,
+    /// Those whose outcome is known, and waits for the disk.
+    settled: Vec<(TaskId, Result<(), CancelError>)>,
+}
+
+impl Cancels {
+    pub(crate) fn begin<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant, id: TaskId) {
+        tasks.cancel(node, now, id);
+        tasks.fetch(node, now, id);
+        self.open.entry(id).or_insert(Cancel { ask_at: now + QUESTION_PAUSE, give_up_at: now + OWNER_TIMEOUT });
+        self.check(tasks, id);
+    }
+
+    /// Settles a cancellation if its task has ended, or no member knows it.
+    pub(crate) fn check(&mut self, tasks: &Tasks, id: TaskId) {
+        let is_over = || tasks.get(id).map_or_else(|| !tasks.is_fetching(id), Record::has_ended);
+        if self.open.contains_key(&id) && is_over() {
+            self.open.remove(&id);
+            self.settled.push((id, Ok(())));
+        }
+    }
+
+    pub(crate) fn handle_timeout<P: Peer>(&mut self, tasks: &mut Tasks, node: &mut Node<P>, now: Instant) {
+        let due: Vec<TaskId> = self.open.iter().filter(|(_, it)| it.ask_at <= now).map(|(id, _)| *id).collect();
+        for id in due {
+            self.check(tasks, id);
+            let Some(cancel) = self.open.get_mut(&id) else { continue };
+            cancel.ask_at = now + QUESTION_PAUSE;
+            if cancel.give_up_at <= now {
+                self.open.remove(&id);
+                self.settled.push((id, Err(CancelError::Unconfirmed)));
+            } else if !tasks.is_fetching(id) {
+                // The task may have another owner by now.
+                tasks.cancel(node, now, id);
+                tasks.fetch(node, now, id);
+            }
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.open.values().map(|cancel| cancel.ask_at).min()
+    }
+
+    pub(crate) fn has_outcome(&self) -> bool {
+        !self.settled.is_empty()
+    }
+
+    /// Takes an outcome. Call it only while no change of the tasks waits for the disk.
+    pub(crate) fn poll(&mut self, disk_refusal: Option<&str>) -> Option<(TaskId, Result<(), CancelError>)> {
+        let (id, result) = self.settled.pop()?;
+        let saved = disk_refusal.map_or(Ok(()), |reason| Err(CancelError::NotSaved(reason.into())));
+        Some((id, result.and(saved)))
+    }
+}

@@ -1,0 +1,124 @@
+//! The inbox: direct messages that wait for a reader.
+//!
+//! The node acknowledges a message as soon as it accepts it. So the inbox never drops one. It makes the node refuse
+//! further ones instead: while it is full, and while the disk could not keep them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use gossip_core::reserved::port::MESSAGES;
+use gossip_core::{Event, Node, NodeId, Peer};
+
+/// Maximum number of messages that wait for a reader.
+const CAPACITY: usize = 1024;
+
+/// A direct message in the [`Inbox`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Letter {
+    /// The sender.
+    pub from: NodeId,
+    /// The content.
+    pub data: Arc<[u8]>,
+}
+
+/// The unread direct messages at the port [`MESSAGES`], from [`Services::inbox`](crate::Services::inbox). They are
+/// numbered from 1 in each run of the member.
+#[derive(Debug)]
+pub struct Inbox {
+    unread: VecDeque<Letter>,
+    /// Number of messages that were removed in this run.
+    removed: u64,
+    /// Number of arrivals and removals in this run.
+    revision: u64,
+    /// Whether messages have arrived that the reader was not told of.
+    has_arrivals: bool,
+    is_refusing: bool,
+    /// Whether the last write to the disk has begun. A message that was read after it would come again in the next run.
+    is_frozen: bool,
+}
+
+impl Inbox {
+    pub(crate) fn new(unread: Vec<Letter>) -> Self {
+        Self {
+            unread: unread.into(),
+            removed: 0,
+            revision: 0,
+            has_arrivals: false,
+            is_refusing: false,
+            is_frozen: false,
+        }
+    }
+
+    /// The number of unread messages.
+    pub fn waiting(&self) -> usize {
+        self.unread.len()
+    }
+
+    /// The number of further messages that the node may accept.
+    pub fn room(&self) -> usize {
+        if self.is_refusing { 0 } else { CAPACITY.saturating_sub(self.unread.len()) }
+    }
+
+    /// Returns the first message with a higher number, and its number. It stays in the inbox. A member with a disk
+    /// keeps its messages for the next run once it is [closed](crate::Services::close).
+    pub fn after(&self, number: u64) -> Option<(u64, &Letter)> {
+        let number = number.max(self.removed);
+        let letter = self.unread.get(usize::try_from(number - self.removed).ok()?)?;
+        (!self.is_frozen).then(|| (number + 1, letter))
+    }
+
+    /// Removes the messages up to this number. Returns how many of them were still there.
+    pub fn remove<P: Peer>(&mut self, node: &mut Node<P>, through: u64) -> usize {
+        if self.is_frozen {
+            return 0;
+        }
+        let count = through.saturating_sub(self.removed).min(self.unread.len() as u64);
+        self.unread.drain(..count as usize);
+        self.removed += count;
+        self.revision += count;
+        node.set_inbox_room(MESSAGES, self.room());
+        count as usize
+    }
+
+    /// Takes a message. Returns whether the event is one.
+    pub(crate) fn handle_event<P>(&mut self, event: &Event<P>) -> bool {
+        let Event::Direct(message) = event else { return false };
+        if message.port != MESSAGES {
+            return false;
+        }
+        self.unread.push_back(Letter { from: message.from.id, data: Arc::clone(&message.data) });
+        self.revision += 1;
+        self.has_arrivals = true;
+        true
+    }
+
+    /// Lets the node refuse all messages, or accept as many as there is room for.
+    pub(crate) fn set_refusing<P: Peer>(&mut self, node: &mut Node<P>, is_refusing: bool) {
+        self.is_refusing = is_refusing;
+        node.set_inbox_room(MESSAGES, self.room());
+    }
+
+    pub(crate) fn is_refusing(&self) -> bool {
+        self.is_refusing
+    }
+
+    pub(crate) fn has_arrivals(&self) -> bool {
+        self.has_arrivals
+    }
+
+    pub(crate) fn take_arrivals(&mut self) -> bool {
+        std::mem::take(&mut self.has_arrivals)
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub(crate) fn letters(&self) -> Vec<Letter> {
+        self.unread.iter().cloned().collect()
+    }
+
+    pub(crate) fn freeze(&mut self) {
+        self.is_frozen = true;
+    }
+}

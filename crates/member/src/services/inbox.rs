@@ -1,0 +1,40 @@
+//! The rules between the inbox and the disk.
+
+use gossip_core::{Instant, Node, Peer};
+
+use super::Services;
+use crate::disk::Disk;
+use crate::inbox::Inbox;
+use crate::output::Output;
+
+impl<P: Peer> Services<P> {
+    /// The inbox, if [`Settings::inbox`](crate::Settings::inbox) asks for one. [`Output::Letters`] tells of new messages.
+    pub fn inbox(&mut self) -> Option<&mut Inbox> {
+        self.inbox.as_mut()
+    }
+
+    /// Handles the outcome of an [`Output::WriteInbox`]. A driver that calls [`Self::handle_room`] does so before this.
+    pub fn handle_inbox_written(&mut self, now: Instant, result: Result<(), String>) {
+        if let Some(disk) = &mut self.disk {
+            disk.handle_inbox_written(now, result);
+        }
+    }
+
+    pub(super) fn poll_inbox(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
+        let inbox = self.inbox.as_mut()?;
+        let must_refuse = self.disk.as_ref().is_some_and(Disk::refuses_letters);
+        if must_refuse != inbox.is_refusing() {
+            inbox.set_refusing(node, must_refuse);
+        }
+        if inbox.take_arrivals() {
+            return Some(Output::Letters);
+        }
+        self.disk.as_mut()?.inbox.poll_write(now, inbox).map(Output::WriteInbox)
+    }
+
+    pub(super) fn has_inbox_news(&self) -> bool {
+        let Some(inbox) = &self.inbox else { return false };
+        let has_work = |disk: &Disk| disk.refuses_letters() != inbox.is_refusing() || disk.inbox.is_due(inbox);
+        inbox.has_arrivals() || self.disk.as_ref().is_some_and(has_work)
+    }
+}
