@@ -24,9 +24,19 @@ impl<P: Address> Mesh<P> {
     }
 
     fn contribute_any(&self, name: &str, value: &Contribution) -> Result<()> {
-        self.handle()
-            .with(|node, now| node.aggregates_mut(now).contribute(name, value))
-            .map_err(|error| refused(name, error))
+        self.try_contribute(name, Some(value)).map_err(|error| refused(name, error))
+    }
+
+    /// Sets this member's value in an aggregate, or takes it out. Unlike [`Mesh::contribute`] it reports the node's own
+    /// error.
+    ///
+    /// # Errors
+    /// See [`AggregateError`].
+    pub fn try_contribute(&self, name: &str, value: Option<&Contribution>) -> Result<(), AggregateError> {
+        self.handle().with(|node, now| match value {
+            Some(value) => node.aggregates_mut(now).contribute(name, value),
+            None => node.aggregates_mut(now).withdraw(name),
+        })
     }
 
     /// Takes this member's value out of an aggregate.
@@ -34,7 +44,7 @@ impl<P: Address> Mesh<P> {
     /// # Errors
     /// If it has none there.
     pub fn withdraw(&self, name: &str) -> Result<()> {
-        self.handle().with(|node, now| node.aggregates_mut(now).withdraw(name)).map_err(|error| refused(name, error))
+        self.try_contribute(name, None).map_err(|error| refused(name, error))
     }
 
     /// The values of the live members, as far as they have arrived. None if nobody contributes.

@@ -11,7 +11,7 @@ use gossip_core::{Config, Instant, Node, NodeId};
 #[cfg(feature = "encryption")]
 use gossip_core::{KeyPair, Keyring, Roster};
 use gossip_handle::{Events, Handle};
-use gossip_member::{Member, OpenError, Profile, Services, Settings, Stored};
+use gossip_member::{Letter, Member, OpenError, Profile, Services, Settings, Stored};
 
 use crate::disk::{Files, Opened};
 use crate::error::{Error, ErrorKind, Result};
@@ -37,6 +37,7 @@ struct Wishes {
     cluster: Option<String>,
     is_bound: bool,
     has_stream_lane: bool,
+    has_inbox: bool,
     relay_limit: u64,
     #[cfg(feature = "encryption")]
     secrets: Secrets,
@@ -71,6 +72,7 @@ impl<T: Transport> Builder<T> {
             cluster: None,
             is_bound: false,
             has_stream_lane: true,
+            has_inbox: false,
             relay_limit: gossip_core::DEFAULT_RELAY_LIMIT,
             #[cfg(feature = "encryption")]
             secrets: Secrets::default(),
@@ -130,6 +132,13 @@ impl<T: Transport> Builder<T> {
     /// nothing, and still uses relays itself. Default 16 MiB.
     pub fn relay_limit(mut self, bytes_per_second: u64) -> Self {
         self.wishes.relay_limit = bytes_per_second;
+        self
+    }
+
+    /// Gives the member an [inbox](Mesh::inbox) for direct messages, as an agent has. Without one it refuses those of
+    /// `gossip send`.
+    pub fn inbox(mut self) -> Self {
+        self.wishes.has_inbox = true;
         self
     }
 
@@ -215,13 +224,18 @@ impl Wishes {
         self.secrets.check()?;
 
         let mut disk = None;
+        let mut unread = Vec::new();
         if let Some(folder) = self.plan.data_dir.clone() {
             let (name, is_binding, unix_ms) = (self.name.clone(), !self.prefers_stored_name, runtime.unix_ms());
+            let inbox_folder = folder.clone();
             let opened = runtime.unblock(move || Files::open(&folder, name, is_binding, unix_ms)).await??;
+            if self.has_inbox {
+                unread = runtime.unblock(move || Files::read_inbox(&inbox_folder)).await??;
+            }
             self.name.clone_from(&opened.name);
             disk = Some(opened);
         }
-        Ok(Start { wishes: self, runtime, disk })
+        Ok(Start { inbox: self.has_inbox.then_some(unread), wishes: self, runtime, disk })
     }
 }
 
@@ -231,6 +245,7 @@ pub struct Start {
     wishes: Wishes,
     runtime: Arc<dyn Runtime>,
     disk: Option<Opened>,
+    inbox: Option<Vec<Letter>>,
 }
 
 impl Start {
@@ -263,12 +278,13 @@ impl Start {
         seed: [u8; 32],
         now: Instant,
     ) -> Result<(Node<P>, Layers<P>)> {
-        let Self { wishes, runtime, disk } = self;
+        let Self { wishes, runtime, disk, inbox } = self;
         let generation = disk.as_ref().map_or_else(|| runtime.unix_ms(), |disk| disk.generation);
         let (files, stored): (Option<Files>, Option<Stored>) = disk.map(|disk| (disk.files, disk.stored)).unzip();
         let profile = Profile::new(&wishes.name, wishes.tags).map_err(Error::of_profile)?;
         let mut settings = Settings::new(profile, generation, addr, wishes.plan.config, runtime.unix_ms());
         (settings.id, settings.contacts) = (id, wishes.plan.contacts);
+        settings.inbox = inbox;
         #[cfg(feature = "encryption")]
         {
             (settings.keyring, settings.signing) = (wishes.secrets.keyring.transpose()?, wishes.secrets.signing);
@@ -314,7 +330,10 @@ impl<P: Address> Layers<P> {
     ///
     /// # Panics
     /// If the node has a layer or an inbox at one of the reserved ports.
-    pub fn attach(self, handle: &Handle<P>) -> Ready<P> {
+    pub fn attach(mut self, handle: &Handle<P>) -> Ready<P> {
+        if let Some(inbox) = self.services.inbox() {
+            handle.delegate_port(crate::inbox::PORT, inbox.room()).expect("a new node has no inbox");
+        }
         let services = handle.attach(self.services).expect("a new node has no layers");
         Ready {
             events: handle.events(),

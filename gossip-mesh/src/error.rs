@@ -22,6 +22,18 @@ pub struct Error {
     pub message: String,
     /// The next step.
     pub hint: Option<String>,
+    /// The cause, where a program may want to know more than the kind.
+    pub cause: Option<Cause>,
+}
+
+/// The cause of an [`Error`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// The TCP port of the stream lane cannot be opened.
+    StreamLane,
+    /// The contact is this member itself.
+    OwnAddress,
 }
 
 /// The kind of an [`Error`].
@@ -61,13 +73,17 @@ pub enum ErrorKind {
 impl Error {
     /// Creates an error without a hint.
     pub fn new(kind: ErrorKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string(), hint: None }
+        Self { kind, message: message.to_string(), hint: None, cause: None }
     }
 
     /// Sets the hint.
     #[must_use]
     pub fn hint(self, hint: impl Display) -> Self {
         Self { hint: Some(hint.to_string()), ..self }
+    }
+
+    pub(crate) fn caused_by(self, cause: Cause) -> Self {
+        Self { cause: Some(cause), ..self }
     }
 
     pub(crate) fn invalid(message: impl Display) -> Self {

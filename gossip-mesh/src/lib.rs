@@ -12,6 +12,7 @@ mod disk;
 mod error;
 mod events;
 pub mod health;
+pub mod inbox;
 #[cfg(feature = "encryption")]
 mod invite;
 pub mod keys;
@@ -35,7 +36,7 @@ pub mod transport;
 
 pub use builder::Builder;
 pub use bytes::Bytes;
-pub use error::{BoxError, Error, ErrorKind, Result};
+pub use error::{BoxError, Cause, Error, ErrorKind, Result};
 pub use events::Event;
 pub use futures_lite::Stream;
 /// The node's own types, for [`Config`], [`Mesh::handle`] and [`Mesh::write`].

@@ -42,6 +42,8 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) changes: OnceLock<Arc<ChangeLog<P>>>,
     pub(crate) past: Mutex<Past>,
     pub(crate) topics: Topics,
+    /// Notified when messages have come into the inbox.
+    pub(crate) letters: watch::Sender<()>,
     pub(crate) queries: queries::Waiting,
     #[cfg(feature = "tasks")]
     pub(crate) tasks: Mutex<crate::tasks::Clients>,
@@ -86,6 +88,7 @@ impl<P: Address> Shared<P> {
             disk: Disk::new(files),
             changes: OnceLock::new(),
             topics: Topics::default(),
+            letters: watch::Sender::new(()),
             queries: queries::Waiting::default(),
             #[cfg(feature = "tasks")]
             tasks: Mutex::default(),

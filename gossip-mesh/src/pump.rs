@@ -6,9 +6,10 @@ use std::sync::{Arc, Weak};
 
 use futures_lite::future::{self, or};
 use gossip_handle::Events;
-use gossip_member::{File, Output, Write};
+use gossip_member::{File, Letter, Output, Write};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::disk::Files;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::log::Log;
@@ -22,7 +23,15 @@ const EVENTS_PER_TURN: u32 = 128;
 /// The outcome of a job.
 enum Done<P> {
     Written(File, Result<u64, String>),
+    InboxWritten(Result<(), String>),
     Resolved(String, Result<Vec<P>>),
+}
+
+/// A file that the member writes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Target {
+    File(File),
+    Inbox,
 }
 
 struct Pump<P: Address> {
@@ -32,7 +41,7 @@ struct Pump<P: Address> {
     /// Number of writes in flight.
     writing: usize,
     /// Files whose last write failed.
-    refused: BTreeSet<File>,
+    refused: BTreeSet<Target>,
     /// Contacts whose failed look-up was logged.
     unresolved: BTreeSet<String>,
 }
@@ -93,6 +102,9 @@ impl<P: Address> Pump<P> {
             self.finish(done);
             self.take_outputs();
         }
+        if self.refused.contains(&Target::Inbox) {
+            tracing::error!("the last changes of the inbox are lost: the disk has refused them");
+        }
     }
 
     fn take_outputs(&mut self) {
@@ -102,6 +114,8 @@ impl<P: Address> Pump<P> {
         for output in outputs {
             match output {
                 Output::Write(write) => self.write(write),
+                Output::WriteInbox(unread) => self.write_inbox(unread),
+                Output::Letters => shared.letters.send_replace(()),
                 Output::Lookup(name) => self.look_up(name),
                 Output::Saved { through, result } => shared.disk.answer(through, &result),
                 Output::Query(news) => shared.deliver_query(news),
@@ -115,6 +129,8 @@ impl<P: Address> Pump<P> {
                 Output::TaskNotSaved { id, reason } => lock(&shared.tasks).refuse(id, &reason),
                 #[cfg(feature = "tasks")]
                 Output::WorkStopped => lock(&shared.tasks).dismiss_workers(),
+                #[cfg(feature = "tasks")]
+                Output::Cancelled { id, result } => lock(&shared.tasks).answer_cancel(id, &result),
                 _ => {}
             }
         }
@@ -127,28 +143,51 @@ impl<P: Address> Pump<P> {
     }
 
     fn write(&mut self, write: Write) {
+        let node = self.shared.handle.clone();
+        let file = write.file();
+        self.spawn_write(move |files| files.write(write, &node), move |result| Done::Written(file, result));
+    }
+
+    fn write_inbox(&mut self, unread: Vec<Letter>) {
+        self.spawn_write(move |files| files.write_inbox(&unread), Done::InboxWritten);
+    }
+
+    fn spawn_write<T>(
+        &mut self,
+        write: impl FnOnce(&Files) -> Result<T, String> + Send + 'static,
+        outcome: impl FnOnce(Result<T, String>) -> Done<P> + Send + 'static,
+    ) {
         let Some(files) = self.shared.disk.files() else { return };
-        let (node, done, file) = (self.shared.handle.clone(), self.done.clone(), write.file());
+        let done = self.done.clone();
         self.writing += 1;
         self.shared.runtime.spawn_blocking(Box::new(move || {
             // The member waits for an outcome, so a panic has to be one. The files must be free before the last outcome.
-            let written = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || files.write(write, &node)));
-            _ = done.send(Done::Written(file, written.unwrap_or_else(|_| Err("an internal check failed".into()))));
+            let written = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || write(&files)));
+            _ = done.send(outcome(written.unwrap_or_else(|_| Err("an internal check failed".into()))));
         }));
+    }
+
+    /// Counts the end of a write, and logs when the disk begins or ceases to refuse.
+    fn note_written(&mut self, target: Target, refusal: Option<&String>) {
+        self.writing -= 1;
+        match refusal {
+            Some(reason) if self.refused.insert(target) => tracing::error!("{reason}; the member keeps trying"),
+            None if self.refused.remove(&target) && self.refused.is_empty() => {
+                tracing::info!("the disk accepts writes again");
+            }
+            _ => {}
+        }
     }
 
     fn finish(&mut self, done: Done<P>) {
         match done {
             Done::Written(file, result) => {
-                self.writing -= 1;
-                match &result {
-                    Err(reason) if self.refused.insert(file) => tracing::error!("{reason}; the member keeps trying"),
-                    Ok(_) if self.refused.remove(&file) && self.refused.is_empty() => {
-                        tracing::info!("the disk accepts writes again");
-                    }
-                    _ => {}
-                }
+                self.note_written(Target::File(file), result.as_ref().err());
                 self.shared.services.with(|services, node, now| services.handle_written(node, now, file, result));
+            }
+            Done::InboxWritten(result) => {
+                self.note_written(Target::Inbox, result.as_ref().err());
+                self.shared.with_room(|services, _, now| services.handle_inbox_written(now, result));
             }
             Done::Resolved(name, found) => {
                 let found = found.map_err(|error| error.message);
@@ -178,6 +217,8 @@ impl<P: Address> Shared<P> {
         lock(&self.tasks).close();
         #[cfg(feature = "tasks")]
         lock(&self.tasks).dismiss_workers();
+        #[cfg(feature = "tasks")]
+        lock(&self.tasks).dismiss_cancellers();
         // Locks are not released, so that their holders get the time of the lease to stop.
         #[cfg(feature = "committee")]
         self.committee.close();

@@ -75,3 +75,20 @@ fn members_agree_on_a_leader_and_on_keys() {
         Ok(())
     });
 }
+
+#[test]
+fn a_holder_that_is_cut_off_gets_time_to_stop() {
+    Network::run(5, async |net| {
+        let [a, _b, _c] = net.start(["a", "b", "c"]).await?;
+        a.found_committee(["a", "b", "c"]).await?;
+        let mut lock = a.lock("x").await?;
+        assert!(timeout(60 * S, lock.ending()).await.is_err());
+        net.partition(&["a"]);
+        lock.ending().await;
+        let told = net.elapsed();
+        assert!(lock.is_held());
+        lock.lost().await;
+        assert_eq!((net.elapsed() - told).as_secs_f64().round(), 3.0);
+        Ok(())
+    });
+}

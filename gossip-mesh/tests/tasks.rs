@@ -137,3 +137,44 @@ fn a_key_finds_its_owner_and_a_verdict_the_other_members() {
         Ok(())
     });
 }
+
+#[test]
+fn an_idempotency_key_holds_right_after_a_restart_without_a_disk() {
+    Network::run(11, async |net| {
+        let [a, _b, _c] = net.start(["a", "b", "c"]).await?;
+        let mut extras = Extras::default();
+        extras.set_idempotency_key(b"order 7");
+        let order = || [(Task::new("ship".parse().unwrap(), b""), extras.clone())];
+        let first = a.submit_all(order()).await.remove(0)?.id();
+        net.crash(&a).await;
+        let a = net.member("a").start().await?;
+        assert_eq!(a.submit_all(order()).await.remove(0)?.id(), first);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_submitter_that_is_cut_off_learns_that_its_task_has_no_copies() {
+    Network::run(12, async |net| {
+        let [a, _b, _c] = net.start(["a", "b", "c"]).await?;
+        assert_eq!(a.submit("ship", "").await?.copies().map(|it| (it.held, it.promised)), Some((2, 2)));
+        net.partition(&["a"]);
+        assert_eq!(a.submit("ship", "").await?.copies().map(|it| (it.held, it.promised)), Some((0, 2)));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_cancellation_at_another_member_returns_once_the_owner_has_ended_the_task() {
+    for seed in 1..=5 {
+        Network::run(seed, async |net| {
+            let [a, b, _c] = net.start(["a", "b", "c"]).await?;
+            let id = a.submit("ship", "").await?.id();
+            net.set_latency(S / 20);
+            net.set_loss(0.2);
+            b.task(&id.to_string())?.cancel_and_wait().await?;
+            assert!(a.task_queue().inspect(|view| view.tasks().get(id).unwrap().has_ended()));
+            Ok(())
+        });
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use futures_lite::future::or;
 use gossip_committee::registry::{Kind, Name};
 use gossip_committee_handle::Claim;
 
@@ -12,14 +13,14 @@ use crate::transport::Address;
 
 /// A lock or a role that this member holds. Dropping it gives it to the next one that waits.
 ///
-/// It is a lease: a holder that reaches no majority of the committee loses it. So race the work against [`Lock::lost`], or
+/// It is a lease: a holder that reaches no majority of the committee loses it. So race the work against [`Lock::ending`], or
 /// let the storage check [`Lock::token`].
 #[derive(Debug)]
 #[must_use = "the lock is released when this is dropped"]
 pub struct Lock<P: Address = SocketAddr> {
     claim: Claim<P>,
     token: u64,
-    _mesh: Mesh<P>,
+    mesh: Mesh<P>,
 }
 
 impl<P: Address> Mesh<P> {
@@ -58,7 +59,7 @@ impl<P: Address> Mesh<P> {
         loop {
             let mut claim = committee.claim(Name { kind, text: name.into() }, String::new()).await.map_err(failure)?;
             if let Some(token) = claim.granted().await {
-                return Ok(Lock { claim, token, _mesh: self.clone() });
+                return Ok(Lock { claim, token, mesh: self.clone() });
             }
         }
     }
@@ -73,6 +74,19 @@ impl<P: Address> Lock<P> {
     /// Whether the lease still runs.
     pub fn is_held(&self) -> bool {
         self.claim.token().is_some()
+    }
+
+    /// Waits until the holder has to stop its work: the lease was not renewed, and only
+    /// [`TIME_TO_STOP`](super::TIME_TO_STOP) of it is left. The command of `gossip lock` is stopped at the same time.
+    /// Cancel safe.
+    pub async fn ending(&mut self) {
+        loop {
+            let time_to_work = self.mesh.with(|services, _, now| services.time_to_work(now));
+            if time_to_work.is_zero() || !self.is_held() {
+                return;
+            }
+            or(self.mesh.sleep(time_to_work), self.claim.changed()).await;
+        }
     }
 
     /// Waits until the lease is over. That is before anybody else gets the lock. Cancel safe.

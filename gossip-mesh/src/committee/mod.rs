@@ -16,8 +16,8 @@ use gossip_committee::Refused;
 use gossip_committee::registry::{self, Command, Name, Registry, Reply};
 pub use gossip_committee::{Faults, Mode};
 use gossip_committee_handle::{Claim, CommitteeHandle, Error as Refusal};
-use gossip_core::Members;
-pub use gossip_member::Growth;
+use gossip_core::{Members, Node};
+pub use gossip_member::{Growth, TIME_TO_STOP};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::{Mesh, Shared};
@@ -84,6 +84,12 @@ impl<P: Address> Committee<P> {
     /// As [`Committee::decide`].
     pub async fn claim_for(&self, name: Name, note: String, timeout: Duration) -> Result<Claim<P>> {
         self.within(timeout, self.claim(name, note)).await
+    }
+
+    /// Calls `look` with this member's part in the committee, while the member is locked. It must be quick, and must not
+    /// call this member.
+    pub fn inspect<R>(&self, look: impl FnOnce(&gossip_committee::Committee<Registry>, &Node<P>) -> R) -> R {
+        self.with(|layer, node, _| look(layer, node))
     }
 
     fn is_known(&self) -> bool {

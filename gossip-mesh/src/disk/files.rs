@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use gossip_core::broadcast::MessageId;
 use gossip_core::{Peer, SnapshotPieces, SnapshotSum};
 use gossip_handle::Handle;
-use gossip_member::{Batch, OpenError, Pieces, Stored, Write};
+use gossip_member::{Batch, Letter, OpenError, Pieces, Stored, Write};
 use gossip_store::{DataDir, Journal, Log, Part, Seen};
 
 use super::Opened;
@@ -24,6 +24,7 @@ const PIECE: usize = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct Files {
     dir: DataDir,
+    folder: PathBuf,
     name: String,
     keys: Mutex<Journal>,
     tasks: Mutex<Part>,
@@ -54,7 +55,7 @@ impl Files {
             ..Stored::default()
         };
         let (keys, tasks, committee) = (Mutex::new(start.journal), Mutex::new(tasks), Mutex::new(committee));
-        let files = Self { dir, name: start.name.clone(), keys, tasks, committee, seen };
+        let files = Self { dir, folder: folder.into(), name: start.name.clone(), keys, tasks, committee, seen };
         Ok(Opened { name: start.name, generation: start.identity.generation, files, stored })
     }
 
@@ -67,6 +68,18 @@ impl Files {
         let batches = Box::new(batches.map(|read| read.map(|batch| batch.writes)).map_while(keep));
         let restored = restore(Pieces { snapshot, batches });
         failed.take().map_or(Ok(restored), |error| Err(failure(error)))
+    }
+
+    /// Reads the unread messages of a data directory that is open.
+    pub(crate) fn read_inbox(folder: &Path) -> Result<Vec<Letter>> {
+        let unread = gossip_store::inbox::read(folder).map_err(failure)?;
+        Ok(unread.into_iter().map(|(from, data)| Letter { from, data: data.into() }).collect())
+    }
+
+    /// Replaces the unread messages. They are on disk when this returns.
+    pub(crate) fn write_inbox(&self, unread: &[Letter]) -> Result<(), String> {
+        let unread = unread.iter().map(|letter| (letter.from, &*letter.data));
+        gossip_store::inbox::write(&self.folder, unread).map_err(|error| error.message)
     }
 
     pub(crate) fn take_seen(&mut self) -> Option<SeenFile> {
@@ -150,7 +163,7 @@ impl SeenFile {
 
 fn failure(error: gossip_store::Error) -> Error {
     let kind = if error.kind == gossip_store::ErrorKind::WrongName { ErrorKind::Invalid } else { ErrorKind::Disk };
-    Error { kind, message: error.message, hint: error.hint }
+    Error { hint: error.hint, ..Error::new(kind, error.message) }
 }
 
 fn entries(batches: Vec<Batch>) -> Vec<gossip_store::Batch> {

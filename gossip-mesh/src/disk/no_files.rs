@@ -5,7 +5,7 @@ use std::path::Path;
 use gossip_core::Peer;
 use gossip_core::broadcast::MessageId;
 use gossip_handle::Handle;
-use gossip_member::{OpenError, Pieces, Write};
+use gossip_member::{Letter, OpenError, Pieces, Write};
 
 use super::Opened;
 use crate::error::{Error, Result};
@@ -22,6 +22,14 @@ impl Files {
     }
 
     pub(crate) fn read<R>(&self, _: impl FnOnce(Pieces<'_>) -> R) -> Result<R> {
+        match *self {}
+    }
+
+    pub(crate) fn read_inbox(_: &Path) -> Result<Vec<Letter>> {
+        Ok(Vec::new())
+    }
+
+    pub(crate) fn write_inbox(&self, _: &[Letter]) -> Result<(), String> {
         match *self {}
     }
 

@@ -1,6 +1,6 @@
 //! Local writes. They are refused before anything changes if they could not be kept, and answered when on disk.
 
-use gossip_core::kv::Version;
+use gossip_core::kv::{KvMut, Version};
 use gossip_core::{Instant, Node};
 use gossip_member::Services;
 use tokio::sync::oneshot;
@@ -72,6 +72,12 @@ impl<P: Address> Mesh<P> {
             check_disk(services)?;
             write(services, node, now)
         })
+    }
+
+    /// Calls `check` with the store under the node's lock, for its methods `check` and `check_update`. A write here would
+    /// not wait for the disk: make it by [`Mesh::write`].
+    pub fn check_writes<R>(&self, check: impl FnOnce(&mut KvMut<'_, P>) -> R) -> R {
+        self.handle().with(|node, now| check(&mut node.kv_mut(now)))
     }
 
     /// Checks that the disk accepts writes.

@@ -70,7 +70,9 @@ impl<P: Address> Mesh<P> {
     /// If the contact is invalid or this member itself, or does not answer. The node then keeps trying it while it is alone.
     pub async fn join(&self, contact: &str) -> Result<(P, usize)> {
         let addresses = self.link.resolve(contact).await?;
-        let mut refusal = Error::invalid(format!("{contact} is this member itself")).hint("name another member");
+        let mut refusal = Error::invalid(format!("{contact} is this member itself"))
+            .hint("name another member")
+            .caused_by(crate::Cause::OwnAddress);
         let (to, mut outcomes) = mpsc::unbounded_channel();
         for address in addresses {
             let (handle, to) = (self.handle().clone(), to.clone());

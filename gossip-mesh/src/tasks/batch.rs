@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use gossip_tasks::{Extras, SubmitError, Task, TaskId};
 use tokio::sync::Notify;
@@ -11,6 +12,9 @@ use super::Queue;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::transport::Address;
+
+/// Interval at which a submitter asks whether it still has to wait for an earlier task with its idempotency key.
+const ORIGINAL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// News of one task of a [`Batch`]. Without any field set, its worker has reported progress or a part of the result.
 #[derive(Debug, Default)]
@@ -49,6 +53,18 @@ pub struct Batch<P: Address = SocketAddr> {
 }
 
 impl<P: Address> Queue<P> {
+    /// Waits until a task with an idempotency key can be submitted without the risk of a duplicate. In its first six
+    /// seconds, a member may not have its earlier tasks back from the others. A caller that has just made the key up can do without this.
+    pub async fn await_original(&self, extras: &Extras) {
+        if *extras == Extras::default() {
+            return;
+        }
+        let must_wait = || !self.0.services.with(|services, _, now| services.may_submit(now, extras));
+        while must_wait() && !self.0.handle.is_closed() {
+            self.0.runtime.sleep(ORIGINAL_INTERVAL).await;
+        }
+    }
+
     /// Submits tasks in their order, up to the first one that is refused. They share their messages and their write to the
     /// disk. `None` means that the member is leaving.
     pub fn submit_all(&self, all: impl IntoIterator<Item = (Task, Extras)>) -> Option<Batch<P>> {

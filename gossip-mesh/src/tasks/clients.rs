@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node};
+use gossip_member::CancelError;
 use gossip_tasks::{LARGE, News, Skill, Task, TaskId, Tasks};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::batch::{Follower, Update};
 use crate::error::{Error, ErrorKind};
@@ -26,7 +27,7 @@ const ROOM_INTERVAL: Duration = Duration::from_millis(20);
 /// An order for a worker of [`Queue::work`].
 #[derive(Debug)]
 pub enum Order {
-    /// Run this task, and then call [`Tasks::end`].
+    /// Run this task, and then call [`Queue::end_all`].
     Run {
         /// Id of the task.
         id: TaskId,
@@ -48,6 +49,8 @@ pub(crate) struct Clients {
     pub(super) followers: BTreeMap<TaskId, Vec<Arc<Follower>>>,
     /// Notified when the task has changed.
     watched: BTreeMap<TaskId, watch::Sender<()>>,
+    /// The callers that wait for the outcome of a cancellation.
+    pub(super) cancellers: BTreeMap<TaskId, Vec<oneshot::Sender<Result<(), CancelError>>>>,
     pub(super) is_closed: bool,
 }
 
@@ -81,6 +84,17 @@ impl Clients {
             Error::new(ErrorKind::Disk, format!("the task {id} is in the cluster but not on this disk: {reason}"))
                 .hint("make room or repair the data directory: the member keeps trying to write it");
         self.update(id, |update| update.safe = Some(Err(error.clone())));
+    }
+
+    pub(crate) fn answer_cancel(&mut self, id: TaskId, result: &Result<(), CancelError>) {
+        for canceller in self.cancellers.remove(&id).unwrap_or_default() {
+            // The caller may have stopped waiting.
+            _ = canceller.send(result.clone());
+        }
+    }
+
+    pub(crate) fn dismiss_cancellers(&mut self) {
+        self.cancellers.clear();
     }
 
     pub(crate) fn dismiss_workers(&mut self) {

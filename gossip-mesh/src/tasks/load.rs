@@ -79,7 +79,7 @@ impl<P: Address> Queue<P> {
         // The slots open once the seat knows whether it is hot.
         let (seat, orders) = self.work(skills, Some(0)).map_err(|error| Error::of_key("work", error))?;
         self.report_load(seat, meter.sample(), limit);
-        if let Err(error) = self.with(|tasks, node, now| tasks.set_slots(node, now, seat, slots)) {
+        if let Err(error) = self.set_slots(seat, slots) {
             self.stop_work(seat);
             return Err(Error::of_key("work", error));
         }

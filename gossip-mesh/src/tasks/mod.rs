@@ -2,10 +2,13 @@
 //! A task runs at least once.
 
 mod batch;
+mod cancel;
 mod clients;
 mod load;
 mod parts;
+mod runs;
 mod trust;
+mod view;
 mod worker;
 
 use std::net::SocketAddr;
@@ -13,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-pub use gossip_tasks::{Experience, Extras, Needs, Outcome, Score, Skill, Task, TaskId, TasksConfig, Verdict};
+pub use gossip_tasks::{Copies, Experience, Extras, Needs, Outcome, Score, Skill, Task, TaskId, TasksConfig, Verdict};
 use gossip_tasks::{State, SubmitError};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -23,6 +26,8 @@ pub use batch::{Batch, Update};
 pub(crate) use clients::Clients;
 pub use clients::{Order, Queue, Watch};
 pub use parts::{Cursor, Part, Parts};
+pub use runs::{Run, RunError};
+pub use view::View;
 pub use worker::{Job, Worker};
 
 /// Interval at which the owner of a task is asked for its state, if that is another member.
@@ -36,7 +41,8 @@ pub struct Submitted<P: Address = SocketAddr> {
 }
 
 impl<P: Address> Mesh<P> {
-    /// Submits a task for a worker with the skill, and returns once it is on disk and has its copies. The task waits until
+    /// Submits a task for a worker with the skill, and returns once it is on disk and the members that this one reaches
+    /// have its copies. A member that is cut off accepts it all the same: [`Submitted::copies`] tells. The task waits until
     /// there is such a worker, and is tried three times.
     ///
     /// # Errors
@@ -55,6 +61,7 @@ impl<P: Address> Mesh<P> {
 
     /// Submits many tasks, each with further settings such as an idempotency key. They share their messages and their write
     /// to the disk. Returns an outcome for each, as [`Mesh::submit_task`]. The tasks behind a refused one get its error.
+    /// An idempotency key makes the call wait in the first seconds of a member: see [`Queue::await_original`].
     pub async fn submit_all(&self, tasks: impl IntoIterator<Item = (Task, Extras)>) -> Vec<Result<Submitted<P>>> {
         let tasks: Vec<_> = tasks.into_iter().collect();
         let count = tasks.len();
@@ -62,6 +69,9 @@ impl<P: Address> Mesh<P> {
             && let Err(error) = self.can_permit().await
         {
             return vec![Err(error); count];
+        }
+        for (_, extras) in &tasks {
+            self.task_queue().await_original(extras).await;
         }
         self.task_queue().room_for_input(tasks.first().map_or(0, |(task, _)| task.payload.len())).await;
         let Some(batch) = self.task_queue().submit_all(tasks) else { return vec![Err(Error::stopped()); count] };
@@ -83,8 +93,13 @@ impl<P: Address> Mesh<P> {
     /// # Errors
     /// If the text is no id of a known member's task.
     pub fn task(&self, id: &str) -> Result<Submitted<P>> {
-        let found = self.task_queue().with(|tasks, node, _| tasks.find(node, id));
+        let found = self.task_queue().find(id);
         Ok(Submitted { mesh: self.clone(), id: found.ok_or_else(|| unknown(id))? })
+    }
+
+    /// Replaces the weights by which this member chooses among workers: see [`TasksConfig::with_weights`].
+    pub fn set_task_weights(&self, weights: [u16; 4]) {
+        self.task_queue().with(|tasks, _, _| tasks.set_weights(weights));
     }
 
     /// The steps of tasks one by one.
@@ -97,6 +112,12 @@ impl<P: Address> Submitted<P> {
     /// The id. Its text works with [`Mesh::task`] and `gossip task result`.
     pub fn id(&self) -> TaskId {
         self.id
+    }
+
+    /// The copies of the task on other members, if this one owns it. If they [are short](Copies::is_short), the task
+    /// may be lost with this member.
+    pub fn copies(&self) -> Option<Copies> {
+        self.mesh.task_queue().with(|tasks, node, _| tasks.copies(node, self.id))
     }
 
     /// Waits until the task has ended, and returns its worker's output. Cancel safe.
@@ -121,7 +142,8 @@ impl<P: Address> Submitted<P> {
         }
     }
 
-    /// Cancels the task, and stops its worker. Nothing happens if it has ended.
+    /// Cancels the task, and stops its worker. Nothing happens if it has ended. A crash right after this call may
+    /// undo it: [`Submitted::cancel_and_wait`] tells when it holds.
     pub fn cancel(&self) {
         self.mesh.task_queue().with(|tasks, node, now| tasks.cancel(node, now, self.id));
     }

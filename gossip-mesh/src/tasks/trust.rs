@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 
 use gossip_core::NodeId;
-use gossip_tasks::{Extras, Needs, RateError, Score, Task, Verdict, rank_for_key};
+use gossip_tasks::{Extras, Needs, RateError, Score, Task, TaskId, Verdict, rank_for_key};
 
-use super::{Submitted, parse_skill, unknown};
+use super::{Queue, Submitted, parse_skill, unknown};
 use crate::error::{Error, Result};
 use crate::members::Member;
 use crate::mesh::Mesh;
@@ -47,6 +47,17 @@ impl<P: Address> Mesh<P> {
     }
 }
 
+impl<P: Address> Queue<P> {
+    /// As [`Submitted::rate`], for any task.
+    ///
+    /// # Errors
+    /// See [`RateError`].
+    pub async fn rate(&self, id: TaskId, verdict: Verdict) -> Result<NodeId, RateError> {
+        self.fetch(id).await;
+        self.with(|tasks, node, now| tasks.rate(node, now, id, verdict))
+    }
+}
+
 impl<P: Address> Submitted<P> {
     /// Judges the result, and returns the id of its worker. Other members learn of it within seconds, and avoid a worker
     /// whose results are bad. The same verdict again changes nothing.
@@ -54,9 +65,8 @@ impl<P: Address> Submitted<P> {
     /// # Errors
     /// If the task is not done, or is forgotten.
     pub async fn rate(&self, verdict: Verdict) -> Result<NodeId> {
-        let (queue, id) = (self.mesh.task_queue(), self.id);
-        queue.fetch(id).await;
-        queue.with(|tasks, node, now| tasks.rate(node, now, id, verdict)).map_err(|error| match error {
+        let id = self.id;
+        self.mesh.task_queue().rate(id, verdict).await.map_err(|error| match error {
             RateError::Unknown => unknown(&id.to_string()),
             _ => Error::invalid(format!("{id}: {error}")),
         })

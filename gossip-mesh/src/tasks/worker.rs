@@ -12,7 +12,7 @@ use gossip_tasks::{Task, TaskId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::load::Meter;
-use super::{Order, Queue, parse_skill};
+use super::{Order, Queue, Run, parse_skill};
 use crate::error::{BoxError, Error, Result};
 use crate::mesh::Mesh;
 use crate::transport::{Address, Work};
@@ -124,12 +124,11 @@ async fn take_orders<P: Address>(queue: Queue<P>, mut orders: mpsc::UnboundedRec
 
 async fn run<P: Address>(queue: Queue<P>, handler: Handler, id: TaskId, attempt: u32, task: Task) {
     let reporter = queue.clone();
-    let progress = Arc::new(move |text: &str| reporter.with(|tasks, node, now| tasks.progress(node, now, id, text)));
+    let run = Run { id, attempt: Some(attempt) };
+    // The progress of a run that is over matters to nobody.
+    let progress = Arc::new(move |text: &str| _ = reporter.progress(run, text));
     let streamer = queue.clone();
-    let part = Arc::new(move |part: &[u8]| {
-        streamer
-            .with(|tasks, node, now| tasks.attempt(id) == Some(attempt) && tasks.part(node, now, id, part).is_some())
-    });
+    let part = Arc::new(move |part: &[u8]| streamer.add_part(run, part).is_ok());
     let job = Job { id, attempt, input: Bytes::from_owner(task.payload), progress, part };
     let output = async {
         let output = AssertUnwindSafe(async { handler(job).await }).catch_unwind().await;
@@ -144,12 +143,7 @@ async fn run<P: Address>(queue: Queue<P>, handler: Handler, id: TaskId, attempt:
             .unwrap_or_else(|| Err(format!("it took longer than {limit:?}"))),
         None => output.await,
     };
-    queue.room_for_result(output.as_ref().map_or(0, Bytes::len)).await;
-    queue.with(|tasks, node, now| {
-        if tasks.attempt(id) == Some(attempt) {
-            tasks.end(node, now, id, output.as_deref().map_err(String::as_bytes));
-        }
-    });
+    queue.end_all(&[(run, output.as_deref().map_err(String::as_str))]).await;
 }
 
 impl fmt::Debug for Job {

@@ -14,7 +14,7 @@ use gossip_udp::{BindError, Bound, Handle, Options, UdpNode};
 use tokio::sync::Mutex;
 
 use super::{Link, Runtime, Start, Transport, Work};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Cause, Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 pub use address::{DEFAULT_PORT, parse_address};
 pub use contact::Contact;
@@ -88,14 +88,15 @@ fn launch(start: Start) -> Work<Result<Mesh>> {
 }
 
 fn unbound(error: &BindError) -> Error {
-    match error {
+    let refusal = match error {
         BindError::Socket { source, .. } | BindError::Listener { source, .. }
             if source.kind() == io::ErrorKind::AddrInUse =>
         {
             Error::new(ErrorKind::AddressInUse, error)
         }
         _ => Error::new(ErrorKind::Network, error),
-    }
+    };
+    if matches!(error, BindError::Listener { .. }) { refusal.caused_by(Cause::StreamLane) } else { refusal }
 }
 
 /// The state of look-ups, which may outlive the node.

@@ -1,0 +1,80 @@
+//! The inbox: direct messages, such as those of `gossip send`, that wait until somebody has read them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_lite::future::or;
+use gossip_core::Node;
+/// The port of the inbox, for [`Handle::send_to`](gossip_handle::Handle::send_to).
+pub use gossip_core::reserved::port::MESSAGES as PORT;
+pub use gossip_member::Letter;
+
+use crate::error::{Error, Result};
+use crate::mesh::{Mesh, Phase, Shared};
+use crate::transport::Address;
+
+/// The unread messages of a member, from [`Mesh::inbox`]. They are numbered from 1 in each run. Cheap to clone.
+///
+/// It holds 1024 messages. Senders are refused while it is full, and while the data directory has no room. That
+/// directory follows each change after some milliseconds, and has the unread messages when the member has ended.
+#[derive(Clone)]
+pub struct Inbox<P: Address = SocketAddr>(Arc<Shared<P>>);
+
+impl<P: Address> Mesh<P> {
+    /// The inbox.
+    ///
+    /// # Errors
+    /// If the member was started without [`Builder::inbox`](crate::Builder::inbox).
+    pub fn inbox(&self) -> Result<Inbox<P>> {
+        if self.with(|services, _, _| services.inbox().is_none()) {
+            return Err(Error::invalid("this member has no inbox").hint("start it with `Builder::inbox`"));
+        }
+        Ok(Inbox(Arc::clone(&self.shared)))
+    }
+}
+
+impl<P: Address> Inbox<P> {
+    /// The number of unread messages.
+    pub fn waiting(&self) -> usize {
+        self.with(|inbox, _| Some(inbox.waiting())).unwrap_or_default()
+    }
+
+    /// Waits for a message, and takes it out. `None` means that the member has stopped. Cancel safe.
+    pub async fn take(&self) -> Option<Letter> {
+        self.wait_for(|inbox, node| {
+            let (number, letter) = inbox.after(0)?;
+            let letter = letter.clone();
+            inbox.remove(node, number);
+            Some(letter)
+        })
+        .await
+    }
+
+    /// Waits for the first message with a higher number, and returns it with its number. It stays until
+    /// [`Self::remove`], so a reader that fails loses nothing. `None` means that the member has stopped. Cancel safe.
+    pub async fn after(&self, number: u64) -> Option<(u64, Letter)> {
+        self.wait_for(|inbox, _| inbox.after(number).map(|(number, letter)| (number, letter.clone()))).await
+    }
+
+    /// Removes the messages up to this number. Returns how many of them were still there. A member that has stopped
+    /// removes none from its data directory.
+    pub fn remove(&self, through: u64) -> usize {
+        self.with(|inbox, node| Some(inbox.remove(node, through))).unwrap_or_default()
+    }
+
+    async fn wait_for<T>(&self, find: impl Fn(&mut gossip_member::Inbox, &mut Node<P>) -> Option<T>) -> Option<T> {
+        let mut arrivals = self.0.letters.subscribe();
+        loop {
+            let is_closed = *self.0.phase.borrow() >= Phase::Closed;
+            let found = self.with(&find);
+            if found.is_some() || is_closed {
+                return found;
+            }
+            or(async { _ = arrivals.changed().await }, self.0.reached(Phase::Closed)).await;
+        }
+    }
+
+    fn with<T>(&self, call: impl FnOnce(&mut gossip_member::Inbox, &mut Node<P>) -> Option<T>) -> Option<T> {
+        self.0.services.with(|services, node, _| call(services.inbox()?, node))
+    }
+}

@@ -1,0 +1,49 @@
+//! Cancels a task, and waits for the outcome.
+
+use gossip_member::CancelError;
+use gossip_tasks::TaskId;
+use tokio::sync::oneshot;
+
+use super::{Queue, Submitted};
+use crate::error::{Error, ErrorKind, Result};
+use crate::lock;
+use crate::transport::Address;
+
+impl<P: Address> Queue<P> {
+    /// As [`Submitted::cancel_and_wait`], for any task.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn cancel(&self, id: TaskId) -> Result<()> {
+        let (to, outcome) = oneshot::channel();
+        {
+            let mut clients = lock(&self.0.tasks);
+            if self.0.handle.is_closed() {
+                return Err(Error::stopped());
+            }
+            let cancellers = clients.cancellers.entry(id).or_default();
+            cancellers.retain(|canceller| !canceller.is_closed());
+            cancellers.push(to);
+            self.0.services.with(|services, node, now| services.cancel_task(node, now, id));
+        }
+        outcome.await.map_err(|_| Error::stopped())?.map_err(|error| match error {
+            CancelError::NotSaved(reason) => {
+                Error::new(ErrorKind::Disk, format!("the end of the task {id} is not on this disk: {reason}"))
+                    .hint("make room or repair the data directory: until then a restart may bring the task back")
+            }
+            _ => Error::new(ErrorKind::Timeout, format!("the owner of the task {id} has not confirmed its end"))
+                .hint("it may still run: cancel it again"),
+        })
+    }
+}
+
+impl<P: Address> Submitted<P> {
+    /// Cancels the task, and waits until its owner has ended it and this member's disk has that. It may have ended in
+    /// another way before: [`Submitted::result`] tells.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Disk`] if the disk refuses, and [`ErrorKind::Timeout`] if the owner does not answer in 20 s.
+    pub async fn cancel_and_wait(&self) -> Result<()> {
+        self.mesh.task_queue().cancel(self.id).await
+    }
+}

@@ -1,0 +1,92 @@
+//! The calls of a worker about its runs. Workers in this process and outside it use the same ones.
+
+use gossip_core::kv::KvError;
+use gossip_core::{Instant, Node};
+use gossip_tasks::{TaskId, Tasks};
+
+use super::Queue;
+use crate::transport::Address;
+
+/// A task that runs at this member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Run {
+    /// The id of the task.
+    pub id: TaskId,
+    /// The number of the attempt. With it, the call of an earlier attempt cannot touch a later one.
+    pub attempt: Option<u32>,
+}
+
+/// The reason why a call about a [`Run`] is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RunError {
+    /// The task does not run here, or in another attempt.
+    NotRunning,
+    /// The result is longer than this number of bytes, so the run has failed.
+    TooLong(usize),
+}
+
+impl Run {
+    fn check(self, tasks: &Tasks) -> Result<(), RunError> {
+        let is_same_attempt = self.attempt.is_none() || self.attempt == tasks.attempt(self.id);
+        if tasks.is_running(self.id) && is_same_attempt { Ok(()) } else { Err(RunError::NotRunning) }
+    }
+
+    fn end<P: Address>(
+        self,
+        tasks: &mut Tasks,
+        node: &mut Node<P>,
+        now: Instant,
+        result: Result<&[u8], &str>,
+    ) -> Result<bool, RunError> {
+        self.check(tasks)?;
+        let is_done = result.is_ok_and(|output| tasks.streamed(self.id) + output.len() <= tasks.max_payload());
+        tasks.end(node, now, self.id, result.map_err(str::as_bytes));
+        Ok(is_done)
+    }
+}
+
+impl<P: Address> Queue<P> {
+    /// Notes that the work on a reserved task may have begun.
+    ///
+    /// # Errors
+    /// If the run is over.
+    pub fn accept(&self, run: Run) -> Result<(), RunError> {
+        self.with(|tasks, _, _| run.check(tasks).map(|()| tasks.accept(run.id)))
+    }
+
+    /// Reports the progress of a run, in up to 200 bytes.
+    ///
+    /// # Errors
+    /// If the run is over.
+    pub fn progress(&self, run: Run, text: &str) -> Result<(), RunError> {
+        self.with(|tasks, node, now| run.check(tasks).map(|()| tasks.progress(node, now, run.id, text)))
+    }
+
+    /// Adds a part to the result of a run. Returns the length of all its parts.
+    ///
+    /// # Errors
+    /// If the run is over, or its result gets too long.
+    pub fn add_part(&self, run: Run, part: &[u8]) -> Result<usize, RunError> {
+        self.with(|tasks, node, now| {
+            run.check(tasks)?;
+            tasks.part(node, now, run.id, part).ok_or_else(|| RunError::TooLong(tasks.max_payload()))
+        })
+    }
+
+    /// Ends runs, each with its output or the reason of its failure. They share their messages and their write to the
+    /// disk. Returns for each whether its task is done: an output that is too long is a failure.
+    pub async fn end_all(&self, ends: &[(Run, Result<&[u8], &str>)]) -> Vec<Result<bool, RunError>> {
+        let longest = ends.iter().filter_map(|(_, result)| result.ok()).map(<[u8]>::len).max();
+        self.room_for_result(longest.unwrap_or_default()).await;
+        self.with(|tasks, node, now| ends.iter().map(|(run, result)| run.end(tasks, node, now, *result)).collect())
+    }
+
+    /// Changes the number of slots of a worker. With none, it gets no further task.
+    ///
+    /// # Errors
+    /// If the key with the member's skills cannot be written.
+    pub fn set_slots(&self, seat: u64, slots: u16) -> Result<(), KvError> {
+        self.with(|tasks, node, now| tasks.set_slots(node, now, seat, slots))
+    }
+}

@@ -1,0 +1,54 @@
+//! A look at all tasks of a member, which cannot change them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use gossip_core::{Identity, Instant, Node, NodeId};
+use gossip_tasks::{Score, TaskId, Tasks, Why};
+
+use super::Queue;
+use crate::transport::Address;
+
+/// The tasks and the node at one moment, from [`Queue::inspect`].
+pub struct View<'a, P: Address = SocketAddr> {
+    tasks: &'a mut Tasks,
+    /// The node.
+    pub node: &'a Node<P>,
+    /// The time.
+    pub now: Instant,
+}
+
+impl<P: Address> Queue<P> {
+    /// Calls `look` while the member is locked. It must be quick, and must not call this member.
+    pub fn inspect<R>(&self, look: impl FnOnce(&mut View<'_, P>) -> R) -> R {
+        self.with(|tasks, node, now| look(&mut View { tasks, node, now }))
+    }
+
+    /// Reads the text of a task's id. `None` if it is no id of a known member's task.
+    pub fn find(&self, text: &str) -> Option<TaskId> {
+        self.with(|tasks, node, _| tasks.find(node, text))
+    }
+}
+
+/// The methods that take `&mut self` only fill caches.
+impl<P: Address> View<'_, P> {
+    /// The tasks.
+    pub fn tasks(&self) -> &Tasks {
+        self.tasks
+    }
+
+    /// The members that keep the tasks of an origin. The first one owns them.
+    pub fn keepers(&mut self, origin: NodeId) -> Arc<[Identity]> {
+        self.tasks.keepers(origin)
+    }
+
+    /// The reason why a task waits.
+    pub fn why(&mut self, id: TaskId) -> Option<Why> {
+        self.tasks.why(id)
+    }
+
+    /// This member's trust in another one.
+    pub fn score(&mut self, member: NodeId) -> Score {
+        self.tasks.trust_mut().score(self.now, member)
+    }
+}
