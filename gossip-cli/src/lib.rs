@@ -92,8 +92,8 @@ fn run(cli: Cli) -> Result<(), Failure> {
     }
 }
 
-fn without_keys(Failure { code, message, hint }: Failure) -> Failure {
-    Failure { code, message: redact::keys(&message), hint: hint.as_deref().map(redact::keys) }
+fn without_keys(Failure { code, message, hint, kind }: Failure) -> Failure {
+    Failure { code, kind, message: redact::keys(&message), hint: hint.as_deref().map(redact::keys) }
 }
 
 /// Prints help, the version or a usage error. With `--json` a usage error is printed as JSON.

@@ -1,8 +1,8 @@
 //! Errors of the library, as failures of a command.
 
-use gossip_mesh::{Error, ErrorKind};
+use gossip_mesh::{Cause, Error, ErrorKind};
 
-use crate::exit::Failure;
+use crate::exit::{Failure, Kind};
 
 pub(crate) fn failure(error: Error) -> Failure {
     let failure = match error.kind {
@@ -10,8 +10,10 @@ pub(crate) fn failure(error: Error) -> Failure {
         ErrorKind::Busy => Failure::busy(error.message),
         ErrorKind::Timeout => Failure::unacknowledged(error.message),
         ErrorKind::Namesake => Failure::namesake(error.message),
+        ErrorKind::NotFound => Failure::failed(error.message).of_kind(Kind::NotFound),
         _ => Failure::failed(error.message),
     };
+    let failure = if error.cause == Some(Cause::OwnAddress) { failure.of_kind(Kind::OwnAddress) } else { failure };
     Failure { hint: error.hint, ..failure }
 }
 

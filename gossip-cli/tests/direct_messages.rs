@@ -123,3 +123,18 @@ fn an_inbox_that_is_full_refuses_and_holds_no_query_up() {
     assert_eq!(read(&agent, "1024"), all);
     agent.run_with_input(&["send", "a"], "x").ok();
 }
+
+#[test]
+fn an_inbox_that_was_changed_on_disk_is_named_and_not_shown() {
+    let site = Site::new();
+    let data_dir = ["--data-dir", &site.arg("data")];
+    let mut a = site.start("a", &data_dir);
+    a.run_with_input(&["send", "a"], "pay 100").ok();
+    a.run(&["leave"]).ok();
+    assert_eq!(a.ended(), 0);
+    let stored = std::fs::read_to_string(site.path("data/inbox")).unwrap();
+    site.file("data/inbox", stored.replace("70617920313030", "70617920393030"));
+    site.agent_that_fails("a", &data_dir).refused(1, &["inbox is damaged", "move it away"]);
+    site.file("data/inbox", stored);
+    assert_eq!(read(&site.start("a", &data_dir), "1"), ["pay 100"]);
+}

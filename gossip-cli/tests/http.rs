@@ -139,3 +139,21 @@ fn one_connection_too_many_is_closed_and_the_others_are_served() {
         matches!(stream.read(&mut [0; 9]), Ok(9)).then_some(())
     });
 }
+
+#[test]
+fn an_error_has_a_kind_over_http_and_in_the_json_of_a_command() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let of_get = |target| agent.http_get(target).json();
+    let of_post = |target, body| agent.http_json("POST", target, &body).json();
+    assert_eq!(of_get("/v1/key?key=missing")["kind"], "not_found");
+    assert_eq!(of_get("/v1/nothing")["kind"], "unknown_request");
+    assert_eq!(agent.http("GET", "/v1/members", &[("Origin", "http://example.net")], "").json()["kind"], "forbidden");
+    for unknown in [of_get("/v1/members?colour=red"), of_post("/v1/join", serde_json::json!({ "colour": "red" }))] {
+        assert_eq!([&unknown["kind"], &unknown["field"]], ["unknown_field", "colour"]);
+    }
+    assert_eq!(of_post("/v1/join", serde_json::json!({ "contacts": [] }))["kind"], "invalid");
+    assert_eq!(of_post("/v1/join", serde_json::json!({ "contacts": [agent.addr()] }))["kind"], "own_address");
+    let printed: serde_json::Value = serde_json::from_str(&agent.run(&["--json", "get", "missing"]).stderr).unwrap();
+    assert_eq!((&printed["kind"], &printed["exit"]), (&"not_found".into(), &1.into()));
+}

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::redact;
 
@@ -52,17 +52,107 @@ impl Code {
     }
 }
 
+/// The kind of a failure, for programs. They must not rely on its text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Failed,
+    Invalid,
+    NoAgent,
+    Unconfirmed,
+    Namesake,
+    Busy,
+    Conflict,
+    Differs,
+    NotFound,
+    TooLarge,
+    Forbidden,
+    /// The agent has no such route.
+    UnknownRequest,
+    /// The request has this parameter or field, which the agent does not know.
+    UnknownField(String),
+    /// The task with this id was submitted, but lacks copies or is not on disk.
+    TaskNotSafe(String),
+    /// A contact is the agent itself, and no other one has answered.
+    OwnAddress,
+}
+
+impl Kind {
+    /// The kinds without a field.
+    const PLAIN: [Self; 13] = [
+        Self::Failed,
+        Self::Invalid,
+        Self::NoAgent,
+        Self::Unconfirmed,
+        Self::Namesake,
+        Self::Busy,
+        Self::Conflict,
+        Self::Differs,
+        Self::NotFound,
+        Self::TooLarge,
+        Self::Forbidden,
+        Self::UnknownRequest,
+        Self::OwnAddress,
+    ];
+
+    /// The kind of a failure of which only the exit code is known.
+    pub const fn of_code(code: Code) -> Self {
+        match code {
+            Code::Done | Code::Failed => Self::Failed,
+            Code::Input => Self::Invalid,
+            Code::NoAgent => Self::NoAgent,
+            Code::Unacknowledged => Self::Unconfirmed,
+            Code::Namesake => Self::Namesake,
+            Code::Busy => Self::Busy,
+            Code::Changed => Self::Conflict,
+            Code::Differs => Self::Differs,
+        }
+    }
+
+    /// Reads the fields `kind`, `field` and `task` of an error. `None` if the kind is newer than this program.
+    pub fn read(name: &str, field: Option<String>, task: Option<String>) -> Option<Self> {
+        let with_fields = [field.map(Self::UnknownField), task.map(Self::TaskNotSafe)];
+        Self::PLAIN.into_iter().chain(with_fields.into_iter().flatten()).find(|kind| kind.name() == name)
+    }
+
+    /// The name in JSON.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Invalid => "invalid",
+            Self::NoAgent => "no_agent",
+            Self::Unconfirmed => "unconfirmed",
+            Self::Namesake => "namesake",
+            Self::Busy => "busy",
+            Self::Conflict => "conflict",
+            Self::Differs => "differs",
+            Self::NotFound => "not_found",
+            Self::TooLarge => "too_large",
+            Self::Forbidden => "forbidden",
+            Self::UnknownRequest => "unknown_request",
+            Self::UnknownField(_) => "unknown_field",
+            Self::TaskNotSafe(_) => "task_not_safe",
+            Self::OwnAddress => "own_address",
+        }
+    }
+}
+
 /// Error that ends a command. Secret keys are removed from its texts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     pub code: Code,
     pub message: String,
     pub hint: Option<String>,
+    pub kind: Kind,
 }
 
 impl Failure {
     fn new(code: Code, message: impl Display) -> Self {
-        Self { code, message: redacted(code, message), hint: None }
+        Self::of_code(code, redacted(code, message), None)
+    }
+
+    /// A failure whose texts are free of keys already.
+    pub const fn of_code(code: Code, message: String, hint: Option<String>) -> Self {
+        Self { code, message, hint, kind: Kind::of_code(code) }
     }
 
     pub fn failed(message: impl Display) -> Self {
@@ -99,12 +189,17 @@ impl Failure {
 
     /// Ends the command without an error message, because the reader of the output went away.
     pub fn reader_gone() -> Self {
-        Self { code: Code::Done, message: "nobody reads the output".into(), hint: None }
+        Self::of_code(Code::Done, "nobody reads the output".into(), None)
     }
 
     /// Adds a hint about what the user can do.
     pub fn hint(self, hint: impl Display) -> Self {
         Self { hint: Some(redacted(self.code, hint)), ..self }
+    }
+
+    /// Sets a kind that says more than the exit code.
+    pub fn of_kind(self, kind: Kind) -> Self {
+        Self { kind, ..self }
     }
 
     /// Puts `prefix`, such as a file name, in front of the message.
@@ -119,13 +214,25 @@ impl Failure {
         self
     }
 
+    /// The failure as commands print it with `--json`, and as the agent answers it.
+    pub fn to_json(&self) -> Value {
+        let mut object =
+            json!({ "error": self.message, "hint": self.hint, "exit": self.code.number(), "kind": self.kind.name() });
+        match &self.kind {
+            Kind::UnknownField(field) => object["field"] = redact::keys(field).into(),
+            Kind::TaskNotSafe(task) => object["task"] = task.as_str().into(),
+            _ => {}
+        }
+        object
+    }
+
     /// Prints the failure on standard error, as one JSON object if `json` is set.
     pub fn report(&self, json: bool) -> ExitCode {
         if self.code == Code::Done {
             return ExitCode::SUCCESS;
         }
         let text = if json {
-            json!({ "error": self.message, "hint": self.hint, "exit": self.code.number() }).to_string()
+            self.to_json().to_string()
         } else {
             match &self.hint {
                 Some(hint) => format!("error: {}\n hint: {hint}", self.message),
@@ -147,6 +254,18 @@ fn redacted(code: Code, text: impl Display) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_kind_survives_its_json_and_is_in_the_manual() {
+        let manual = std::fs::read_to_string("../../docs/reference.md").unwrap();
+        for kind in Kind::PLAIN.into_iter().chain([Kind::UnknownField("x".into()), Kind::TaskNotSafe("t".into())]) {
+            let json = Failure::failed("").of_kind(kind.clone()).to_json();
+            let text = |name: &str| json[name].as_str().map(String::from);
+            assert!(manual.contains(&format!("| `{}` |", kind.name())), "{kind:?}");
+            assert_eq!(Kind::read(&text("kind").unwrap(), text("field"), text("task")), Some(kind));
+        }
+        assert_eq!(Kind::read("newer", None, None), None);
+    }
 
     #[test]
     fn a_code_survives_its_number() {

@@ -19,7 +19,7 @@ pub(super) async fn report(committee: Committee, feed: Feed) {
     let mut logged = log_grave(committee.troubles(), &[]);
     while changes.next().await {
         logged = log_grave(committee.troubles(), &logged);
-        committee.with(|layer, node, _| {
+        committee.inspect(|layer, node| {
             reporter.mode(layer.mode(node));
             if let Some(registry) = layer.machine() {
                 reporter.leaders(registry, &node.members());

@@ -136,7 +136,7 @@ impl Subscription {
     }
 
     fn key(&self, event: &KvEvent) -> KeyChange {
-        self.handle.with(|node, _| {
+        self.handle.inspect(|node, _| {
             let key = Shown::default().key(event.scope, &event.key, &node.members());
             // This is the newest value. If the key was written again meanwhile, another line follows.
             let held = node.kv().key(event.scope, &event.key);
@@ -149,7 +149,7 @@ impl Subscription {
     }
 
     fn profile_of(&self, id: NodeId) -> Profile {
-        let metadata = self.handle.with(|node, _| node.members().get(id).map(|member| member.metadata.to_vec()));
+        let metadata = self.handle.inspect(|node, _| node.members().get(id).map(|member| member.metadata.to_vec()));
         Profile::decode(id, &metadata.unwrap_or_default())
     }
 }

@@ -10,7 +10,6 @@ mod idle;
 mod keyname;
 mod line;
 mod logs;
-mod mail;
 mod parent;
 mod query;
 mod questions;
@@ -56,12 +55,12 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let listener = api::Listener::bind(&socket, args.socket_mode)?;
     let http = settings.http.bind(&api::HttpSettings::default()).await?;
     let mesh = builder.start().await.map_err(setup::refused)?;
-    // The agent has a file of its own there, which it writes last.
+    // The agent writes its report there, also after the member has ended by itself.
     let _data_dir = mesh.hold_data_dir();
 
     mesh.change_log().set_max(settings.file.agent.watch_history);
     let on_history = settings.file.agent.on_event_history;
-    let state = Arc::new(State::new(&mesh, socket, args.data_dir.clone()));
+    let state = Arc::new(State::new(&mesh, socket, args.data_dir.clone())?);
     task::spawn(state.recorder.clone().run());
     task::spawn(committee::report(mesh.committee(), state.feed.clone()));
     let mut reloader = Reloader::start(args, Arc::clone(&state), settings, log, http);
@@ -105,7 +104,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
 
 /// Prints one line which says that the agent is ready.
 fn announce(state: &State, json: bool) -> Result<(), Failure> {
-    let identity = state.mesh.handle().with(|node, _| node.identity());
+    let identity = state.mesh.handle().inspect(|node, _| node.identity());
     let (name, addr, socket) = (&state.name, state.advertised(), state.socket.display().to_string());
     if json {
         return output::json(&json!({
@@ -136,6 +135,6 @@ async fn stop(server: api::Server, reloader: Reloader, handlers: JoinHandle<()>,
     }
     reloader.stop().await;
     server.stop().await;
-    state.mail.save();
+    state.warn_of_unread();
     supervisor::all_ended().await;
 }

@@ -97,7 +97,7 @@ impl Reloader {
         self.http.apply(http, &self.state);
         self.log.set(new.file.agent.log);
         self.state.changes.set_max(new.file.agent.watch_history);
-        self.state.tasks.with(|tasks, _, _| tasks.set_weights(new.file.agent.task_weights));
+        self.state.mesh.set_task_weights(new.file.agent.task_weights);
         self.state.mesh.set_relay_limit(new.file.agent.relay_bytes_per_second);
         self.hooks.send_replace(new.hooks.clone());
         self.state.mesh.set_contacts(&new.file.agent.join);

@@ -2,7 +2,7 @@
 
 use gossip_core::Keyring;
 use gossip_mesh::transport::DEFAULT_PORT;
-use gossip_mesh::{Builder, Error, ErrorKind, Mesh, secrets};
+use gossip_mesh::{Builder, Cause, Error, ErrorKind, Mesh, secrets};
 
 use super::settings::Settings;
 use crate::args::AgentArgs;
@@ -17,6 +17,7 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
     let mut builder = Mesh::builder(args.name.clone().unwrap_or_else(generated_name))
         .cluster(&file.node.cluster)
         .join(&file.agent.join)
+        .inbox()
         .config(file.node.clone())
         .stream_lane(file.node.transport.stream.is_some())
         .relay_limit(file.agent.relay_bytes_per_second)
@@ -49,7 +50,7 @@ pub(super) fn builder(args: &AgentArgs, settings: &Settings) -> Result<Builder, 
 /// The failure of a start.
 pub(super) fn refused(error: Error) -> Failure {
     match error.kind {
-        ErrorKind::AddressInUse if error.message.contains("TCP") => {
+        ErrorKind::AddressInUse if error.cause == Some(Cause::StreamLane) => {
             failure(error).hint("--bind IP:0 picks a free port; --no-stream works without TCP")
         }
         ErrorKind::AddressInUse => {

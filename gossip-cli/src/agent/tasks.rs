@@ -1,9 +1,8 @@
 //! Tasks and workers as the API shows them.
 
-use std::net::SocketAddr;
-
 use gossip_api::{Task, TaskCounts, TaskState, Worker, millis};
-use gossip_core::{Instant, Node, NodeId};
+use gossip_core::NodeId;
+use gossip_mesh::tasks::View;
 use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Verdict, Why};
 
 use crate::profile::Profile;
@@ -12,11 +11,14 @@ use crate::profile::Profile;
 const MAX_COMPLAINT: usize = 200;
 
 /// One task, as far as this agent knows it. It lacks the result.
-pub(super) fn row(tasks: &mut Tasks, node: &Node<SocketAddr>, now: Instant, id: TaskId) -> Option<Task> {
-    let members = node.members();
+pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
+    let now = view.now;
+    let members = view.node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
-    let keepers: Vec<String> = tasks.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
-    let (why, copies) = (tasks.why(id).and_then(|why| reason(why, id, tasks, now, name)), tasks.copies(node, id));
+    let keepers: Vec<String> = view.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
+    let why = view.why(id).and_then(|why| reason(why, id, view, name));
+    let tasks = view.tasks();
+    let copies = tasks.copies(view.node, id);
     let pause =
         tasks.retry_at(id).map(|at| format!("it failed, and starts again in {:.1} s", at.since(now).as_secs_f64()));
     let record = tasks.get(id)?;
@@ -76,12 +78,14 @@ fn complaint(record: &Record) -> Option<String> {
     text.lines().next().map(str::to_owned)
 }
 
-fn reason(why: Why, id: TaskId, tasks: &mut Tasks, now: Instant, name: impl Fn(NodeId) -> String) -> Option<String> {
-    let (can, candidates) = (abilities(tasks.get(id)?), tasks.candidates(id));
+fn reason(why: Why, id: TaskId, view: &mut View<'_>, name: impl Fn(NodeId) -> String) -> Option<String> {
+    let candidates = view.tasks().candidates(id);
+    let avoided = candidates.iter().filter(|worker| view.score(**worker).is_avoided).count();
+    let tasks = view.tasks();
+    let can = abilities(tasks.get(id)?);
     let has_key = tasks.get(id)?.extras.needs().is_some_and(|needs| needs.key.is_some());
     let silent = candidates.iter().find(|worker| tasks.is_unreachable(**worker));
     let hot = candidates.iter().filter(|worker| tasks.is_hot(**worker)).count();
-    let avoided = candidates.iter().filter(|worker| tasks.trust_mut().score(now, **worker).is_avoided).count();
     let state = if hot == candidates.len() { "above the limit for the processor load" } else { "busy" };
     Some(match (why, silent) {
         (Why::Busy { .. }, _) if tasks.lacks_new_worker(id) => {
@@ -124,16 +128,10 @@ pub(super) fn counts(tasks: &Tasks) -> TaskCounts {
 }
 
 /// A worker, and the experience of this agent with it.
-pub(super) fn worker(
-    tasks: &mut Tasks,
-    name: String,
-    id: NodeId,
-    advert: &Advert,
-    evidence: Evidence,
-    now: Instant,
-) -> Worker {
+pub(super) fn worker(view: &mut View<'_>, name: String, id: NodeId, advert: &Advert, evidence: Evidence) -> Worker {
     let count = |thousandths: u32| f64::from(thousandths) / 1000.0;
-    let score = tasks.trust_mut().score(now, id);
+    let score = view.score(id);
+    let tasks = view.tasks();
     Worker {
         name,
         id: id.to_string(),
@@ -143,7 +141,7 @@ pub(super) fn worker(
         failed: count(evidence.failed()),
         lost: count(evidence.lost()),
         typical_ms: Some(evidence.took()).filter(|took| !took.is_zero()).map(millis),
-        rests_ms: millis(evidence.rests_until().since(now)),
+        rests_ms: millis(evidence.rests_until().since(view.now)),
         trust: rounded(score.value),
         avoided: score.is_avoided,
         hot: tasks.is_hot(id),

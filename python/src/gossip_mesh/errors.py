@@ -7,6 +7,9 @@ from typing import Any
 class Error(Exception):
     """An operation failed. `hint` has the next step, if one is known."""
 
+    kind: str | None = None
+    """The agent's name for the kind of the error, such as `task_not_safe`. None if no agent has named one."""
+
     def __init__(self, message: str = "", hint: str | None = None) -> None:
         super().__init__(message)
         self.message, self.hint = message, hint
@@ -56,5 +59,7 @@ _BY_EXIT_CODE: dict[int, type[Error]] = {2: InvalidInput, 3: AgentUnreachable, 4
 
 def from_agent(answer: Mapping[str, Any], status: int = 0) -> Error:
     """Converts an error of the agent, which has the exit code of the corresponding command."""
-    kind = NotFound if status == 404 else _BY_EXIT_CODE.get(answer.get("exit", 1), Error)
-    return kind(answer["error"], answer.get("hint"))
+    error_type = NotFound if status == 404 else _BY_EXIT_CODE.get(answer.get("exit", 1), Error)
+    error = error_type(answer["error"], answer.get("hint"))
+    error.kind = answer.get("kind")
+    return error

@@ -127,7 +127,9 @@ class Mesh(Keys, Messages, Tasks, Committee):
             await self.api.call("POST /v1/join", contacts=contacts)
         except Error as error:
             # The first member of a cluster is its own contact.
-            if "this agent itself" not in error.message:
+            # Agents up to 0.1.2 say that in their text only.
+            is_own = error.kind == "own_address" if error.kind else "this agent itself" in error.message
+            if not is_own:
                 raise Unconfirmed(f"cannot join: {error.message}", error.hint) from None
         # The names of the members follow their ids. Until then a name is the start of the id.
         for _ in range(200):

@@ -49,6 +49,14 @@ impl Invalid {
     pub(super) fn new(message: String) -> Self {
         Self { message, hint: None }
     }
+
+    /// The name of the parameter or field that the request must not have, if that is the reason.
+    pub fn unknown_field(&self) -> Option<&str> {
+        // serde names the field in its text only.
+        let prefixes = ["unknown parameter `", "the body is invalid: unknown field `"];
+        let rest = prefixes.into_iter().find_map(|prefix| self.message.strip_prefix(prefix))?;
+        rest.split('`').next()
+    }
 }
 
 impl Display for Invalid {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::codec::{Lines, Text};
 use super::routes::{ROUTES, Route};
-use super::types::Error;
+use super::types::ErrorAnswer;
 use crate::change::{Bytes, Change};
 
 const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and, with --http, at a TCP port. With \
@@ -33,7 +33,7 @@ pub fn openapi(config: &Value) -> Value {
     for route in ROUTES {
         paths[route.path][route.method.to_lowercase()] = operation(route, &mut requests, &mut answers);
     }
-    let error = answers.subschema_for::<Error>();
+    let error = answers.subschema_for::<ErrorAnswer>();
     let mut schemas = answers.take_definitions(true);
     schemas.extend(requests.take_definitions(true));
     schemas.insert("Config".into(), schema_like(config));

@@ -13,7 +13,7 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// A request to the agent.
 pub trait Request: Sized {
-    /// The answer with status 200. Any other status comes with an [`Error`].
+    /// The answer with status 200. Any other status comes with an [`ErrorAnswer`].
     type Answer;
 
     /// Converts the request to a method, a target and a body.

@@ -12,7 +12,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{task_batches, tasks, trust};
+use super::{runs, task_batches, tasks, trust};
 
 /// Reads the request, and passes it to its handler.
 pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body) -> Result<Answer, ApiError> {
@@ -90,12 +90,12 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         RetryTask(request) => tasks::retry(state, request.task).await?,
         Work(request) => tasks::work(state, &request).await?,
         ReserveTask(request) => tasks::reserve(state, &request.can)?,
-        AcceptTask(request) => tasks::accept(state, request.task)?,
+        AcceptTask(request) => runs::accept(state, request.task)?,
         SetSlots(request) => tasks::set_slots(state, &request)?,
-        ReportProgress(request) => tasks::progress(state, request)?,
-        EndTask(request) => tasks::end(state, request).await?,
-        AddPart(request) => tasks::part(state, request).await?,
-        EndTasks(request) => task_batches::end(state, request).await?,
+        ReportProgress(request) => runs::progress(state, request)?,
+        EndTask(request) => runs::end(state, request).await?,
+        AddPart(request) => runs::part(state, request).await?,
+        EndTasks(request) => runs::end_many(state, request).await?,
         ListWorkers(_) => tasks::workers(state),
         RateTask(request) => trust::rate(state, request).await?,
         GetTrust(request) => trust::scores(state, &request)?,

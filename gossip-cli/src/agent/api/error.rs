@@ -3,14 +3,14 @@
 use std::fmt::Display;
 use std::net::SocketAddr;
 
-use gossip_api::{Error, Invalid, Json as _};
+use gossip_api::Invalid;
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
 use gossip_handle::Handle;
 use hyper::StatusCode;
 use serde_json::Value;
 
-use crate::exit::{Code, Failure};
+use crate::exit::{Code, Failure, Kind};
 
 /// A failure and the HTTP status that fits it.
 #[derive(Debug)]
@@ -50,8 +50,14 @@ impl ApiError {
     }
 
     pub(super) fn body(&self) -> Value {
-        let Failure { code, message, hint } = self.failure.clone();
-        Error { error: message, hint, exit: code.number() }.to_json()
+        let kind = match self.status {
+            _ if self.failure.kind != Kind::of_code(self.failure.code) => self.failure.kind.clone(),
+            StatusCode::NOT_FOUND => Kind::NotFound,
+            StatusCode::PAYLOAD_TOO_LARGE => Kind::TooLarge,
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Kind::Forbidden,
+            _ => self.failure.kind.clone(),
+        };
+        self.failure.clone().of_kind(kind).to_json()
     }
 }
 
@@ -69,14 +75,15 @@ impl From<gossip_mesh::Error> for ApiError {
 }
 
 impl From<Invalid> for ApiError {
-    fn from(Invalid { message, hint }: Invalid) -> Self {
-        Failure { code: Code::Input, message, hint }.into()
+    fn from(invalid: Invalid) -> Self {
+        let kind = invalid.unknown_field().map_or(Kind::Invalid, |field| Kind::UnknownField(field.into()));
+        Failure::of_code(Code::Input, invalid.message, invalid.hint).of_kind(kind).into()
     }
 }
 
 /// The error for a request that is too long, if the limit for values is the reason.
 pub(super) fn of_long_value(handle: &Handle<SocketAddr>, longest_body: usize) -> Option<ApiError> {
-    let max = handle.with(|node, _| node.config().kv.max_value);
+    let max = handle.inspect(|node, _| node.config().kv.max_value);
     // A byte of a value takes at most six characters in JSON.
     let is_why = max.saturating_mul(6) < longest_body;
     is_why.then(|| too_large(KvError::TooLarge { max }.to_string()))

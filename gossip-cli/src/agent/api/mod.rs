@@ -10,6 +10,7 @@ mod keys;
 mod members;
 mod messages;
 mod names;
+mod runs;
 mod state;
 mod status;
 mod task_batches;

@@ -10,7 +10,7 @@ use crate::profile::Profile;
 
 /// Finds the member with this name or id.
 pub(super) fn member_named(state: &State, named: &str) -> Result<(String, NodeId), ApiError> {
-    let found = state.handle.with(|node, _| {
+    let found = state.handle.inspect(|node, _| {
         let members = node.members();
         let known = |id| members.get(id).map(|member| Profile::decode(id, member.metadata).name);
         // An agent's id is the hash of its name. Other members are found by the name in their metadata.

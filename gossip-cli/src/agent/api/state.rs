@@ -11,6 +11,7 @@ use gossip_core::NodeId;
 use gossip_handle::Handle;
 use gossip_mesh::Mesh;
 use gossip_mesh::committee::Committee;
+use gossip_mesh::inbox::Inbox;
 use gossip_mesh::keys::ChangeLog;
 use gossip_mesh::tasks::Queue;
 use tokio::sync::Notify;
@@ -19,9 +20,10 @@ use super::http::guard::{Access, Port};
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
-use crate::agent::mail::Mail;
 use crate::agent::questions::Questions;
 use crate::agent::report::Recorder;
+use crate::exit::Failure;
+use crate::mesh_error;
 
 /// The state that requests read and change.
 pub(in crate::agent) struct State {
@@ -44,7 +46,9 @@ pub(in crate::agent) struct State {
     pub(in crate::agent) feed: Feed,
     pub(in crate::agent) changes: Arc<ChangeLog<SocketAddr>>,
     pub(in crate::agent) hooks: Arc<hooks::Counts>,
-    pub(in crate::agent) mail: Mail,
+    pub(super) inbox: Inbox,
+    /// Held by the client that reads the inbox.
+    pub(super) inbox_reader: Arc<tokio::sync::Mutex<()>>,
     pub(in crate::agent) committee: Committee,
     /// The outcomes of the handlers of queries.
     pub(in crate::agent) queries: Arc<hooks::Counts>,
@@ -56,12 +60,13 @@ pub(in crate::agent) struct State {
 }
 
 impl State {
-    pub(in crate::agent) fn new(mesh: &Mesh, socket: PathBuf, data_dir: Option<PathBuf>) -> Self {
-        Self {
+    pub(in crate::agent) fn new(mesh: &Mesh, socket: PathBuf, data_dir: Option<PathBuf>) -> Result<Self, Failure> {
+        Ok(Self {
             me: mesh.id(),
             handle: mesh.handle().clone(),
             bound: mesh.local_addr(),
-            mail: Mail::new(mesh.handle(), data_dir.as_deref()),
+            inbox: mesh.inbox().map_err(mesh_error::failure)?,
+            inbox_reader: Arc::default(),
             recorder: Recorder::new(mesh, data_dir.as_deref()),
             name: mesh.name().into(),
             socket,
@@ -82,6 +87,14 @@ impl State {
             feed: Feed::new(mesh),
             mesh: mesh.clone(),
             leave: Notify::new(),
+        })
+    }
+
+    /// Logs the number of unread messages that end with this agent.
+    pub(in crate::agent) fn warn_of_unread(&self) {
+        let count = self.inbox.waiting();
+        if self.data_dir.is_none() && count > 0 {
+            tracing::warn!("{count} unread messages are lost: only an agent with --data-dir keeps them");
         }
     }
 
@@ -116,7 +129,7 @@ impl State {
 
     /// The address at which others reach this member.
     pub(in crate::agent) fn advertised(&self) -> SocketAddr {
-        self.handle.with(|node, _| node.members().get(self.me).map_or(self.bound, |member| *member.addr))
+        self.handle.inspect(|node, _| node.members().get(self.me).map_or(self.bound, |member| *member.addr))
     }
 }
 

@@ -1,14 +1,12 @@
-//! Many tasks in one request: their submission with their results, and their ends.
+//! Many tasks in one request: their submission, and their results.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use gossip_api::{BatchEvent, EndTasks, Ended, Ends, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
-use gossip_core::{Instant, Node};
+use gossip_api::{BatchEvent, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
 use gossip_mesh::Bytes;
-use gossip_mesh::tasks::{Batch, Cursor, Part, Queue, Update};
-use gossip_tasks::{Copies, TaskId, Tasks};
+use gossip_mesh::tasks::{Batch, Cursor, Part, Queue, Update, View};
+use gossip_tasks::{Copies, TaskId};
 
 use super::error::ApiError;
 use super::http::stream::{self, Stream, Writer};
@@ -50,7 +48,7 @@ pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream
         match tasks::task_of(state, body) {
             Ok((task, extras)) => {
                 if is_repeated {
-                    tasks::await_original(state, &extras).await;
+                    state.tasks.await_original(&extras).await;
                 }
                 all.push((task, extras));
             }
@@ -73,14 +71,14 @@ pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream
     Ok(stream)
 }
 
-fn checked_count(count: usize) -> Result<usize, ApiError> {
+pub(super) fn checked_count(count: usize) -> Result<usize, ApiError> {
     let error = || ApiError::input(format!("`tasks` must have 1 to {MAX_TASKS} items, not {count}"));
     (1..=MAX_TASKS).contains(&count).then_some(count).ok_or_else(error)
 }
 
 /// The line for a task that was refused, or that comes `after` places behind the one that was.
 fn refused(first: &Failure, (after, index): (usize, usize)) -> BatchEvent {
-    let Failure { code, message, hint } = match after > 0 && first.code != Code::Busy {
+    let Failure { code, message, hint, .. } = match after > 0 && first.code != Code::Busy {
         true => Failure::failed("an earlier task of the request was refused"),
         false => first.clone(),
     };
@@ -106,8 +104,8 @@ impl Answer {
                 () = to.closed() => return,
             };
             is_late |= problem.is_some();
-            queue.with(|tasks, node, now| {
-                let mut cx = Cx { tasks, node, now, lines: &mut lines };
+            queue.inspect(|view| {
+                let mut cx = Cx { view, lines: &mut lines };
                 updates.into_iter().for_each(|(id, update)| self.update(&mut cx, id, &update));
                 for (id, index) in problem.iter().flat_map(|_| self.open.keys().copied()).collect::<Vec<_>>() {
                     self.advance(&mut cx, (id, index), problem.map(|problem| Err(problem.into())));
@@ -119,7 +117,7 @@ impl Answer {
         }
     }
 
-    fn update(&mut self, cx: &mut Cx<'_>, id: TaskId, update: &Update) {
+    fn update(&mut self, cx: &mut Cx<'_, '_>, id: TaskId, update: &Update) {
         let mut next = 0;
         while let Some((place, open)) = self.open.range_mut((id, next)..=(id, usize::MAX)).next() {
             open.has_ended |= update.has_ended;
@@ -131,30 +129,30 @@ impl Answer {
     }
 
     /// Adds the lines of one task that are due.
-    fn advance(&mut self, cx: &mut Cx<'_>, (id, index): (TaskId, usize), safe: Option<Result<(), String>>) {
+    fn advance(&mut self, cx: &mut Cx<'_, '_>, (id, index): (TaskId, usize), safe: Option<Result<(), String>>) {
         let Some(open) = self.open.get_mut(&(id, index)) else { return };
-        let mut details = || self.has_details.then(|| row(cx.tasks, cx.node, cx.now, id).map(Box::new)).flatten();
+        let mut details = || self.has_details.then(|| row(cx.view, id).map(Box::new)).flatten();
         let accepted = safe.filter(|_| !open.is_accepted).map(|safe| (safe, details()));
         open.is_accepted |= accepted.is_some();
         let ends = self.waits && open.is_accepted && open.has_ended;
         let details = ends.then(details).flatten();
         if let Some((safe, details)) = accepted {
-            let warning = cx.tasks.copies(cx.node, id).filter(Copies::is_short).map(shortage);
+            let warning = cx.view.tasks().copies(cx.view.node, id).filter(Copies::is_short).map(shortage);
             let error = safe.err().map(|problem| tasks::unsafe_task(id, &problem).message);
             let line = TaskAccepted { index, task: id.to_string(), warning, error, details };
             cx.lines.push((BatchEvent::Accepted(line), None));
         }
         if let Some(Part { attempt, offset, data, .. }) =
-            (self.waits && open.is_accepted).then(|| open.parts.read(cx.tasks, id)).flatten()
+            (self.waits && open.is_accepted).then(|| open.parts.read(cx.view.tasks(), id)).flatten()
         {
             let line = TaskPart { index: Some(index), attempt, offset, data: None, data_hex: None };
             cx.lines.push((BatchEvent::Part(line), Some(("data", data))));
         }
         // A task whose result is already forgotten gets no last line.
-        if let Some(record) = cx.tasks.get(id).filter(|_| ends)
+        if let Some(record) = cx.view.tasks().get(id).filter(|_| ends)
             && let gossip_tasks::State::Ended { by, result, .. } = &record.state
         {
-            let (task, worker) = (id.to_string(), name_of(&cx.node.members(), *by));
+            let (task, worker) = (id.to_string(), name_of(&cx.view.node.members(), *by));
             let (state, attempt) = (state(record), record.starts);
             let line = TaskEnded { index, task, state, worker, attempt, details, result: None, result_hex: None };
             cx.lines.push((BatchEvent::Ended(line), Some(("result", Bytes::from_owner(Arc::clone(result))))));
@@ -166,27 +164,7 @@ impl Answer {
 }
 
 /// The locked tasks, and the lines that are written once they are free again.
-struct Cx<'a> {
-    tasks: &'a mut Tasks,
-    node: &'a Node<SocketAddr>,
-    now: Instant,
+struct Cx<'a, 'b> {
+    view: &'a mut View<'b>,
     lines: &'a mut Vec<Line>,
-}
-
-/// Ends tasks that run here.
-pub(super) async fn end(state: &State, request: EndTasks) -> Result<Ends, ApiError> {
-    checked_count(request.tasks.len())?;
-    let ends = request.tasks.into_iter().map(tasks::End::read).collect::<Result<Vec<_>, _>>()?;
-    state.tasks.room_for_result(ends.iter().map(tasks::End::bytes).max().unwrap_or_default()).await;
-    Ok(state.tasks.with(|tasks, node, now| {
-        let ended = ends.into_iter().map(|end| {
-            let (done, task) = (end.apply(tasks, node, now), end.task);
-            Ended {
-                task,
-                done: done.as_ref().is_ok_and(|done| *done),
-                error: done.err().map(|it| it.into_failure().message),
-            }
-        });
-        Ends { tasks: ended.collect() }
-    }))
 }

@@ -1,15 +1,11 @@
 //! Tasks: submitting, watching and running them.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{
-    self as api, Accepted, EndTask, Ended, ListTasks, Progress, ReportProgress, Run, SetSlots, Slots, SubmitTask,
-};
-use gossip_api::{AddPart, Json as _, Streamed, TaskPart, Tasks, Work, Workers, millis};
-use gossip_core::{Instant, Node};
+use gossip_api::{self as api, ListTasks, Run, SetSlots, Slots, SubmitTask};
+use gossip_api::{Json as _, TaskPart, Tasks, Work, Workers, millis};
 use gossip_mesh::tasks::{Cursor, Order, Queue};
 use gossip_tasks::{Extras, InvalidSkill, Needs, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
@@ -23,7 +19,7 @@ use super::names::name_of;
 use super::state::State;
 use super::uploads::busy;
 use crate::agent::tasks::{row, worker};
-use crate::exit::Failure;
+use crate::exit::{Failure, Kind};
 use crate::{digits, task};
 
 /// Maximum time until a new task is safe. A failed member is noticed sooner.
@@ -31,8 +27,6 @@ pub(super) const SAFE: Duration = Duration::from_secs(20);
 /// Reasons why a task is not safe.
 pub(super) const LATE: &str = "not all copies were made in time";
 pub(super) const STOPPED: &str = "the agent stopped before all copies were made";
-/// Time after the start of an agent in which other members give it its tasks back.
-const RETURN_TIME: Duration = Duration::from_secs(6);
 /// Maximum length of an idempotency key, in bytes.
 const MAX_KEY: usize = 128;
 /// Results up to this length are shown in one piece.
@@ -47,7 +41,7 @@ pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task,
     let is_repeated = body.repeated;
     let (task, extras) = task_of(state, body)?;
     if is_repeated {
-        await_original(state, &extras).await;
+        state.tasks.await_original(&extras).await;
     }
     submit_task(state, task, extras).await
 }
@@ -62,7 +56,7 @@ pub(super) fn task_of(state: &State, body: SubmitTask) -> Result<(Task, Extras),
     if body.once && task.retries > 0 {
         return Err(ApiError::input("a task that starts once has no retries"));
     }
-    if body.once && state.committee.with(|layer, _, _| layer.seats().is_empty()) {
+    if body.once && state.committee.inspect(|layer, _| layer.seats().is_empty()) {
         return Err(ApiError::failed("there is no committee, which has to permit the start")
             .hint("create one with `gossip committee NAME NAME NAME`, best with three or five members"));
     }
@@ -94,14 +88,6 @@ pub(super) fn needs(
     Ok(needs)
 }
 
-/// Waits until an agent that has just started knows the task with this idempotency key, or would know it.
-pub(super) async fn await_original(state: &State, extras: &Extras) {
-    while state.started.elapsed() < RETURN_TIME && state.tasks.with(|tasks, _, _| tasks.duplicate_of(extras).is_none())
-    {
-        tokio::time::sleep(REFRESH / 20).await;
-    }
-}
-
 async fn submit_task(state: &State, task: Task, extras: Extras) -> Result<api::Task, ApiError> {
     state.tasks.room_for_input(task.payload.len()).await;
     let batch = state.tasks.submit_all([(task, extras)]).ok_or_else(stopping)?;
@@ -123,9 +109,10 @@ pub(super) fn not_safe(error: &gossip_mesh::Error) -> String {
 }
 
 pub(super) fn unsafe_task(id: TaskId, problem: &str) -> Failure {
-    // Commands read the id from this text.
+    // Released commands read the id from this text.
     Failure::unacknowledged(format!("submitted as {id}, but {problem}"))
         .hint("the task runs all the same: `gossip tasks --json` shows its copies")
+        .of_kind(Kind::TaskNotSafe(id.to_string()))
 }
 
 pub(super) fn stopping() -> ApiError {
@@ -150,8 +137,9 @@ fn skill(text: &str) -> Result<Skill, ApiError> {
 pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
     let (all, limit) = (request.all, request.limit.unwrap_or(LIMIT));
     let can = request.can.as_deref().map(skill).transpose()?;
-    Ok(state.tasks.with(|tasks, node, now| {
-        let mut ids: Vec<_> = tasks
+    Ok(state.tasks.inspect(|view| {
+        let mut ids: Vec<_> = view
+            .tasks()
             .iter()
             .filter(|(_, record)| can.as_ref().is_none_or(|can| *can == record.task.skill))
             .map(|(id, record)| {
@@ -161,12 +149,12 @@ pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError
             .collect();
         ids.retain(|(_, _, id)| {
             all || id.origin.id == state.me
-                || tasks.keepers(id.origin.id).first().is_some_and(|owner| owner.id == state.me)
+                || view.keepers(id.origin.id).first().is_some_and(|owner| owner.id == state.me)
         });
         ids.sort_unstable();
         let count = ids.len();
         let shown = ids.into_iter().take(usize::try_from(limit).unwrap_or(usize::MAX));
-        let rows: Vec<_> = shown.filter_map(|(_, _, id)| row(tasks, node, now, id)).collect();
+        let rows: Vec<_> = shown.filter_map(|(_, _, id)| row(view, id)).collect();
         Tasks { more: count - rows.len(), tasks: rows }
     }))
 }
@@ -208,7 +196,7 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
     task::spawn(async move {
         let mut cursor = Cursor::default();
         let mut next_part = || {
-            has_parts.then(|| queue.with(|tasks, _, _| cursor.read(tasks, id))).flatten().map(|part| {
+            has_parts.then(|| queue.inspect(|view| cursor.read(view.tasks(), id))).flatten().map(|part| {
                 let (data, data_hex) = digits::split(&part.data);
                 TaskPart { index: None, attempt: part.attempt, offset: part.offset, data, data_hex }
             })
@@ -244,24 +232,22 @@ pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<
 /// Cancels a task, wherever it is.
 pub(super) async fn cancel(state: &State, task: String) -> Result<api::Task, ApiError> {
     let id = known(&state.tasks, &task).await?;
-    state.tasks.with(|tasks, node, now| tasks.cancel(node, now, id));
-    // The owner gets the two messages in any order. Soon after, its answer is right.
-    for _ in 0..10 {
-        state.tasks.fetch(id).await;
-        let has_ended = state.tasks.with(|tasks, _, _| tasks.get(id).is_none_or(|record| record.has_ended()));
-        if has_ended {
-            break;
+    match state.tasks.cancel(id).await {
+        Err(error) if error.kind == gossip_mesh::ErrorKind::Disk => {
+            Err(Failure { hint: error.hint, ..Failure::unacknowledged(error.message) }.into())
         }
-        tokio::time::sleep(REFRESH / 10).await;
+        // The state in the answer shows whether the task has ended.
+        _ => show_task(&state.tasks, id),
     }
-    show_task(&state.tasks, id)
 }
 
 /// Submits a task again that was not done. The new task belongs to this agent.
 pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiError> {
     let id = known(&state.tasks, &task).await?;
-    let again = state.tasks.with(|tasks, _, _| {
-        tasks.get(id).map(|record| (record.outcome(), (record.task.clone(), record.extras.without_idempotency_key())))
+    let again = state.tasks.inspect(|view| {
+        view.tasks()
+            .get(id)
+            .map(|record| (record.outcome(), (record.task.clone(), record.extras.without_idempotency_key())))
     });
     match again {
         None => Err(unknown(&task)),
@@ -270,74 +256,6 @@ pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiE
             Err(ApiError::failed(format!("{task} is done")).hint("its input is no longer kept: submit it again"))
         }
         Some((Some(_), (task, extras))) => submit_task(state, task, extras).await,
-    }
-}
-
-/// Notes the progress of a task that runs here.
-pub(super) fn progress(state: &State, ReportProgress { task, text }: ReportProgress) -> Result<Progress, ApiError> {
-    let id = running(&state.tasks, &task)?;
-    state.tasks.with(|tasks, node, now| tasks.progress(node, now, id, &text));
-    Ok(Progress { task, progress: text })
-}
-
-/// Adds a part to the result of a task that runs here.
-pub(super) async fn part(
-    state: &State,
-    AddPart { task, attempt, data, data_hex }: AddPart,
-) -> Result<Streamed, ApiError> {
-    let (id, part) = (find(&state.tasks, &task)?, bytes("data", data, data_hex)?);
-    state.tasks.room_for_result(part.len()).await;
-    let length = state.tasks.with(|tasks, node, now| {
-        tasks
-            .attempt(id)
-            .filter(|now| attempt.is_none_or(|attempt| attempt == *now))
-            .ok_or_else(|| not_running(&task))?;
-        tasks.part(node, now, id, &part).ok_or_else(|| {
-            let message = format!("the result is longer than {} bytes, so the run has failed", tasks.max_payload());
-            ApiError::input(message).with_status(StatusCode::PAYLOAD_TOO_LARGE)
-        })
-    })?;
-    Ok(Streamed { task, length })
-}
-
-/// Ends a task that runs here.
-pub(super) async fn end(state: &State, request: EndTask) -> Result<Ended, ApiError> {
-    let end = End::read(request)?;
-    state.tasks.room_for_result(end.bytes()).await;
-    let done = state.tasks.with(|tasks, node, now| end.apply(tasks, node, now))?;
-    Ok(Ended { task: end.task, done, error: None })
-}
-
-/// The end of a run.
-pub(super) struct End {
-    pub(super) task: String,
-    result: Result<Vec<u8>, String>,
-}
-
-impl End {
-    pub(super) fn read(EndTask { task, result, result_hex, error }: EndTask) -> Result<Self, ApiError> {
-        Ok(Self { task, result: error.map_or(Ok(bytes("result", result, result_hex)?), Err) })
-    }
-
-    /// Length of the output.
-    pub(super) fn bytes(&self) -> usize {
-        self.result.as_ref().map_or(0, Vec::len)
-    }
-
-    /// Returns whether the task is done.
-    pub(super) fn apply(
-        &self,
-        tasks: &mut gossip_tasks::Tasks,
-        node: &mut Node<SocketAddr>,
-        now: Instant,
-    ) -> Result<bool, ApiError> {
-        let id = tasks.find(node, &self.task).ok_or_else(|| unknown(&self.task))?;
-        if !tasks.is_running(id) {
-            return Err(not_running(&self.task));
-        }
-        let done = self.result.as_ref().is_ok_and(|output| tasks.streamed(id) + output.len() <= tasks.max_payload());
-        tasks.end(node, now, id, self.result.as_deref().map_err(String::as_bytes));
-        Ok(done)
     }
 }
 
@@ -357,13 +275,6 @@ pub(super) fn reserve(state: &State, can: &[String]) -> Result<Stream<api::Order
     Ok(orders(state, seat, true))
 }
 
-/// Notes that the work on a reserved task may have begun.
-pub(super) fn accept(state: &State, task: String) -> Result<Accepted, ApiError> {
-    let id = running(&state.tasks, &task)?;
-    state.tasks.with(|tasks, _, _| tasks.accept(id));
-    Ok(Accepted { task })
-}
-
 fn seat_skills(can: &[String], slots: u16) -> Result<Vec<Skill>, ApiError> {
     let skills = can.iter().map(|text| skill(text)).collect::<Result<Vec<_>, _>>()?;
     if skills.is_empty() || skills.len() > 16 || slots == 0 {
@@ -376,7 +287,7 @@ fn seat_skills(can: &[String], slots: u16) -> Result<Vec<Skill>, ApiError> {
 fn orders(state: &State, (seat, mut orders): (u64, UnboundedReceiver<Order>), reserves: bool) -> Stream<api::Order> {
     let (queue, (mut to, lines)) = (state.tasks.clone(), stream::writer());
     task::spawn(async move {
-        let max_result = reserves.then(|| queue.with(|tasks, _, _| tasks.max_payload()));
+        let max_result = reserves.then(|| queue.inspect(|view| view.tasks().max_payload()));
         to.write(&api::Order::Start { seat, max_result }, None).await;
         while to.flush().await {
             let order = tokio::select! {
@@ -407,45 +318,34 @@ async fn write_order(to: &mut Writer<api::Order>, order: Order) {
 
 /// Changes the number of slots of a program that runs tasks. With none, it gets no more.
 pub(super) fn set_slots(state: &State, &SetSlots { seat, slots }: &SetSlots) -> Result<Slots, ApiError> {
-    let set = state.tasks.with(|tasks, node, now| tasks.set_slots(node, now, seat, slots));
-    set.map_err(|error| of_key("work", error))?;
+    state.tasks.set_slots(seat, slots).map_err(|error| of_key("work", error))?;
     Ok(Slots { seat, slots })
 }
 
 /// Lists the live workers, and the experience of this agent with them.
 pub(super) fn workers(state: &State) -> Workers {
-    state.tasks.with(|tasks, node, now| {
-        let members = node.members();
-        let all: Vec<_> = tasks.workers().map(|(id, advert, evidence)| (id, advert.clone(), evidence)).collect();
+    state.tasks.inspect(|view| {
+        let members = view.node.members();
+        let all: Vec<_> = view.tasks().workers().map(|(id, advert, evidence)| (id, advert.clone(), evidence)).collect();
         let rows =
-            all.iter().map(|(id, advert, evidence)| worker(tasks, name_of(&members, *id), *id, advert, *evidence, now));
+            all.iter().map(|(id, advert, evidence)| worker(view, name_of(&members, *id), *id, advert, *evidence));
         Workers { workers: rows.collect() }
     })
 }
 
-fn find(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
-    queue.with(|tasks, node, _| tasks.find(node, text)).ok_or_else(|| unknown(text))
+pub(super) fn find(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+    queue.find(text).ok_or_else(|| unknown(text))
 }
 
 /// Finds a task, and gets its state from its owner.
-pub(super) async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
     let id = find(queue, text)?;
     queue.fetch(id).await;
-    let is_known = queue.with(|tasks, _, _| tasks.get(id).is_some());
+    let is_known = queue.inspect(|view| view.tasks().get(id).is_some());
     if is_known { Ok(id) } else { Err(unknown(text)) }
 }
 
-fn running(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
-    let id = find(queue, text)?;
-    let is_running = queue.with(|tasks, _, _| tasks.is_running(id));
-    if is_running { Ok(id) } else { Err(not_running(text)) }
-}
-
-fn not_running(text: &str) -> ApiError {
-    ApiError::not_found(format!("the task {text} does not run here")).hint("perhaps it was stopped")
-}
-
-fn unknown(text: &str) -> ApiError {
+pub(super) fn unknown(text: &str) -> ApiError {
     ApiError::not_found(format!("no task {text:?} is known")).hint(
         "`gossip tasks` lists those of this agent; finished tasks are forgotten after an hour, failed ones after a day",
     )
@@ -453,12 +353,12 @@ fn unknown(text: &str) -> ApiError {
 
 /// A task, and its result if it has ended.
 fn current(queue: &Queue, id: TaskId) -> Option<(api::Task, Option<Arc<[u8]>>)> {
-    queue.with(|tasks, node, now| {
-        let result = match &tasks.get(id)?.state {
+    queue.inspect(|view| {
+        let result = match &view.tasks().get(id)?.state {
             gossip_tasks::State::Ended { result, .. } => Some(Arc::clone(result)),
             _ => None,
         };
-        Some((row(tasks, node, now, id)?, result))
+        Some((row(view, id)?, result))
     })
 }
 

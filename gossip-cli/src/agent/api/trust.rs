@@ -2,12 +2,12 @@
 
 use gossip_api::{self as api, GetOwners, GetTrust, Owner, Owners, RateTask, Rated, TrustScore, TrustScores};
 use gossip_core::NodeId;
-use gossip_tasks::{Score, Verdict};
+use gossip_tasks::{RateError, Score, Verdict};
 
 use super::error::ApiError;
 use super::names::{member_named, name_of};
 use super::state::State;
-use super::tasks::{known, needs};
+use super::tasks::{find, needs, unknown};
 use crate::agent::tasks::rounded;
 use crate::mesh_error::failure;
 use crate::profile::parse_tags;
@@ -21,23 +21,23 @@ pub(super) async fn rate(state: &State, RateTask { task, verdict }: RateTask) ->
         api::Rating::Bad => Verdict::Bad,
         api::Rating::Unknown => return Err(ApiError::input("`verdict` must be good or bad")),
     };
-    let id = known(&state.tasks, &task).await?;
-    state.tasks.with(|tasks, node, now| {
-        let worker = tasks.rate(node, now, id, judged).map_err(|error| {
-            ApiError::failed(format!("{task}: {error}")).hint("failures count against a worker without a verdict")
-        })?;
-        let score = rounded(tasks.trust_mut().score(now, worker).value);
-        Ok(Rated { task, verdict, worker: name_of(&node.members(), worker), score })
-    })
+    let id = find(&state.tasks, &task)?;
+    let worker = state.tasks.rate(id, judged).await.map_err(|error| match error {
+        RateError::Unknown => unknown(&task),
+        _ => ApiError::failed(format!("{task}: {error}")).hint("failures count against a worker without a verdict"),
+    })?;
+    let score = rounded(state.mesh.trust(worker).value);
+    let worker = state.handle.inspect(|node, _| name_of(&node.members(), worker));
+    Ok(Rated { task, verdict, worker, score })
 }
 
 pub(super) fn scores(state: &State, request: &GetTrust) -> Result<TrustScores, ApiError> {
     let named = request.member.as_deref().map(|named| member_named(state, named)).transpose()?;
-    let mut members = state.tasks.with(|tasks, node, now| {
-        let members = node.members();
+    let mut members = state.tasks.inspect(|view| {
+        let members = view.node.members();
         if let Some((name, id)) = named {
-            let score = tasks.trust_mut().score(now, id);
-            let opinions = tasks.trust().opinions_on(now, id).into_iter().map(|it| api::Opinion {
+            let score = view.score(id);
+            let opinions = view.tasks().trust().opinions_on(view.now, id).into_iter().map(|it| api::Opinion {
                 from: name_of(&members, it.author),
                 score: rounded(it.score),
                 weight: rounded(it.weight),
@@ -45,9 +45,9 @@ pub(super) fn scores(state: &State, request: &GetTrust) -> Result<TrustScores, A
             });
             return vec![TrustScore { opinions: opinions.collect(), ..row(name, id, &score) }];
         }
-        let workers: Vec<NodeId> = tasks.workers().map(|(id, ..)| id).collect();
+        let workers: Vec<NodeId> = view.tasks().workers().map(|(id, ..)| id).collect();
         let shown = members.iter().filter_map(|member| {
-            let score = tasks.trust_mut().score(now, member.id);
+            let score = view.score(member.id);
             let is_known = score.own.is_some() || score.others.is_some() || score.has_lied;
             (is_known || workers.contains(&member.id)).then(|| row(name_of(&members, member.id), member.id, &score))
         });

@@ -2,7 +2,6 @@
 
 mod history;
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -12,7 +11,6 @@ use gossip_core::Status;
 use gossip_mesh::Mesh;
 use history::{History, Sample};
 
-const FILE: &str = "report.json";
 /// Time between two samples. A shorter problem may be missed.
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 /// Time between two writes of the file. A crash loses at most this much of the report.
@@ -57,11 +55,8 @@ impl Recorder {
     pub(super) fn save(&self) {
         let Some(folder) = &self.folder else { return };
         let bytes = serde_json::to_vec(&self.report()).unwrap_or_default();
-        if let Err(error) = gossip_store::atomic::write(folder, FILE, &bytes) {
-            tracing::warn!(
-                "cannot write {}, so `gossip report` may forget these hours: {error}",
-                folder.join(FILE).display()
-            );
+        if let Err(error) = gossip_store::report::write(folder, &bytes) {
+            tracing::warn!("{error}; `gossip report` may forget these hours");
         }
     }
 
@@ -74,7 +69,9 @@ impl Recorder {
     fn sample(&self) -> Sample {
         let unix_ms = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
         let problems = self.mesh.problems();
-        self.mesh.with(|services, node, now| {
+        let tasks = self.mesh.task_queue().inspect(|view| *view.tasks().counters());
+        let height = self.mesh.committee().inspect(|layer, _| layer.moment().height);
+        self.mesh.handle().inspect(|node, now| {
             let past = |it: gossip_mesh::health::Problem| PastProblem {
                 kind: it.kind.name().into(),
                 problem: it.message,
@@ -82,7 +79,7 @@ impl Recorder {
                 from_ms: unix_ms.saturating_sub(it.since.map_or(0, |since| millis(now.since(since)))),
                 ..PastProblem::default()
             };
-            let (stats, tasks) = (node.stats(), *services.tasks().counters());
+            let stats = node.stats();
             let mut counters = vec![
                 ("bytes_sent", stats.bytes_sent),
                 ("bytes_received", stats.bytes_received),
@@ -99,7 +96,6 @@ impl Recorder {
                 ("tasks_repeated", tasks.again),
                 ("tasks_started", tasks.started),
             ];
-            let height = services.committee().committee().moment().height;
             counters.extend((height > 0).then_some(("decisions", height)));
             Sample {
                 unix_ms,
@@ -114,12 +110,6 @@ impl Recorder {
 
 /// Reads the report of the last run. Nothing depends on it, so damage does not keep the agent from starting.
 fn read(folder: &Path) -> Report {
-    let path = folder.join(FILE);
-    let read = std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-    read.unwrap_or_else(|error| {
-        if error.kind() != ErrorKind::NotFound {
-            tracing::warn!("cannot read {}, so `gossip report` begins anew: {error}", path.display());
-        }
-        Report::default()
-    })
+    let read = gossip_store::report::read(folder, |bytes| serde_json::from_slice(bytes));
+    read.inspect_err(|error| tracing::warn!("{error}; `gossip report` begins anew")).ok().flatten().unwrap_or_default()
 }

@@ -7,6 +7,7 @@ use gossip_api::{ClaimLine, ClaimLock, GetCommittee, Mode, millis};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::http::Client;
+use crate::client::http::is_unknown_field;
 use crate::client::reply::{Reply, Stream};
 use crate::exit::Failure;
 use crate::output::{self, printable};
@@ -79,7 +80,7 @@ impl Wish<'_> {
         let ask = async {
             match self.client.stream(&request).await {
                 // An agent of version 0.1.1 always lists all waiters.
-                Err(failure) if failure.message.contains("unknown field `brief`") => {
+                Err(failure) if is_unknown_field(&failure, "brief") => {
                     self.client.stream(&ClaimLock { brief: false, ..request.clone() }).await
                 }
                 lines => lines,

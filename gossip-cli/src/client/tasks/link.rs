@@ -8,6 +8,7 @@ use indicatif::ProgressBar;
 
 use super::result::seconds;
 use crate::client::http::Client;
+use crate::client::http::is_unknown_field;
 use crate::client::reply::Reply;
 use crate::exit::{Code, Failure};
 use crate::output;
@@ -52,7 +53,7 @@ impl Link {
                     }
                     Failure::failed("the agent has stopped")
                 }
-                Err(failure) if request.parts && failure.message.starts_with("unknown parameter") => {
+                Err(failure) if request.parts && is_unknown_field(&failure, "parts") => {
                     request.parts = false;
                     continue;
                 }

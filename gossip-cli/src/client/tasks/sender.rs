@@ -9,9 +9,9 @@ use tokio::sync::Mutex;
 
 use super::link::Link;
 use crate::args::SubmitArgs;
-use crate::client::http::is_unknown_request;
+use crate::client::http::{is_unknown_field, is_unknown_request};
 use crate::client::reply::Reply;
-use crate::exit::{Code, Failure};
+use crate::exit::{Code, Failure, Kind};
 
 /// Time between two attempts to submit a task to an agent without room.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -87,11 +87,7 @@ impl Sender {
                         }
                         BatchEvent::Refused(line) if is_open.get(line.index) == Some(&true) => {
                             is_open[line.index] = false;
-                            let failure = Failure {
-                                code: Code::from_number(line.exit.into()),
-                                message: line.error,
-                                hint: line.hint,
-                            };
+                            let failure = Failure::of_code(Code::from_number(line.exit.into()), line.error, line.hint);
                             let again = || Step::Again(Box::new(request.tasks[line.index].clone()));
                             (
                                 line.index,
@@ -153,7 +149,7 @@ impl Sender {
                 Ok(Err(failure))
                     if !is_users_key
                         && body.idempotency_key.is_some()
-                        && failure.message.contains("unknown field `idempotency_key`") =>
+                        && is_unknown_field(&failure, "idempotency_key") =>
                 {
                     self.is_old.store(true, Relaxed);
                     continue;
@@ -168,9 +164,9 @@ impl Sender {
                     since = None;
                     continue;
                 }
-                Ok(Err(failure)) => match submitted_id(&failure) {
-                    Some(id) => return Sent::Unsafe(id, failure),
-                    None => break Some(failure),
+                Ok(Err(failure)) => match &failure.kind {
+                    Kind::TaskNotSafe(id) => return Sent::Unsafe(id.clone(), failure),
+                    _ => break Some(failure),
                 },
                 Err(failure) if failure.code != Code::NoAgent && self.repeats => unanswered.insert(failure).clone(),
                 Err(failure) if failure.code != Code::NoAgent => return Sent::Unanswered(failure),
@@ -197,14 +193,9 @@ impl Sender {
     }
 }
 
-/// Returns the id in the agent's error for a task that exists. Released agents name it in this text alone.
-fn submitted_id(failure: &Failure) -> Option<String> {
-    Some(failure.message.strip_prefix("submitted as ")?.split_once(',')?.0.to_owned())
-}
-
 fn accepted(TaskAccepted { task, warning, error, .. }: TaskAccepted, mut json: Value) -> Sent {
     if let Some(error) = error {
-        return Sent::Unsafe(task, Failure::unacknowledged(error));
+        return Sent::Unsafe(task.clone(), Failure::unacknowledged(error).of_kind(Kind::TaskNotSafe(task)));
     }
     let json = json.get_mut("details").map_or_else(|| json!({ "task": task }), Value::take);
     Sent::Task(Box::new(Reply { typed: Task { task, warning, ..Task::default() }, json }))

@@ -22,7 +22,7 @@ pub(crate) async fn get(state: &State, request: GetAgreed) -> Result<api::Agreed
         state.committee.get_within(key, timeout).await?
     };
     let found = found.ok_or_else(|| unknown(key))?;
-    Ok(state.handle.with(|node, _| row(key, &found, &node.members())))
+    Ok(state.handle.inspect(|node, _| row(key, &found, &node.members())))
 }
 
 pub(crate) async fn set(state: &State, request: SetAgreed) -> Result<AgreedWrite, ApiError> {

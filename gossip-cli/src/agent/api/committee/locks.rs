@@ -7,7 +7,7 @@ use gossip_api::{self as api, ClaimLine, ClaimLock, Locks, Waiter, millis};
 use gossip_committee::registry::{ClaimId, Kind, Lock, Name};
 use gossip_committee_handle::{Claim, Held};
 use gossip_core::Members;
-use gossip_mesh::committee::Committee;
+use gossip_mesh::committee::{Committee, TIME_TO_STOP};
 use tokio::time::Instant;
 
 use super::seats::time;
@@ -21,8 +21,6 @@ use crate::task;
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(250));
 /// Maximum number of lines that wait for a reader.
 const WAITING: usize = 16;
-/// Time that remains of a lease when the holder is told to stop: it needs some to end its work.
-const GRACE: Duration = Duration::from_secs(3);
 
 /// Lists locks and roles, with those that have them and those that wait.
 pub(crate) async fn locks(state: &State) -> Result<Locks, ApiError> {
@@ -67,7 +65,7 @@ fn ahead<R>(
     claim: &Claim<SocketAddr>,
     f: impl FnOnce(&Lock, &Members<'_, SocketAddr>) -> R,
 ) -> Option<R> {
-    committee.with(|layer, node, _| {
+    committee.inspect(|layer, node| {
         layer.machine()?.locks.get(name).filter(|lock| !claim.is_first(lock)).map(|lock| f(lock, &node.members()))
     })
 }
@@ -115,7 +113,7 @@ async fn report(
                         claim.valid_until().map(|until| until.saturating_duration_since(std::time::Instant::now()));
                     ClaimLine::Granted {
                         token,
-                        valid_ms: millis(left.unwrap_or_default().saturating_sub(GRACE)),
+                        valid_ms: millis(left.unwrap_or_default().saturating_sub(TIME_TO_STOP)),
                         since_ms,
                     }
                 }

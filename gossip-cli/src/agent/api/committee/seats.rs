@@ -18,7 +18,7 @@ const TIMEOUT_MS: u64 = 10_000;
 
 /// Shows who is in the committee, and whether it can decide.
 pub(crate) fn show(state: &State) -> api::Committee {
-    state.committee.with(|layer, node, _| {
+    state.committee.inspect(|layer, node| {
         let (members, seats) = (node.members(), layer.seats());
         let named = |id: &NodeId| CommitteeMember {
             name: name_of(&members, *id),
@@ -61,7 +61,7 @@ pub(crate) async fn set(state: &State, request: SetCommittee) -> Result<api::Com
             return Err(ApiError::input(format!("a committee has 1 to {MAX_SEATS} members")));
         }
         let wish = growth.insert(Growth { size, tags: parse_tags(&tags)? });
-        ids = state.committee.with(|layer, node, _| wish.fill(layer.wanted(), &node.members()));
+        ids = state.committee.inspect(|layer, node| wish.fill(layer.wanted(), &node.members()));
     }
     let faults = if byzantine { Faults::Lies } else { Faults::Crashes };
     state.committee.change(&ids, faults, growth.as_ref().filter(|_| size.is_some()), time(timeout_ms)).await?;

@@ -35,7 +35,7 @@ pub(crate) async fn propose(state: &State, request: Propose) -> Result<Proposed,
         (None, percent) => u8::try_from(percent.unwrap_or(PERCENT)).unwrap_or(u8::MAX),
         _ => return Err(ApiError::input("`fraction` cannot be used with `percent`")),
     };
-    let names = state.handle.with(|node, _| names_of(&node.members(), &voters));
+    let names = state.handle.inspect(|node, _| names_of(&node.members(), &voters));
     let needed = (voters.len() * usize::from(percent)).div_ceil(100);
     let proposal = Command::Propose { text, percent, time: open_ms.unwrap_or(OPEN_MS), voters };
     match state.committee.decide(&proposal, time(timeout_ms)).await? {

@@ -15,6 +15,7 @@ use super::request;
 use crate::agent::api::dispatch;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;
+use crate::exit::{Failure, Kind};
 
 /// Answers one request. Errors become answers, too.
 pub(crate) async fn respond(
@@ -80,7 +81,8 @@ fn route(method: &Method, path: &str) -> Result<&'static Route, ApiError> {
         return Ok(route);
     }
     let methods = methods(path);
-    let unknown = ApiError::input(format!("unknown request: {method} {path}"));
+    let unknown =
+        ApiError::from(Failure::input(format!("unknown request: {method} {path}")).of_kind(Kind::UnknownRequest));
     Err(if methods.is_empty() {
         unknown
             .with_status(StatusCode::NOT_FOUND)

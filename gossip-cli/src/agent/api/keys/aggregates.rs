@@ -22,7 +22,7 @@ const TOP: u64 = 10;
 /// Shows one aggregate, or the names of all.
 pub(crate) fn show(state: &State, request: &GetAggregates) -> Result<Aggregates, ApiError> {
     let Some(name) = &request.name else { return Ok(all(state)) };
-    state.handle.with(|node, _| {
+    state.handle.inspect(|node, _| {
         let (aggregates, members) = (node.aggregates(), node.members());
         let whole = aggregates.get(name).map_err(|error| refused(name, error))?;
         let groups = request.by.as_deref().map(|tag| aggregates.grouped(name, |member| group_of(member, tag)));
@@ -42,14 +42,14 @@ pub(crate) fn contribute(state: &State, Contribute { name, value }: Contribute) 
         api::Contribution::Number(number) => Contribution::Number(number),
         api::Contribution::Text(text) => Contribution::Text(text),
     };
-    let done = state.handle.with(|node, now| node.aggregates_mut(now).contribute(&name, &value));
+    let done = state.mesh.try_contribute(&name, Some(&value));
     done.map_err(|error| refused(&name, error))?;
     Ok(Contributed { name, contributed: true })
 }
 
 /// Withdraws this agent's value.
 pub(crate) fn withdraw(state: &State, name: String) -> Result<Contributed, ApiError> {
-    let done = state.handle.with(|node, now| node.aggregates_mut(now).withdraw(&name));
+    let done = state.mesh.try_contribute(&name, None);
     done.map_err(|error| match error {
         AggregateError::Unknown => ApiError::not_found(format!("this agent contributes nothing to {name:?}")),
         other => refused(&name, other),
@@ -58,7 +58,7 @@ pub(crate) fn withdraw(state: &State, name: String) -> Result<Contributed, ApiEr
 }
 
 fn all(state: &State) -> Aggregates {
-    state.handle.with(|node, _| {
+    state.handle.inspect(|node, _| {
         let aggregates = node.aggregates();
         let row = |name: String| {
             let aggregate = aggregates.get(&name).ok()?;

@@ -68,7 +68,7 @@ fn shown(state: &State, member: String, diff: &Diff, limit: usize) -> api::Diff 
     };
     let versions = |versions: &[Version]| versions.iter().map(ToString::to_string).collect::<Vec<_>>();
     let mut names = Shown::default();
-    let keys = state.handle.with(|node, _| {
+    let keys = state.handle.inspect(|node, _| {
         let members = node.members();
         let shown = diff.differences.iter().take(limit).map(|key| Difference {
             key: names.key(key.scope, &key.key, &members),

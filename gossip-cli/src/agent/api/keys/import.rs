@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use gossip_api::{ImportKeys, ImportOutcome, Imported};
-use gossip_core::kv::{Holding, KvError, Scope, Version};
+use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version};
 use gossip_core::{Instant, Node};
 use gossip_mesh::keys::Written;
 
@@ -63,7 +63,7 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
         let (scope, key) = keyname::parse(&shown, own && !shown.starts_with('@'), state.me)?;
         let (key, len, values) = (key.to_string(), value.len(), value.into_changes());
         let why = match scope {
-            Scope::Own(owner) if owner != state.me && state.handle.with(|node, _| knows(node, scope)) => {
+            Scope::Own(owner) if owner != state.me && state.handle.inspect(|node, _| knows(node, scope)) => {
                 Some(format!("{shown:?} is another member's own key, which only that member can import"))
             }
             Scope::Own(owner) if owner != state.me => {
@@ -102,18 +102,20 @@ fn check(state: &State, entries: &[Entry], mut new: usize) -> Result<usize, ApiE
     state.mesh.check_writable()?;
     let mut ahead = new as u64;
     for entries in entries.chunks(CHECKED_AT_ONCE) {
-        state.handle.with(|node, now| {
-            for entry in entries {
-                let is_plain = node.kv().key(entry.scope, entry.key.as_bytes()).as_ref().map(Holding::is_plain);
-                new += usize::from(is_plain.is_none());
-                ahead += entry
-                    .check(node, now, ahead, is_plain.unwrap_or(true))
-                    .map_err(|error| of_key(&entry.shown, error))?;
+        let is_plain = |node: &Node<SocketAddr>, entry: &Entry| {
+            node.kv().key(entry.scope, entry.key.as_bytes()).as_ref().map(Holding::is_plain)
+        };
+        let present: Vec<_> = state.handle.inspect(|node, _| entries.iter().map(|it| is_plain(node, it)).collect());
+        new += present.iter().filter(|is_plain| is_plain.is_none()).count();
+        state.mesh.check_writes(|kv| {
+            for (entry, is_plain) in entries.iter().zip(present) {
+                ahead +=
+                    entry.check(kv, ahead, is_plain.unwrap_or(true)).map_err(|error| of_key(&entry.shown, error))?;
             }
             Ok::<_, ApiError>(())
         })?;
     }
-    let (least, max) = state.handle.with(|node, _| {
+    let (least, max) = state.handle.inspect(|node, _| {
         let kv = node.kv();
         // Deleted keys already have a place in the store. Up to that many of the new keys may be among them.
         (kv.len() + kv.tombstones() + new.saturating_sub(kv.tombstones()), node.config().kv.max_entries)
@@ -138,8 +140,8 @@ fn write_all(state: &State, entries: &[Entry]) -> Result<Option<Written>, ApiErr
 impl Entry {
     /// Checks that the entry can be written after `ahead` other versions, and returns how many versions it would use.
     /// `is_plain` says that the key is new or holds one plain value, of which nothing would remain.
-    fn check(&self, node: &mut Node<SocketAddr>, now: Instant, ahead: u64, is_plain: bool) -> Result<u64, KvError> {
-        let (mut kv, key) = (node.kv_mut(now), self.key.as_bytes());
+    fn check(&self, kv: &mut KvMut<'_, SocketAddr>, ahead: u64, is_plain: bool) -> Result<u64, KvError> {
+        let key = self.key.as_bytes();
         if is_plain && matches!(self.values[..], [Change::Register(_)]) {
             return kv.check(self.scope, key, self.len).map(|()| 1);
         }

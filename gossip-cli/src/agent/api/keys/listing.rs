@@ -53,7 +53,7 @@ impl Listing {
     fn read(&mut self, text: &mut String) -> bool {
         let Self { handle, pages, begun } = self;
         let end = text.len() + PIECE;
-        let more = handle.with(|node, _| {
+        let more = handle.inspect(|node, _| {
             pages.next(node, |key, entry| {
                 let key_hex = str::from_utf8(entry.key()).is_err().then(|| digits::write(entry.key()));
                 let row = Entry { key_hex, ..content::entry(key, entry) };

@@ -15,7 +15,7 @@ use crate::exit::Failure;
 
 pub(crate) fn get(state: &State, GetKey { key: text, own }: &GetKey) -> Result<Entry, ApiError> {
     let (scope, key) = keyname::parse(text, *own, state.me)?;
-    let found = state.handle.with(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
+    let found = state.handle.inspect(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
     found.ok_or_else(|| of_key(text, KvError::NotFound))
 }
 

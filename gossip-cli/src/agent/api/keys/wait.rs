@@ -49,7 +49,8 @@ impl Wait {
     async fn acks(self, state: &State, mut awaited: Awaited<SocketAddr>) -> Acks {
         let enough = tokio::time::timeout_at(self.until, awaited.enough()).await.unwrap_or(false);
         let (have, missing) = awaited.have_and_missing();
-        let [have, missing] = state.handle.with(|node, _| [have, missing].map(|ids| names_of(&node.members(), &ids)));
+        let [have, missing] =
+            state.handle.inspect(|node, _| [have, missing].map(|ids| names_of(&node.members(), &ids)));
         Acks { enough, have, missing }
     }
 }

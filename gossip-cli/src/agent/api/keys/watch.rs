@@ -32,7 +32,7 @@ pub(crate) fn watch(
     let changes = Arc::clone(&state.changes);
     // Subscribe before the revision is read, so that changes in between wake the watcher.
     let tip = changes.tip();
-    let now = state.handle.with(|node, _| changes.revision(node));
+    let now = state.handle.inspect(|node, _| changes.revision(node));
     let after = from.unwrap_or(now);
     check_kept(after, now, &changes)?;
     let first = WatchLine::Start { name: state.name.clone(), revision: format!("{run}-{after}") };
@@ -122,7 +122,7 @@ impl Watcher {
     fn list(&mut self) -> Vec<String> {
         let Self { handle, changes, pages, run, after, list, .. } = self;
         let (Some(list), mut lines, mut len) = (list, Vec::new(), 0) else { return Vec::new() };
-        handle.with(|node, _| {
+        handle.inspect(|node, _| {
             let revision = changes.revision(node);
             let more = pages.next(node, |key, entry| {
                 let line = last_version(entry).map(|last| text(&WatchLine::Key(key_change(key, last, Some(entry)))));
@@ -145,7 +145,7 @@ impl Watcher {
     /// The lines of the next page of changes, and whether another one is there.
     fn read(&mut self) -> (Vec<String>, bool) {
         let Self { changes, pages: Pages { selection, shown, .. }, run, after, list, .. } = self;
-        self.handle.with(|node, _| {
+        self.handle.inspect(|node, _| {
             let page = changes.page(node, *after);
             *after = page.through;
             let (members, mut lines) = (node.members(), Vec::new());

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;
-use crate::exit::{Code, Failure};
+use crate::exit::{Code, Failure, Kind};
 use crate::mesh_error::failure;
 
 /// Maximum wait for each further outcome once one contact has answered.
@@ -64,6 +64,8 @@ fn refused(outcomes: impl Iterator<Item = Outcome>) -> ApiError {
     let wrong = failures.iter().all(|failure| failure.code == Code::Input);
     let message = messages.join("; ");
     let failure = if wrong { Failure::input(message) } else { Failure::failed(message) };
+    let is_own = failures.iter().any(|failure| failure.kind == Kind::OwnAddress);
+    let failure = if is_own { failure.of_kind(Kind::OwnAddress) } else { failure };
     // Prefer the hint for a contact that could have answered.
     let hint = failures.iter().find(|failure| wrong || failure.code != Code::Input);
     ApiError::from(Failure { hint: hint.and_then(|failure| failure.hint.clone()), ..failure })

@@ -26,7 +26,7 @@ pub(crate) fn members(state: &State, request: &ListMembers) -> Result<api::Membe
         request.why.as_deref().filter(|name| !name.is_empty()).map(|name| member_named(state, name)).transpose()?;
     let is_asked =
         |id| only.as_ref().is_none_or(|(_, only)| *only == id) && skilled.as_ref().is_none_or(|ids| ids.contains(&id));
-    let mut members: Vec<api::Member> = state.handle.with(|node, now| {
+    let mut members: Vec<api::Member> = state.handle.inspect(|node, now| {
         let members = node.members();
         let neighbours: HashSet<&SocketAddr> = node.neighbours().collect();
         let rows = members.iter().filter(|member| is_asked(member.id)).filter_map(|member| {

@@ -15,7 +15,7 @@ const TIMEOUT_MS: u64 = 5_000;
 /// Asks all members, and answers when all have reported or the time is over.
 pub(crate) async fn test(state: &State, request: TestReachability) -> Result<Reachability, ApiError> {
     let findings = state.mesh.reachability(Duration::from_millis(request.timeout_ms.unwrap_or(TIMEOUT_MS))).await?;
-    Ok(state.handle.with(|node, _| {
+    Ok(state.handle.inspect(|node, _| {
         let members = node.members();
         let name = |id| name_of(&members, id);
         let (broken, contested) = (findings.broken.iter(), findings.contested.iter());

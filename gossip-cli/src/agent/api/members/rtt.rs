@@ -12,7 +12,7 @@ pub(crate) fn show(state: &State, request: &GetRtt) -> Result<Distances, ApiErro
     let id_of =
         |name: &Option<String>| name.as_deref().map(|name| member_named(state, name).map(|it| it.1)).transpose();
     let (origin, to) = (id_of(&request.from)?.unwrap_or(state.me), id_of(&request.to)?);
-    let (from, mut rows) = state.handle.with(|node, _| {
+    let (from, mut rows) = state.handle.inspect(|node, _| {
         let members = node.members();
         let chosen: Vec<NodeId> = match to {
             Some(id) => vec![id],

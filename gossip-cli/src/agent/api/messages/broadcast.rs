@@ -65,7 +65,7 @@ fn wait(publish: &Publish) -> Result<Option<(f64, Duration)>, ApiError> {
 
 /// The error for a request that is too long, if the limit for messages is the reason.
 pub(crate) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
-    let bulk = state.handle.with(|node, _| node.config().broadcast.bulk_bytes);
+    let bulk = state.handle.inspect(|node, _| node.config().broadcast.bulk_bytes);
     let refused = || state.handle.publish_with(SendOptions::new(), b"", &vec![0; longest_body]).err();
     (bulk < longest_body).then(refused).flatten().map(of_message)
 }
@@ -143,7 +143,7 @@ pub(crate) fn cancel(state: &State, version: String) -> Result<Cancelled, ApiErr
 
 /// Parses the id of one of this agent's messages, as `publish` returned it.
 fn own_message(state: &State, version: &str) -> Result<MessageId, ApiError> {
-    let me = state.handle.with(|node, _| node.identity());
+    let me = state.handle.inspect(|node, _| node.identity());
     let mut parts = version.splitn(3, '.');
     let mut next = || parts.next().unwrap_or_default();
     let (origin, generation, sequence) = (next(), next().parse(), next().parse());

@@ -7,6 +7,7 @@ use gossip_api::{Delivered, Query, QueryCounts, QueryLine, SendMessage};
 use gossip_core::direct::Undelivered;
 use gossip_core::{CommandError, NodeId};
 use gossip_handle::{Handle, SendFailure};
+use gossip_mesh::inbox;
 use gossip_mesh::queries::{self, Counts, News, Replies, Reply};
 use hyper::StatusCode;
 
@@ -15,7 +16,6 @@ use crate::agent::api::http::request::bytes;
 use crate::agent::api::http::stream::{self, Sender, Stream};
 use crate::agent::api::names::{member_named, name_of};
 use crate::agent::api::state::State;
-use crate::agent::mail;
 use crate::profile::parse_tags;
 use crate::{digits, task};
 
@@ -31,7 +31,7 @@ pub(crate) async fn send(
 ) -> Result<Delivered, ApiError> {
     let (name, id) = member_named(state, &to)?;
     let data = bytes("data", data, data_hex)?;
-    let sending = state.handle.send_to(id, mail::PORT, &data).map_err(|failure| undelivered(&name, failure))?;
+    let sending = state.handle.send_to(id, inbox::PORT, &data).map_err(|failure| undelivered(&name, failure))?;
     sending.await.map_err(|failure| undelivered(&name, failure))?;
     Ok(Delivered { to: name, id: id.to_string(), delivered: true })
 }
@@ -39,7 +39,7 @@ pub(crate) async fn send(
 /// The error for a request that is too long, if the limit for messages is the reason.
 pub(crate) fn too_long(state: &State, longest_body: usize) -> Option<ApiError> {
     // No member has this id, so nothing is sent in any case.
-    let refused = state.handle.send_to(NodeId::from_bytes([0; 16]), mail::PORT, &vec![0; longest_body]).err()?;
+    let refused = state.handle.send_to(NodeId::from_bytes([0; 16]), inbox::PORT, &vec![0; longest_body]).err()?;
     let is_why = matches!(refused, SendFailure::Command(CommandError::TooLarge { .. }));
     is_why.then(|| undelivered("anybody", refused))
 }
@@ -58,7 +58,7 @@ pub(crate) fn query(state: &State, request: Query) -> Result<Stream<QueryLine>, 
 
 /// The error for a question that is too long.
 pub(crate) fn too_long_query(state: &State) -> ApiError {
-    let max = state.handle.with(|node, _| gossip_member::query::max_question(node));
+    let max = state.handle.inspect(|node, _| gossip_member::query::max_question(node));
     ApiError::input(format!("cannot send the query: {}", gossip_core::broadcast::BroadcastError::TooLarge { max }))
         .hint("the name, tags and data of a query must fit one datagram")
 }
@@ -72,7 +72,7 @@ async fn forward_replies(mut asked: Replies, handle: Handle<SocketAddr>, to: Sen
         };
         next = match news {
             Some(News::Reply { from, reply, .. }) => {
-                replied(handle.with(|node, _| name_of(&node.members(), from)), reply)
+                replied(handle.inspect(|node, _| name_of(&node.members(), from)), reply)
             }
             Some(News::Ended { counts: Counts { asked, acknowledged, answered, failed, no_handler }, .. }) => {
                 QueryLine::End(QueryCounts { asked, acknowledged, answered, failed, no_handler })
@@ -107,7 +107,7 @@ fn undelivered(name: &str, failure: SendFailure) -> ApiError {
             ApiError::failed(message).hint("wait until some are delivered, or raise direct.max_pending")
         }
         SendFailure::Undelivered(Undelivered::InboxFull) => {
-            ApiError::failed(message).hint("read it with `gossip inbox` on that member")
+            ApiError::failed(message).hint("read it with `gossip inbox` on that member; `gossip status` there shows whether its disk is full")
         }
         SendFailure::Undelivered(_) | SendFailure::Missed => {
             ApiError::failed(message).hint("it may have arrived anyway: perhaps only the acknowledgement was lost")

@@ -1,5 +1,8 @@
 //! The inbox. A reader either takes the messages out, or reserves them and acknowledges them later.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use gossip_api::{ReadInbox, Received, Removed, ReserveMessages};
 
 use crate::agent::api::error::ApiError;
@@ -10,6 +13,8 @@ use crate::{digits, task};
 
 /// Maximum number of messages that a reader reserves.
 const MAX_RESERVED: u64 = 100;
+/// Maximum time to wait for the former reader, which may be about to end.
+const HANDOVER: Duration = Duration::from_secs(1);
 
 /// Streams the messages that are in the inbox and those that arrive. It ends after `count` messages, if that is given.
 pub(crate) async fn take(state: &State, request: ReadInbox) -> Result<Stream<Received>, ApiError> {
@@ -31,33 +36,39 @@ pub(crate) fn acknowledge(state: &State, receipt: &str) -> Result<Removed, ApiEr
     let number = number.ok_or_else(|| {
         ApiError::not_found("the receipt is not from this run of the agent").hint("reserve the messages again")
     })?;
-    Ok(Removed { removed: state.mail.remove(number) })
+    Ok(Removed { removed: state.inbox.remove(number) })
 }
 
 /// Streams up to `count` messages, until the node ends or the reader goes away. With `run`, the prefix of the receipts,
 /// they stay in the inbox. Otherwise a message is removed when the queue to the reader has room for it.
 async fn stream(state: &State, count: u64, run: Option<String>) -> Result<Stream<Received>, ApiError> {
-    let Some(mut reader) = state.mail.read().await else {
+    let Ok(turn) = tokio::time::timeout(HANDOVER, Arc::clone(&state.inbox_reader).lock_owned()).await else {
         return Err(ApiError::failed("somebody reads the inbox already").hint("the inbox has one reader at a time"));
     };
-    let (node, (to, lines)) = (state.handle.clone(), channel(1));
-    let start = Received::Start { waiting: run.as_ref().map(|_| state.mail.waiting()) };
+    let handle = state.handle.clone();
+    let inbox = state.inbox.clone();
+    let (to, lines) = channel(1);
+    let start = Received::Start { waiting: run.as_ref().map(|_| inbox.waiting()) };
     task::spawn(async move {
+        let _turn = turn;
+        let mut last_shown = 0;
         to.send(&start).await.then_some(())?;
         for _ in 0..count {
             let send = to.reserve().await?;
-            let (number, message) = tokio::select! {
+            let next = async {
+                let Some(run) = &run else { return Some((inbox.take().await?, None)) };
+                let (number, letter) = inbox.after(last_shown).await?;
+                last_shown = number;
+                Some((letter, Some(format!("{run}-{number}"))))
+            };
+            let (letter, receipt) = tokio::select! {
                 biased;
                 () = to.closed() => return None,
-                next = reader.next() => next?,
+                next = next => next?,
             };
-            let (data, data_hex) = digits::split(&message.data);
-            let from = node.with(|node, _| name_of(&node.members(), message.from));
-            let receipt = run.as_ref().map(|run| format!("{run}-{number}"));
-            if receipt.is_none() {
-                reader.mail.remove(number);
-            }
-            send(&Received::Direct { from, id: message.from.to_string(), data, data_hex, receipt });
+            let (data, data_hex) = digits::split(&letter.data);
+            let from = handle.inspect(|node, _| name_of(&node.members(), letter.from));
+            send(&Received::Direct { from, id: letter.from.to_string(), data, data_hex, receipt });
         }
         run?;
         to.closed().await;

@@ -17,7 +17,8 @@ const KEY: &[u8] = gossip_core::reserved::key::CARD;
 
 /// Shows the card of this agent.
 pub(crate) fn show(state: &State) -> Result<Value, ApiError> {
-    let text = state.handle.with(|node, _| node.kv().get(Scope::Own(state.me), KEY).map(|entry| entry.value.to_vec()));
+    let text =
+        state.handle.inspect(|node, _| node.kv().get(Scope::Own(state.me), KEY).map(|entry| entry.value.to_vec()));
     let text =
         text.ok_or_else(|| ApiError::not_found("this agent has no card").hint("`gossip card set FILE` gives it one"))?;
     serde_json::from_slice(&text)
@@ -40,8 +41,9 @@ pub(crate) fn allow_caching(answer: &mut Response<AnswerBody>, known: Option<&He
 
 /// The members that have a skill, as workers or by their card.
 pub(crate) fn skilled(state: &State, skill: &str) -> HashSet<NodeId> {
-    state.tasks.with(|tasks, node, _| {
-        let can = tasks.workers().filter(|(_, advert, _)| advert.skills.iter().any(|known| &**known == skill));
+    state.tasks.inspect(|view| {
+        let node = view.node;
+        let can = view.tasks().workers().filter(|(_, advert, _)| advert.skills.iter().any(|known| &**known == skill));
         let mut skilled: HashSet<NodeId> = can.map(|(id, _, _)| id).collect();
         let card = |id| node.kv().get(Scope::Own(id), KEY).map(|entry| entry.value.to_vec());
         let says = |id: &NodeId| card(*id).is_some_and(|text| names(&text, skill));

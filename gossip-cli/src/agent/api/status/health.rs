@@ -22,7 +22,7 @@ pub(crate) fn show(state: &State) -> Health {
         (true, true) => Condition::Ok,
     };
     let uptime_s = state.started.elapsed().as_secs();
-    state.handle.with(|node, now| {
+    state.handle.inspect(|node, now| {
         let problems = problems.into_iter().map(|problem| Problem {
             kind: problem.kind.name().into(),
             age_ms: problem.since.map(|since| millis(now.since(since))),

@@ -19,12 +19,12 @@ pub(crate) fn show(state: &State) -> Info {
     let disk = state.mesh.disk().map(disk);
     let transport = state.handle.transport();
     let seen_at = state.mesh.seen_at();
-    let tasks = state.tasks.with(|tasks, _, _| counts(tasks));
+    let tasks = state.tasks.inspect(|view| counts(view.tasks()));
     let queries = state.mesh.query_stats();
     let on_query = handlers(&state.queries, queries.running, queries.waiting, queries.refused);
     let refusals = Refusal::ALL.iter().filter(|refusal| !refusal.needs_option() || state.http.count(**refusal) > 0);
     let reloads = &state.reloads;
-    state.handle.with(|node, _| {
+    state.handle.inspect(|node, _| {
         let identity = node.identity();
         let (members, kv, broadcasts) = (node.members(), node.kv(), node.broadcasts());
         let me = members.get(identity.id);

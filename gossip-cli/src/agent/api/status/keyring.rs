@@ -8,7 +8,7 @@ use crate::agent::api::state::State;
 use crate::exit::Failure;
 
 pub(crate) fn show(state: &State) -> Result<Keyring, ApiError> {
-    let lines = state.handle.with(|node, _| {
+    let lines = state.handle.inspect(|node, _| {
         let members = node.members();
         let line = |key| {
             let users = node.keys_in_use().filter(|(_, used)| *used == key).map(|(id, _)| name_of(&members, id));
@@ -30,7 +30,7 @@ pub(crate) fn invite(state: &State, contacts: Vec<String>) -> Result<Invite, Api
     if !contacts.is_empty() {
         invite.contacts = contacts;
     }
-    let needs_key_pair = state.handle.with(|node, _| node.takes_unsigned() == Some(false));
+    let needs_key_pair = state.handle.inspect(|node, _| node.takes_unsigned() == Some(false));
     Ok(Invite { needs_key_pair, ..crate::invite::exposed(invite)? })
 }
 
