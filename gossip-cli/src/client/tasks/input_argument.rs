@@ -15,6 +15,8 @@ const SHELLS: [&str; 17] = [
 const OTHER_SHELLS: [&str; 5] = ["elvish", "fish", "nu", "pwsh", "xonsh"];
 /// Programs that pass the value of `-c` to a shell. A file, a user or a group may stand before that option.
 const SHELL_STARTERS: [&str; 5] = ["flock", "runuser", "script", "sg", "su"];
+/// Long options with a value, which bash also reads behind a single dash.
+const SINGLE_DASH_OPTIONS: [&str; 2] = ["-init-file", "-rcfile"];
 /// Long options that take no value. Any other one may take the next word.
 const LONG_FLAGS: [&str; 10] = [
     "--debugger",
@@ -52,6 +54,10 @@ fn has_place(word: impl AsRef<OsStr>) -> bool {
 /// known counts against the command.
 pub(super) fn runner_of_input(command: &[OsString]) -> Option<String> {
     let words: Vec<String> = with_input(command, PLACE).iter().map(|word| word.to_string_lossy().into()).collect();
+    runner_in(&words)
+}
+
+fn runner_in(words: &[String]) -> Option<String> {
     // A shell may stand anywhere, as behind `nice` or `timeout 5`. But `grep fish {}` has none.
     let mut name_of_script = None;
     for (at, word) in words.iter().enumerate() {
@@ -68,7 +74,9 @@ pub(super) fn runner_of_input(command: &[OsString]) -> Option<String> {
             let options = through_first_operand(arguments, &['c', 'C', 'd', 'f', 'o', 'p']);
             is_input_a_script(options, at == 0)
         } else if SHELL_STARTERS.contains(&name) {
-            is_input_a_script(options_of_starter(arguments), at == 0 && name != "flock")
+            does_starter_run_input(name, arguments, at == 0)
+        } else if name == "env" {
+            does_split_string_run_input(arguments)
         } else {
             false
         };
@@ -77,6 +85,51 @@ pub(super) fn runner_of_input(command: &[OsString]) -> Option<String> {
         }
     }
     None
+}
+
+/// `is_program` says that the starter is the first word, and so cannot be a mere argument.
+fn does_starter_run_input(name: &str, arguments: &[String], is_program: bool) -> bool {
+    match name {
+        "flock" => is_input_a_script(options_of_starter(arguments), false),
+        "sg" => {
+            // Its second operand is a script, also without `-c`.
+            let options = options_of_starter(arguments);
+            let is_script = |word: &String| has_place(word) && (is_program || word.as_bytes() != PLACE);
+            is_input_a_script(options, is_program) || options.iter().skip(1).any(is_script)
+        }
+        // The others read options anywhere before `--`. The words behind it go to the shell, perhaps after a user.
+        _ => {
+            let behind = arguments.iter().position(|word| word == "--").map_or(&[][..], |at| &arguments[at + 1..]);
+            let shell_arguments = if behind.first().is_some_and(|word| word.starts_with(['-', '+'])) {
+                behind
+            } else {
+                behind.get(1..).unwrap_or_default()
+            };
+            let has_own_command = |word: &String| word == "-u" || word.starts_with("--user") || word == "-c";
+            let starts_bare_shell = !arguments[..arguments.len() - behind.len()].iter().any(has_own_command);
+            let shell = [&["sh".to_owned()], shell_arguments].concat();
+            is_input_a_script(arguments, is_program) || starts_bare_shell && runner_in(&shell).is_some()
+        }
+    }
+}
+
+/// `env -S` splits its value into the first words of the command.
+fn does_split_string_run_input(arguments: &[String]) -> bool {
+    let options = through_first_operand(arguments, &['a', 'C', 'S', 'u']);
+    let attached_value = |word: &str| match word.strip_prefix("--") {
+        Some(long) => long.starts_with('s').then(|| long.split_once('=').map_or("", |(_, value)| value).to_owned()),
+        None => word.strip_prefix('-')?.split_once('S').map(|(_, value)| value.to_owned()),
+    };
+    let Some((at, value)) = options.iter().enumerate().find_map(|(at, word)| Some((at, attached_value(word)?))) else {
+        return false;
+    };
+    let (value, rest) = match &arguments[at + 1..] {
+        [next, rest @ ..] if value.is_empty() => (next.clone(), rest),
+        rest => (value, rest),
+    };
+    let unquoted = value.replace(['"', '\''], "").replace("\\_", " ");
+    let words: Vec<String> = unquoted.split_whitespace().map(String::from).chain(rest.iter().cloned()).collect();
+    has_place(&value) || runner_in(&words).is_some()
 }
 
 /// Restricted shells have an `r` before their name.
@@ -115,6 +168,8 @@ fn through_first_operand<'a>(arguments: &'a [String], with_value: &[char]) -> &'
     for (at, word) in arguments.iter().enumerate() {
         if word.starts_with("--") {
             values += usize::from(word != "--" && !word.contains('=') && !LONG_FLAGS.contains(&word.as_str()));
+        } else if SINGLE_DASH_OPTIONS.contains(&word.as_str()) {
+            values += 1;
         } else if word.starts_with(['-', '+']) {
             values += word.matches(with_value).count();
         } else if values > 0 {
@@ -170,6 +225,17 @@ mod tests {
             "fish -c code {}",
             "su - user -s /bin/sh -c x{}",
             "flock -w 5 file -c x{}",
+            "su root -c code sh {}",
+            "runuser root -c code sh {}",
+            "su root -- -c x{}",
+            "su -- root -c x{}",
+            "sg root x{}",
+            "nice sg root x{}",
+            "bash -rcfile rc -c x{}",
+            "bash -init-file rc -c x{}",
+            "env -S sh\t-c x{}",
+            "env -iSbash\t-e -c x{}",
+            "env --split-string=wc\t{}",
         ] {
             assert!(runner_of_input(&words(line)).is_some(), "{line}");
         }
@@ -193,6 +259,10 @@ mod tests {
             "flock {}.lock wc -c {}",
             "flock file sh -c code sh {}",
             "runuser -u user -- wc -c {}",
+            "su root -c code -- sh {}",
+            "grep sg file {}",
+            "env A=b sort -S 1M {}",
+            "env -S sh\t-c code sh {}",
         ] {
             assert_eq!(runner_of_input(&words(line)), None, "{line}");
         }

@@ -21,8 +21,8 @@ pub(super) fn check(args: &WorkArgs) -> Result<(), Failure> {
         let problem =
             format!("{{}} in the program or in a shell's script would let tasks run any command, here by `{runner}`");
         return Err(Failure::input(problem).hint(
-            "pass it behind the script and a name: sh -c 'wc -c \"$1\"' sh {}. Or move the command to a script file, \
-             where {} stays as it is",
+            "pass it behind the script and a name: sh -c 'wc -c \"$1\"' sh {}. su and runuser need -- behind the \
+             script. Or move the command to a script file, where {} stays as it is",
         ));
     }
     args.command.first().map_or(Ok(()), |program| check_program(program)).map_err(|error| cannot_start(args, &error))
