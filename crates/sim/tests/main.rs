@@ -14,6 +14,7 @@ mod faults_are_what_they_say;
 mod kv_storms;
 mod layers_have_both_lanes;
 mod long_values_arrive;
+mod members_come_and_go;
 mod no_setting_makes_data_wrong;
 mod nodes_live_through_the_scenario;
 mod payloads_use_the_stream_lane;

@@ -1,9 +1,10 @@
 //! `gossip sim weather`: checks randomly drawn networks, each against its own bounds.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use gossip_sim::weather::{Bound, Examination, draw, draw_members, examine, judge};
+use gossip_sim::weather::{Bound, Examination, draw, draw_members, examine_and_count, judge};
 use serde_json::{Value, json};
 
 use super::{for_each_seed, open};
@@ -19,9 +20,10 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
         return judge_scenario(name, &args.seeds, json);
     }
     let draw = if args.members { draw_members } else { draw };
-    let examined = for_each_seed(&args.seeds, |seed, progress| examine(draw(seed), progress), |_| false)?;
+    let examined = for_each_seed(&args.seeds, |seed, progress| examine_and_count(draw(seed), progress), |_| false)?;
     let count = examined.len();
-    let mut outside = examined.into_iter().filter(|run| !run.holds()).collect::<Vec<_>>();
+    let reached = sum(examined.iter().map(|(_, counts)| counts));
+    let mut outside = examined.into_iter().map(|(run, _)| run).filter(|run| !run.holds()).collect::<Vec<_>>();
     outside.sort_by(|a, b| b.excess().total_cmp(&a.excess()));
     // A run is shrunk only if its scenario is shown or saved.
     let shown = if args.save.is_some() { outside.len() } else { SHOWN.min(outside.len()) };
@@ -33,7 +35,11 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     }
     if json {
         let runs = outside.iter().enumerate().map(|(place, run)| to_json(run, files.get(place)));
-        output::json(&json!({ "runs": count, "outside": runs.collect::<Vec<_>>() }))?;
+        let mut report = json!({ "runs": count, "outside": runs.collect::<Vec<_>>() });
+        for (situation, Reached { runs, times }) in reached {
+            report["reached"][situation] = json!({ "runs": runs, "times": times });
+        }
+        output::json(&report)?;
     } else {
         let rows = outside.iter().map(to_cells).collect::<Vec<_>>();
         output::table(
@@ -41,6 +47,7 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
             &["SEED", "MEASURED", "LIMIT", "TIMES"],
             &rows,
         )?;
+        print_reached(&reached)?;
         for text in files.iter().take(SHOWN) {
             output::bytes(format!("\n{text}").as_bytes())?;
         }
@@ -53,6 +60,32 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     } else {
         Err(Failure::failed(format!("{} of {count} networks missed a bound", outside.len())))
     }
+}
+
+/// The number of runs that have reached a situation, and how often all of them did.
+#[derive(Default)]
+struct Reached {
+    runs: u64,
+    times: u64,
+}
+
+fn sum<'a>(runs: impl Iterator<Item = &'a BTreeMap<&'static str, u64>>) -> BTreeMap<&'static str, Reached> {
+    let mut all = BTreeMap::<_, Reached>::new();
+    for (situation, times) in runs.flatten() {
+        let reached = all.entry(*situation).or_default();
+        reached.runs += u64::from(*times > 0);
+        reached.times += times;
+    }
+    all
+}
+
+fn print_reached(all: &BTreeMap<&str, Reached>) -> Result<(), Failure> {
+    if all.is_empty() {
+        return Ok(());
+    }
+    let rows = all.iter().map(|(name, it)| vec![(*name).to_owned(), it.runs.to_string(), it.times.to_string()]);
+    output::bytes(b"\n")?;
+    output::table(&["REACHED", "RUNS", "TIMES"], &["RUNS", "TIMES"], &rows.collect::<Vec<_>>())
 }
 
 /// Checks one scenario against all of its bounds.

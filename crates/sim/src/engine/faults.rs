@@ -70,6 +70,7 @@ impl World<'_> {
         for node in self.draw(event, who) {
             self.touched[node] = true;
             self.hosts[node].stop(&mut self.stage, Cause::Crash);
+            self.members.note_crash(node);
         }
     }
 

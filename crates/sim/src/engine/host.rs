@@ -220,6 +220,13 @@ impl<L: Layer<u64>> Host<L> {
         self.drain(stage)
     }
 
+    /// Notes that a whole member has begun to stop. Its driver ends the process.
+    pub(super) fn set_leaving(&mut self) {
+        if let Some(process) = &mut self.process {
+            process.leaving = true;
+        }
+    }
+
     /// Handles a packet that arrives at the node's socket: it is read now or queued.
     fn arrive(&mut self, stage: &mut Stage, from: u64, lane: Lane, mut packet: Vec<u8>) -> Result<(), String> {
         if self.process.is_none() || (!self.halted && self.inbox.is_prompt(stage.now)) {

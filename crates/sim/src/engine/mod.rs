@@ -36,7 +36,7 @@ use gossip_core::Instant;
 use host::{Host, Start};
 use ledger::Ledger;
 use members::Members;
-pub(crate) use members::{PARTS, PATIENCE, PROBE};
+pub(crate) use members::{PARTS, PATIENCE, PAUSE, PROBE, REACHED};
 use stage::{Due, Input, Stage, Step, Trace};
 
 use crate::random::{Random, Stream, mix};
@@ -113,7 +113,7 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -
     world.stage.now = end;
     if spec.member.is_some() {
         progress(Progress { seed, at: spec.duration, of: spec.duration });
-        return Ok(SeedReport { seed, metrics: world.recovery_times() });
+        return Ok(SeedReport { seed, metrics: world.member_metrics() });
     }
     world.audit().map_err(|what| error(end, what))?;
     world.estimate();
@@ -209,6 +209,7 @@ impl<'a> World<'a> {
             Step::Join(node) => self.start(node, Memory::Lost, None, Meets::Contacts(&self.spec.join.via)),
             Step::Alarm(number) => self.ring(number),
             Step::Watch => self.watch(),
+            Step::Roll => self.roll(),
             Step::Begin { event } => self.begin(event),
             Step::Snapshot { event, node } => {
                 self.remember(event, node);
@@ -250,6 +251,7 @@ impl<'a> World<'a> {
             }
             Action::Subscribe(subscribe) => self.subscribe(event, subscribe)?,
             Action::Keyring(rekey) => self.begin_rekey(event, rekey),
+            Action::Operation(operation) => self.operate(event, operation)?,
             Action::Full { who, lasts } => self.fill_disks(event, who, *lasts),
             Action::Broadcast(_) | Action::Kv(_) | Action::Work(_) => self.round(event, 0)?,
         }
@@ -295,9 +297,9 @@ impl<'a> World<'a> {
         host.start(&mut self.stage, &self.spec.config, &start).map_err(|what| format!("n{node} {what}"))
     }
 
-    /// Live nodes, ascending.
+    /// Live nodes, ascending. Scripts are left out: they make their own calls, and no event chooses them.
     fn live(&self) -> Vec<usize> {
-        (0..self.hosts.len()).filter(|node| self.hosts[*node].is_live()).collect()
+        (0..self.hosts.len()).filter(|node| self.hosts[*node].is_live() && !self.members.is_script(*node)).collect()
     }
 
     fn audit(&mut self) -> Result<(), String> {

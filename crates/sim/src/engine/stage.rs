@@ -92,6 +92,8 @@ pub(crate) enum Step {
     Alarm(u64),
     /// The regular checks of whole members.
     Watch,
+    /// A rollout may take its next step.
+    Roll,
     Begin {
         event: usize,
     },

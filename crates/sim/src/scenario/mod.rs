@@ -2,6 +2,7 @@
 
 mod document;
 mod error;
+pub(crate) mod lifecycle;
 mod read;
 mod read_event;
 mod read_fault;

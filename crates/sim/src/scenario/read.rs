@@ -33,7 +33,7 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
     let round = driver.rounds.then_some(config.broadcast.gossip_interval);
     let join = read_join(&mut root, nodes, &config)?;
     let keyring = root.optional("keyring").map_or(Ok(Vec::new()), |field| read_keyring(&field))?;
-    let member = root.optional("member").map(|field| read_member(&field)).transpose()?;
+    let member = root.optional("member").map(|field| read_member(&field, nodes)).transpose()?;
     if member.is_some() {
         config.transport.stream.get_or_insert(TransportConfig::FRAME);
     }
@@ -60,8 +60,9 @@ pub(super) fn read(document: &Document) -> Result<Spec, ScenarioError> {
     }
     if spec.slots() > MAX_NODES {
         let slots = spec.slots();
+        let cause = if spec.member.is_some() { "events" } else { "churn" };
         return Err(
-            duration_field.error(format!("lets churn raise the number of nodes to {slots}: at most {MAX_NODES}"))
+            duration_field.error(format!("lets {cause} raise the number of nodes to {slots}: at most {MAX_NODES}"))
         );
     }
     root.finish()?;

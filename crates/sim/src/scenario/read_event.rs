@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::error::{ScenarioError, suggestion};
+use super::lifecycle::{OPERATIONS, read_operation};
 use super::read::{read_keyring, read_node, read_nodes};
 use super::read_fault::{read_fault, read_who};
 use super::read_member::{WORKS, misfit, read_work};
@@ -10,7 +11,7 @@ use super::read_obstacle::{OBSTACLES, read_obstacle};
 use super::reader::{Field, Section};
 use super::spec::{Action, Broadcast, Class, Event, From, Kv, Member, Op, Rekey, Subscribe};
 
-const ACTIONS: [&str; 27] = [
+const ACTIONS: [&str; 31] = [
     "crash",
     "restart",
     "leave",
@@ -38,6 +39,10 @@ const ACTIONS: [&str; 27] = [
     "task",
     "write",
     "message",
+    "start",
+    "stop",
+    "script",
+    "rollout",
 ];
 const NOT_BUILT: [&str; 1] = ["aggregate"];
 
@@ -106,6 +111,7 @@ fn read_action(key: &str, field: &Field<'_>, nodes: usize, at: Duration) -> Resu
         }
         "broadcast" => Action::Broadcast(read_broadcast(&mut section, nodes)?),
         "kv" => Action::Kv(read_kv(&mut section, nodes)?),
+        other if OPERATIONS.contains(&other) => Action::Operation(read_operation(other, &mut section, nodes)?),
         other if OBSTACLES.contains(&other) => Action::Obstacle(read_obstacle(other, &mut section, nodes)?),
         other => match WORKS.iter().find(|(name, _)| *name == other) {
             Some((_, kind)) => Action::Work(read_work(*kind, &mut section, nodes)?),

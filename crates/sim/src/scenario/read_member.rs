@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::error::ScenarioError;
+use super::lifecycle::{Contacts, Operation, Renewal, read_setup};
 use super::read::read_nodes;
 use super::read_event::{read_actors, read_repetition};
 use super::reader::{Field, Section};
@@ -21,7 +22,7 @@ pub(super) const WORKS: [(&str, Kind); 7] = [
 /// Maximum drift of a clock. Leases allow for rates that differ by 2 %.
 const MAX_DRIFT: f64 = 0.01;
 
-pub(super) fn read_member(field: &Field<'_>) -> Result<Member, ScenarioError> {
+pub(super) fn read_member(field: &Field<'_>, nodes: usize) -> Result<Member, ScenarioError> {
     let mut section = field.section()?;
     let key_pairs = section.optional("key_pairs").map_or(Ok(false), |field| field.boolean())?;
     let disk = section.optional("disk").map_or(Ok(Duration::from_millis(5)), |field| field.duration())?;
@@ -29,8 +30,9 @@ pub(super) fn read_member(field: &Field<'_>) -> Result<Member, ScenarioError> {
         drift if drift < MAX_DRIFT => Ok(drift),
         _ => Err(field.error(format!("must be below {MAX_DRIFT}: leases are not safe with a larger drift"))),
     })?;
+    let setup = read_setup(&mut section, nodes)?;
     section.finish()?;
-    Ok(Member { key_pairs, disk, drift })
+    Ok(Member { key_pairs, disk, drift, setup })
 }
 
 pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> Result<Work, ScenarioError> {
@@ -64,11 +66,18 @@ pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> 
 pub(super) fn misfit(action: &Action, member: Option<&Member>) -> Option<&'static str> {
     let state = if let Action::Restart(restart) = action { Some(restart.state) } else { None };
     match (action, member) {
-        (Action::Work(_) | Action::Full { .. }, None) => Some("needs whole members: add the section [member]"),
+        (Action::Work(_) | Action::Full { .. } | Action::Operation(_), None) => {
+            Some("needs whole members: add the section [member]")
+        }
         (_, None) => {
             (state == Some(State::Damaged)).then_some("`damaged` needs whole members: add the section [member]")
         }
         (Action::Work(work), Some(member)) if work.byzantine && !member.key_pairs => Some("needs member.key_pairs"),
+        (Action::Operation(Operation::Rollout { renews: Renewal::Name, .. }), Some(member))
+            if member.setup.contacts != Contacts::Service =>
+        {
+            Some("replaces all contacts: set member.contacts = \"service\"")
+        }
         (Action::Broadcast(_) | Action::Kv(_), _) => {
             Some("is for plain nodes: whole members have `message` and `write`")
         }

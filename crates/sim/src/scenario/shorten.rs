@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::lifecycle::{Operation, Seats};
 use super::spec::{Action, Barrier, From, Groups, Lag, Link, Pause, Pick, Spec, State, Who};
 
 const NODES: usize = 32;
@@ -18,6 +19,9 @@ pub(super) fn shortened(spec: &Spec) -> Spec {
     let share = short.nodes as f64 / spec.nodes as f64;
     let scale = Scale { nodes: short.nodes, share, pace: short.duration.as_secs_f64() / spec.duration.as_secs_f64() };
     scale.wrap(&mut short.join.via);
+    if let Some(Seats::Nodes(seats)) = short.member.as_mut().and_then(|member| member.setup.committee.as_mut()) {
+        scale.wrap(seats);
+    }
     let joined = short.join.every * short.nodes as u32;
     for event in &mut short.events {
         // Only obstacles come before the joins are over, however short the run becomes.
@@ -39,7 +43,7 @@ struct Scale {
 impl Scale {
     fn fault(&self, action: &mut Action) {
         match action {
-            Action::Crash(who) | Action::Leave(who) => self.who(who),
+            Action::Crash(who) | Action::Leave(who) | Action::Operation(Operation::Stop { who, .. }) => self.who(who),
             Action::Restart(restart) => {
                 self.who(&mut restart.who);
                 self.time(&mut restart.down);
@@ -77,7 +81,7 @@ impl Scale {
             }
             Action::Subscribe(subscribe) => self.who(&mut subscribe.who),
             Action::Keyring(rekey) => self.time(&mut rekey.spread),
-            Action::Loss(_) | Action::Work(_) | Action::Broadcast(_) | Action::Kv(_) => {}
+            Action::Loss(_) | Action::Operation(_) | Action::Work(_) | Action::Broadcast(_) | Action::Kv(_) => {}
         }
     }
 

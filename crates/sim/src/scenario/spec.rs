@@ -5,6 +5,8 @@ use std::time::Duration;
 use gossip_core::Config;
 pub(crate) use gossip_core::broadcast::Class;
 
+use super::lifecycle::{Operation, Renewal, Setup};
+
 /// Everything that the engine needs to run a scenario.
 #[derive(Clone, Debug)]
 pub(crate) struct Spec {
@@ -30,13 +32,22 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
-    /// Number of nodes that may ever exist: those of the beginning and those that churn adds.
+    /// Number of nodes that may ever exist: those of the beginning and those that events add.
     pub(crate) fn slots(&self) -> usize {
+        let late = self.operations().map(|it| if let Operation::Start { count, .. } = it { *count } else { 0 });
+        let lasting = self.nodes + late.sum::<usize>();
         let newcomers = self.events.iter().map(|event| match &event.action {
             Action::Churn(churn) => churn.steps(self.nodes),
+            Action::Operation(Operation::Script { count, .. }) => *count,
+            Action::Operation(Operation::Rollout { renews: Renewal::Name, .. }) => lasting,
             _ => 0,
         });
-        self.nodes + newcomers.sum::<usize>()
+        lasting + newcomers.sum::<usize>()
+    }
+
+    /// The operations of all events.
+    pub(crate) fn operations(&self) -> impl Iterator<Item = &Operation> {
+        self.events.iter().filter_map(|event| if let Action::Operation(it) = &event.action { Some(it) } else { None })
     }
 
     /// The workloads of all events.
@@ -66,6 +77,7 @@ pub(crate) struct Member {
     pub(crate) disk: Duration,
     /// Largest share by which a clock is fast or slow.
     pub(crate) drift: f64,
+    pub(crate) setup: Setup,
 }
 
 /// How the network treats packets.
@@ -147,7 +159,8 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    /// Time at which a fault or a workload is over. The load of plain nodes disturbs nothing.
+    /// Time at which a fault or a workload is over. The load of plain nodes disturbs nothing. An operation
+    /// may take longer, because it waits for members.
     pub(crate) fn end(&self) -> Duration {
         let lasts = match &self.action {
             Action::Partition(Partition { lasts, .. })
@@ -158,11 +171,16 @@ impl Event {
             | Action::Full { lasts, .. } => *lasts,
             Action::Obstacle(obstacle) => obstacle.lasts.unwrap_or_default(),
             Action::Restart(restart) => restart.spread + restart.down,
+            Action::Operation(Operation::Stop { spread, down, .. }) => *spread + down.unwrap_or_default(),
+            Action::Operation(Operation::Script { lasts, .. }) => *lasts,
             Action::Keyring(rekey) => rekey.spread,
             Action::Work(work) => work.every.saturating_mul(work.times as u32 - 1),
-            Action::Crash(_) | Action::Leave(_) | Action::Loss(_) | Action::Clock(_) | Action::Byzantine(_) => {
-                Duration::ZERO
-            }
+            Action::Crash(_)
+            | Action::Leave(_)
+            | Action::Loss(_)
+            | Action::Clock(_)
+            | Action::Byzantine(_)
+            | Action::Operation(_) => Duration::ZERO,
             Action::Subscribe(_) | Action::Broadcast(_) | Action::Kv(_) => return Duration::ZERO,
         };
         self.at.saturating_add(lasts)
@@ -194,6 +212,7 @@ pub(crate) enum Action {
         lasts: Duration,
     },
     Work(Work),
+    Operation(Operation),
 }
 
 /// Calls of an application on whole members.

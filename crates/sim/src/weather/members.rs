@@ -3,15 +3,16 @@
 use super::Bound;
 use super::conditions::{Conditions, Event};
 use super::draw::{Dice, millis};
-use crate::engine::{PARTS, PATIENCE, PROBE};
+use crate::engine::{PARTS, PATIENCE, PAUSE, PROBE, REACHED};
 use crate::random::{Random, Stream};
 use crate::report::{SeedReport, Value};
 use crate::scenario::Spec;
 
 /// The second at which the committee is founded. Workloads begin one second later.
-const FOUNDING: u64 = 3;
+pub(super) const FOUNDING: u64 = 3;
 
 /// Draws the conditions of a run of three to nine whole members: network, disks, clocks, workloads and faults.
+/// An even seed also draws late starts, orderly stops, scripts and rollouts, and fewer faults.
 pub fn draw_members(seed: u64) -> Conditions {
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let nodes = dice.one_of(&[3, 3, 3, 4, 4, 5, 5, 5, 6, 7, 9]);
@@ -31,6 +32,10 @@ pub fn draw_members(seed: u64) -> Conditions {
     if dice.chance(0.5) {
         // Small bursts reach this limit.
         drawn.config.push(("broadcast.bulk_bytes", "262144".to_owned()));
+    }
+    if seed.is_multiple_of(2) {
+        dice.lifecycle(&mut drawn);
+        return drawn;
     }
     drawn.join.push(("via", dice.some_nodes(nodes, 1, 2)));
     let committee = dice.chance(0.8).then(|| format!("byzantine = {}", key_pairs && dice.chance(0.5)));
@@ -54,12 +59,12 @@ pub fn draw_members(seed: u64) -> Conditions {
 }
 
 impl Dice {
-    fn below(&mut self, bound: u64) -> u64 {
+    pub(super) fn below(&mut self, bound: u64) -> u64 {
         self.0.below(bound as usize) as u64
     }
 
     /// Draws a list of `least` to `most` different nodes.
-    fn some_nodes(&mut self, nodes: usize, least: usize, most: usize) -> String {
+    pub(super) fn some_nodes(&mut self, nodes: usize, least: usize, most: usize) -> String {
         let count = least + self.0.below(most + 1 - least);
         list(&self.0.choose((0..nodes).collect(), count))
     }
@@ -78,7 +83,7 @@ impl Dice {
     }
 
     /// Draws a fault, and returns the seconds that it lasts.
-    fn fault(&mut self, drawn: &mut Conditions, at: u64, committee: Option<&str>) -> u64 {
+    pub(super) fn fault(&mut self, drawn: &mut Conditions, at: u64, committee: Option<&str>) -> u64 {
         let (nodes, lasts) = (drawn.nodes, 2 + self.below(16));
         let what = match (self.below(20), committee) {
             (0..=2, _) => {
@@ -147,7 +152,7 @@ impl Dice {
     }
 
     /// Draws some of the workloads, which go on until the second `end`. Few at a time reach states that all together miss.
-    fn workloads(&mut self, drawn: &mut Conditions, end: u64, has_committee: bool) {
+    pub(super) fn workloads(&mut self, drawn: &mut Conditions, end: u64, has_committee: bool) {
         // Sealing and signing take most of the time of their runs, so these get less load.
         let is_costly = drawn.is_sealed || drawn.events.iter().any(|event| event.what.contains("byzantine = true"));
         let shortest = if is_costly { 700.0 } else { 250.0 };
@@ -179,12 +184,12 @@ impl Dice {
 }
 
 impl Conditions {
-    fn add(&mut self, at: u64, what: String) {
+    pub(super) fn add(&mut self, at: u64, what: String) {
         self.events.push(Event { at, what });
     }
 }
 
-fn list(nodes: &[usize]) -> String {
+pub(super) fn list(nodes: &[usize]) -> String {
     format!("{:?}", nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>())
 }
 
@@ -195,6 +200,8 @@ pub(super) fn judge(spec: &Spec, report: &SeedReport, heal: f64) -> Vec<Bound> {
     let limit = |metric| {
         if metric == PARTS[0] {
             heal
+        } else if metric == PAUSE {
+            2.0
         } else if metric == PROBE {
             15.0
         } else {
@@ -206,5 +213,5 @@ pub(super) fn judge(spec: &Spec, report: &SeedReport, heal: f64) -> Vec<Bound> {
         measured: value.map(Value::as_f64),
         limit: limit(*metric),
     };
-    report.metrics.iter().map(bound).collect()
+    report.metrics.iter().filter(|(metric, _)| !metric.starts_with(REACHED)).map(bound).collect()
 }

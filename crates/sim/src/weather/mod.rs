@@ -6,17 +6,21 @@
 mod conditions;
 mod draw;
 mod judge;
+mod lifecycle;
 mod members;
 mod obstacles;
 mod physics;
 mod shrink;
+
+use std::collections::BTreeMap;
 
 pub use conditions::Conditions;
 pub use draw::draw;
 pub use judge::{Bound, judge};
 pub use members::draw_members;
 
-use crate::{Progress, RunError, run};
+use crate::engine::REACHED;
+use crate::{Progress, RunError, Value, run};
 
 /// A network, and the judgement of its run.
 #[derive(Clone, Debug)]
@@ -29,9 +33,26 @@ pub struct Examination {
 
 /// Runs a network, and judges the result.
 pub fn examine(conditions: Conditions, progress: &mut dyn FnMut(Progress)) -> Examination {
+    examine_and_count(conditions, progress).0
+}
+
+/// As [`examine`], and also returns how often whole members have reached each situation of a start or a stop. A run
+/// that ends with an error has no counts.
+pub fn examine_and_count(
+    conditions: Conditions,
+    progress: &mut dyn FnMut(Progress),
+) -> (Examination, BTreeMap<&'static str, u64>) {
+    let mut counts = BTreeMap::new();
     let scenario = conditions.scenario();
     let outcome = match scenario {
-        Ok(scenario) => run(&scenario, conditions.seed(), progress).map(|report| judge(&scenario, &report)),
+        Ok(scenario) => run(&scenario, conditions.seed(), progress).map(|report| {
+            for (metric, value) in &report.metrics {
+                if let (Some(situation), Some(Value::Integer(count))) = (metric.strip_prefix(REACHED), value) {
+                    counts.insert(situation, *count);
+                }
+            }
+            judge(&scenario, &report)
+        }),
         Err(error) => Err(RunError {
             scenario: format!("weather-{}", conditions.seed()),
             seed: conditions.seed(),
@@ -39,7 +60,7 @@ pub fn examine(conditions: Conditions, progress: &mut dyn FnMut(Progress)) -> Ex
             what: error.to_string(),
         }),
     };
-    Examination { conditions, outcome }
+    (Examination { conditions, outcome }, counts)
 }
 
 impl Examination {

@@ -25,6 +25,11 @@ impl Disk {
         other.map_or(Ok(()), |_| Err(format!("disk: two writes of {file:?} are in flight")))
     }
 
+    /// A file with a write in flight.
+    pub(super) fn next_in_flight(&self) -> Option<File> {
+        self.flying.keys().next().copied()
+    }
+
     /// Syncs the write in flight, and returns the outcome that the member is told.
     pub(super) fn finish(&mut self, now: Instant, file: File, random: &mut Random) -> Result<u64, String> {
         let flying = self.flying.remove(&file).filter(|_| now >= self.full_until);

@@ -1,17 +1,28 @@
 //! Whole members: the driver of [`Services`], with their disks, their clocks and the workloads above them.
 
 mod disk;
+mod lifecycle;
+mod operator;
+mod reached;
 mod recovery;
+mod setup;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use disk::Disk;
 use gossip_core::wire::direct::PORTS;
-use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId, Roster};
-use gossip_member::{File, Member, Output, Profile, Services, Settings};
+use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId};
+use gossip_member::{File, Member, Output, Services};
+use lifecycle::StopPlan;
+pub(super) use lifecycle::{Phase, Presence};
+use operator::Operator;
+pub(crate) use reached::REACHED;
+pub(super) use reached::Reached;
 use recovery::Recovery;
-pub(crate) use recovery::{PARTS, PATIENCE, PROBE};
+pub(crate) use recovery::{PARTS, PATIENCE, PAUSE, PROBE};
 
 use super::World;
 use super::workloads::{self, Check, Cx, Facts, Workload};
@@ -61,6 +72,14 @@ pub(super) enum Alarm {
     Written(File),
     Resolved(String),
     Workload(Kind, u64),
+    /// The command for a committee of this size runs.
+    Found(usize),
+    /// A script makes its calls.
+    Script {
+        calls: usize,
+        lasts: Duration,
+    },
+    Stop(StopPlan),
 }
 
 /// The state of a run with whole members.
@@ -69,6 +88,7 @@ pub(super) struct Members {
     machines: Vec<Machine>,
     /// The workloads that the scenario uses.
     workloads: BTreeMap<Kind, Box<dyn Workload>>,
+    operator: Operator,
     pub(super) recovery: Recovery,
 }
 
@@ -78,6 +98,13 @@ struct Machine {
     key: Option<KeyPair>,
     disk: Disk,
     generation: u64,
+    address: u64,
+    /// The number from which its host and zone follow.
+    place: usize,
+    /// The alarm that follows when the member is ready.
+    when_ready: Option<Alarm>,
+    /// The plan of its last orderly stop.
+    stop: StopPlan,
     /// The restart event that is about to kill the process, and whether it may do so early, at a write.
     doom: Option<(usize, bool)>,
 }
@@ -85,16 +112,33 @@ struct Machine {
 impl Members {
     pub(super) fn new(spec: &Spec, seed: u64) -> Self {
         let mut random = Random::new(seed, Stream::Members);
-        let nodes = spec.member.as_ref().map_or(0, |_| spec.nodes);
+        let nodes = spec.member.as_ref().map_or(0, |_| spec.slots());
         let signs = spec.member.as_ref().is_some_and(|member| member.key_pairs);
-        let machine = |_| Machine { key: signs.then(|| KeyPair::new(&random.seed())), ..Machine::default() };
+        let machine = |node| Machine {
+            address: node as u64,
+            place: node,
+            key: signs.then(|| KeyPair::new(&random.seed())),
+            ..Machine::default()
+        };
         let machines = (0..nodes).map(machine).collect::<Vec<_>>();
         let id = |(node, machine): (usize, &Machine)| {
             machine.key.as_ref().map_or_else(|| NodeId::from_name(&name(node, seed)), KeyPair::id)
         };
-        let facts = Facts::new(machines.iter().enumerate().map(id).collect(), random);
-        let workloads = spec.works().map(|work| (work.kind, workloads::new(work.kind))).collect();
-        Self { facts, machines, workloads, recovery: Recovery::new(nodes) }
+        let facts = Facts::new(spec, machines.iter().enumerate().map(id).collect(), random);
+        let founding = spec.member.as_ref().and_then(|member| member.setup.committee.as_ref()).map(|_| Kind::Committee);
+        let kinds = spec.works().map(|work| work.kind).chain(founding);
+        let workloads = kinds.map(|kind| (kind, workloads::new(kind))).collect();
+        Self { facts, machines, workloads, operator: Operator::new(spec), recovery: Recovery::new(nodes) }
+    }
+
+    pub(super) fn is_script(&self, node: usize) -> bool {
+        self.facts.presence.get(node).is_some_and(|it| it.is_script)
+    }
+
+    pub(super) fn note_crash(&mut self, node: usize) {
+        if let Some(presence) = self.facts.presence.get_mut(node) {
+            presence.is_gone = true;
+        }
     }
 }
 
@@ -124,23 +168,30 @@ impl World<'_> {
             State::Damaged => machine.disk.flip(&mut facts.random),
             State::Kept | State::Old(_) => {}
         }
-        facts.wiped[node] += usize::from(state == State::Lost);
-        facts.damaged[node] |= state != State::Kept;
+        let Presence { has_disk, phase, .. } = facts.presence[node];
+        let has_forgotten = !has_disk && phase != Phase::Unused;
+        facts.wiped[node] += usize::from(state == State::Lost || (has_forgotten && phase != Phase::Stopped));
+        facts.damaged[node] |= state != State::Kept || has_forgotten;
+        facts.may_lose_committee |= state != State::Kept || facts.wiped[node] > 0;
+        facts.presence[node].phase = Phase::Joining;
         host.clock.renew(self.stage.now, spec.drift, &mut facts.random);
         let (now, unix_ms) = (host.clock.now(self.stage.now), host.clock.wall(self.stage.wall_clock()));
         machine.generation = unix_ms.max(machine.generation + 1);
-        let profile = Profile::new(&name(node, self.seed), BTreeMap::new()).map_err(|error| error.to_string())?;
-        let mut settings = Settings::new(profile, machine.generation, node as u64, self.spec.config.clone(), unix_ms);
-        settings.keyring = host.keyring()?;
-        settings.signing = machine.key.clone().map(|key| (key, Roster::default()));
-        settings.contacts = self.spec.join.via.iter().filter(|via| **via != node).map(usize::to_string).collect();
-        let opened = Member::open(settings, Some(machine.disk.stored.clone()), facts.random.seed(), now);
+        let stored = has_disk.then(|| machine.disk.stored.clone());
+        let seed = facts.random.seed();
+
+        let opened = Member::open(self.settings(node, &spec.setup, unix_ms)?, stored, seed, now);
         let Member { node: mut core, services } =
             opened.map_err(|error| format!("disk: n{node} cannot start: {error}"))?;
         (0..PORTS).filter(|port| services.uses_port(*port)).for_each(|port| core.set_inbox_room(port, usize::MAX));
-        host.run(&mut self.stage, core, Above { services: Some(Box::new(services)), events: VecDeque::new() })?;
+        self.hosts[node].run(
+            &mut self.stage,
+            core,
+            Above { services: Some(Box::new(services)), events: VecDeque::new() },
+        )?;
         self.members.recovery.excuse(node, self.stage.now);
         self.each(|_, workload, cx| workload.opened(cx, node))?;
+        self.handle_start(node, &spec.setup);
         self.serve(node)
     }
 
@@ -209,9 +260,15 @@ impl World<'_> {
             alarm if self.hosts[node].is_halted() => self.cx().after(POSTPONED, node, alarm),
             Alarm::Written(file) => return self.finish_write(node, file),
             Alarm::Resolved(name) => {
-                let found = Ok(name.parse::<u64>().into_iter().collect());
+                let found = self.resolve(&name);
                 self.cx().with(node, |services, core, now| services.handle_resolved(core, now, &name, found));
             }
+            Alarm::Found(size) => self.found(node, size)?,
+            Alarm::Script { calls, lasts } => {
+                self.make_calls(node, calls)?;
+                self.cx().after(lasts, node, Alarm::Stop(StopPlan::default()));
+            }
+            Alarm::Stop(plan) => self.begin_stop(node, plan)?,
             Alarm::Workload(of, number) => self.each(|kind, workload, cx| {
                 if kind == of {
                     workload.alarm(cx, node, number);
@@ -265,9 +322,14 @@ impl World<'_> {
                 let takes = self.members.facts.random.between(slowest / 10, slowest);
                 self.cx().after(takes, node, Alarm::Written(file));
             }
-            Output::Lookup(name) => self.cx().after(Duration::from_millis(1), node, Alarm::Resolved(name)),
+            Output::Lookup(name) => self.look_up(node, name),
+            Output::Ready => self.handle_ready(node)?,
+            Output::HandedOver => self.handle_handed_over(node),
+            Output::Event(Event::Left) if self.members.facts.presence[node].phase == Phase::Stopping => {
+                self.end_stop(node)?
+            }
             // The layers send broadcasts, too, so a gap needs no message of a workload.
-            Output::Event(Event::Gap { origin, .. }) if self.cx().is_quiet(Instant::ZERO, true) => {
+            Output::Event(Event::Gap { origin, .. }) if self.cx().is_steady(Instant::ZERO) => {
                 return Err(format!("messages: n{node} has a gap in those of {} without a fault", origin.id));
             }
             output => {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Status};
 use gossip_member::{Kind as Problem, Services};
 
+use super::{Phase, Reached};
 use crate::engine::World;
 use crate::engine::stage::Step;
 use crate::engine::workloads::{Check, Cx};
@@ -24,8 +25,8 @@ const NOTICE: Duration = Duration::from_secs(8);
 /// Time after the last event after which a part that does not work has broken its promise.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
-/// The metrics of the parts: the cluster, the workloads in the order of their kinds, and health.
-pub(crate) const PARTS: [&str; 9] = [
+/// The metrics of the parts: the cluster, the workloads in the order of their kinds, health, and readiness.
+pub(crate) const PARTS: [&str; 10] = [
     "member.cluster_s",
     "member.committee_s",
     "member.locks_s",
@@ -35,9 +36,12 @@ pub(crate) const PARTS: [&str; 9] = [
     "member.keys_s",
     "member.messages_s",
     "member.health_s",
+    "member.ready_s",
 ];
 /// The metric of the last calls.
 pub(crate) const PROBE: &str = "member.probe_s";
+/// The metric of the longest wait for a decision during a rollout.
+pub(crate) const PAUSE: &str = "member.rollout_pause_s";
 
 #[derive(Debug)]
 pub(in crate::engine) struct Recovery {
@@ -69,8 +73,11 @@ impl World<'_> {
         for node in self.live() {
             self.check_warning(node)?;
         }
-        let (now, calm) = (self.stage.now, Instant::ZERO + self.spec.calm());
-        if now < calm {
+        self.cx().watch_majority();
+        let is_operating = self.watch_operations()?;
+        let now = self.stage.now;
+        let calm = self.calm();
+        if is_operating || now < calm {
             return Ok(());
         }
         let (mut waiting, mut parts) = (self.probe()?, self.examine_parts()?);
@@ -98,6 +105,21 @@ impl World<'_> {
         Ok(())
     }
 
+    /// The end of the last event so far.
+    fn calm(&self) -> Instant {
+        (Instant::ZERO + self.spec.calm()).max(self.members.facts.operated.unwrap_or(Instant::ZERO))
+    }
+
+    /// Describes a member that is not ready, although it can be.
+    pub(super) fn unready(&mut self, node: usize) -> Option<String> {
+        let mut cx = self.cx();
+        if cx.facts.presence[node].phase != Phase::Joining || !cx.has_live_contact(node) {
+            return None;
+        }
+        let awaited = cx.with(node, |services, core, _| services.awaited(core))?;
+        Some(format!("n{node} is not ready, and waits for {awaited:?}{}", cx.views()))
+    }
+
     /// Makes the last calls. Returns a description of one that its member has refused.
     fn probe(&mut self) -> Result<Option<String>, String> {
         let Some((since, calls)) = self.members.recovery.probe.take() else { return Ok(None) };
@@ -116,6 +138,7 @@ impl World<'_> {
     /// Returns each part with the reason why it does not work, if there is one.
     fn examine_parts(&mut self) -> Result<Vec<(&'static str, Option<String>)>, String> {
         let mut parts = vec![(PARTS[0], split(&mut self.cx())), (PARTS[8], wrong_health(&mut self.cx()))];
+        parts.push((PARTS[9], self.live().into_iter().find_map(|node| self.unready(node))));
         self.each(|kind, workload, cx| {
             parts.push((PARTS[1 + kind as usize], workload.pending(cx)));
             Ok(())
@@ -128,8 +151,9 @@ impl World<'_> {
         let (now, is_halted) = (self.stage.now, self.hosts[node].is_halted());
         let mut cx = self.cx();
         let is_away = |other: &usize| !cx.hosts[*other].is_live() || !cx.stage.network.connects(node, *other);
-        let away = (0..cx.hosts.len()).filter(is_away).collect::<Vec<_>>();
-        let away = away.into_iter().find(|other| cx.status(node, *other).is_some());
+        let is_expected = |other: &usize| matches!(cx.facts.presence[*other].phase, Phase::Joining | Phase::Ready);
+        let away = (0..cx.hosts.len()).filter(is_expected).filter(is_away).collect::<Vec<_>>();
+        let away = away.into_iter().find(|other| cx.status(node, *other).is_some_and(|it| it != Status::Left));
         let is_silent = cx.with(node, |services, core, now| services.problems(core, now).is_empty());
         let waits =
             self.members.workloads.values().filter_map(|it| it.waits_since(node, self.hosts[node].starts)).min();
@@ -153,9 +177,24 @@ impl World<'_> {
         Ok(())
     }
 
+    pub(in crate::engine) fn member_metrics(&mut self) -> BTreeMap<&'static str, Option<Value>> {
+        let mut metrics = self.recovery_times();
+        let is_lost = self.cx().is_committee_lost();
+        let facts = &mut self.members.facts;
+        facts.count_if(is_lost, Reached::CommitteeLost);
+        metrics.extend(facts.rollout_pause.map(|pause| (PAUSE, Some(Value::Real(pause.as_secs_f64())))));
+        if facts.operated.is_some() {
+            for (situation, metric) in Reached::ALL {
+                metrics.insert(metric, Some(Value::Integer(facts.reached.get(situation).copied().unwrap_or(0))));
+            }
+        }
+        metrics
+    }
+
     /// Returns the times that the parts needed. A part that does not work at the end of the scenario has none.
-    pub(in crate::engine) fn recovery_times(&self) -> BTreeMap<&'static str, Option<Value>> {
-        let (Recovery { parts, probe, .. }, calm) = (&self.members.recovery, Instant::ZERO + self.spec.calm());
+    fn recovery_times(&self) -> BTreeMap<&'static str, Option<Value>> {
+        let Recovery { parts, probe, .. } = &self.members.recovery;
+        let calm = self.calm();
         let begin = |part: &str| probe.as_ref().filter(|_| part == PROBE).map_or(calm, |(since, _)| *since);
         let time = |part: &str| {
             let since = parts.get(part)?.as_ref().ok()?;
@@ -178,17 +217,23 @@ fn split(cx: &mut Cx<'_>) -> Option<String> {
 /// Finds a member that reports a problem although all works, or none although something cannot work again.
 fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
     let live = cx.live();
-    let (has_crashed, is_lost) = (live.len() < cx.hosts.len(), cx.facts.committee.is_some() && !cx.can_decide());
+    let has_crashed = cx.crashed() > 0;
+    let is_lost = cx.is_committee_lost();
     let mut warned = false;
     for node in live {
         // These are about the last minutes, not about the present.
-        let is_quiet = cx.is_quiet(Instant::ZERO, true);
+        let is_quiet = cx.is_steady(Instant::ZERO);
+        let lacks_contact = !cx.has_service() && cx.spec.join.via.iter().any(|via| cx.facts.presence[*via].is_gone);
+        let lacks_seats = cx.lacks_members_for_seats();
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
             Problem::SlowPaths => false,
             Problem::Coverage => is_quiet,
             // A damaged consent stays on the disk until there is a committee.
             Problem::CommitteeLog => cx.facts.committee.is_some() || !cx.facts.damaged[node],
             Problem::MessagesLost => !cx.facts.has_gaps,
+            // The operator has removed members that the configuration still asks for.
+            Problem::Contact => !lacks_contact || has_crashed,
+            Problem::CommitteeSeats => !lacks_seats || is_lost,
             _ => true,
         };
         let all = cx.hosts[node].with(cx.stage, |above, core, now| {

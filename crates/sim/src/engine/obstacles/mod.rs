@@ -11,7 +11,7 @@ use std::time::Duration;
 use gossip_core::Instant;
 use router::Router;
 
-use crate::scenario::spec::{Filter, Nat};
+use crate::scenario::spec::{Filter, Nat, NatKind};
 
 /// Time without a frame after which the adapters close a connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -81,6 +81,12 @@ impl Obstacles {
                 None => self.routers.remove(node),
             };
         }
+    }
+
+    /// Gives a node a new address that all reach, and returns it. Packets to its former address are lost.
+    pub(super) fn renumber(&mut self, node: usize) -> u64 {
+        self.set_nat(&[node], Some(Nat { kind: NatKind::OneToOne, expires: Duration::ZERO }));
+        address(node, self.port)
     }
 
     pub(super) fn nat(&self, node: usize) -> Option<Nat> {
@@ -171,7 +177,6 @@ impl Obstacles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::spec::NatKind;
 
     const KEEPS: Nat = Nat { kind: NatKind::KeepsPorts, expires: Duration::from_secs(30) };
     const STRICT: Nat = Nat { kind: NatKind::Strict, ..KEEPS };

@@ -25,6 +25,8 @@ pub(super) struct AgreedKeys {
 struct Call {
     key: usize,
     at: Instant,
+    /// Whether a ready member made it during a rollout.
+    is_in_rollout: bool,
     /// The highest version that any member was told before the call.
     floor: u64,
     /// The number of the value, if the call writes.
@@ -43,7 +45,9 @@ impl Workload for AgreedKeys {
     fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
         let key = cx.facts.random.below(work.names);
         let floor = self.keys.entry(key).or_default().last_key_value().map_or(0, |(version, _)| *version);
-        let (name, mut call) = (format!("a{key}"), Call { key, at: cx.stage.now, floor, value: None, expects: None });
+        let name = format!("a{key}");
+        let is_in_rollout = cx.facts.is_rolling && cx.ready().contains(&node);
+        let mut call = Call { key, at: cx.stage.now, is_in_rollout, floor, value: None, expects: None };
         let ticket = if cx.facts.random.chance(0.3) {
             cx.with(node, |services, core, now| services.committee().read(core, now, &name).ok()).flatten()
         } else {
@@ -64,6 +68,9 @@ impl Workload for AgreedKeys {
         let (Some(call), Some(answer)) = (self.calls.remove(&(node, cx.life(node), *ticket)), answer) else {
             return Ok(());
         };
+        if call.is_in_rollout && cx.must_decide(call.at) {
+            cx.facts.rollout_pause = cx.facts.rollout_pause.max(Some(cx.stage.now.since(call.at)));
+        }
         let versions = self.keys.entry(call.key).or_default();
         check(versions, &call, answer).map_err(|why| format!("agreed: n{node} got {why} for {call:?}"))
     }
@@ -120,7 +127,7 @@ mod tests {
     fn history(writes: &[(u64, Option<u64>, u64)]) -> Check {
         let mut versions = BTreeMap::new();
         writes.iter().zip(1..).try_for_each(|(&(floor, expects, version), value)| {
-            let call = Call { key: 0, at: Instant::ZERO, floor, value: Some(value), expects };
+            let call = Call { key: 0, at: Instant::ZERO, is_in_rollout: false, floor, value: Some(value), expects };
             check(&mut versions, &call, &Answer::Machine(Reply::Done(version)))
         })
     }

@@ -1,5 +1,5 @@
 //! Foundings and changes of the committee. There is one committee, it makes one decision for each height, and no honest
-//! seat is named a liar.
+//! seat is named a liar. The committee outlasts orderly stops, unless a member has reported its seat.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +10,9 @@ use gossip_core::reserved::key::COMMITTEE;
 use gossip_core::{Instant, NodeId};
 use gossip_member::Output;
 
-use super::{Check, Cx, Workload};
-use crate::scenario::spec::Work;
+use super::{AFTERMATH, Check, Cx, Reached, Workload};
+use crate::scenario::lifecycle;
+use crate::scenario::spec::{Action, Work};
 
 /// Number of heights whose decisions are remembered.
 const REMEMBERED: usize = 1024;
@@ -73,9 +74,27 @@ impl Workload for Seats {
         Ok(())
     }
 
+    fn stopping(&mut self, cx: &mut Cx<'_>, node: usize) {
+        let has_vote = cx.committee(node, Committee::has_vote) == Some(true);
+        cx.facts.count_if(has_vote, Reached::StopOfSeat);
+    }
+
+    fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
+        let presence = cx.facts.presence[node];
+        // An undisturbed rollout has to keep the committee, whatever its members report.
+        let is_disturbed = cx.facts.has_plain_stops || !cx.is_faultless(Instant::ZERO);
+        cx.facts.may_lose_committee |= presence.reported.seat && presence.forgets() && is_disturbed;
+    }
+
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
-        let can_found =
-            cx.facts.committee.is_none() && cx.live().len() == cx.hosts.len() && !cx.facts.damaged.contains(&true);
+        let is_wanted = cx.spec.member.as_ref().is_some_and(|member| member.setup.committee.is_some());
+        let is_promised = is_wanted || (cx.facts.committee.is_some() && cx.facts.operated.is_some());
+        if is_promised && !cx.may_lose_committee() && !cx.can_decide() {
+            return Some(format!("no committee can decide{}", cx.views()));
+        }
+        let can_found = cx.facts.committee.is_none()
+            && (0..cx.spec.nodes).all(|node| cx.hosts[node].is_live())
+            && !cx.facts.damaged.contains(&true);
         if let Some((node, ..)) = self.calls.iter().find(|(node, life, _)| cx.runs(*node, *life))
             && (can_found || cx.can_decide())
         {
@@ -119,6 +138,55 @@ impl Cx<'_> {
         };
         let live = self.live().into_iter();
         live.filter_map(|node| Some(format!("; n{node}: {}", self.committee(node, view)?))).collect()
+    }
+
+    pub(in crate::engine) fn is_committee_lost(&mut self) -> bool {
+        self.facts.committee.is_some() && !self.can_decide()
+    }
+
+    pub(in crate::engine) fn may_lose_committee(&self) -> bool {
+        self.facts.may_lose_committee || self.crashed() > 0
+    }
+
+    /// Whether the scenario asks for seats that the remaining members cannot take.
+    pub(in crate::engine) fn lacks_members_for_seats(&self) -> bool {
+        let is_gone = |node: &usize| self.facts.presence[*node].is_gone;
+        match self.spec.member.as_ref().and_then(|member| member.setup.committee.as_ref()) {
+            Some(lifecycle::Seats::Size(size)) => self.live().len() < *size,
+            Some(lifecycle::Seats::Nodes(nodes)) => nodes.iter().any(is_gone),
+            None => self.spec.works().flat_map(|work| &work.seats).any(is_gone),
+        }
+    }
+
+    /// Notes when the operator has stopped more seats than the committee can spare.
+    pub(in crate::engine) fn watch_majority(&mut self) {
+        if self.facts.operated.is_none() {
+            return;
+        }
+        let Some((newest, seats, _)) = self.roster() else {
+            self.facts.without_majority = Some(self.stage.now);
+            return;
+        };
+        let smallest_with_spare = if self.committee(newest, Committee::faults) == Some(Faults::Lies) { 4 } else { 3 };
+        let has_reason = self.facts.has_plain_stops || self.may_lose_committee() || seats.len() < smallest_with_spare;
+        if has_reason && !self.can_decide() {
+            self.facts.without_majority = Some(self.stage.now);
+        }
+    }
+
+    /// Whether the committee had to decide without a pause since this time, while members came and went.
+    pub(super) fn must_decide(&self, since: Instant) -> bool {
+        self.facts.operated.is_some()
+            && self.is_faultless(since)
+            && self.facts.without_majority.is_none_or(|at| at + AFTERMATH < since)
+    }
+
+    /// As [`Self::is_quiet`], and no disk was full and no clock has jumped.
+    fn is_faultless(&self, since: Instant) -> bool {
+        let mut faults =
+            self.spec.events.iter().filter(|it| matches!(it.action, Action::Full { .. } | Action::Clock(_)));
+        self.is_quiet(since, true)
+            && faults.all(|it| Instant::ZERO + it.at > self.stage.now || Instant::ZERO + it.end() + AFTERMATH < since)
     }
 
     /// Whether decisions are promised: there is a committee, and a quorum of it has neither crashed nor lost its log.

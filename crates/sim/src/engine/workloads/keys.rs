@@ -1,5 +1,7 @@
 //! Writes and deletes of own and shared keys. An answered write is there after any restart, an answered delete stays, and
 //! all members end with the same values. Each key has one writer: scenarios of plain nodes check races.
+//!
+//! A ready member has the writes that all had at its start. A write outlasts an orderly stop, unless that reports it.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +9,7 @@ use gossip_core::Event;
 use gossip_core::kv::{KvError, Scope};
 use gossip_member::Output;
 
-use super::{Check, Cx, Workload, serial_of};
+use super::{Check, Cx, Reached, Workload, serial_of};
 use crate::scenario::spec::Work;
 
 /// The writer of a key, whether the key is its own, and its number.
@@ -19,6 +21,17 @@ pub(super) struct Keys {
     keys: BTreeMap<Key, Vec<Write>>,
     /// By member and life: the last ticket with an outcome.
     told: BTreeMap<(usize, usize), u64>,
+    /// By joining member: the keys that it must have when it is ready.
+    joins: BTreeMap<usize, Join>,
+    /// The last values of writers that have stopped in good order.
+    handed_over: BTreeMap<Key, Option<u64>>,
+}
+
+struct Join {
+    /// The members that were ready at its start, with their lives.
+    witnesses: Vec<(usize, usize)>,
+    /// By key: the value that all of them had, and those that may replace it.
+    values: BTreeMap<Key, Vec<Option<u64>>>,
 }
 
 #[derive(Debug)]
@@ -42,9 +55,25 @@ fn read(cx: &mut Cx<'_>, node: usize, key: Key) -> Option<u64> {
 }
 
 impl Keys {
+    /// Notes the writes that all ready members have.
+    fn begin_join(&mut self, cx: &mut Cx<'_>, node: usize) {
+        let ready = cx.ready();
+        let mut values = BTreeMap::new();
+        for (key, writes) in &self.keys {
+            let Some(last) = writes.last() else { continue };
+            if ready.iter().all(|other| read(cx, *other, *key) == last.value) {
+                // A write of an earlier life may be concurrent with the last one.
+                let rivals = writes.iter().filter(|it| it.life != last.life && it.value.is_some());
+                values.insert(*key, rivals.chain([last]).map(|it| it.value).collect());
+            }
+        }
+        let witnesses = ready.into_iter().map(|other| (other, cx.life(other))).collect();
+        self.joins.insert(node, Join { witnesses, values });
+    }
+
     /// Describes a key whose value at its writer is not allowed. A lost disk ends the promise.
     fn wrong(&self, cx: &mut Cx<'_>, node: usize) -> Option<String> {
-        if cx.facts.wiped[node] > 0 {
+        if cx.facts.wiped[node] > 0 || !cx.facts.presence[node].has_disk {
             return None;
         }
         self.keys.range((node, false, 0)..(node + 1, false, 0)).find_map(|(key, writes)| {
@@ -68,12 +97,15 @@ impl Workload for Keys {
                 Some((_, bytes)) => core.kv_mut(now).set(scope, name.as_bytes(), bytes),
                 None => core.kv_mut(now).delete(scope, name.as_bytes()),
             };
-            written.ok().and_then(|_| services.save())
+            written.ok().map(|_| services.save().unwrap_or(0))
         });
         let Some(ticket) = ticket.flatten() else { return false };
         let writes =
             self.keys.entry(key).or_insert_with(|| vec![Write { value: None, life: 0, ticket: 0, is_saved: true }]);
-        writes.push(Write { value: value.map(|(serial, _)| serial), life: cx.life(node), ticket, is_saved: false });
+        let value = value.map(|(serial, _)| serial);
+        self.joins.values_mut().filter_map(|join| join.values.get_mut(&key)).for_each(|values| values.push(value));
+        self.handed_over.remove(&key);
+        writes.push(Write { value, life: cx.life(node), ticket, is_saved: false });
         true
     }
 
@@ -94,7 +126,43 @@ impl Workload for Keys {
     }
 
     fn opened(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        self.begin_join(cx, node);
         self.wrong(cx, node).map_or(Ok(()), |why| Err(format!("keys: after its restart {why}")))
+    }
+
+    fn ready(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        let Some(join) = self.joins.remove(&node) else { return Ok(()) };
+        let has_witness =
+            join.witnesses.iter().any(|(other, life)| cx.runs(*other, *life) && cx.hosts[*other].is_live());
+        if has_witness && !cx.is_own_contact(node) {
+            for (key, allowed) in join.values {
+                cx.facts.count(Reached::KeyAtReady);
+                let value = read(cx, node, key);
+                if !allowed.contains(&value) {
+                    let (_, name) = name(cx, key);
+                    return Err(format!("ready: n{node} is ready with {value:?} in {name}, not one of {allowed:?}"));
+                }
+            }
+        }
+        // Others may join through this member now, and get only what it has.
+        for other in self.joins.values_mut() {
+            other.values.retain(|key, allowed| allowed.contains(&read(cx, node, *key)));
+        }
+        Ok(())
+    }
+
+    fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
+        for (key, writes) in self.keys.range((node, false, 0)..(node + 1, false, 0)) {
+            if let Some(last) = writes.last().filter(|last| last.life == cx.life(node)) {
+                cx.facts.count(Reached::KeyAtStop);
+                self.handed_over.insert(*key, last.value);
+            }
+        }
+        let presence = cx.facts.presence[node];
+        let staying = cx.ready();
+        if presence.forgets() && (presence.reported.keys || staying.is_empty()) {
+            self.handed_over.retain(|key, value| staying.iter().any(|other| read(cx, *other, *key) == *value));
+        }
     }
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
@@ -105,6 +173,12 @@ impl Workload for Keys {
                 return Some(format!("n{writer} has no answer to a write"));
             }
             let values = live.iter().map(|node| read(cx, *node, *key)).collect::<Vec<_>>();
+            if let Some(last) = self.handed_over.get(key)
+                && cx.lost_disks() == 0
+                && values.iter().any(|value| value != last)
+            {
+                return Some(format!("{:?} is {values:?}, and was {last:?} at its writer's stop", name(cx, *key)));
+            }
             values.iter().any(|value| *value != values[0]).then(|| format!("{:?} is {values:?}", name(cx, *key)))
         });
         differs.or_else(|| live.iter().find_map(|node| self.wrong(cx, *node)))

@@ -1,16 +1,16 @@
 //! Locks. Each has one holder in real time, tokens rise, no lease ends before its time, and waiters are served.
 //!
 //! A holder works until it releases the lock or its lease ends. It goes on to the end of its lease if its member is killed
-//! or suspended, like the slowest command that `gossip lock` allows.
+//! or suspended, like the slowest command that `gossip lock` allows. A holder keeps its lock while other members come and go.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_committee::registry::{self, Change, ClaimId, ClientNews, Held, Name};
 use gossip_core::Instant;
-use gossip_member::Output;
+use gossip_member::{Output, TIME_TO_STOP};
 
-use super::{Alarm, Check, Cx, Workload};
+use super::{Alarm, Check, Cx, Reached, Workload};
 use crate::scenario::spec::{Kind, Work};
 
 #[derive(Default)]
@@ -50,6 +50,7 @@ impl Workload for Locks {
     fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check {
         let Output::Committee(news) = output else { return Ok(()) };
         let (now, life) = (cx.stage.now, cx.life(node));
+        self.check_kept(cx)?;
         self.claims.retain(|(node, life, _), claim| claim.holds(now) || cx.runs(*node, *life));
         let own = self.claims.range((node, life, 0)..(node, life + 1, 0)).map(|((.., number), _)| *number);
         own.collect::<Vec<_>>().into_iter().try_for_each(|number| self.follow(cx, (node, life, number)))?;
@@ -82,6 +83,14 @@ impl Workload for Locks {
         cx.with(node, |services, core, now| services.committee().release(core, now, number));
     }
 
+    fn stopping(&mut self, cx: &mut Cx<'_>, node: usize) {
+        let life = cx.life(node);
+        let own = self.claims.range((node, life, 0)..(node, life + 1, 0)).map(|((.., number), _)| *number);
+        own.collect::<Vec<_>>().into_iter().for_each(|number| self.alarm(cx, node, number));
+        let is_held = self.claims.values().any(|claim| claim.holds(cx.stage.now));
+        cx.facts.count_if(is_held && cx.facts.is_rolling, Reached::LockInRollout);
+    }
+
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         let ((node, ..), claim) = self.claims.iter().find(|((node, life, _), _)| cx.runs(*node, *life))?;
         cx.can_decide().then(|| format!("n{node} waits for l{}", claim.lock))
@@ -89,6 +98,20 @@ impl Workload for Locks {
 }
 
 impl Locks {
+    /// Fails if a holder has to stop, because its lease was not renewed in time.
+    fn check_kept(&self, cx: &Cx<'_>) -> Check {
+        for ((node, life, _), claim) in &self.claims {
+            if let Some((_, until)) = claim.hold
+                && until < cx.stage.now + TIME_TO_STOP
+                && cx.runs(*node, *life)
+                && cx.must_decide(until.min(cx.stage.now))
+            {
+                return Err(format!("locks: n{node} loses l{} without a fault", claim.lock));
+            }
+        }
+        Ok(())
+    }
+
     /// Notes the lease of a claim that its member holds for granted.
     fn follow(&mut self, cx: &mut Cx<'_>, key @ (node, _, number): (usize, usize, u64)) -> Check {
         let state = cx.with(node, |services, _, now| {

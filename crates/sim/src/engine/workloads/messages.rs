@@ -1,4 +1,5 @@
 //! Broadcast messages. One that was accepted reaches every member once, or that member is told of a gap. A gap needs a fault.
+//! An orderly stop of its sender does not end that promise, unless the sender reports it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,7 @@ use gossip_core::broadcast::MessageId;
 use gossip_core::{Event, Instant, Status};
 use gossip_member::Output;
 
-use super::{Check, Cx, Workload, serial_of};
+use super::{Check, Cx, Reached, Workload, serial_of};
 use crate::scenario::spec::Work;
 
 const TOPIC: &[u8] = b"t";
@@ -16,6 +17,8 @@ pub(super) struct Messages {
     sent: BTreeMap<MessageId, Sent>,
     /// Bytes of all accepted messages.
     bytes: usize,
+    /// By member and life, after an orderly stop: whether it has reported messages.
+    stops: BTreeMap<(usize, usize), bool>,
 }
 
 struct Sent {
@@ -62,7 +65,8 @@ impl Workload for Messages {
                     sequence: *sequence,
                 };
                 for (id, sent) in self.sent.range_mut(id(first)..=id(last.max(first))) {
-                    if sent.due.remove(&me) && cx.is_quiet(sent.at, true) {
+                    let is_reported = self.stops.get(&sent.sender) == Some(&true);
+                    if sent.due.remove(&me) && !is_reported && cx.is_quiet(sent.at, true) {
                         return Err(format!("messages: n{node} has lost {id:?} without a fault"));
                     }
                 }
@@ -74,6 +78,18 @@ impl Workload for Messages {
         Ok(())
     }
 
+    fn stopping(&mut self, cx: &mut Cx<'_>, node: usize) {
+        let me = (node, cx.life(node));
+        for sent in self.sent.values_mut() {
+            sent.due.remove(&me);
+            cx.facts.count_if(sent.sender == me && !sent.due.is_empty(), Reached::MessageAtStop);
+        }
+    }
+
+    fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
+        self.stops.insert((node, cx.life(node)), cx.facts.presence[node].reported.messages);
+    }
+
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         let config = &cx.spec.config.broadcast;
         self.sent.iter().find_map(|(id, sent)| {
@@ -82,7 +98,11 @@ impl Workload for Messages {
             let is_kept = sent.at + config.history > Instant::ZERO + cx.spec.calm()
                 && self.bytes - sent.offset < config.history_bytes / 2;
             let (sender, life) = sent.sender;
-            let is_promised = cx.runs(sender, life) && (is_kept || cx.is_quiet(sent.at, true));
+            let is_quiet = cx.is_quiet(sent.at, true);
+            let is_promised = match self.stops.get(&sent.sender) {
+                Some(is_reported) => !is_reported && is_quiet,
+                None => cx.runs(sender, life) && (is_kept || is_quiet),
+            };
             is_promised.then(|| format!("n{node} lacks message {} of n{sender}, sent at {:?}", id.sequence, sent.at))
         })
     }

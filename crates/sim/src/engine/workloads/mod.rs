@@ -18,10 +18,11 @@ use gossip_member::{Output, Services};
 
 use super::host::Host;
 use super::ledger::Ledger;
-use super::members::Alarm;
+use super::members::{Alarm, Phase, Presence, Reached};
 use super::stage::{Stage, Step};
 use crate::random::Random;
 use crate::scenario::Spec;
+use crate::scenario::lifecycle::Contacts;
 use crate::scenario::spec::{Action, Kind, Work};
 
 /// Time for which the cluster may still be wrong about its members after a fault.
@@ -48,6 +49,17 @@ pub(super) trait Workload {
         Ok(())
     }
 
+    /// Handles the moment at which a member becomes ready.
+    fn ready(&mut self, _: &mut Cx<'_>, _node: usize) -> Check {
+        Ok(())
+    }
+
+    /// Handles the beginning of an orderly stop.
+    fn stopping(&mut self, _: &mut Cx<'_>, _node: usize) {}
+
+    /// Handles the end of an orderly stop. The member can still be read.
+    fn stopped(&mut self, _: &mut Cx<'_>, _node: usize) {}
+
     /// Handles an [`Alarm::Workload`].
     fn alarm(&mut self, _: &mut Cx<'_>, _node: usize, _number: u64) {}
 
@@ -70,6 +82,7 @@ pub(super) fn new(kind: Kind) -> Box<dyn Workload> {
 }
 
 /// Knowledge that the driver and the workloads share.
+#[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(super) struct Facts {
     pub(super) ids: Vec<NodeId>,
     pub(super) random: Random,
@@ -82,13 +95,53 @@ pub(super) struct Facts {
     pub(super) committee: Option<u64>,
     /// Whether a member was told of a gap in the messages.
     pub(super) has_gaps: bool,
+    pub(super) presence: Vec<Presence>,
+    /// The last time at which an operation was in flight.
+    pub(super) operated: Option<Instant>,
+    pub(super) is_rolling: bool,
+    /// Whether members were stopped outside of a rollout, with no regard for the committee.
+    pub(super) has_plain_stops: bool,
+    /// Whether a log was lost in a fault, or a member has reported that its seat ends with it.
+    pub(super) may_lose_committee: bool,
+    /// The last time at which the committee lacked its majority for a reason that the manual names.
+    without_majority: Option<Instant>,
+    /// The longest wait for a decision during a rollout.
+    pub(super) rollout_pause: Option<Duration>,
+    pub(super) reached: BTreeMap<Reached, u64>,
     serial: u64,
 }
 
 impl Facts {
-    pub(super) fn new(ids: Vec<NodeId>, random: Random) -> Self {
-        let (wiped, damaged) = (vec![0; ids.len()], vec![false; ids.len()]);
-        Self { ids, random, alarms: BTreeMap::new(), wiped, damaged, committee: None, has_gaps: false, serial: 0 }
+    pub(super) fn new(spec: &Spec, ids: Vec<NodeId>, random: Random) -> Self {
+        let has_disk = |node| spec.member.as_ref().is_some_and(|member| !member.setup.diskless.contains(&node));
+        Self {
+            random,
+            alarms: BTreeMap::new(),
+            wiped: vec![0; ids.len()],
+            damaged: vec![false; ids.len()],
+            committee: None,
+            has_gaps: false,
+            presence: (0..ids.len()).map(|node| Presence { has_disk: has_disk(node), ..Presence::default() }).collect(),
+            operated: None,
+            is_rolling: false,
+            has_plain_stops: false,
+            may_lose_committee: false,
+            without_majority: None,
+            rollout_pause: None,
+            reached: BTreeMap::new(),
+            serial: 0,
+            ids,
+        }
+    }
+
+    pub(super) fn count(&mut self, situation: Reached) {
+        *self.reached.entry(situation).or_default() += 1;
+    }
+
+    pub(super) fn count_if(&mut self, is_reached: bool, situation: Reached) {
+        if is_reached {
+            self.count(situation);
+        }
     }
 }
 
@@ -123,11 +176,41 @@ impl Cx<'_> {
     }
 
     pub(super) fn runs(&self, node: usize, life: usize) -> bool {
-        self.hosts[node].is_live() && self.life(node) == life
+        self.hosts[node].identity().is_some() && self.life(node) == life
     }
 
     pub(super) fn live(&self) -> Vec<usize> {
         (0..self.hosts.len()).filter(|node| self.hosts[*node].is_live()).collect()
+    }
+
+    /// The members that are ready, and have not begun to stop.
+    fn ready(&self) -> Vec<usize> {
+        self.live().into_iter().filter(|node| self.facts.presence[*node].phase == Phase::Ready).collect()
+    }
+
+    /// The number of members that have crashed for good.
+    pub(super) fn crashed(&self) -> usize {
+        self.facts.presence.iter().filter(|it| it.is_gone && matches!(it.phase, Phase::Joining | Phase::Ready)).count()
+    }
+
+    /// The number of times that a fault has taken all state of a member.
+    fn lost_disks(&self) -> usize {
+        self.facts.wiped.iter().sum::<usize>() + self.crashed()
+    }
+
+    pub(super) fn has_service(&self) -> bool {
+        self.spec.member.as_ref().is_some_and(|member| member.setup.contacts == Contacts::Service)
+    }
+
+    /// Whether a member has no contact but itself.
+    pub(super) fn is_own_contact(&self, node: usize) -> bool {
+        !self.has_service() && self.spec.join.via == [node]
+    }
+
+    pub(super) fn has_live_contact(&self, node: usize) -> bool {
+        self.has_service()
+            || self.is_own_contact(node)
+            || self.spec.join.via.iter().any(|via| *via != node && self.hosts[*via].is_live())
     }
 
     /// The status of one member in the table of another. `None` if it is missing, or of an earlier life than the running one.
@@ -161,6 +244,11 @@ impl Cx<'_> {
         self.facts
             .random
             .between(Duration::ZERO, if is_calm { longest.min(Duration::from_millis(50)) } else { longest })
+    }
+
+    /// Whether neither a fault nor an operation has had an effect since this time.
+    pub(super) fn is_steady(&self, since: Instant) -> bool {
+        self.is_quiet(since, true) && self.facts.operated.is_none_or(|at| at + AFTERMATH < since)
     }
 
     /// Whether no fault of the network has had an effect since this time. Kills count only if `with_kills` is set.

@@ -1,15 +1,15 @@
 //! Tasks, with a worker on every member. A task has the copies that its submitter is told, it ends with one result, it
-//! does not start again after that, and with `once` it starts once.
+//! does not start again after that, and with `once` it starts once. No orderly stop loses it in silence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_core::Instant;
+use gossip_core::{Instant, Status};
 use gossip_member::Output;
 use gossip_tasks::{LARGE, News, Outcome, Skill, State, Task, TaskId};
 
-use super::{Alarm, Check, Cx, Workload};
+use super::{Alarm, Check, Cx, Reached, Workload};
 use crate::scenario::spec::{Kind, Work};
 
 /// Number of tasks that a member runs at a time.
@@ -33,7 +33,7 @@ struct Job {
     origin: usize,
     /// The life of each member at the submission, if it ran.
     lives: Vec<Option<usize>>,
-    /// The number of other members that the origin had met.
+    /// The number of other members that the origin had met, and that had not left.
     peers: usize,
     /// The number of copies that the submitter was told.
     kept: Option<usize>,
@@ -41,6 +41,10 @@ struct Job {
     runs: Vec<u64>,
     /// The result that the submitter was told.
     told: Option<Arc<[u8]>>,
+    /// The number of its copies that have ended in an orderly stop.
+    dropped: usize,
+    /// Whether one of those had the result, or its member has reported tasks.
+    may_vanish: bool,
 }
 
 fn skill() -> Skill {
@@ -54,6 +58,9 @@ fn state(cx: &mut Cx<'_>, node: usize, id: TaskId) -> Option<(State, Duration)> 
 
 impl Workload for Jobs {
     fn opened(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        if cx.facts.presence[node].is_script {
+            return Ok(());
+        }
         let seat = cx.with(node, |services, core, now| services.tasks().work(core, now, &[skill()], SLOTS));
         seat.transpose().map(drop).map_err(|error| format!("tasks: n{node} cannot work: {error}"))
     }
@@ -65,17 +72,37 @@ impl Workload for Jobs {
             (task.needs_permit, task.retries) = (true, 0);
         }
         let submitted = cx.with(node, |services, core, now| {
-            services.tasks().submit(core, now, task).map(|id| (id, core.members().len() - 1))
+            services
+                .tasks()
+                .submit(core, now, task)
+                .map(|id| (id, core.members().iter().filter(|it| it.status != Status::Left).count() - 1))
         });
         let Some(Ok((id, peers))) = submitted else { return false };
-        let lives = (0..cx.hosts.len()).map(|node| cx.hosts[node].is_live().then(|| cx.life(node))).collect();
+        let lives = (0..cx.hosts.len()).map(|node| cx.hosts[node].identity().map(|_| cx.life(node))).collect();
         let (at, work) = (cx.stage.now, work.clone());
-        self.jobs
-            .insert(id, Job { at, work, input, origin: node, lives, peers, kept: None, runs: Vec::new(), told: None });
+        self.jobs.insert(
+            id,
+            Job {
+                at,
+                work,
+                input,
+                origin: node,
+                lives,
+                peers,
+                kept: None,
+                runs: Vec::new(),
+                told: None,
+                dropped: 0,
+                may_vanish: false,
+            },
+        );
         true
     }
 
     fn hear(&mut self, cx: &mut Cx<'_>, node: usize, output: &Output<u64>) -> Check {
+        if matches!(output, Output::WorkStopped) {
+            self.runs.retain(|_, (worker, _)| *worker != node);
+        }
         let Output::Task(news @ (News::Run { id, .. } | News::Stop { id, .. } | News::Kept(id) | News::Ended(id))) =
             output
         else {
@@ -108,9 +135,25 @@ impl Workload for Jobs {
         cx.with(node, |services, core, now| services.tasks().end(core, now, id, result));
     }
 
+    fn stopping(&mut self, cx: &mut Cx<'_>, node: usize) {
+        for id in self.jobs.keys() {
+            let is_open = state(cx, node, *id).is_some_and(|(state, _)| !matches!(state, State::Ended { .. }));
+            cx.facts.count_if(is_open, Reached::TaskAtStop);
+        }
+    }
+
+    fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
+        let presence = cx.facts.presence[node];
+        for (id, job) in self.jobs.iter_mut().filter(|_| presence.forgets()) {
+            let Some((state, _)) = state(cx, node, *id) else { continue };
+            job.dropped += 1;
+            job.may_vanish |= presence.reported.tasks || matches!(state, State::Ended { .. });
+        }
+    }
+
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
         let (live, can_decide) = (cx.live(), cx.can_decide());
-        let lost_disks = cx.facts.wiped.iter().sum::<usize>() + cx.hosts.len() - live.len();
+        let lost_disks = cx.lost_disks();
         self.jobs.iter_mut().find_map(|(id, job)| {
             let known = live.iter().filter_map(|node| Some((*node, state(cx, *node, *id)?.0))).collect::<Vec<_>>();
             let owner = cx.with(*live.first()?, |services, _, _| services.tasks().keepers(id.origin.id))?.first()?.id;
@@ -121,7 +164,9 @@ impl Workload for Jobs {
                     other.or_else(|| job.check_result(cx, end).err())
                 }
                 Some(_) if job.work.once && !can_decide => None,
-                None if job.kept.is_none_or(|copies| copies < lost_disks) => None,
+                None if job.kept.is_none_or(|copies| copies.saturating_sub(job.dropped) < lost_disks) => None,
+                None if job.may_vanish && known.iter().all(|(_, state)| matches!(state, State::Ended { .. })) => None,
+                None if known.is_empty() => Some("was accepted, and no member has it".to_owned()),
                 _ => Some(format!("has not ended at its owner: {known:?}")),
             };
             why.map(|why| format!("{id} of n{} {why}", job.origin))
@@ -178,6 +223,8 @@ impl Job {
             Outcome::Done if self.told.get_or_insert_with(|| Arc::clone(result)) != result && is_quiet => {
                 Err("changes its result without a fault".to_owned())
             }
+            // A hand-over between the permit and the start ends such a task.
+            Outcome::Lost if self.work.once && !cx.is_steady(self.at) => Ok(()),
             Outcome::Lost if is_quiet => Err("is lost without a fault".to_owned()),
             _ => Ok(()),
         }

@@ -1,0 +1,183 @@
+//! Takes a member through its phases, in the order of the real driver.
+
+use std::time::Duration;
+
+use gossip_member::{Owed, Services};
+
+use super::{Reached, next_output};
+use crate::engine::World;
+use crate::engine::stage::Step;
+use crate::engine::workloads::Check;
+use crate::scenario::spec::{Kind, State};
+use crate::trace::Cause;
+
+/// Maximum number of writes after the node has left.
+const MAX_LAST_WRITES: usize = 100;
+
+/// The phase of a member, as its driver sees it. A kill does not change it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::engine) enum Phase {
+    #[default]
+    Unused,
+    Joining,
+    Ready,
+    Stopping,
+    Stopped,
+}
+
+/// The kind of a member, and how far its life has come.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::engine) struct Presence {
+    pub(in crate::engine) phase: Phase,
+    pub(in crate::engine) has_disk: bool,
+    pub(in crate::engine) is_script: bool,
+    /// Whether it will never start again.
+    pub(in crate::engine) is_gone: bool,
+    /// The report of its last orderly stop.
+    pub(in crate::engine) reported: Reported,
+}
+
+impl Presence {
+    /// Whether its state ends with its process.
+    pub(in crate::engine) fn forgets(self) -> bool {
+        self.is_gone || !self.has_disk
+    }
+}
+
+/// The parts of which a stopping member has told its caller that they were not handed over.
+#[derive(Clone, Copy, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "the parts are independent")]
+pub(in crate::engine) struct Reported {
+    pub(in crate::engine) keys: bool,
+    pub(in crate::engine) messages: bool,
+    pub(in crate::engine) tasks: bool,
+    pub(in crate::engine) seat: bool,
+}
+
+/// An orderly stop.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::engine) struct StopPlan {
+    pub(super) event: usize,
+    /// Number of calls of each workload right before it.
+    pub(super) calls: usize,
+    /// Time until the next start, if there is one.
+    pub(super) down: Option<Duration>,
+    pub(super) renews_address: bool,
+}
+
+impl World<'_> {
+    pub(super) fn handle_ready(&mut self, node: usize) -> Check {
+        let phase = &mut self.members.facts.presence[node].phase;
+        match *phase {
+            Phase::Joining => *phase = Phase::Ready,
+            Phase::Ready => return Err(format!("ready: n{node} becomes ready twice")),
+            _ => return Ok(()),
+        }
+        if let Some(alarm) = self.members.machines[node].when_ready.take() {
+            self.cx().after(Duration::ZERO, node, alarm);
+        }
+        self.stage.schedule(Duration::ZERO, Step::Roll);
+        self.each(|_, workload, cx| workload.ready(cx, node))
+    }
+
+    /// Makes calls at a member, like those of the scenario's first `task`, `write` and `message`.
+    pub(super) fn make_calls(&mut self, node: usize, calls: usize) -> Check {
+        for kind in [Kind::Task, Kind::Write, Kind::Message] {
+            let Some(work) = self.spec.works().find(|work| work.kind == kind) else { continue };
+            for _ in 0..calls {
+                self.work(node, work)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn begin_stop(&mut self, node: usize, plan: StopPlan) -> Check {
+        if !self.hosts[node].is_live() {
+            return Ok(());
+        }
+        self.make_calls(node, plan.calls)?;
+        self.hosts[node].set_leaving();
+        self.members.machines[node].doom = None;
+        self.members.machines[node].stop = plan;
+
+        let is_last = self.cx().live().is_empty();
+        let facts = &mut self.members.facts;
+        facts.count(Reached::Stop);
+        facts.count_if(is_last, Reached::StopOfAll);
+        facts.count_if(facts.presence.iter().any(|it| it.phase == Phase::Stopping), Reached::StopOfSeveral);
+        facts.count_if(facts.presence[node].phase == Phase::Joining, Reached::StopWhileJoining);
+        facts.presence[node].phase = Phase::Stopping;
+        facts.presence[node].is_gone = plan.down.is_none();
+        facts.operated = Some(self.stage.now);
+
+        self.each(|_, workload, cx| {
+            workload.stopping(cx, node);
+            Ok(())
+        })?;
+        self.cx().with(node, Services::leave);
+        self.serve(node)
+    }
+
+    pub(super) fn handle_handed_over(&mut self, node: usize) {
+        let reported = self.read_report(node);
+        let facts = &mut self.members.facts;
+        facts.presence[node].reported = reported;
+        facts.count_if(reported.keys, Reached::OwedKeys);
+        facts.count_if(reported.messages, Reached::OwedMessages);
+        facts.count_if(reported.tasks, Reached::OwedTasks);
+        facts.count_if(reported.seat, Reached::OwedSeat);
+        self.cx().with(node, |_, core, now| core.leave(now));
+    }
+
+    fn read_report(&mut self, node: usize) -> Reported {
+        let mut reported = Reported::default();
+        for owed in self.cx().with(node, |services, core, _| services.owed(core)).unwrap_or_default() {
+            match owed {
+                Owed::Writes(_) => reported.keys = true,
+                Owed::Messages(_) => reported.messages = true,
+                Owed::Tasks(_) => reported.tasks = true,
+                Owed::Seat => reported.seat = true,
+                _ => {}
+            }
+        }
+        reported
+    }
+
+    /// Ends the process of a member whose node has left.
+    pub(super) fn end_stop(&mut self, node: usize) -> Check {
+        self.members.facts.presence[node].phase = Phase::Stopped;
+        self.make_last_writes(node)?;
+        self.each(|_, workload, cx| {
+            workload.stopped(cx, node);
+            Ok(())
+        })?;
+
+        let machine = &mut self.members.machines[node];
+        machine.generation = machine.generation.max(self.hosts[node].identity().map_or(0, |me| me.generation));
+        self.hosts[node].stop(&mut self.stage, Cause::Left);
+        if machine.stop.renews_address {
+            machine.address = self.stage.network.obstacles.renumber(node);
+            self.members.facts.count(Reached::NewAddress);
+        }
+        if let Some(down) = machine.stop.down {
+            self.stage.schedule(down, Step::Start { event: machine.stop.event, node, state: State::Kept });
+        }
+        self.stage.schedule(Duration::ZERO, Step::Roll);
+        Ok(())
+    }
+
+    /// These writes take no time, because no other member can notice them.
+    fn make_last_writes(&mut self, node: usize) -> Check {
+        self.cx().with(node, |services, _, _| services.close());
+        for _ in 0..MAX_LAST_WRITES {
+            while let Some(output) = self.hosts[node].with(&self.stage, next_output).flatten() {
+                self.take_output(node, output)?;
+            }
+            let disk = &mut self.members.machines[node].disk;
+            let Some(file) = disk.next_in_flight() else { return Ok(()) };
+            let result = disk.finish(self.stage.now, file, &mut self.members.facts.random);
+            self.cx().with(node, |services, core, now| services.handle_written(core, now, file, result));
+        }
+        Err(format!("disk: the last writes of n{node} have no end"))
+    }
+}

@@ -1,0 +1,48 @@
+//! The situations that runs count. One that no run reaches is untested, however many seeds pass.
+
+/// The beginning of the names of their metrics.
+pub(crate) const REACHED: &str = "reached.";
+
+macro_rules! situations {
+    ($($situation:ident = $name:literal,)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(in crate::engine) enum Reached {
+            $($situation,)*
+        }
+
+        impl Reached {
+            /// All situations, with their metrics.
+            pub(super) const ALL: &[(Self, &str)] = &[$((Self::$situation, concat!("reached.", $name)),)*];
+        }
+    };
+}
+
+situations! {
+    LateJoin = "late_join",
+    SlowLookup = "slow_lookup",
+    OwnContact = "restart_as_own_contact",
+    Command = "founding_command",
+    Declaration = "declaration",
+    Diskless = "start_without_disk",
+    SharedHost = "start_on_shared_host",
+    Zone = "start_in_zone",
+    Script = "script",
+    Stop = "stop",
+    StopOfSeveral = "stop_of_several",
+    StopOfAll = "stop_of_all",
+    StopWhileJoining = "stop_while_joining",
+    StopOfSeat = "stop_of_seat",
+    Rollout = "rollout",
+    NewAddress = "new_address",
+    NewName = "new_name",
+    KeyAtReady = "key_checked_at_ready",
+    KeyAtStop = "key_at_stop",
+    MessageAtStop = "message_at_stop",
+    TaskAtStop = "task_at_stop",
+    LockInRollout = "lock_in_rollout",
+    OwedKeys = "owed_keys",
+    OwedMessages = "owed_messages",
+    OwedTasks = "owed_tasks",
+    OwedSeat = "owed_seat",
+    CommitteeLost = "committee_lost",
+}

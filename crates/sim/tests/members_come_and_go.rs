@@ -1,0 +1,85 @@
+//! Late starts, orderly stops, scripts and rollouts break no promise.
+
+use gossip_sim::weather::draw_members;
+use gossip_sim::{Scenario, ScenarioError, run};
+
+const DISKLESS: &str = r#"diskless = ["n0", "n1", "n2"]"#;
+
+fn scenario(member: &str, operation: &str) -> Result<Scenario, ScenarioError> {
+    let text = format!(
+        r#"
+        name = "t"
+        nodes = 3
+        duration = "400s"
+        network = {{ latency = {{ fixed = "5ms" }} }}
+        member = {{ {member} }}
+        event = [
+            {{ at = "8s", write = {{ times = 6, every = "1s" }} }},
+            {{ at = "8s", task = {{ times = 6, every = "1s", lasts = "1s" }} }},
+            {{ at = "8s", message = {{ bytes = 20000 }} }},
+            {{ at = "10s", {operation} }},
+        ]
+        "#
+    );
+    Scenario::parse(&text, "t")
+}
+
+/// Runs an operation to its end, and returns how often it has reached a situation.
+fn reached(member: &str, operation: &str, situation: &str) -> u64 {
+    let report = run(&scenario(member, operation).unwrap(), 1, &mut |_| ()).unwrap();
+    assert!(report.metrics["member.probe_s"].is_some(), "{report:?}");
+    report.metrics[format!("reached.{situation}").as_str()].unwrap().as_f64() as u64
+}
+
+#[test]
+fn the_first_host_is_found_again_after_its_restart() {
+    let member = format!(r#"contacts = "same", {DISKLESS}"#);
+    assert_eq!(reached(&member, r#"stop = { nodes = ["n0"], down = "5s" }"#, "restart_as_own_contact"), 1);
+}
+
+#[test]
+fn the_same_command_founds_one_committee_although_look_ups_are_slow() {
+    let member = r#"contacts = "service", lookup = "3s", committee = 3, founding = "command""#;
+    assert_eq!(reached(member, "start = {}", "founding_command"), 4);
+}
+
+#[test]
+fn scripts_that_end_together_lose_no_work() {
+    assert_eq!(reached("hosts = 4", r#"script = { count = 4, calls = 3, lasts = "50ms" }"#, "stop"), 4);
+}
+
+#[test]
+fn all_members_stop_at_once_and_return() {
+    assert_eq!(reached("committee = 3", r#"stop = { count = 3, calls = 2, down = "10s" }"#, "stop_of_all"), 1);
+}
+
+#[test]
+fn a_rollout_keeps_a_committee_without_disks() {
+    let member = format!(r#"contacts = "service", committee = 3, {DISKLESS}"#);
+    assert_eq!(reached(&member, r#"rollout = { renews = "name" }"#, "new_name"), 3);
+    assert_eq!(reached(&member, r#"rollout = { renews = "address" }"#, "new_address"), 3);
+}
+
+#[test]
+fn impossible_setups_are_refused() {
+    for (member, operation, hint) in [
+        ("", r#"rollout = { renews = "name" }"#, "member.contacts"),
+        ("", r#"rollout = { renews = "names" }"#, "nothing, address, name"),
+        (r#"founding = "command""#, "start = {}", "needs a size"),
+        ("hosts = 0", "start = {}", "from 1 to"),
+    ] {
+        let error = scenario(member, operation).unwrap_err();
+        assert!(error.to_string().contains(hint), "{error}");
+    }
+}
+
+#[test]
+fn each_operation_and_setup_is_drawn() {
+    let text = (0..200).map(|seed| draw_members(seed).to_string()).collect::<String>();
+    for key in "start stop script rollout lookup diskless hosts zones founding".split(' ') {
+        assert!(text.contains(&format!("\n{key} = ")), "{key}");
+    }
+    for value in ["same", "service", "nothing", "address", "name"] {
+        assert!(text.contains(&format!("= {value:?}")), "{value}");
+    }
+}
