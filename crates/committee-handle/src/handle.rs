@@ -102,7 +102,25 @@ impl<P: Peer> CommitteeHandle<P> {
 
     /// Follows the committee from now on, so that this member hears of its decisions at once.
     pub fn follow(&self) {
-        self.with(|layer, _, now| layer.follow(now, true));
+        self.with_client(Client::follow);
+    }
+
+    /// Whether this member gets each decision, and has caught up since it began to follow.
+    pub fn is_following(&self) -> bool {
+        self.with_client(|client, _, _| client.is_following())
+    }
+
+    /// Brings this member's state up to date. Returns false if no majority confirms that within about two seconds, so
+    /// that [`Self::known`] may show old facts. Cancel safe.
+    pub async fn catch_up(&self) -> bool {
+        let mut changes = self.changes();
+        let check = self.with_client(Client::check);
+        loop {
+            match self.with_client(|client, _, _| client.is_current(check)) {
+                None if changes.next().await => {}
+                outcome => return outcome == Some(true),
+            }
+        }
     }
 
     /// Subscribes to decisions and changes of the mode.
@@ -110,7 +128,7 @@ impl<P: Peer> CommitteeHandle<P> {
         Changes(self.shared.changed.subscribe())
     }
 
-    /// Calls `f` with the state that this member knows, and the cluster's members. It waits for a state if the member has
+    /// Calls `f` with the state that this member knows, and the cluster's members. It catches up first if the member has
     /// just begun to follow. `None` if there is no committee. Cancel safe.
     ///
     /// # Errors
@@ -119,9 +137,9 @@ impl<P: Peer> CommitteeHandle<P> {
         self.follow();
         let mut changes = self.changes();
         loop {
-            let known = self.with(|layer, node, _| match layer.machine() {
-                Some(registry) => Some(Some(f(registry, &node.members()))),
-                None => layer.seats().is_empty().then_some(None),
+            let known = self.with_client(|client, node, _| match client.committee().machine() {
+                Some(registry) => client.is_following().then(|| Some(f(registry, &node.members()))),
+                None => client.committee().seats().is_empty().then_some(None),
             });
             match known {
                 Some(known) => return Ok(known),

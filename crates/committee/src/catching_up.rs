@@ -34,7 +34,25 @@ pub(crate) struct Unproven {
     vouchers: BTreeSet<NodeId>,
 }
 
+/// Decisions that another member has. They are usually on their way, and are asked for if they do not come.
+pub(crate) struct Gap {
+    known_by: NodeId,
+    /// The height after them.
+    end: u64,
+    pub(crate) ask_at: Instant,
+}
+
 impl<M: Machine> Committee<M> {
+    /// The number of parts that have come of a state that is on its way to this member.
+    pub fn parts_received(&self) -> u64 {
+        self.incoming.as_ref().map_or(0, |incoming| incoming.missing)
+    }
+
+    /// Notes that another member is at a later height. The next decision may need this member's vote.
+    pub(crate) fn note_gap(&mut self, now: Instant, known_by: NodeId, end: u64) {
+        self.gap.get_or_insert(Gap { known_by, end, ask_at: now + ASK_AGAIN });
+    }
+
     /// Sends a heartbeat, and asks for what is missing. A member with a seat tells one other seat where it is. Others
     /// turn to one seat as long as it answers.
     pub(crate) fn beat(&mut self, now: Instant) {
@@ -75,15 +93,19 @@ impl<M: Machine> Committee<M> {
         }
         let is_wanted = self.wanted().contains(&self.me) || self.born.is_some();
         // A state that nobody keeps current would hide a later list of seats, which may name this member.
-        if !is_wanted && !self.follows && self.own.is_empty() && self.later_notice().is_none() {
+        let is_idle = self.own.is_empty() && self.reads.len() == 0;
+        if !is_wanted && !self.follows && is_idle && self.later_notice().is_none() {
+            self.is_dormant = self.state.is_some();
             self.beat_at = Instant::FAR_FUTURE;
             return;
         }
-        if now.since(self.heard_at) > 2 * BEAT || self.is_late(now) {
+        // The seat that was asked may have restarted, and lack the state too.
+        let is_unanswered = self.state.is_none() && self.incoming.is_none() && now.since(self.heard_at) >= BEAT / 4;
+        if is_unanswered || now.since(self.heard_at) > 2 * BEAT || self.is_late(now) {
             self.turn += 1;
             self.incoming = None;
         }
-        if self.state.is_none() {
+        if self.state.is_none() || self.is_dormant {
             self.beat_at = now + BEAT / 4;
         }
         self.send([others[self.turn % others.len()]], &self.missing());
@@ -112,6 +134,10 @@ impl<M: Machine> Committee<M> {
     /// Asks for more decisions as soon as the last ones have come, so that it gains on a busy committee.
     pub(crate) fn catch_up(&mut self, now: Instant) {
         let next = self.next();
+        self.gap.take_if(|gap| gap.end <= next);
+        if let Some(gap) = self.gap.take_if(|gap| gap.ask_at <= now) {
+            self.need(now, gap.known_by);
+        }
         self.ahead.take_if(|(_, height)| *height <= next);
         if let Some((from, _)) =
             self.ahead.filter(|_| self.incoming.is_none() && next >= self.needed_from + BURST as u64)
@@ -123,12 +149,16 @@ impl<M: Machine> Committee<M> {
     /// Another member is at this height.
     pub(crate) fn at(&mut self, now: Instant, from: NodeId, height: u64) {
         self.heard_at = now;
+        if std::mem::take(&mut self.is_dormant) && !self.own.is_empty() {
+            self.ask(now);
+        }
         if self.incoming.as_ref().is_some_and(|incoming| incoming.height >= height) {
             // The member that is to send the state lacks it itself.
             self.incoming = None;
             self.turn += 1;
         } else if height > self.next() {
             self.ahead = Some((from, height));
+            self.note_gap(now, from, height);
             self.need(now, from);
         } else if height < self.next() {
             self.help(now, from, height);
@@ -242,6 +272,8 @@ impl<M: Machine> Committee<M> {
     fn restore(&mut self, now: Instant, state: State<M>) {
         let decided = state.next(self.me, self.own.generation).map_or(0, |next| next - 1);
         self.state = Some(state);
+        self.is_dormant = false;
+        self.reads.hurry(now);
         self.revision += 1;
         (self.recent, self.outgoing) = (Recent::default(), None);
         self.resume.clear();

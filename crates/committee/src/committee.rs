@@ -9,7 +9,7 @@ use arc_malachitebft_core_driver::Input;
 use gossip_core::direct::DirectId;
 use gossip_core::{Instant, KeyPair, Node, NodeId, Peer};
 
-use crate::catching_up::Unproven;
+use crate::catching_up::{Gap, Unproven};
 use crate::consensus::Consensus;
 use crate::context::{Cx, Id};
 use crate::finding::Rival;
@@ -27,6 +27,7 @@ use crate::proof::Proof;
 use crate::reading::Reads;
 use crate::record::Record;
 use crate::refused::Refused;
+use crate::roll_call::RollCall;
 use crate::signing::{Faults, Signing};
 use crate::state::{self, Answer, MAX_SEATS, Seat, State};
 use crate::stats::{Stats, Turnout};
@@ -62,6 +63,12 @@ pub struct Committee<M: Machine> {
     /// When records that nothing waits for are written.
     pub(crate) flush_at: Option<Instant>,
     pub(crate) reads: Reads,
+    pub(crate) roll_call: RollCall,
+    /// Whether this member is about to stop.
+    pub(crate) is_retiring: bool,
+    /// Whether this member has stopped asking for decisions, so that its state may be far behind.
+    pub(crate) is_dormant: bool,
+    pub(crate) gap: Option<Gap>,
     pub(crate) stats: Stats,
     pub(crate) turnout: Turnout,
     pub(crate) versions: Versions,
@@ -177,6 +184,10 @@ impl<M: Machine> Committee<M> {
             checkpointed: 0,
             flush_at: None,
             reads: Reads::default(),
+            roll_call: RollCall::default(),
+            is_retiring: false,
+            is_dormant: false,
+            gap: None,
             stats: Stats::default(),
             turnout: Turnout::default(),
             versions: Versions::default(),

@@ -82,6 +82,7 @@ impl<M: Machine> Committee<M> {
             self.turnout.voted(from, next.wrapping_sub(height));
         }
         if height > next {
+            self.note_gap(now, from, height);
             if height > next + 1 || self.state.is_none() {
                 self.need(now, from);
             }
@@ -274,12 +275,26 @@ impl<M: Machine> Committee<M> {
         self.send(followers, &Message::Decided(moment.height, decision.clone()));
         if has_changed {
             self.announce();
+            self.tell_change(decision);
+            if self.has_vote() && self.place().is_none() {
+                // A former seat gets decisions only if it asks.
+                self.beat_at = now;
+            }
         }
         self.begin_height();
         self.claim_seat(now);
         if self.has_new && !self.own.is_asking() {
             self.ask_leader(now);
         }
+    }
+
+    /// Sends a decision that has changed the seats to the members that go on from it. A new seat had no vote in it, and
+    /// the former seats may stop soon.
+    fn tell_change(&mut self, decision: &Decision) {
+        if !self.consensus.as_ref().is_some_and(Consensus::is_started) {
+            return;
+        }
+        self.send(self.others_and_wanted(), &Message::Decided(self.moment().height, decision.clone()));
     }
 
     /// Prepares the decision of the next height, if this member has a seat.
@@ -302,7 +317,7 @@ impl<M: Machine> Committee<M> {
     /// Asks for a seat if this member is wanted and has none. From then on it has a log.
     pub(crate) fn claim_seat(&mut self, now: Instant) {
         let Some(state) = &self.state else { return };
-        if self.place().is_some() || !state.wanted.contains(&self.me) {
+        if self.is_retiring || self.place().is_some() || !state.wanted.contains(&self.me) {
             return;
         }
         // A new log must not pass for the lost one, even if the application repeats a generation.
@@ -317,8 +332,9 @@ impl<M: Machine> Committee<M> {
 
     /// Asks for new commands: at once, or after those in flight, so that they share a message.
     /// A member without a state asks once it has one: a state that contains the command would not tell its answer.
+    /// A dormant member may need a new state, so it waits too.
     pub(crate) fn ask(&mut self, now: Instant) {
-        if self.state.is_none() {
+        if self.state.is_none() || self.is_dormant {
             return;
         }
         if self.own.is_asking() {
@@ -348,7 +364,7 @@ impl<M: Machine> Committee<M> {
     }
 
     fn ask_again(&mut self, now: Instant) {
-        if self.own.is_empty() || self.state.is_none() {
+        if self.own.is_empty() || self.state.is_none() || self.is_dormant {
             self.ask_at = Instant::FAR_FUTURE;
         } else if self.has_new {
             self.ask_leader(now);

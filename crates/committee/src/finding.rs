@@ -98,6 +98,7 @@ impl<M: Machine> Committee<M> {
     /// Gives up everything that was in flight with a committee that is gone.
     fn leave(&mut self) {
         (self.incoming, self.unproven, self.ahead) = (None, None, None);
+        self.gap = None;
         self.prompt.clear();
         self.early.clear();
         self.seen.clear();
@@ -111,6 +112,11 @@ impl<M: Machine> Committee<M> {
     /// Whether this member has a log, and a seat or the prospect of one. It never leaves such a committee by itself.
     fn is_bound(&self) -> bool {
         self.born.is_some() && (self.wanted().contains(&self.me) || self.seats().contains(&self.me))
+    }
+
+    /// Whether the cluster has a committee, as far as this member knows. The state of a former one does not count.
+    pub fn exists(&self) -> bool {
+        self.roster().is_some()
     }
 
     /// The members and the faults of the cluster's committee, if it has one.

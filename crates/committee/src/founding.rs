@@ -77,6 +77,14 @@ impl<M: Machine> Committee<M> {
         Ok(())
     }
 
+    /// Gives up this member's wish to found a committee. Its consent to another founder stays.
+    pub fn withdraw<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.start_clock(now);
+        self.abandon(now);
+        self.founding.wish = None;
+        self.finish(node, now);
+    }
+
     /// Repeats what may have been lost, and begins an attempt if one is due.
     pub(crate) fn found_next<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         if self.roster().is_some() || self.founding.wish.is_none() && self.founding.consent.is_none() {

@@ -88,6 +88,7 @@ impl<M: Machine> Committee<M> {
 
     /// Begins the log with the present state.
     pub(crate) fn begin_log(&mut self, now: Instant) {
+        self.is_dormant = false;
         self.checkpoint();
         self.begin_height();
         self.beat_at = now;

@@ -105,6 +105,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             .chain(self.founding.due)
             .chain(self.links.probe_at)
             .chain(self.reads.poll_timeout())
+            .chain(self.gap.as_ref().map(|gap| gap.ask_at))
             .chain(self.flush_at)
             .min()
     }
@@ -145,7 +146,12 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn finish<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.note_mode(node, now);
         let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);
-        self.down = self.sources().into_iter().filter(|id| !is_up(id)).collect();
+        let down: Vec<NodeId> = self.sources().into_iter().filter(|id| !is_up(id)).collect();
+        if down != self.down && !self.has_vote() && self.incoming.is_none() && self.beat_at != Instant::FAR_FUTURE {
+            // The seat that sends this member the decisions may have stopped.
+            self.beat_at = now;
+        }
+        self.down = down;
         self.note_down();
         self.settle(now);
         if self.advance_reads(now) {

@@ -19,6 +19,7 @@ use crate::machine::Machine;
 use crate::message::Message;
 use crate::own::{MAX_WAITING, Ticket};
 use crate::refused::Refused;
+use crate::roll_call::{RETIRING, is_roll_call};
 use crate::signing::Signature;
 use crate::state::{self, Answer, Seat};
 
@@ -52,12 +53,19 @@ struct Open {
 }
 
 impl Reads {
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.queued.len() + self.open.as_ref().map_or(0, |open| open.reads.len())
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.open.as_ref().map(|open| open.ask_at)
+    }
+
+    /// Asks the seats at once, because the member has a state now.
+    pub(crate) fn hurry(&mut self, now: Instant) {
+        if let Some(open) = &mut self.open {
+            open.ask_at = now;
+        }
     }
 
     /// Gives up all reads, and returns them.
@@ -73,6 +81,18 @@ impl<M: Machine> Committee<M> {
     /// # Errors
     /// As [`Self::ask_for`].
     pub fn read<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: &[u8]) -> Result<Ticket, Refused> {
+        let ticket = self.read_once(node, now, command)?;
+        self.follow(now, true);
+        Ok(ticket)
+    }
+
+    /// As [`Self::read`], but this member follows the committee only until it has the answer.
+    pub(crate) fn read_once<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        command: &[u8],
+    ) -> Result<Ticket, Refused> {
         if self.journal.held() >= MAX_HELD {
             return self.ask_for(node, now, command);
         }
@@ -81,7 +101,9 @@ impl<M: Machine> Committee<M> {
         if self.reads.len() >= MAX_WAITING {
             return Err(Refused::Busy);
         }
-        self.follow(now, true);
+        if !self.follows && !self.has_vote() {
+            self.beat_at = now;
+        }
         let ticket = self.own.ticket();
         self.reads.queued.push((ticket, command.to_vec()));
         self.finish(node, now);
@@ -96,7 +118,8 @@ impl<M: Machine> Committee<M> {
 
     /// Answers a reader. Every vote that has left is in the log, so the answer need not wait for it.
     pub(crate) fn tell_bound(&mut self, to: NodeId, question: Question) {
-        let Some((born, height)) = self.bound().filter(|_| self.can_sign()) else { return };
+        let bound = if self.is_retiring && is_roll_call(question) { Some((RETIRING, u64::MAX)) } else { self.bound() };
+        let Some((born, height)) = bound.filter(|_| self.can_sign()) else { return };
         #[cfg(test)]
         let height = crate::liars::bound(self, to, height);
         let signature = self.signing().sign(&bound_bytes(to, question, born, height));
@@ -104,6 +127,9 @@ impl<M: Machine> Committee<M> {
     }
 
     pub(crate) fn hear_bound(&mut self, now: Instant, by: Seat, question: Question, height: u64, signed: &Signature) {
+        if is_roll_call(question) {
+            return self.hear_presence(by, question);
+        }
         let is_awaited = self.reads.open.as_ref().is_some_and(|open| open.question == question)
             && self.sources().contains(&by.id)
             && self.signing().is_signed(by.id, &bound_bytes(self.me, question, by.born, height), signed);

@@ -35,7 +35,7 @@ impl Faults {
     }
 
     /// Number of seats that a decision needs.
-    pub(crate) fn quorum(self, seats: usize) -> usize {
+    pub fn quorum(self, seats: usize) -> usize {
         self.thresholds().quorum.min_expected(seats as u64) as usize
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use gossip_core::kv::{Quorum, Scope, Version};
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId, Peer};
 
+use super::checks::Checks;
 use super::claims::{Claims, Held, Renewal};
 use super::health::Health;
 use super::{Change, ClaimId, Command, Name, Registry, Reply};
@@ -33,6 +34,7 @@ const SPREAD: Duration = Duration::from_secs(2);
 pub struct Client {
     committee: Committee<Registry>,
     claims: Claims,
+    pub(super) checks: Checks,
     /// The commands in flight, by the committee's tickets.
     asked: BTreeMap<Ticket, Purpose>,
     /// Calls of [`Self::set_members`] that wait for a committee.
@@ -124,6 +126,7 @@ impl Client {
             revision: committee.revision,
             committee,
             claims: Claims::new(node.identity(), now),
+            checks: Checks::default(),
             asked: BTreeMap::new(),
             foundings: VecDeque::new(),
             spreading: None,
@@ -183,9 +186,36 @@ impl Client {
     ) -> Result<Ticket, Refused> {
         self.committee.look(node, now);
         if self.committee.roster().is_some() {
-            let asked = self.committee.set_members(node, now, members)?;
-            return Ok(self.answer_to_caller(node, now, asked));
+            return self.change_members(node, now, members);
         }
+        self.found(node, now, members, faults)
+    }
+
+    /// As [`Self::set_members`], but it never founds a committee.
+    ///
+    /// # Errors
+    /// As [`Committee::set_members`].
+    pub fn change_members<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        members: &[NodeId],
+    ) -> Result<Ticket, Refused> {
+        let asked = self.committee.set_members(node, now, members)?;
+        Ok(self.answer_to_caller(node, now, asked))
+    }
+
+    /// As [`Self::set_members`], but it never changes a committee.
+    ///
+    /// # Errors
+    /// [`Refused::Members`], [`Refused::NoKey`].
+    pub fn found<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        members: &[NodeId],
+        faults: Faults,
+    ) -> Result<Ticket, Refused> {
         self.committee.convene(node, now, members, faults)?;
         if self.foundings.len() >= MAX_WAITING {
             let oldest = self.foundings.pop_front();
@@ -272,6 +302,16 @@ impl Client {
         self.advance(node, now);
     }
 
+    /// Whether commands of this member wait for a decision.
+    pub fn has_commands(&self) -> bool {
+        !self.asked.is_empty()
+    }
+
+    /// Whether this member has a key pair, which a committee needs whose members may lie.
+    pub fn has_key_pair(&self) -> bool {
+        self.committee.key.is_some()
+    }
+
     /// The state of a claim.
     pub fn held(&self, number: u64, now: Instant) -> Held {
         self.claims.held(number, now)
@@ -336,7 +376,7 @@ impl Client {
 
     /// Takes the committee's news, and asks for the commands that are due.
     #[inline(never)]
-    fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+    pub(super) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         // A lease that is over ends its claims before a late answer can extend it.
         self.update_claims(now);
         let until = self.claims.valid_until();
@@ -355,7 +395,7 @@ impl Client {
             } else {
                 self.claims.ask_next(now, |command, renewal| ask(command, Purpose::Lease(renewal)))
             };
-            if !has_asked {
+            if !has_asked && !self.checks.read(&mut self.committee, node, now) {
                 break;
             }
         }
@@ -381,7 +421,7 @@ impl Client {
                 Some(Purpose::Session) => {
                     self.committee.machine().into_iter().for_each(|registry| self.claims.inherit(&registry.locks));
                 }
-                None => {}
+                None => self.has_changed |= self.checks.handle_answer(ticket, answer.is_some()),
             },
             News::Events(moment, changes) => {
                 changes.iter().for_each(|change| self.claims.apply(change));
@@ -440,6 +480,7 @@ impl<P: Peer> Layer<P> for Client {
         {
             *offer = Offer::Ready;
         }
+        self.has_changed |= self.checks.deadline.take_if(|at| *at <= now).is_some();
         if self.remind_at.take_if(|at| *at <= now).is_some() {
             self.news.push_back(ClientNews::Holding);
         }
@@ -454,6 +495,7 @@ impl<P: Peer> Layer<P> for Client {
             retry,
             self.spreading.map(|(_, until)| until),
             self.due,
+            self.checks.deadline,
             self.remind_at,
             self.is_behind().then_some(Instant::ZERO),
         ]

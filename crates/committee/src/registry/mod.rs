@@ -1,5 +1,6 @@
 //! A state machine with locks, elections, proposals with votes, and agreed keys.
 
+mod checks;
 mod claims;
 mod client;
 mod command;
@@ -10,6 +11,7 @@ mod polls;
 
 use gossip_core::NodeId;
 
+pub use checks::Check;
 pub use claims::Held;
 pub use client::{Client, ClientNews};
 pub use command::{Command, Condition};

@@ -1,0 +1,95 @@
+//! Checks that this member's state is current. All callers share one read, so nothing piles up without a majority.
+
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, Peer};
+
+use super::{Client, Command, Registry};
+use crate::committee::Committee;
+use crate::own::Ticket;
+
+/// Time after which callers stop waiting for the read.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Names a call of [`Client::check`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Check(u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Checks {
+    /// The last check that was asked for.
+    asked: Check,
+    /// The last check whose read has begun, or was refused.
+    begun: Check,
+    confirmed: Check,
+    /// The check with which the application began to follow.
+    first: Option<Check>,
+    read: Option<Ticket>,
+    /// The end of the wait for the read. `None` once nobody has to wait.
+    pub(super) deadline: Option<Instant>,
+}
+
+impl Checks {
+    /// Begins a read if a check needs one. Returns whether it has tried.
+    pub(super) fn read<P: Peer>(
+        &mut self,
+        committee: &mut Committee<Registry>,
+        node: &mut Node<P>,
+        now: Instant,
+    ) -> bool {
+        if self.read.is_some() || self.begun == self.asked {
+            return false;
+        }
+        self.begun = self.asked;
+        self.read = committee.read_once(node, now, &Command::Read { key: String::new() }.to_bytes()).ok();
+        self.deadline = self.read.map(|_| now + CHECK_TIMEOUT);
+        true
+    }
+
+    /// Handles the end of a read or command. Returns whether it was the read of these checks.
+    pub(super) fn handle_answer(&mut self, ticket: Ticket, has_answer: bool) -> bool {
+        if self.read.take_if(|read| *read == ticket).is_none() {
+            return false;
+        }
+        self.deadline = None;
+        if has_answer {
+            self.confirmed = self.begun;
+        } else {
+            self.begun = self.confirmed;
+        }
+        true
+    }
+}
+
+impl Client {
+    /// Brings this member's state up to date, without following the committee afterwards.
+    /// [`Changed`](super::ClientNews::Changed) comes when [`Self::is_current`] has the outcome.
+    pub fn check<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Check {
+        self.checks.asked.0 += 1;
+        self.advance(node, now);
+        self.checks.asked
+    }
+
+    /// Whether a majority has confirmed that the state has all decisions from before the check. `None` while that is
+    /// worth waiting for. False after two seconds without an answer, until the answer comes.
+    pub fn is_current(&self, check: Check) -> Option<bool> {
+        let is_confirmed = check <= self.checks.confirmed;
+        let is_hopeless = self.checks.deadline.is_none() || self.committee().read_only_since.is_some();
+        (is_confirmed || is_hopeless).then_some(is_confirmed)
+    }
+
+    /// Follows the committee from now on. A member without a vote catches up first.
+    pub fn follow<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        let is_following = self.committee().follows || self.committee().has_vote();
+        self.committee_mut().follow(now, true);
+        if !is_following {
+            self.checks.first = Some(self.check(node, now));
+        }
+    }
+
+    /// Whether this member gets each decision, and is no longer catching up after [`Self::follow`].
+    pub fn is_following(&self) -> bool {
+        let has_caught_up = self.checks.first.is_none_or(|check| self.is_current(check).is_some());
+        self.committee().has_vote() || self.committee().follows && has_caught_up
+    }
+}
