@@ -139,6 +139,18 @@ fn without_a_majority_the_committee_is_read_only_and_says_so() {
 }
 
 #[test]
+fn lists_say_when_no_majority_has_confirmed_them() {
+    let site = Site::new();
+    let mut agents = committee(&site, &["a", "b"]);
+    agents[0].poll("a confirmed list", |a| a.ask(&["locks"]).get("stale").is_none().then_some(()));
+    agents.remove(1).kill();
+    for list in [&["locks"][..], &["decisions"], &["list", "--agreed"]] {
+        assert_eq!(agents[0].ask(list)["stale"], true);
+        assert!(agents[0].run(list).ok().stderr.contains("may be out of date"));
+    }
+}
+
+#[test]
 fn a_committee_grows_to_its_size_with_members_of_a_tag() {
     let site = Site::new();
     let a = site.start("a", &["--tag", "role=db"]);

@@ -4,10 +4,12 @@ mod committee;
 mod inbox;
 mod invites;
 mod keys;
+mod lifecycle;
 mod members;
 mod messages;
 mod requests;
 mod runtimes;
+mod seats;
 mod tasks;
 
 use std::time::Duration;

@@ -29,3 +29,18 @@ fn seats_go_to_different_zones_and_to_the_longest_running() {
     assert_eq!(fill(9, &[], &[]).len(), 5, "there are no more");
     assert_eq!(fill(2, &[], &[id[3]]), [id[3], id[0]], "a seat that exists stays");
 }
+
+#[test]
+fn seats_go_to_different_hosts_and_the_tag_zone_means_the_configured_zone() {
+    let mut lab = Lab::new(2);
+    for (member, (host, zone)) in [("x", "east"), ("x", "east"), ("y", "east"), ("z", "west")].into_iter().enumerate() {
+        let mut config = Config::local();
+        config.membership.zone = zone.into();
+        lab.start(member, member as u64 + 1, config, (member > 0).then_some(0), |_| NoLayer);
+        let metadata = format!(r#"{{"v":1,"n":"m{member}","h":"{host}"}}"#);
+        lab.with(member, |_, node, now| node.set_metadata(now, metadata.as_bytes()).unwrap());
+    }
+    assert_eq!(lab.run(Duration::from_secs(10)), None);
+    let wish = Growth { size: 2, tags: [("zone".into(), "east".into())].into() };
+    assert_eq!(lab.with(0, |_, node, _| wish.fill(&[], &node.members())).unwrap(), [lab.id(0), lab.id(2)]);
+}

@@ -19,9 +19,11 @@ pub(super) async fn report(committee: Committee, feed: Feed) {
     let mut logged = log_grave(committee.troubles(), &[]);
     while changes.next().await {
         logged = log_grave(committee.troubles(), &logged);
+        // Decisions on which this agent only catches up are no news.
+        let is_following = committee.is_following();
         committee.inspect(|layer, node| {
             reporter.mode(layer.mode(node));
-            if let Some(registry) = layer.machine() {
+            if let Some(registry) = layer.machine().filter(|_| is_following) {
                 reporter.leaders(registry, &node.members());
                 reporter.decisions(registry);
             }

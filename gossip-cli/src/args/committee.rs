@@ -12,7 +12,7 @@ Examples:
   gossip committee                    who is in it, and whether it can decide
   gossip committee a b c              create it, or change its members
   gossip committee --tag role=db      the same, with all members that have this tag
-  gossip committee --size 5           let it grow to five members, and replace those that leave
+  gossip committee --size 5           grow or shrink to five members, and replace those that leave
   gossip committee --byzantine a b c d
 
 Three members can decide while one is down, five while two are. Those that are no longer named leave

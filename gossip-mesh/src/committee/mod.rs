@@ -17,7 +17,7 @@ use gossip_committee::registry::{self, Command, Name, Registry, Reply};
 pub use gossip_committee::{Faults, Mode};
 use gossip_committee_handle::{Claim, CommitteeHandle, Error as Refusal};
 use gossip_core::{Members, Node};
-pub use gossip_member::{Growth, TIME_TO_STOP};
+pub use gossip_member::{Declared, Growth, TIME_TO_STOP};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::{Mesh, Shared};
@@ -27,6 +27,8 @@ pub use lock::Lock;
 
 /// Time for a decision, and for the news that a committee exists.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// Time for which a call waits at a member that is still joining.
+const JOIN_WAIT: Duration = Duration::from_secs(2);
 /// Interval at which a member without a committee looks for one.
 const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 
@@ -56,10 +58,25 @@ impl<P: Address> Committee<P> {
     /// # Errors
     /// If no member of the committee sends its state in time.
     pub async fn read<R>(&self, timeout: Duration, f: impl Fn(&Registry, &Members<'_, P>) -> R) -> Result<Option<R>> {
+        self.await_news(timeout).await;
         let hint = "`gossip committee` shows who is missing";
         let late =
             || Error::new(ErrorKind::Timeout, "no member of the committee has sent its state in time").hint(hint);
         self.0.runtime.timeout(timeout, self.known(f)).await.ok_or_else(late)?.map_err(failure)
+    }
+
+    /// Brings this member's state up to date for [`Committee::read`]. Returns false if the state may be old: no majority
+    /// has confirmed it within about two seconds, or this member has not joined its cluster.
+    pub async fn refresh(&self) -> bool {
+        let has_news = self.await_news(JOIN_WAIT).await;
+        if self.is_known() { self.catch_up().await } else { has_news }
+    }
+
+    /// Gives a joining member a moment to hear of the committee. Returns whether it knows if there is one.
+    async fn await_news(&self, timeout: Duration) -> bool {
+        let has_news =
+            self.until(|services, _| services.committee().committee().exists() || !services.awaits_committee());
+        matches!(self.0.runtime.timeout(timeout.min(JOIN_WAIT), has_news).await, Some(Ok(())))
     }
 
     /// Asks for a decision, and waits for it.
@@ -110,19 +127,30 @@ impl<P: Address> Committee<P> {
     }
 
     async fn within<T>(&self, timeout: Duration, call: impl Future<Output = Result<T, Refusal>>) -> Result<T> {
-        let (message, hint) = match self.0.runtime.timeout(timeout, call).await {
-            Some(result) => return result.map_err(failure),
-            None if self.mode() == Mode::None => (
+        let has_news = self.is_known() || self.await_news(timeout).await;
+        match self.0.runtime.timeout(timeout, call).await.ok_or_else(|| self.late())? {
+            Err(Refusal::Refused(Refused::NoCommittee)) if !has_news => {
+                Err(Error::new(ErrorKind::NotFound, "this member is still joining, and knows no committee yet")
+                    .hint("`gossip status` shows what it waits for"))
+            }
+            result => result.map_err(failure),
+        }
+    }
+
+    /// The error of a call whose time is over.
+    fn late(&self) -> Error {
+        let (message, hint) = match self.mode() {
+            Mode::None => (
                 "not all named members have consented to the founding in time",
                 "it goes on, and `gossip status` shows who is missing; name other members to replace it",
             ),
-            None if self.mode() == Mode::Normal => ("the committee has not decided in time", "it may still do so"),
-            None => (
+            Mode::Normal => ("the committee has not decided in time", "it may still do so"),
+            Mode::ReadOnly => (
                 "this member does not reach a majority of the committee",
                 "it is decided once a majority is back; `gossip committee` shows who is missing",
             ),
         };
-        Err(Error::new(ErrorKind::Timeout, message).hint(hint))
+        Error::new(ErrorKind::Timeout, message).hint(hint)
     }
 }
 

@@ -3,35 +3,39 @@
 use std::time::Duration;
 
 use futures_lite::future::or;
-use gossip_core::NodeId;
+use gossip_committee_handle::Error as Refusal;
+use gossip_core::{Node, NodeId};
+use gossip_member::Services;
 
-use super::{Committee, Faults, Growth, Mode, SEARCH_PAUSE, failure};
+use super::{Committee, Faults, Growth, Mode, PATIENCE, failure};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
+
+/// Time between two looks at a condition that a call waits for.
+const POLL_PAUSE: Duration = Duration::from_millis(10);
 
 impl<P: Address> Mesh<P> {
     /// Founds a committee of these members, unless the cluster has one. It waits until all of them are live and have
     /// consented. Every member may call this with the same names at each start.
     ///
+    /// It returns when the seats are taken, and this member votes if it should. That part of the wait has an end, also
+    /// without a majority. [`Mesh::problems`] then tells what is missing.
+    ///
     /// # Errors
     /// If the names are too few or too many, or this member stops first.
     pub async fn found_committee(&self, names: impl IntoIterator<Item: AsRef<str>>) -> Result<()> {
         let names: Vec<String> = names.into_iter().map(|name| name.as_ref().into()).collect();
-        let (committee, members) = (self.committee(), self.members());
-        let exists = async {
-            while !committee.is_known() {
-                self.sleep(SEARCH_PAUSE).await;
-            }
-            Ok(())
-        };
+        let committee = self.committee();
+        let exists = committee.until(|services, _| services.committee().committee().exists());
         let found = async {
+            committee.until(|services, _| services.knows_cluster()).await?;
             let mut ids = Vec::new();
             for name in &names {
-                ids.push(members.wait_for(name).await?.id);
+                ids.push(self.members().wait_for(name).await?.id);
             }
             // The members may have brought the news of a committee, whose seats must stay.
-            if committee.is_known() {
+            if committee.inspect(|layer, _| layer.exists()) {
                 return Ok(());
             }
             match committee.set_members(&ids, Faults::Crashes).await.map_err(failure) {
@@ -39,7 +43,16 @@ impl<P: Address> Mesh<P> {
                 founded => founded,
             }
         };
-        or(exists, found).await
+        or(exists, found).await?;
+
+        let seated = committee.until(|services, node| {
+            let layer = services.committee().committee();
+            let is_coming = |id: &NodeId| !layer.seats().contains(id) && layer.reaches(node, *id);
+            layer.mode(node) != Mode::Normal || !layer.wanted().iter().any(is_coming)
+        });
+        self.shared.runtime.timeout(PATIENCE, seated).await.transpose()?;
+        self.with(|services, _, now| services.await_committee(now));
+        committee.until(|services, _| !services.awaits_committee()).await
     }
 }
 
@@ -55,17 +68,77 @@ impl<P: Address> Committee<P> {
         growth: Option<&Growth>,
         timeout: Duration,
     ) -> Result<()> {
-        if faults == Faults::Lies && self.mode() != Mode::None && self.with(|layer, _, _| layer.faults()) != faults {
-            return Err(Error::new(ErrorKind::Conflict, "the committee exists, and trusts its members")
-                .hint("only a new committee can be made to tolerate liars"));
-        }
+        self.joined(timeout).await?;
+        self.check_faults(faults)?;
+        self.0.services.with(Services::cancel_resize);
         self.within(timeout, self.set_members(members, faults)).await?;
         // Without a wish there is nothing to delete in most cases, which is no error.
         self.decide(&Growth::command(growth), timeout).await?;
-        let seated = self.0.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(|| {
-            Error::new(ErrorKind::Timeout, "decided, but not all new members have joined the committee yet")
-                .hint("they join as soon as they can be reached: `gossip committee` shows them")
-        });
-        seated?.map_err(failure)
+        self.0.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(unseated)?.map_err(failure)
     }
+
+    /// Founds a committee of this size, or lets the committee grow or shrink to it. It keeps that size by itself from
+    /// then on. All members may call this at once.
+    ///
+    /// # Errors
+    /// If the size is invalid, no member has the tags, or the committee tolerates other faults. If it takes longer
+    /// than `timeout`: the member goes on with it then.
+    pub async fn resize(&self, wish: Growth, faults: Faults, timeout: Duration) -> Result<()> {
+        self.check_faults(faults)?;
+        let asked = self.0.services.with(|services, _, now| services.resize_committee(now, wish.clone(), faults));
+        asked.map_err(|why| failure(why.into()))?;
+        self.joined(timeout).await?;
+        if self.inspect(|layer, node| !layer.exists() && wish.fill(&[], &node.members()).is_empty()) {
+            self.0.services.with(Services::cancel_resize);
+            return Err(failure(gossip_committee::Refused::Members.into()).hint("no live member has these tags"));
+        }
+
+        let done = self.0.runtime.timeout(timeout, self.until(|services, _| !services.is_resizing_committee())).await;
+        self.check_faults(faults)?;
+        let is_stored = self.inspect(|layer, _| Growth::of(layer)) == Some(wish);
+        match done.transpose()? {
+            Some(()) if is_stored => Ok(()),
+            Some(()) => Err(Error::new(ErrorKind::Conflict, "the committee has not kept this size")
+                .hint("another command has changed the committee meanwhile, or its agreed keys are at their limit")),
+            None if self.mode() == Mode::None => Err(Error::new(ErrorKind::Timeout, "no committee is founded yet")
+                .hint("the founding goes on: it waits for more members, or for their consent")),
+            None if is_stored && self.mode() == Mode::Normal => Err(unseated()),
+            None => Err(self.late()),
+        }
+    }
+
+    /// Waits until this member knows its cluster. Before that it cannot tell whether there is a committee.
+    ///
+    /// # Errors
+    /// If that takes longer than `timeout`, or this member stops.
+    pub async fn joined(&self, timeout: Duration) -> Result<()> {
+        let joined = self.until(|services, _| services.knows_cluster() || services.committee().committee().has_vote());
+        self.0.runtime.timeout(timeout, joined).await.ok_or_else(|| {
+            Error::new(ErrorKind::Timeout, "this member has not joined its cluster yet, which may have a committee")
+                .hint("`gossip status` shows what it waits for")
+        })?
+    }
+
+    fn check_faults(&self, faults: Faults) -> Result<()> {
+        if faults == Faults::Lies && self.inspect(|layer, _| layer.exists() && layer.faults() != faults) {
+            return Err(Error::new(ErrorKind::Conflict, "the committee exists, and trusts its members")
+                .hint("only a new committee can be made to tolerate liars"));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn until(&self, holds: impl Fn(&mut Services<P>, &Node<P>) -> bool) -> Result<()> {
+        while !self.0.services.with(|services, node, _| holds(services, node)) {
+            if self.0.handle.is_closed() {
+                return Err(failure(Refusal::Stopped));
+            }
+            self.0.runtime.sleep(POLL_PAUSE).await;
+        }
+        Ok(())
+    }
+}
+
+fn unseated() -> Error {
+    Error::new(ErrorKind::Timeout, "decided, but not all new members have joined the committee yet")
+        .hint("they join as soon as they can be reached: `gossip committee` shows them")
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use gossip_committee::registry::MAX_VOTERS;
 use gossip_core::NodeId;
-use gossip_member::Profile;
+use gossip_member::{Profile, has_tags};
 
 use super::Committee;
 use crate::error::{Error, ErrorKind, Result};
@@ -23,10 +23,10 @@ impl<P: Address> Committee<P> {
         let members: Vec<_> = self.with(|_, node, _| {
             node.members().iter().map(|it| (it.id, it.status.is_live(), Profile::decode(it.id, it.metadata))).collect()
         });
-        let has_tags =
-            |it: &Profile| !tags.is_empty() && tags.iter().all(|(key, value)| it.tags.get(key) == Some(value));
-        let mut voters: BTreeSet<NodeId> =
-            members.iter().filter(|(_, is_live, it)| *is_live && has_tags(it)).map(|(id, ..)| *id).collect();
+        let mut voters: BTreeSet<NodeId> = self.with(|_, node, _| {
+            let live = node.members().iter().filter(|it| it.status.is_live());
+            live.filter(|it| !tags.is_empty() && has_tags(it, tags)).map(|it| it.id).collect()
+        });
         if voters.is_empty() && !tags.is_empty() {
             return Err(Error::invalid("no live member has the tags of the voters").hint("`gossip members` shows tags"));
         }

@@ -30,7 +30,9 @@ pub(in crate::client) async fn delete(client: &Client, args: DeleteArgs, json: b
 pub(in crate::client) async fn list(client: &Client, args: ListArgs, json: bool) -> Result<(), Failure> {
     let line =
         |it: &Agreed| output::line(&format!("{}\t{}", output::printable(&it.key), output::printable_bytes(&value(it))));
-    client.call(&ListAgreed { prefix: Some(args.prefix) }).await?.show(json, |it| it.entries.iter().try_for_each(line))
+    let answer = client.call(&ListAgreed { prefix: Some(args.prefix) }).await?;
+    super::show::warn_if_stale(&answer.json);
+    answer.show(json, |it| it.entries.iter().try_for_each(line))
 }
 
 fn value(entry: &Agreed) -> Vec<u8> {

@@ -52,6 +52,15 @@ fn print(Committee { members, liars, spare, .. }: &Committee) -> Result<(), Fail
     Ok(())
 }
 
+/// Warns of a list that the agent has marked as possibly old.
+pub(super) fn warn_if_stale(answer: &serde_json::Value) {
+    if answer["stale"] == true {
+        output::warn(
+            "this list may be out of date: no majority of the committee has confirmed it; see `gossip status`",
+        );
+    }
+}
+
 /// Lists locks and roles.
 pub(in crate::client) async fn locks(client: &Client, json: bool) -> Result<(), Failure> {
     let row = |Lock { name, role, token, holder, note, waiting }| {
@@ -66,7 +75,9 @@ pub(in crate::client) async fn locks(client: &Client, json: bool) -> Result<(), 
             note.unwrap_or_default(),
         ]
     };
-    client.call(&ListLocks).await?.show(json, |answer| {
+    let answer = client.call(&ListLocks).await?;
+    warn_if_stale(&answer.json);
+    answer.show(json, |answer| {
         let rows: Vec<Vec<String>> = answer.locks.iter().cloned().map(row).collect();
         output::table(&["NAME", "KIND", "HOLDER", "TOKEN", "WAITING", "NOTE"], &["TOKEN"], &rows)
     })

@@ -68,7 +68,9 @@ pub(in crate::client) async fn decisions(client: &Client, json: bool) -> Result<
         let first = text.lines().next().unwrap_or_default();
         vec![id.to_string(), outcome.to_string(), by.clone(), first.to_owned(), votes.join("; ")]
     };
-    client.call(&ListDecisions::default()).await?.show(json, |answer| {
+    let answer = client.call(&ListDecisions::default()).await?;
+    super::show::warn_if_stale(&answer.json);
+    answer.show(json, |answer| {
         let rows: Vec<Vec<String>> = answer.decisions.iter().map(row).collect();
         output::table(&["ID", "OUTCOME", "BY", "PROPOSAL", "VOTES"], &["ID"], &rows)
     })

@@ -249,6 +249,7 @@ answers! {
         pub height: u64,
     }
 
+    /// The JSON also has `"stale": true` if no majority has confirmed this list.
     pub struct Locks {
         pub locks: Vec<Lock>,
     }
@@ -283,6 +284,7 @@ answers! {
         pub vote: Choice,
     }
 
+    /// The JSON also has `"stale": true` if no majority has confirmed this list.
     pub struct Decisions {
         pub decisions: Vec<Decision>,
     }
@@ -303,6 +305,7 @@ answers! {
         pub reason: Option<String>,
     }
 
+    /// The JSON also has `"stale": true` if no majority has confirmed this list.
     pub struct AgreedKeys {
         pub entries: Vec<Agreed>,
     }

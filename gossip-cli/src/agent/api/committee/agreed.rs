@@ -5,6 +5,7 @@ use gossip_committee::registry::{Agreed, Command, Condition, Reply};
 use gossip_core::Members;
 use hyper::StatusCode;
 
+use super::listing::Listing;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::request::bytes;
@@ -39,13 +40,14 @@ pub(crate) async fn delete(state: &State, request: DeleteAgreed) -> Result<Agree
 }
 
 /// Lists the keys that this agent knows.
-pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<AgreedKeys, ApiError> {
+pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<Listing<AgreedKeys>, ApiError> {
+    let is_current = state.committee.refresh().await;
     let prefix = request.prefix.as_deref().unwrap_or_default();
     let rows = state.committee.read(time(None), |registry, members| {
         let keys = registry.keys.iter_from(prefix).take_while(|(key, _)| key.starts_with(prefix));
         keys.map(|(key, agreed)| row(key, agreed, members)).collect::<Vec<_>>()
     });
-    Ok(AgreedKeys { entries: rows.await?.unwrap_or_default() })
+    Ok(Listing { list: AgreedKeys { entries: rows.await?.unwrap_or_default() }, is_current })
 }
 
 async fn write(

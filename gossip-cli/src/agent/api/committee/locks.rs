@@ -10,6 +10,7 @@ use gossip_core::Members;
 use gossip_mesh::committee::{Committee, TIME_TO_STOP};
 use tokio::time::Instant;
 
+use super::listing::Listing;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::stream::{self, Sender, Stream};
@@ -23,11 +24,12 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mill
 const WAITING: usize = 16;
 
 /// Lists locks and roles, with those that have them and those that wait.
-pub(crate) async fn locks(state: &State) -> Result<Locks, ApiError> {
+pub(crate) async fn locks(state: &State) -> Result<Listing<Locks>, ApiError> {
+    let is_current = state.committee.refresh().await;
     let locks = state.committee.read(time(None), |registry, members| {
         registry.locks.iter().map(|(name, lock)| described(name, lock, members)).collect::<Vec<_>>()
     });
-    Ok(Locks { locks: locks.await?.unwrap_or_default() })
+    Ok(Listing { list: Locks { locks: locks.await?.unwrap_or_default() }, is_current })
 }
 
 fn described(name: &Name, lock: &Lock, members: &Members<'_, SocketAddr>) -> api::Lock {

@@ -1,6 +1,7 @@
 //! The committee: its members, locks, votes and agreed keys.
 
 pub(super) mod agreed;
+mod listing;
 pub(super) mod locks;
 pub(super) mod seats;
 pub(super) mod votes;

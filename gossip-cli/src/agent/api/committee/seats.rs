@@ -49,22 +49,27 @@ pub(crate) fn show(state: &State) -> api::Committee {
 /// Creates the committee, or changes its members.
 pub(crate) async fn set(state: &State, request: SetCommittee) -> Result<api::Committee, ApiError> {
     let SetCommittee { members, size, tags, byzantine, timeout_ms } = request;
-    let mut ids =
-        members.iter().map(|name| member_named(state, name).map(|(_, id)| id)).collect::<Result<Vec<_>, _>>()?;
-    if !ids.is_empty() && (size.is_some() || !tags.is_empty()) {
+    if !members.is_empty() && (size.is_some() || !tags.is_empty()) {
         return Err(ApiError::input("`members` cannot be used with `size` or `tags`"));
     }
-    let mut growth = None;
-    if ids.is_empty() {
-        let size = size.map_or(MAX_SEATS, |size| usize::try_from(size).unwrap_or(usize::MAX));
-        if !(1..=MAX_SEATS).contains(&size) {
-            return Err(ApiError::input(format!("a committee has 1 to {MAX_SEATS} members")));
-        }
-        let wish = growth.insert(Growth { size, tags: parse_tags(&tags)? });
-        ids = state.committee.inspect(|layer, node| wish.fill(layer.wanted(), &node.members()));
+    let limit = size.map_or(MAX_SEATS, |size| usize::try_from(size).unwrap_or(usize::MAX));
+    if !(1..=MAX_SEATS).contains(&limit) {
+        return Err(ApiError::input(format!("a committee has 1 to {MAX_SEATS} members")));
     }
+    let wish = Growth { size: limit, tags: parse_tags(&tags)? };
     let faults = if byzantine { Faults::Lies } else { Faults::Crashes };
-    state.committee.change(&ids, faults, growth.as_ref().filter(|_| size.is_some()), time(timeout_ms)).await?;
+    if size.is_some() {
+        state.committee.resize(wish, faults, time(timeout_ms)).await?;
+        return Ok(show(state));
+    }
+
+    state.committee.joined(time(timeout_ms)).await?;
+    let ids = if members.is_empty() {
+        state.committee.inspect(|layer, node| wish.fill(layer.wanted(), &node.members()))
+    } else {
+        members.iter().map(|name| member_named(state, name).map(|(_, id)| id)).collect::<Result<_, _>>()?
+    };
+    state.committee.change(&ids, faults, None, time(timeout_ms)).await?;
     Ok(show(state))
 }
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use gossip_api::{Ballot, Choice, Decision, Decisions, ListDecisions, Propose, Proposed, Vote, Voted};
 use gossip_committee::registry::{Command, Outcome, Poll, Reply};
 use gossip_core::Members;
-use gossip_mesh::committee::Mode;
 use tokio::time::Instant;
 
+use super::listing::Listing;
 use super::seats::time;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::names::{name_of, names_of};
@@ -22,8 +22,6 @@ const PERCENT: u64 = 66;
 const OPEN_MS: u64 = 86_400_000;
 /// Maximum time that a request for decisions may wait.
 const LONGEST_WAIT_MS: u64 = 60_000;
-/// Maximum time to learn the newest votes.
-const CATCH_UP: Duration = Duration::from_secs(2);
 
 /// Puts a text to the vote.
 pub(crate) async fn propose(state: &State, request: Propose) -> Result<Proposed, ApiError> {
@@ -68,13 +66,10 @@ pub(crate) async fn vote(state: &State, request: Vote) -> Result<Voted, ApiError
 }
 
 /// Lists proposals. With `id` only that one; with `wait_ms` once it has an outcome, or after that time.
-pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Decisions, ApiError> {
+pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<Listing<Decisions>, ApiError> {
     let (id, wait) = (request.id, request.wait_ms.unwrap_or(0).min(LONGEST_WAIT_MS));
     let deadline = Instant::now() + Duration::from_millis(wait);
-    if id.is_some() && state.committee.mode() == Mode::Normal {
-        // After a read this agent knows all earlier votes. Without a majority it shows those that it has.
-        _ = state.committee.get_within("", CATCH_UP).await;
-    }
+    let is_current = state.committee.refresh().await;
     let mut changes = state.committee.changes();
     loop {
         let known = state.committee.read(time(None), |registry, members| {
@@ -87,7 +82,7 @@ pub(crate) async fn decisions(state: &State, request: ListDecisions) -> Result<D
         if ends || tokio::time::timeout_at(deadline, changes.next()).await.is_err() {
             return match id {
                 Some(id) if found.is_empty() => Err(no_proposal(id)),
-                _ => Ok(Decisions { decisions: found }),
+                _ => Ok(Listing { list: Decisions { decisions: found }, is_current }),
             };
         }
     }

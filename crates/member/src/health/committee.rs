@@ -1,0 +1,126 @@
+//! Problems of the committee.
+
+use gossip_committee::registry::Registry;
+use gossip_committee::{Committee, MAX_SEATS, Mode, Trouble};
+use gossip_core::{Node, Peer};
+
+use super::{Kind, Problem, count, names};
+use crate::seats::{Declared, Intent, find};
+
+/// Compares the committee with the one that the operator wants.
+pub(crate) fn seats<P: Peer>(
+    node: &Node<P>,
+    committee: &Committee<Registry>,
+    declared: Option<&Declared>,
+) -> Option<Problem> {
+    let warning = |message: String, next| Some(Problem::warning(Kind::CommitteeSeats, None, message, next));
+    if !committee.exists() {
+        return warning(unfounded(node, declared?), "start the missing members, or correct the declaration");
+    }
+    if committee.mode(node) == Mode::ReadOnly {
+        return None;
+    }
+
+    // The state of a member without a vote may be old. The key-value store keeps only its list of members current.
+    let intent =
+        if committee.has_vote() { Intent::of(committee) } else { Intent::Members(committee.wanted().to_vec()) };
+    let seats = committee.seats();
+    let mut missing = [&seats, intent.named()].concat();
+    missing.retain(|id| !committee.reaches(node, *id));
+    missing.sort_unstable();
+    missing.dedup();
+    if !missing.is_empty() {
+        let spare = count(committee.spare(node).unwrap_or(0), "more seat", "more seats");
+        let message = format!("the committee lacks {}; {spare} may fail", names(node, &missing));
+        return warning(message, "start the missing members, or name others with `gossip committee NAME NAME NAME`");
+    }
+    if !committee.has_vote() {
+        return None;
+    }
+
+    let taken = committee.wanted().iter().filter(|id| seats.contains(id)).count();
+    if taken < intent.size() {
+        let message = format!("the committee has {taken} of {} wanted seats", intent.size());
+        return warning(message, "start more members, or choose a smaller committee with `gossip committee`");
+    }
+    if is_as_declared(node, &intent, declared?) {
+        return None;
+    }
+    let message = "the committee differs from the one that the configuration declares";
+    warning(message.into(), "change the committee with `gossip committee`, or correct the declaration")
+}
+
+fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared) -> String {
+    let members = node.members();
+    let reason = match declared {
+        _ if !declared.is_valid() => format!("it needs 1 to {MAX_SEATS} different members"),
+        Declared::Size(wish) => format!("{} of {} members are live", wish.fill(&[], &members).len(), wish.size),
+        Declared::Names(named) => {
+            let live = named.iter().filter_map(|name| find(&members, name)).count();
+            format!("{live} of {} are live", named.join(", "))
+        }
+    };
+    format!("the declared committee is not founded: {reason}")
+}
+
+fn is_as_declared<P: Peer>(node: &Node<P>, intent: &Intent, declared: &Declared) -> bool {
+    match (intent, declared) {
+        (Intent::Size(wish), Declared::Size(declared)) => wish == declared,
+        (Intent::Members(ids), Declared::Names(named)) => {
+            ids.len() == named.len()
+                && named.iter().all(|name| find(&node.members(), name).is_some_and(|id| ids.contains(&id)))
+        }
+        _ => false,
+    }
+}
+
+pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
+    let text = || trouble.to_string();
+    let (kind, message, next) = match trouble {
+        Trouble::NoMajority { .. } => (
+            Kind::CommitteeReadOnly,
+            "the committee cannot decide: this agent does not reach a majority of its members".into(),
+            "`gossip committee` shows who is missing; locks, votes and agreed keys wait until they are back",
+        ),
+        Trouble::LogDamaged { .. } => {
+            (Kind::CommitteeLog, text(), "check the disk; a majority of the other members gives this one a new seat")
+        }
+        Trouble::LogRefused { .. } => {
+            (Kind::CommitteeLog, text(), "free space on the disk of the data directory; the write is repeated")
+        }
+        Trouble::NoVote { .. } => (
+            Kind::CommitteeVote,
+            text(),
+            "a majority of the other members gives it a seat; with --byzantine this agent needs --identity",
+        ),
+        Trouble::SecondCommittee { members, .. } => (
+            Kind::SecondCommittee,
+            format!("there is a second committee, so a lock can have two holders: {}", names(node, members)),
+            "stop the members of one of them, and delete their committee.log; docs/committee.md has the steps",
+        ),
+        Trouble::Founding { waits_for, .. } => (
+            Kind::CommitteeFounding,
+            format!("the new committee waits for the consent of {}", names(node, waits_for)),
+            "start these members, or upgrade them; `gossip members` shows whether they are alive",
+        ),
+        Trouble::Liar { member, .. } => (
+            Kind::Liar,
+            format!("{} has signed votes that exclude each other", names(node, &[*member])),
+            "take its seat away: `gossip committee NAME NAME ...` without it",
+        ),
+        Trouble::Outdated { member, .. } => (
+            Kind::CommitteeStalled,
+            format!(
+                "{} has version 0.1.1, and gets no decisions: the agreed keys exceed its limit",
+                names(node, &[*member])
+            ),
+            "upgrade it; until then its locks, votes and agreed keys do not work",
+        ),
+        _ => (
+            Kind::CommitteeStalled,
+            text(),
+            "run `gossip status` on its members; `gossip reachability` names the links that do not work",
+        ),
+    };
+    Problem::warning(kind, Some(trouble.since()), message, next)
+}

@@ -1,0 +1,73 @@
+//! The committee's part of being ready: a current state, no vacant seat that could be filled, and this member's vote.
+//!
+//! The wait has an end. The members that make a majority may start only when this one is ready.
+
+use std::time::Duration;
+
+use gossip_committee::Mode;
+use gossip_committee::registry::Check;
+use gossip_core::{Instant, Peer};
+
+use super::Cx;
+use super::plan::Goal;
+use super::review::Review;
+
+/// Maximum wait while too few seats are live.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum wait in any other case. Each part of a large state renews it.
+const READY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum wait for other members to take their seats, and to answer.
+const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Arrival {
+    progress_at: Option<Instant>,
+    read_only_since: Option<Instant>,
+    current_since: Option<Instant>,
+    parts: u64,
+    check: Option<Check>,
+}
+
+impl Arrival {
+    pub(super) fn has_state(&self) -> bool {
+        self.current_since.is_some()
+    }
+
+    /// Takes the next step. Returns whether the wait is over.
+    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
+        if !cx.can_sign() {
+            return true;
+        }
+        let check = *self.check.get_or_insert_with(|| {
+            self.progress_at = Some(cx.now);
+            cx.client.check(cx.node, cx.now)
+        });
+        if cx.client.is_current(check) != Some(true) {
+            return false;
+        }
+
+        let current_since = *self.current_since.get_or_insert(cx.now);
+        if cx.committee().wanted().contains(&cx.me()) && !cx.committee().has_vote() {
+            return false;
+        }
+        let is_late = cx.now.since(current_since) >= OTHERS_TIMEOUT;
+        if !review.pursue(cx, Goal::Fill) {
+            return false;
+        }
+        let seats = cx.committee().seats();
+        let are_taken = cx.committee().wanted().iter().all(|id| seats.contains(id) || !cx.is_live(*id));
+        // The next seat that stops counts on this vote only if it knows of this start. Its answer shows that.
+        is_late || are_taken && (!cx.committee().has_vote() || review.call_roll(cx).is_some() && !cx.has_silent_seat())
+    }
+
+    pub(super) fn is_overdue<P: Peer>(&mut self, cx: &Cx<'_, P>) -> bool {
+        if cx.committee().parts_received() > self.parts {
+            self.parts = cx.committee().parts_received();
+            self.progress_at = Some(cx.now);
+        }
+        let is_read_only = cx.committee().mode(cx.node) == Mode::ReadOnly;
+        self.read_only_since = is_read_only.then(|| self.read_only_since.unwrap_or(cx.now));
+        self.read_only_since.is_some_and(|since| cx.now.since(since) >= MAJORITY_TIMEOUT)
+            || cx.now.since(*self.progress_at.get_or_insert(cx.now)) >= READY_TIMEOUT
+    }
+}

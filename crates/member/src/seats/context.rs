@@ -1,0 +1,39 @@
+//! The parts of a member that the seats concern.
+
+use gossip_committee::registry::{Client, Registry};
+use gossip_committee::{Committee, Faults, Presence};
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+pub(crate) struct Cx<'a, P: Peer> {
+    pub(crate) node: &'a mut Node<P>,
+    pub(crate) now: Instant,
+    pub(crate) client: &'a mut Client,
+    pub(crate) has_disk: bool,
+    /// Whether any contact is configured, even this member itself.
+    pub(crate) has_contacts: bool,
+}
+
+impl<P: Peer> Cx<'_, P> {
+    pub(super) fn committee(&self) -> &Committee<Registry> {
+        self.client.committee()
+    }
+
+    pub(super) fn me(&self) -> NodeId {
+        self.node.identity().id
+    }
+
+    pub(super) fn is_live(&self, id: NodeId) -> bool {
+        self.node.members().get(id).is_some_and(|member| member.status.is_live())
+    }
+
+    /// Whether another seat is live, and has not answered the last roll call.
+    pub(super) fn has_silent_seat(&self) -> bool {
+        let mut others = self.committee().seats().into_iter().filter(|id| *id != self.me());
+        others.any(|id| self.is_live(id) && self.committee().presence(id) == Presence::Absent)
+    }
+
+    /// Whether the committee takes this member's commands.
+    pub(super) fn can_sign(&self) -> bool {
+        self.committee().faults() == Faults::Crashes || self.client.has_key_pair()
+    }
+}

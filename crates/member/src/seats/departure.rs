@@ -1,0 +1,91 @@
+//! The hand-over of this member's seat before it stops.
+
+use std::time::Duration;
+
+use gossip_committee::registry::{Check, Client};
+use gossip_committee::{Faults, Mode, Presence};
+use gossip_core::{Instant, NodeId, Peer};
+
+use super::Cx;
+use super::intent::Intent;
+use super::plan::{Goal, Plan};
+use super::review::Review;
+
+/// Maximum time for the hand-over.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for a successor to take its seat. After it the committee shrinks, and grows again later.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum wait while too few seats seem to be live. The news of a restart may be on its way.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum wait for this member's last commands, such as the release of a lock.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct Departure {
+    began: Instant,
+    /// Whether nothing more is done about the seat.
+    is_settled: bool,
+    /// Whether the other members lose a vote for good.
+    pub(super) owes_seat: bool,
+    pub(super) is_over: bool,
+    /// The members that have said that they stop. They are no successors.
+    retiring: Vec<NodeId>,
+    /// A check after the seat has gone. It shows that a majority of the new seats runs.
+    check: Option<Check>,
+}
+
+impl Departure {
+    pub(super) fn new<P: Peer>(cx: &Cx<'_, P>) -> Self {
+        let is_named = Intent::of(cx.committee()).named().contains(&cx.me());
+        // Only the operator decides whom a committee of named members trusts not to lie.
+        let stays = is_named && (cx.has_disk || cx.committee().faults() == Faults::Lies);
+        let is_settled = stays || !has_seat(cx.client);
+        Self { began: cx.now, is_settled, owes_seat: false, is_over: false, retiring: vec![cx.me()], check: None }
+    }
+
+    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) {
+        let waited = cx.now.since(self.began);
+        let is_alone = cx.node.members().live() <= 1;
+        let may_wait = !self.is_settled && !cx.has_disk && !is_alone && waited < MAJORITY_TIMEOUT;
+        let is_hopeless = cx.committee().mode(cx.node) != Mode::Normal && !may_wait || waited >= HAND_OVER_TIMEOUT;
+        self.is_settled = self.is_settled || is_hopeless || is_alone || self.hand_over(cx, review);
+        self.is_over = self.is_settled && (is_hopeless || !cx.client.has_commands() || waited >= COMMAND_TIMEOUT);
+        self.owes_seat = has_seat(cx.client) && !cx.has_disk && !is_alone;
+    }
+
+    /// Takes the next step. Returns whether the seat needs nothing more.
+    fn hand_over<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
+        if !has_seat(cx.client) {
+            let check = *self.check.get_or_insert_with(|| cx.client.check(cx.node, cx.now));
+            return cx.client.is_current(check).is_some();
+        }
+        if cx.committee().is_claiming_seat() {
+            return false;
+        }
+        let Some(retiring) = review.call_roll(cx) else { return false };
+        self.retiring.retain(|id| !retiring.contains(id));
+        self.retiring.extend(retiring);
+
+        let committee = cx.committee();
+        let seats = committee.seats();
+        let voting = seats.iter().filter(|id| committee.presence(**id) == Presence::Voting).count();
+        if cx.has_disk && voting >= committee.faults().quorum(seats.len()) {
+            return true;
+        }
+        let list = |goal| Plan::new(cx, goal).after_roll_call(&self.retiring).list();
+        let is_late = !cx.has_disk && cx.now.since(self.began) >= SUCCESSOR_TIMEOUT;
+        let Some(list) = is_late.then(|| list(Goal::StepOut)).flatten().or_else(|| list(Goal::HandOver)) else {
+            // Nobody remains to take the seat, unless a silent seat answers the next roll call.
+            return cx.has_disk || !cx.has_silent_seat();
+        };
+        if super::are_same(&list, committee.wanted()) {
+            return list.contains(&cx.me()) && super::are_same(&list, &seats);
+        }
+        review.propose(cx, list);
+        false
+    }
+}
+
+fn has_seat(client: &Client) -> bool {
+    client.committee().has_vote() || client.committee().is_claiming_seat()
+}

@@ -1,0 +1,82 @@
+//! Decides when a declaration or a wish founds a committee.
+//!
+//! Consent excludes two foundings only if they share a member. So a founder waits until it knows the cluster, and until its
+//! choice has stopped changing. Other founders have made the same choice by then.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gossip_committee::{Faults, Ticket};
+use gossip_core::{Instant, Members, NodeId, Peer};
+
+use super::{Cx, Declared, Growth};
+use crate::profile::Profile;
+
+/// Time for which a choice by size has to stay the same.
+const SETTLE_TIME: Duration = Duration::from_millis(500);
+/// Time in which a cluster finds a restarted member whose only contact is itself.
+const DISCOVERY_TIME: Duration = Duration::from_secs(8);
+
+#[derive(Debug, Default)]
+pub(super) struct Founder {
+    /// The chosen members, and since when they are the same.
+    choice: Option<(Vec<NodeId>, Instant)>,
+    /// Whether these members were asked for their consent.
+    pub(super) has_invited: bool,
+    /// The foundings without an answer. The client limits their number.
+    pub(super) tickets: BTreeSet<Ticket>,
+}
+
+impl Founder {
+    /// Founds a declared committee once all its members are there. A restarted part of a cluster is not enough.
+    pub(super) fn by_declaration<P: Peer>(&mut self, cx: &mut Cx<'_, P>, declared: &Declared, joined: Instant) {
+        let members = cx.node.members();
+        let (list, settle_time) = match declared {
+            Declared::Names(names) => (names.iter().filter_map(|name| find(&members, name)).collect(), Duration::ZERO),
+            Declared::Size(growth) => (growth.fill(&[], &members), SETTLE_TIME),
+        };
+        let may_have_forgotten = members.live() <= 1 && !cx.has_disk && cx.now.since(joined) < DISCOVERY_TIME;
+        if list.len() < declared.size() || !list.contains(&cx.me()) || may_have_forgotten {
+            return self.withdraw(cx);
+        }
+        self.found(cx, list, Faults::Crashes, settle_time);
+    }
+
+    /// Founds a committee of the members that are there. It grows later.
+    pub(super) fn by_wish<P: Peer>(&mut self, cx: &mut Cx<'_, P>, wish: &Growth, faults: Faults, joined: Instant) {
+        let members = cx.node.members();
+        let list = wish.fill(&[], &members);
+        let expects_more = cx.has_contacts && members.live() <= wish.size / 2 && cx.now.since(joined) < DISCOVERY_TIME;
+        if list.is_empty() || expects_more {
+            return self.withdraw(cx);
+        }
+        let is_alone = !cx.has_contacts && members.live() <= 1;
+        self.found(cx, list, faults, if is_alone { Duration::ZERO } else { SETTLE_TIME });
+    }
+
+    fn found<P: Peer>(&mut self, cx: &mut Cx<'_, P>, list: Vec<NodeId>, faults: Faults, settle_time: Duration) {
+        if self.choice.as_ref().is_some_and(|(chosen, _)| *chosen != list) {
+            self.withdraw(cx);
+        }
+        let (list, since) = self.choice.get_or_insert((list, cx.now));
+        if !self.has_invited && cx.now.since(*since) >= settle_time {
+            // Only an invalid declaration is refused, and the health check reports that.
+            self.tickets.extend(cx.client.found(cx.node, cx.now, list, faults));
+            self.has_invited = true;
+        }
+    }
+
+    pub(super) fn withdraw<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+        self.choice = None;
+        if std::mem::take(&mut self.has_invited) {
+            cx.client.committee_mut().withdraw(cx.node, cx.now);
+        }
+    }
+}
+
+/// The live member with this name or id.
+pub(crate) fn find<P: Peer>(members: &Members<'_, P>, name: &str) -> Option<NodeId> {
+    let id = name.parse::<NodeId>().ok();
+    let mut live = members.iter().filter(|member| member.status.is_live());
+    live.find(|it| id == Some(it.id) || Profile::decode(it.id, it.metadata).name == name).map(|member| member.id)
+}

@@ -1,0 +1,225 @@
+//! Keeps the committee as the operator wants it, while members start and stop.
+//!
+//! `intent` is the wanted committee, `plan` the next list of members, and `review` has that list decided. The other
+//! files say when that is done.
+
+mod arrival;
+mod choice;
+mod context;
+mod departure;
+mod founder;
+mod intent;
+mod plan;
+mod resize;
+mod review;
+mod upkeep;
+
+use std::time::Duration;
+
+use gossip_committee::registry::Reply;
+use gossip_committee::{Answer, Faults, MAX_SEATS, Ticket};
+use gossip_core::{Instant, NodeId, Peer};
+
+use crate::lifecycle::Awaited;
+use arrival::Arrival;
+pub use choice::has_tags;
+pub(crate) use context::Cx;
+use departure::Departure;
+use founder::Founder;
+pub(crate) use founder::find;
+pub use intent::Growth;
+pub(crate) use intent::Intent;
+use resize::Resize;
+use review::Review;
+use upkeep::Upkeep;
+
+/// The next step comes after this part of the time that a job has taken, within these limits.
+const PAUSE_SHARE: u32 = 16;
+const MIN_PAUSE: Duration = Duration::from_millis(5);
+const MAX_PAUSE: Duration = Duration::from_millis(250);
+/// Time between two searches for vacant seats.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A committee that the configuration declares, the same at every member. It is founded once all its members are live,
+/// unless the cluster has a committee. A declaration never changes a committee: a difference is reported as a problem.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Declared {
+    /// The members with these names.
+    Names(Vec<String>),
+    /// A number of members.
+    Size(Growth),
+}
+
+impl Declared {
+    /// Whether it has 1 to 13 members, and no name twice. Any other declaration is never founded.
+    pub fn is_valid(&self) -> bool {
+        let repeats = |names: &[String]| names.iter().enumerate().any(|(index, name)| names[..index].contains(name));
+        is_valid_size(self.size()) && !matches!(self, Self::Names(names) if repeats(names))
+    }
+
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Names(names) => names.len(),
+            Self::Size(growth) => growth.size,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Seats {
+    pub(crate) declared: Option<Declared>,
+    /// Since when the member knows its cluster.
+    joined: Option<Instant>,
+    had_committee: bool,
+    founder: Founder,
+    arrival: Option<Arrival>,
+    resize: Option<Resize>,
+    upkeep: Upkeep,
+    departure: Option<Departure>,
+    review: Review,
+    busy_since: Instant,
+    step_at: Option<Instant>,
+}
+
+impl Seats {
+    pub(crate) fn new(declared: Option<Declared>, now: Instant) -> Self {
+        Self {
+            declared,
+            joined: None,
+            had_committee: false,
+            founder: Founder::default(),
+            arrival: Some(Arrival::default()),
+            resize: None,
+            upkeep: Upkeep::default(),
+            departure: None,
+            review: Review::default(),
+            busy_since: now,
+            step_at: None,
+        }
+    }
+
+    pub(crate) fn awaited(&self) -> Option<Awaited> {
+        self.arrival.as_ref().map(|arrival| if arrival.has_state() { Awaited::Vote } else { Awaited::Committee })
+    }
+
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.departure.as_ref().is_some_and(|departure| !departure.is_over)
+    }
+
+    pub(crate) fn owes_seat(&self) -> bool {
+        self.departure.as_ref().is_some_and(|departure| departure.owes_seat)
+    }
+
+    /// The answer to a founding comes when the other members know the committee.
+    pub(crate) fn is_resizing(&self) -> bool {
+        self.resize.is_some() || self.had_committee && !self.founder.tickets.is_empty()
+    }
+
+    pub(crate) fn resize(&mut self, now: Instant, wish: Growth, faults: Faults) {
+        self.resize = Some(Resize::new(wish, faults));
+        self.wake(now);
+    }
+
+    pub(crate) fn cancel_resize<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+        if self.resize.take().is_some() {
+            self.founder.withdraw(cx);
+        }
+    }
+
+    pub(crate) fn arrive_again(&mut self, now: Instant) {
+        self.arrival.get_or_insert_default();
+        self.wake(now);
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.step_at
+    }
+
+    /// Handles the end of a command. Returns whether it was one of the seats.
+    pub(crate) fn handle_answer<P: Peer>(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        ticket: Ticket,
+        answer: Option<&Answer<Reply>>,
+    ) -> bool {
+        self.founder.tickets.remove(&ticket)
+            || self.resize.as_mut().is_some_and(|resize| resize.handle_answer(ticket, answer))
+            || self.review.handle_answer(cx, ticket, answer)
+    }
+
+    /// Takes the next step if it is due. Other calls are cheap, so one may follow each decision.
+    pub(crate) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, knows_cluster: bool, is_draining: bool) {
+        if knows_cluster && self.joined.is_none() {
+            self.joined = Some(cx.now);
+            self.wake(cx.now);
+        }
+        if cx.committee().exists() != self.had_committee {
+            self.had_committee = !self.had_committee;
+            self.end_founding(cx);
+            self.wake(cx.now);
+        }
+        if is_draining && self.departure.is_none() {
+            cx.client.committee_mut().retire(cx.node, cx.now);
+            self.departure = Some(Departure::new(cx));
+            self.review.reset();
+            self.wake(cx.now);
+        }
+
+        if self.step_at.take_if(|at| *at <= cx.now).is_some() && self.step(cx) {
+            self.step_at = Some(cx.now + (cx.now.since(self.busy_since) / PAUSE_SHARE).clamp(MIN_PAUSE, MAX_PAUSE));
+        }
+        if self.step_at.is_none() && !is_draining && cx.committee().has_vote() && Intent::version(cx.committee()) > 0 {
+            self.wake(cx.now + UPKEEP_INTERVAL);
+        }
+    }
+
+    fn wake(&mut self, at: Instant) {
+        self.busy_since = at;
+        self.step_at = Some(at);
+    }
+
+    /// Stores a declared size in the new committee. The founder writes both to its log at once.
+    fn end_founding<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+        if let Some(Declared::Size(wish)) = &self.declared
+            && self.founder.has_invited
+            && cx.committee().has_vote()
+        {
+            self.resize.get_or_insert_with(|| Resize::new(wish.clone(), Faults::Crashes));
+        }
+        self.founder.withdraw(cx);
+    }
+
+    /// Returns whether a job needs more steps.
+    fn step<P: Peer>(&mut self, cx: &mut Cx<'_, P>) -> bool {
+        if let Some(departure) = &mut self.departure {
+            if !departure.is_over {
+                departure.advance(cx, &mut self.review);
+            }
+            return !departure.is_over;
+        }
+        let Some(joined) = self.joined else { return false };
+
+        if !self.had_committee {
+            self.arrival.take_if(|arrival| self.declared.is_none() || arrival.is_overdue(cx));
+            match (&self.resize, &self.declared) {
+                (Some(resize), _) => self.founder.by_wish(cx, &resize.wish, resize.faults, joined),
+                (None, Some(declared)) => self.founder.by_declaration(cx, declared, joined),
+                (None, None) => return false,
+            }
+            return true;
+        }
+        self.resize.take_if(|resize| resize.advance(cx, &mut self.review));
+        self.arrival.take_if(|arrival| arrival.is_overdue(cx) || arrival.advance(cx, &mut self.review));
+        self.resize.is_some() || self.arrival.is_some() || self.upkeep.advance(cx, &mut self.review)
+    }
+}
+
+pub(crate) fn is_valid_size(size: usize) -> bool {
+    (1..=MAX_SEATS).contains(&size)
+}
+
+/// Whether two lists have the same members, in any order.
+fn are_same(one: &[NodeId], other: &[NodeId]) -> bool {
+    one.len() == other.len() && one.iter().all(|id| other.contains(id))
+}

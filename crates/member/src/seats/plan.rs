@@ -1,0 +1,189 @@
+//! The members that the committee should have next.
+
+use std::collections::BTreeMap;
+
+use gossip_committee::registry::Registry;
+use gossip_committee::{Committee, Faults, Presence};
+use gossip_core::{Members, NodeId, Peer, Status};
+
+use super::Cx;
+use super::choice::{Candidate, choose, has_tags};
+use super::intent::Intent;
+use crate::placement::Placement;
+
+/// The occasion of a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// Fills vacant seats, and gives named members their seats back.
+    Fill,
+    /// Also replaces seats that have stopped, and could come back with their disks.
+    Replace,
+    /// Carries out the operator's wish. Only this goal removes running seats because they are too many.
+    Resize,
+    /// Gives this member's seat to a successor.
+    HandOver,
+    /// Gives this member's seat up, because no successor has come.
+    StepOut,
+}
+
+/// The claim of a member to its place in the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// It votes, or is about to.
+    Sound,
+    /// It does not vote now, and keeps its seat.
+    Away,
+    /// It keeps its seat until there is a successor.
+    Replaceable,
+    /// It has no seat to keep, or its vote ends for good. Such a seat only makes the majority harder to reach.
+    Out,
+}
+
+pub(super) struct Plan<'a, P: Peer> {
+    committee: &'a Committee<Registry>,
+    members: Members<'a, P>,
+    me: NodeId,
+    /// Whether this member has a disk. Its metadata may have no room to say so.
+    has_own_disk: bool,
+    intent: Intent,
+    goal: Goal,
+    /// The members that have said in roll calls that they stop. `None` before a roll call.
+    retiring: Option<&'a [NodeId]>,
+}
+
+impl<'a, P: Peer> Plan<'a, P> {
+    /// A plan by the member table alone. It tells whether a roll call is worth its packets.
+    pub(super) fn new(cx: &'a Cx<'_, P>, goal: Goal) -> Self {
+        let committee = cx.committee();
+        let intent = Intent::of(committee);
+        Self {
+            committee,
+            members: cx.node.members(),
+            me: cx.me(),
+            has_own_disk: cx.has_disk,
+            intent,
+            goal,
+            retiring: None,
+        }
+    }
+
+    pub(super) fn after_roll_call(self, retiring: &'a [NodeId]) -> Self {
+        Self { retiring: Some(retiring), ..self }
+    }
+
+    /// The next list of members. `None` if no list is better than the present one.
+    pub(super) fn change(&self) -> Option<Vec<NodeId>> {
+        // A list that the operator has named stays, even while some of its members cannot take their seats.
+        if super::are_same(self.intent.named(), self.committee.wanted()) {
+            return None;
+        }
+        self.list().filter(|list| !super::are_same(list, self.committee.wanted()))
+    }
+
+    /// The best list of members. `None` if too few members remain for a committee.
+    pub(super) fn list(&self) -> Option<Vec<NodeId>> {
+        let present = self.committee.wanted().len();
+        let limit = if self.goal == Goal::Resize { self.intent.size() } else { self.intent.size().max(present) };
+        let is_leaving = matches!(self.goal, Goal::HandOver | Goal::StepOut);
+        // A member that is not named gets a seat only from another member.
+        let size = if is_leaving || self.intent.named().is_empty() { limit } else { present };
+
+        let mut list = self.kept(limit);
+        if list.len() < size {
+            self.fill(&mut list, size);
+        }
+
+        let sound = list.iter().filter(|id| self.standing(**id) == Standing::Sound).count();
+        let faults = self.committee.faults();
+        if sound >= faults.quorum(list.len()).max(1) {
+            return Some(list);
+        }
+        if !is_leaving || sound == 0 || faults == Faults::Lies {
+            return None;
+        }
+        // Seats without a log need a majority to vote again, and there would never be one.
+        list.retain(|id| self.standing(*id) == Standing::Sound || self.has_disk(*id) != Some(false));
+        Some(list)
+    }
+
+    /// The named and wanted members that stay in the list, up to a limit.
+    fn kept(&self, limit: usize) -> Vec<NodeId> {
+        let mut list = self.intent.named().to_vec();
+        list.retain(|id| matches!(self.standing(*id), Standing::Sound | Standing::Away));
+        let wanted =
+            |standing| self.committee.wanted().iter().copied().filter(move |id| self.standing(*id) == standing);
+        for tags in [self.tags(), &BTreeMap::new()] {
+            let sound = wanted(Standing::Sound).filter_map(|id| self.members.get(id));
+            let suited: Vec<_> = sound.filter(|it| has_tags(it, tags)).map(|it| Candidate::of(&it)).collect();
+            choose(&self.members, &mut list, &suited, limit);
+        }
+        append(&mut list, wanted(Standing::Away), limit);
+        list
+    }
+
+    /// Adds successors. Seats that find none stay.
+    fn fill(&self, list: &mut Vec<NodeId>, size: usize) {
+        let seats = self.committee.seats();
+        let mut former = seats.clone();
+        former.retain(|id| !list.contains(id) && self.standing(*id) != Standing::Out);
+        append(list, former.iter().copied().filter(|id| self.standing(*id) == Standing::Sound), size);
+        former.retain(|id| !list.contains(id));
+
+        let mut candidates = Candidate::all(&self.members, self.tags());
+        candidates.retain(|candidate| self.standing(candidate.id) == Standing::Sound);
+        // The state must not drift from disks into memory, where a stop of all members would lose it.
+        let disks = former.iter().filter(|id| self.goal != Goal::Resize && self.has_disk(**id) == Some(true)).count();
+        let lasting: Vec<_> = candidates.iter().filter(|it| it.placement.has_disk != Some(false)).cloned().collect();
+        let before = list.len();
+        choose(&self.members, list, &lasting, size);
+        let reserved = disks.saturating_sub(list.len() - before);
+        choose(&self.members, list, &candidates, size.saturating_sub(reserved));
+
+        former.sort_by_key(|id| self.has_disk(*id) != Some(true));
+        append(list, former.into_iter(), size);
+    }
+
+    fn standing(&self, id: NodeId) -> Standing {
+        let member = self.members.get(id);
+        let is_live = member.as_ref().is_some_and(|member| member.status.is_live());
+        let is_stopping = self.retiring.is_some_and(|retiring| retiring.contains(&id))
+            || member.as_ref().is_some_and(|member| member.status == Status::Left || Placement::of(member).is_draining);
+        if !self.committee.seats().contains(&id) {
+            return if is_live && !is_stopping && self.goal != Goal::StepOut { Standing::Sound } else { Standing::Out };
+        }
+
+        let is_named = self.intent.named().contains(&id);
+        if is_stopping {
+            return match self.has_disk(id) {
+                // Fewer seats would tolerate fewer liars.
+                Some(false) if self.committee.faults() == Faults::Crashes => Standing::Out,
+                Some(true) if self.goal == Goal::Fill => Standing::Away,
+                _ if is_named => Standing::Away,
+                _ => Standing::Replaceable,
+            };
+        }
+        if member.is_none() && !is_named && matches!(self.goal, Goal::Resize | Goal::HandOver) {
+            return Standing::Replaceable;
+        }
+        let votes = self.retiring.is_none() || self.committee.presence(id) == Presence::Voting;
+        if is_live && votes { Standing::Sound } else { Standing::Away }
+    }
+
+    fn has_disk(&self, id: NodeId) -> Option<bool> {
+        if id == self.me { Some(self.has_own_disk) } else { Placement::of(&self.members.get(id)?).has_disk }
+    }
+
+    fn tags(&self) -> &BTreeMap<String, String> {
+        static NONE: BTreeMap<String, String> = BTreeMap::new();
+        if let Intent::Size(growth) = &self.intent { &growth.tags } else { &NONE }
+    }
+}
+
+/// Adds the members that the list lacks, up to a size.
+fn append(list: &mut Vec<NodeId>, ids: impl Iterator<Item = NodeId>, size: usize) {
+    for id in ids {
+        if list.len() < size && !list.contains(&id) {
+            list.push(id);
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Carries out a wish for a size, once there is a committee.
+
+use gossip_committee::registry::Reply;
+use gossip_committee::{Answer, Faults, Ticket};
+use gossip_core::Peer;
+
+use super::plan::Goal;
+use super::review::Review;
+use super::{Cx, Growth};
+
+#[derive(Debug)]
+pub(super) struct Resize {
+    pub(super) wish: Growth,
+    pub(super) faults: Faults,
+    step: Step,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Unasked,
+    Storing(Ticket),
+    Stored,
+}
+
+impl Resize {
+    pub(super) fn new(wish: Growth, faults: Faults) -> Self {
+        Self { wish, faults, step: Step::Unasked }
+    }
+
+    /// Takes the next step. Returns whether nothing is left to do.
+    pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) -> bool {
+        if !cx.can_sign() || self.faults == Faults::Lies && cx.committee().faults() != Faults::Lies {
+            return true;
+        }
+        if self.step == Step::Unasked
+            && let Ok(ticket) = cx.client.ask(cx.node, cx.now, &Growth::command(Some(&self.wish)))
+        {
+            self.step = Step::Storing(ticket);
+        }
+        if self.step != Step::Stored {
+            return false;
+        }
+        let is_replaced = Growth::of(cx.committee()).as_ref() != Some(&self.wish);
+        is_replaced
+            || review.pursue(cx, Goal::Resize) && super::are_same(&cx.committee().seats(), cx.committee().wanted())
+    }
+
+    /// Handles the answer to a command. Returns whether it was the write of the wish.
+    pub(super) fn handle_answer(&mut self, ticket: Ticket, answer: Option<&Answer<Reply>>) -> bool {
+        let is_ours = self.step == Step::Storing(ticket);
+        if is_ours {
+            self.step = if answer.is_some() { Step::Stored } else { Step::Unasked };
+        }
+        is_ours
+    }
+}

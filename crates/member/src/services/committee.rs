@@ -1,0 +1,114 @@
+//! The rules between the committee and the member's phases.
+
+use gossip_committee::registry::ClientNews;
+use gossip_committee::{Faults, Refused};
+use gossip_core::{Instant, Node, Peer};
+
+use super::Services;
+use crate::health::{self, Problem};
+use crate::lifecycle::{Awaited, Owed, Part, Phase};
+use crate::output::Output;
+use crate::seats::{Cx, Growth, Seats, is_valid_size};
+
+impl<P: Peer> Services<P> {
+    /// Founds a committee by this wish, or lets the committee grow or shrink to it. It begins once the member knows its
+    /// cluster, and replaces an earlier call. A wish with [`Faults::Lies`] leaves a committee of the other kind as it is.
+    ///
+    /// # Errors
+    /// [`Refused::Members`], [`Refused::NoKey`].
+    pub fn resize_committee(&mut self, now: Instant, wish: Growth, faults: Faults) -> Result<(), Refused> {
+        if !is_valid_size(wish.size) {
+            return Err(Refused::Members);
+        }
+        if [faults, self.committee.committee().faults()].contains(&Faults::Lies) && !self.committee.has_key_pair() {
+            return Err(Refused::NoKey);
+        }
+        self.seats.resize(now, wish, faults);
+        Ok(())
+    }
+
+    /// Whether [`Self::resize_committee`] still has work. [`Growth::of`] shows the outcome afterwards.
+    pub fn is_resizing_committee(&self) -> bool {
+        self.seats.is_resizing()
+    }
+
+    /// Ends the work of [`Self::resize_committee`]. Commands in flight are still decided.
+    pub fn cancel_resize(&mut self, node: &mut Node<P>, now: Instant) {
+        self.with_seats(node, now, Seats::cancel_resize);
+    }
+
+    /// Waits for the committee's state and this member's vote again, as a joining member does. The phase stays.
+    pub fn await_committee(&mut self, now: Instant) {
+        self.seats.arrive_again(now);
+    }
+
+    /// Whether the member waits for the committee's state or for its vote. That also ends without a majority.
+    pub fn awaits_committee(&self) -> bool {
+        self.seats.awaited().is_some()
+    }
+
+    /// Runs after news of the committee and of members, once the member knows the cluster, when it begins to drain, and
+    /// at the timeout of the seats.
+    pub(super) fn advance_seats(&mut self, node: &mut Node<P>, now: Instant) {
+        let knows_cluster = self.knows_cluster();
+        let is_draining = self.phase() >= Phase::Draining;
+        self.with_seats(node, now, |seats, cx| seats.advance(cx, knows_cluster, is_draining));
+    }
+
+    pub(super) fn handle_committee_news(&mut self, node: &mut Node<P>, now: Instant, news: ClientNews) {
+        self.advance_seats(node, now);
+        let (ticket, answer) = match &news {
+            ClientNews::Answer { ticket, answer } => (*ticket, answer.as_ref()),
+            ClientNews::Refused { ticket, .. } => (*ticket, None),
+            _ => return self.outputs.push_back(Output::Committee(news)),
+        };
+        if self.with_seats(node, now, |seats, cx| seats.handle_answer(cx, ticket, answer)) {
+            return;
+        }
+        #[cfg(feature = "tasks")]
+        {
+            let mut cx = crate::permits::Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
+            if self.permits.handle_answer(&mut cx, ticket) {
+                return;
+            }
+        }
+        self.outputs.push_back(Output::Committee(news));
+    }
+
+    fn with_seats<R>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        f: impl FnOnce(&mut Seats, &mut Cx<'_, P>) -> R,
+    ) -> R {
+        let has_disk = self.disk.is_some();
+        let has_contacts = self.contacts.names().next().is_some();
+        f(&mut self.seats, &mut Cx { node, now, client: &mut self.committee, has_disk, has_contacts })
+    }
+}
+
+pub(super) struct CommitteePart<'a, P: Peer>(pub(super) &'a Services<P>);
+
+impl<P: Peer> Part<P> for CommitteePart<'_, P> {
+    fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
+        self.0.seats.awaited().filter(|_| self.0.knows_cluster())
+    }
+
+    fn is_busy(&self, _: &Node<P>) -> bool {
+        self.0.seats.is_handing_over()
+    }
+
+    fn owed(&self, _: &Node<P>) -> Vec<Owed> {
+        self.0.seats.owes_seat().then_some(Owed::Seat).into_iter().collect()
+    }
+
+    fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
+        let Services { committee, seats, .. } = self.0;
+        let troubles = committee.troubles(node, now);
+        let mut problems: Vec<_> = troubles.iter().map(|trouble| health::committee::problem(node, trouble)).collect();
+        if self.0.phase() == Phase::Ready {
+            problems.extend(health::committee::seats(node, committee.committee(), seats.declared.as_ref()));
+        }
+        problems
+    }
+}

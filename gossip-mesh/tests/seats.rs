@@ -1,0 +1,249 @@
+//! The committee while members start and stop.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_member::{Kind, Owed, Profile};
+use gossip_mesh::committee::{Declared, Faults, Growth};
+use gossip_mesh::testing::{Network, Simulated};
+use gossip_mesh::{Builder, Mesh, Result};
+use tokio::time::timeout;
+
+use crate::S;
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+const MS: Duration = Duration::from_millis(1);
+
+fn size(size: usize) -> Growth {
+    Growth { size, tags: BTreeMap::new() }
+}
+
+async fn resize(mesh: &Mesh, seats: usize) -> Result<()> {
+    mesh.committee().resize(size(seats), Faults::Crashes, 60 * S).await
+}
+
+async fn ready(builder: Builder<Simulated>) -> Result<Mesh> {
+    let mesh = builder.start().await?;
+    mesh.ready().await?;
+    Ok(mesh)
+}
+
+fn seats(mesh: &Mesh) -> Vec<String> {
+    let mut names: Vec<String> = mesh
+        .committee()
+        .inspect(|layer, node| layer.seats().iter().map(|id| Profile::of(&node.members(), *id).name).collect());
+    names.sort();
+    names
+}
+
+fn votes(mesh: &Mesh) -> bool {
+    mesh.committee().inspect(|layer, _| layer.has_vote())
+}
+
+fn warning(mesh: &Mesh) -> String {
+    mesh.problems().into_iter().filter(|it| it.kind == Kind::CommitteeSeats).map(|it| it.message).collect()
+}
+
+#[test]
+fn a_founding_returns_when_any_seat_may_fail() {
+    Network::run(1, async |net| {
+        let [a, b, _c] = net.start(NAMES).await?;
+        a.found_committee(NAMES).await?;
+        assert_eq!(seats(&a), NAMES);
+        net.crash(&a).await;
+        b.agreed().set("k", "v").await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn members_that_have_not_met_found_one_committee_later() {
+    Network::run(2, async |net| {
+        net.set_loss(1.0);
+        let a = net.member("a").join(NAMES).stream_lane(false).start().await?;
+        let b = net.member("b").stream_lane(false).start().await?;
+        let c = net.member("c").stream_lane(false).start().await?;
+        let meet = async {
+            net.sleep(20 * S).await;
+            assert!([&a, &b, &c].iter().all(|mesh| seats(mesh).is_empty()));
+            net.set_loss(0.0);
+            Ok(())
+        };
+        tokio::try_join!(resize(&a, 3), resize(&b, 3), resize(&c, 3), meet)?;
+        net.sleep(3 * S).await;
+        assert_eq!([&a, &b, &c].map(seats), [NAMES; 3]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_declared_committee_is_founded_once_although_members_start_alone() {
+    for declared in [Declared::Size(size(3)), Declared::Names(NAMES.map(String::from).into())] {
+        Network::run(3, async |net| {
+            // The first member has no contacts at either start.
+            let [first, again] = [(); 2].map(|()| net.member("a").committee(declared.clone()));
+            let a = ready(first).await?;
+            assert!(warning(&a).contains("not founded"));
+            let b = ready(net.member("b").committee(declared.clone())).await?;
+            let c = ready(net.member("c").committee(declared.clone())).await?;
+            assert_eq!(seats(&c), NAMES);
+            b.agreed().set("k", "v").await?;
+
+            a.drain().await;
+            net.partition(&["a"]);
+            let a = again.start().await?;
+            assert!(timeout(4 * S, a.ready()).await.is_err());
+            net.heal();
+            a.ready().await?;
+            assert!(votes(&a) && a.agreed().get("k").await?.is_some());
+            assert_eq!(warning(&a), "");
+            resize(&a, 2).await?;
+            assert!([&a, &b, &c].iter().any(|mesh| warning(mesh).contains("differs")));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn named_seats_without_disks_stop_together_and_get_their_seats_back() {
+    for seed in 0..4 {
+        Network::run(seed, async |net| {
+            let [a, b, c] = net.start(NAMES).await?;
+            a.found_committee(NAMES).await?;
+            let mut lock = c.lock("x").await?;
+            let owed = timeout(500 * MS, async { tokio::join!(a.drain(), b.drain()) }).await?;
+            assert_eq!(owed, (vec![], vec![]));
+            assert!(timeout(15 * S, lock.ending()).await.is_err());
+            assert!(warning(&c).contains("lacks"));
+            let (a, b) = tokio::try_join!(ready(net.member("a")), ready(net.member("b")))?;
+            assert!(votes(&a) && votes(&b));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_stand_in_gives_the_seat_back_unless_the_operator_has_named_others() {
+    Network::run(4, async |net| {
+        let [a, b, _c, d] = net.start(["a", "b", "c", "d"]).await?;
+        a.found_committee(NAMES).await?;
+        a.drain().await;
+        assert!(votes(&d));
+        let a = ready(net.member("a")).await?;
+        assert_eq!(seats(&a), NAMES);
+        b.committee().set_members(&[b.id(), d.id()], Faults::Crashes).await?;
+        net.sleep(10 * S).await;
+        assert_eq!(seats(&b), ["b", "d"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn rollouts_keep_a_lock_and_never_pause_the_committee() {
+    for (has_disks, renames) in [(false, false), (false, true), (true, false), (true, true)] {
+        let folder = tempfile::tempdir().unwrap();
+        Network::run(5, async |net| {
+            let start = |name: String| {
+                let builder = net.member(&name).tag("role", "db");
+                ready(if has_disks { builder.data_dir(folder.path().join(name)) } else { builder })
+            };
+            let user = ready(net.member("user")).await?;
+            let mut members = Vec::new();
+            for index in 0..5 {
+                members.push(start(format!("m{index}")).await?);
+            }
+            let wish = Growth { size: 3, tags: [("role".into(), "db".into())].into() };
+            user.committee().resize(wish, Faults::Crashes, 10 * S).await?;
+            let before = seats(&user);
+            let lock = user.lock("x").await?;
+            for index in 5..15 {
+                let old = members.remove(0);
+                assert_eq!(old.drain().await, []);
+                timeout(2 * S, user.agreed().set("k", "stopped")).await??;
+                members.push(start(if renames { format!("m{index}") } else { old.name().into() }).await?);
+                timeout(2 * S, user.agreed().set("k", "started")).await??;
+            }
+            net.sleep(8 * S).await;
+            assert!(lock.is_held());
+            assert_eq!(members.iter().filter(|mesh| votes(mesh)).count(), 3);
+            assert!(!has_disks || renames || seats(&user) == before, "seats with disks have moved");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_seat_that_stops_beside_a_crashed_one_leaves_a_majority() {
+    Network::run(6, async |net| {
+        let [a, b, c] = net.start(NAMES).await?;
+        a.found_committee(NAMES).await?;
+        net.crash(&c).await;
+        assert_eq!(a.drain().await, []);
+        b.agreed().set("k", "v").await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_lost_committee_blocks_neither_a_start_nor_a_stop() {
+    Network::run(7, async |net| {
+        let [a, b, c] = net.start(NAMES).await?;
+        a.found_committee(NAMES).await?;
+        tokio::join!(net.crash(&b), net.crash(&c));
+        let b = timeout(15 * S, ready(net.member("b"))).await??;
+        assert!(!votes(&b) && !b.problems().is_empty());
+        assert!(a.drain().await.contains(&Owed::Seat));
+        Ok(())
+    });
+}
+
+#[test]
+fn seats_go_to_disks_and_follow_the_size() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(8, async |net| {
+        let [a, _b] = net.start(["a", "b"]).await?;
+        net.sleep(S).await;
+        let c = ready(net.member("c").data_dir(folder.path())).await?;
+        resize(&a, 4).await?;
+        assert!(warning(&a).contains("3 of 4"));
+        resize(&a, 1).await?;
+        assert_eq!(seats(&a), ["c"]);
+        assert_eq!(c.drain().await, []);
+        assert_eq!(seats(&a), ["c"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_first_look_is_current_or_says_that_it_is_not() {
+    Network::run(9, async |net| {
+        let [a, b, c] = net.start(NAMES).await?;
+        a.found_committee(["a"]).await?;
+        b.agreed().get("k").await?;
+        let _leading = a.elect("primary").await?;
+        assert_eq!(c.leader("primary").await?.as_deref(), Some("a"));
+        assert!(c.committee().refresh().await);
+        net.partition(&["c"]);
+        assert!(!timeout(3 * S, c.committee().refresh()).await?);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_that_has_only_read_at_its_start_gets_the_answer_to_its_first_command() {
+    Network::run(10, async |net| {
+        let [a] = net.start(["a"]).await?;
+        a.found_committee(["a"]).await?;
+        let b = ready(net.member("b")).await?;
+        let height = |mesh: &Mesh| mesh.committee().inspect(|layer, _| layer.moment().height);
+        assert_eq!(height(&b), height(&a));
+        net.sleep(20 * S).await;
+        for _ in 0..200 {
+            a.agreed().set("k", "v").await?;
+        }
+        net.sleep(S).await;
+        assert!(height(&b) < 10, "it follows without a need");
+        b.agreed().set("k", "w").await?;
+        Ok(())
+    });
+}
