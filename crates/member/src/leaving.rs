@@ -19,6 +19,12 @@ pub(crate) enum Leaving {
     No,
     Draining(Instant),
     Reporting(Instant),
+    /// All was handed over. Other members may still send more.
+    Settled,
+    /// The member waits no longer.
+    TimedOut,
+    /// The member takes no more messages, and has not handed over this many tasks.
+    Closed(usize),
 }
 
 impl Leaving {
@@ -29,9 +35,14 @@ impl Leaving {
 
     pub(crate) fn poll_timeout(self) -> Option<Instant> {
         match self {
-            Self::No => None,
+            Self::No | Self::Settled | Self::TimedOut | Self::Closed(_) => None,
             Self::Draining(end) | Self::Reporting(end) => Some(end),
         }
+    }
+
+    /// Whether the member should wait for its tasks.
+    pub(crate) fn is_busy(self, tasks: &Tasks) -> bool {
+        self.poll_timeout().is_some() || matches!(self, Self::Settled) && !tasks.is_settled()
     }
 
     /// Whether the step can end before its deadline.
@@ -44,8 +55,9 @@ impl Leaving {
         if self.poll_timeout()? > now && !self.is_done(tasks) {
             return None;
         }
-        if let Self::Reporting(_) = std::mem::take(self) {
-            return Some(Output::HandedOver);
+        if let Self::Reporting(_) = self {
+            *self = if tasks.is_settled() { Self::Settled } else { Self::TimedOut };
+            return None;
         }
         for worker in tasks.seats().collect::<Vec<_>>() {
             // An advert that cannot be withdrawn goes when the node leaves.

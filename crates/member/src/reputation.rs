@@ -1,5 +1,5 @@
 //! Carries trust between members: opinions in a key of each member, and scores into the choice of gossip partners.
-//! It also tells the tasks the tags of the members.
+//! It also tells the tasks the tags and the places of the members.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,8 +7,9 @@ use std::time::Duration;
 use gossip_core::kv::{Scope, WriteOptions};
 use gossip_core::reserved::key::OPINIONS;
 use gossip_core::{Event, Instant, Node, NodeId, Peer};
-use gossip_tasks::{Score, Tasks};
+use gossip_tasks::{Score, Site, Tasks};
 
+use crate::placement::Placement;
 use crate::profile::Profile;
 
 /// Lifetime of the key. The time that is left tells its age, whatever the clocks say.
@@ -75,7 +76,7 @@ impl Reputation {
 
     fn read_member<P: Peer>(&mut self, tasks: &mut Tasks, node: &Node<P>, now: Instant, id: NodeId) {
         let live = node.members().get(id).filter(|member| member.status.is_live());
-        tasks.set_tags(id, live.as_ref().map(|member| Profile::decode(id, member.metadata).tags).unwrap_or_default());
+        describe_member(tasks, node, id);
         if live.is_some() && id != node.identity().id {
             self.met.entry(id).or_insert(now);
             self.joined.get_or_insert(now);
@@ -157,4 +158,26 @@ impl Reputation {
         self.weighed = tasks.trust().revision();
         self.weigh_at = (!self.weights.is_empty()).then(|| now + WEIGH_INTERVAL);
     }
+}
+
+/// Tells the tasks the tags and the site of a member.
+fn describe_member<P: Peer>(tasks: &mut Tasks, node: &Node<P>, id: NodeId) {
+    let Some(member) = node.members().get(id).filter(|member| member.status.is_live()) else {
+        tasks.set_tags(id, BTreeMap::new());
+        return tasks.set_site(id, None);
+    };
+    let placement = Placement::of(&member);
+    let mut site = Site::default();
+    site.has_disk = placement.has_disk == Some(true);
+    site.host = placement.host;
+    site.zone = Some(placement.zone).filter(|zone| !zone.is_empty());
+    site.is_draining = placement.is_draining;
+
+    let mut tags = Profile::decode(id, member.metadata).tags;
+    tags.extend(site.zone.clone().map(|zone| ("zone".into(), zone)));
+    tasks.set_tags(id, tags);
+
+    // Without a site, a newcomer would get copies by its rank until its metadata arrives.
+    let has_site = placement.has_disk.is_some() || node.members().awaits_metadata(id);
+    tasks.set_site(id, has_site.then_some(site));
 }

@@ -5,17 +5,13 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
-use core::hash::Hasher as _;
 
 use gossip_core::{Identity, NodeId};
-use siphasher::sip::SipHasher13;
 
 use crate::local_workers::Seat;
+use crate::replicas::{Candidate, Choice, Site, choose};
 use crate::task::Skill;
 
-/// Number of members that keep a task, the owner included.
-pub(crate) const KEEPERS: usize = 3;
 /// Maximum number of skills in an advert.
 pub(crate) const MAX_SKILLS: usize = 16;
 /// Maximum number of origins whose keepers are remembered.
@@ -89,10 +85,17 @@ pub(crate) struct Cluster {
     /// The live workers with each skill, ascending.
     able: BTreeMap<Skill, Vec<NodeId>>,
     /// The keepers of each origin, as far as anybody has asked.
-    replica_sets: BTreeMap<NodeId, Arc<[Identity]>>,
+    replica_sets: BTreeMap<NodeId, Choice>,
+    /// Whether keepers may have changed since the records were last moved.
+    pub(crate) has_changed: bool,
+    sites: BTreeMap<NodeId, Site>,
+    /// Members that have told this one that they drain. Their sites may say so later.
+    draining: BTreeSet<NodeId>,
+    /// Members that do not answer while this one drains.
+    silent: BTreeSet<NodeId>,
     /// Members that do not take part in this protocol.
     passed_over: BTreeSet<NodeId>,
-    /// Whether this member is about to leave, so that it keeps nothing any more.
+    /// Whether this member is about to leave.
     pub(crate) leaves: bool,
 }
 
@@ -107,6 +110,10 @@ impl Cluster {
             revision: 0,
             able: BTreeMap::new(),
             replica_sets: BTreeMap::new(),
+            has_changed: false,
+            sites: BTreeMap::new(),
+            draining: BTreeSet::new(),
+            silent: BTreeSet::new(),
             passed_over: BTreeSet::new(),
             leaves: false,
         }
@@ -118,12 +125,7 @@ impl Cluster {
         if before == Some(member.generation) {
             return false;
         }
-        self.passed_over.remove(&member.id);
-        self.replica_sets.retain(|origin, replica_set| {
-            let is_keeper = replica_set.iter().any(|keeper| keeper.id == member.id);
-            let last = replica_set.last().map_or(0, |keeper| rank(*origin, keeper.id));
-            !is_keeper && replica_set.len() == KEEPERS && last > rank(*origin, member.id)
-        });
+        self.reset(member.id);
         if before.is_none() {
             self.list(member.id, true);
         }
@@ -135,9 +137,50 @@ impl Cluster {
         if self.live.remove(&id).is_none() {
             return false;
         }
-        self.replica_sets.retain(|_, replica_set| replica_set.iter().all(|keeper| keeper.id != id));
+        self.reset(id);
         self.list(id, false);
         true
+    }
+
+    /// Forgets the answers of a member that is gone or has restarted.
+    fn reset(&mut self, id: NodeId) {
+        self.passed_over.remove(&id);
+        self.draining.remove(&id);
+        self.silent.remove(&id);
+        self.reconsider(id);
+    }
+
+    pub(crate) fn set_site(&mut self, id: NodeId, site: Option<Site>) {
+        if self.sites.get(&id) != site.as_ref() {
+            _ = if let Some(site) = site { self.sites.insert(id, site) } else { self.sites.remove(&id) };
+            self.reconsider(id);
+        }
+    }
+
+    /// Notes that a member has said whether it drains. A drain never ends, and answers come in any order.
+    pub(crate) fn note_answer(&mut self, id: NodeId, is_draining: bool) {
+        let was_silent = self.silent.remove(&id);
+        if is_draining && self.draining.insert(id) || was_silent {
+            self.reconsider(id);
+        }
+    }
+
+    /// Notes that a member does not answer. A drain cannot wait for the failure detector, and goes on with other keepers.
+    pub(crate) fn note_silence(&mut self, id: NodeId) {
+        if self.leaves && self.silent.insert(id) {
+            self.reconsider(id);
+        }
+    }
+
+    /// Drops the remembered keepers that a change of this member affects.
+    fn reconsider(&mut self, id: NodeId) {
+        let mut choices = core::mem::take(&mut self.replica_sets);
+        choices.retain(|origin, choice| {
+            let with_member = choice.contenders.iter().copied().chain([id]);
+            !choice.contenders.contains(&id) && !self.choose_among(*origin, with_member).contenders.contains(&id)
+        });
+        self.replica_sets = choices;
+        self.has_changed = true;
     }
 
     /// Notes whether a member cannot keep tasks. Returns whether that is new.
@@ -222,39 +265,52 @@ impl Cluster {
         self.live.get(&member.id) == Some(&member.generation)
     }
 
-    /// The members that keep tasks from this origin; the first is the owner. The origin itself comes first while it lives,
-    /// then the others in the order of rendezvous hashing (Thaler and Ravishankar 1998).
+    /// Whether a member lives, and may know this protocol.
+    pub(crate) fn takes_part(&self, member: NodeId) -> bool {
+        self.is_live(member) && !self.passed_over.contains(&member)
+    }
+
+    /// Whether nothing says that a member is about to go.
+    pub(crate) fn stays(&self, member: NodeId) -> bool {
+        if member == self.me {
+            return !self.leaves;
+        }
+        !self.draining.contains(&member)
+            && !self.silent.contains(&member)
+            && self.sites.get(&member).is_none_or(|site| !site.is_draining)
+    }
+
+    /// The member that owns the tasks from this origin once the draining members have left.
+    pub(crate) fn successor(&mut self, origin: NodeId) -> Option<NodeId> {
+        self.replica_set(origin).iter().map(|keeper| keeper.id).find(|keeper| self.stays(*keeper))
+    }
+
+    /// The members that keep tasks from this origin; the first is the owner.
     pub(crate) fn replica_set(&mut self, origin: NodeId) -> Arc<[Identity]> {
-        if let Some(replica_set) = self.replica_sets.get(&origin) {
-            return Arc::clone(replica_set);
+        if let Some(choice) = self.replica_sets.get(&origin) {
+            return Arc::clone(&choice.keepers);
         }
         if self.replica_sets.len() >= MAX_CACHED_SETS {
             self.replica_sets.clear();
         }
-        let replica_set = self.peek_replica_set(origin);
-        self.replica_sets.insert(origin, Arc::clone(&replica_set));
-        replica_set
+        let choice = self.choose_among(origin, self.live());
+        Arc::clone(&self.replica_sets.entry(origin).or_insert(choice).keepers)
     }
 
     /// The same as [`Self::replica_set`], but the answer is not remembered.
     pub(crate) fn peek_replica_set(&self, origin: NodeId) -> Arc<[Identity]> {
-        if let Some(replica_set) = self.replica_sets.get(&origin) {
-            return Arc::clone(replica_set);
+        match self.replica_sets.get(&origin) {
+            Some(choice) => Arc::clone(&choice.keepers),
+            None => self.choose_among(origin, self.live()).keepers,
         }
-        let mut best: Vec<(Reverse<u64>, Identity)> = Vec::with_capacity(KEEPERS + 1);
-        for (id, generation) in &self.live {
-            let is_last = self.live.len() == self.passed_over.len() + 1;
-            if self.passed_over.contains(id) || self.leaves && *id == self.me && !is_last {
-                continue;
-            }
-            let place = (Reverse(rank(origin, *id)), Identity::new(*id, *generation));
-            let at = best.partition_point(|other| *other < place);
-            if at < KEEPERS {
-                best.insert(at, place);
-                best.truncate(KEEPERS);
-            }
-        }
-        best.into_iter().map(|(_, member)| member).collect()
+    }
+
+    fn choose_among(&self, origin: NodeId, members: impl Iterator<Item = NodeId>) -> Choice {
+        let candidates = members.filter(|id| !self.passed_over.contains(id)).filter_map(|id| {
+            let member = Identity::new(id, *self.live.get(&id)?);
+            Some(Candidate { member, site: self.sites.get(&id), stays: self.stays(id) })
+        });
+        choose(origin, candidates.collect())
     }
 
     pub(crate) fn clear_replica_cache(&mut self) {
@@ -262,21 +318,12 @@ impl Cluster {
     }
 }
 
-fn rank(origin: NodeId, member: NodeId) -> u64 {
-    if origin == member {
-        return u64::MAX;
-    }
-    let mut hasher = SipHasher13::new();
-    hasher.write(origin.as_bytes());
-    hasher.write(member.as_bytes());
-    hasher.finish()
-}
-
 #[cfg(test)]
 mod tests {
     use alloc::vec;
 
     use super::*;
+    use crate::replicas::KEEPERS;
 
     fn member(number: u64) -> Identity {
         Identity::new(NodeId::from_name(&format!("{number}")), 1)
@@ -307,6 +354,26 @@ mod tests {
                 assert_eq!(remembered, cluster.replica_set(member(origin).id), "step {step}");
             }
             (0..31).for_each(|origin| _ = cluster.replica_set(member(origin).id));
+        }
+    }
+
+    #[test]
+    fn cached_replica_sets_follow_sites_and_drains() {
+        let mut cluster = Cluster::new(member(0).id);
+        for step in 0..600_u64 {
+            let changed = member(step * 7 % 13);
+            let site = Site { has_disk: step % 4 == 0, zone: Some(format!("{}", step % 3)), ..Site::default() };
+            match step % 11 {
+                0 => _ = cluster.down(changed.id),
+                1 => cluster.note_answer(changed.id, true),
+                2 => cluster.set_site(changed.id, None),
+                3..7 => cluster.set_site(changed.id, Some(site)),
+                _ => _ = cluster.up(Identity::new(changed.id, step)),
+            }
+            for origin in (0..13).map(|number| member(number).id) {
+                let computed = cluster.choose_among(origin, cluster.live()).keepers;
+                assert_eq!(cluster.replica_set(origin), computed, "step {step}");
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use crate::cluster::KEEPERS;
+use crate::replicas::KEEPERS;
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 
@@ -11,7 +11,8 @@ use crate::tasks::Tasks;
 pub struct Copies {
     /// Number of live members that hold a copy.
     pub held: usize,
-    /// Number of members that should: two, one in a cluster of two, and none if this member was never in a cluster.
+    /// Number of members that should: two, one in a cluster of two, and none if this member was never in a cluster
+    /// and is not joining one.
     pub promised: usize,
 }
 
@@ -41,23 +42,23 @@ impl Record {
     }
 }
 
-/// Number of copies that are promised if members with such a status count.
-pub(crate) fn promised<P: Peer>(node: &Node<P>, counts: impl Fn(Status) -> bool) -> usize {
-    match node.members().len() {
-        0 | 1 if node.cluster_id().is_none() => 0,
-        // After a restart the size of the cluster is not known.
-        0 | 1 => KEEPERS - 1,
-        _ => node.members().iter().filter(|member| counts(member.status)).take(KEEPERS).count().saturating_sub(1),
-    }
-}
-
 impl Tasks {
+    /// Number of copies that are promised if members with such a status count.
+    pub(crate) fn promised<P: Peer>(&self, node: &Node<P>, counts: impl Fn(Status) -> bool) -> usize {
+        match node.members().len() {
+            0 | 1 if node.cluster_id().is_none() && !self.is_joining() => 0,
+            // The size of the cluster is not known yet.
+            0 | 1 => KEEPERS - 1,
+            _ => node.members().iter().filter(|member| counts(member.status)).take(KEEPERS).count().saturating_sub(1),
+        }
+    }
+
     /// Counts the copies of a task. `None` unless this member owns it. Check this at [`crate::News::Kept`]: a member
     /// that reaches too few others accepts tasks all the same.
     pub fn copies<P: Peer>(&self, node: &Node<P>, id: TaskId) -> Option<Copies> {
         let is_owner = self.cluster.peek_replica_set(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id);
         let held = self.held(id).filter(|_| is_owner)?;
-        Some(Copies { held, promised: promised(node, |_| true) })
+        Some(Copies { held, promised: self.promised(node, |_| true) })
     }
 
     /// Number of other keepers that hold a task.
@@ -76,6 +77,13 @@ impl Tasks {
             record.missing.retain(|missing| missing.keeper != keeper || missing.is_refused);
         } else if is_keeper {
             record.note_missing(keeper, self.now, true);
+        }
+        let holds = is_kept && record.missing.iter().all(|missing| missing.keeper != keeper);
+        self.store.note_holder(id, keeper, holds);
+        if holds && is_keeper {
+            self.vouch(keeper, id);
+            // A keeper without room refuses the copy before it answers this.
+            self.ask_whether_stays(keeper);
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Greetings: members that do not know this protocol can keep no tasks. A member greets another one before it relies on
 //! it for the first time. One that gets the greeting and does not return it is passed over from then on.
-//! The returned greeting names the member's version of the protocol.
+//! The returned greeting names the member's version of the protocol, and says whether the member drains.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_core::{Instant, NodeId};
+use gossip_core::{Identity, Instant, NodeId};
 
 use crate::outbox::Sent;
 use crate::task::{Skill, TaskId};
@@ -15,6 +15,8 @@ use crate::wire::Message;
 
 /// Version of the protocol. Version 2 has extras, long messages and parts of results.
 pub(crate) const VERSION: u8 = 2;
+/// Added to the version by a member that drains. Version 0.1.2 reads the sum as a later version.
+const DRAINS: u8 = 0x80;
 /// Time to return a greeting.
 const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -57,6 +59,11 @@ impl Greetings {
         self.awaited.values().any(|(_, ids)| !ids.is_empty())
     }
 
+    /// The members that were asked for their version, and have not answered.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        self.awaited.keys().copied()
+    }
+
     pub(crate) fn has_heard(&self, member: NodeId) -> bool {
         self.heard.contains(&member)
     }
@@ -86,15 +93,17 @@ impl Tasks {
         version
     }
 
-    fn ask_version(&mut self, member: NodeId) {
+    pub(crate) fn ask_version(&mut self, member: NodeId) {
         self.greetings.awaited.entry(member).or_default().0 = self.now + PATIENCE;
         if self.greet(member) {
             self.say(member, &Message::Hello { asks: true }, Sent::Note);
         }
     }
 
-    pub(crate) fn handle_version(&mut self, from: NodeId, version: u8) {
-        self.greetings.versions.insert(from, version);
+    pub(crate) fn handle_version(&mut self, sender: Identity, version: u8) {
+        let from = sender.id;
+        self.handle_intent(sender, version & DRAINS != 0);
+        self.greetings.versions.insert(from, version & !DRAINS);
         if let Some((_, ids)) = self.greetings.awaited.remove(&from) {
             ids.into_iter().for_each(|id| self.outbox.copy(from, [id]));
             self.offer_again(from);
@@ -113,7 +122,8 @@ impl Tasks {
     /// Returns a greeting.
     pub(crate) fn greet_back(&mut self, to: NodeId) {
         self.greetings.owed.remove(&to);
-        self.say(to, &Message::Version(VERSION), Sent::Answer);
+        let version = if self.cluster.leaves { VERSION | DRAINS } else { VERSION };
+        self.say(to, &Message::Version(version), Sent::Answer);
     }
 
     /// A greeting could not be returned. It is, once the member is back.
@@ -146,8 +156,7 @@ impl Tasks {
         if self.cluster.pass_over(from, false) {
             self.rebalance(&BTreeSet::new());
         }
-        let promised: Vec<_> = self.pending_submits.keys().copied().collect();
-        promised.into_iter().for_each(|id| self.check_pending_submit(id));
+        self.check_pending_submits();
     }
 
     /// Passes over members that do not return their greeting.
@@ -164,7 +173,10 @@ impl Tasks {
             is_new |= self.cluster.pass_over(id, true);
         }
         let due = self.greetings.awaited.iter().filter(|(_, (at, _))| *at <= now).map(|(id, _)| *id);
-        due.collect::<Vec<_>>().into_iter().for_each(|id| self.ask_version(id));
+        for id in due.collect::<Vec<_>>() {
+            self.cluster.note_silence(id);
+            self.ask_version(id);
+        }
         if is_new {
             self.rebalance(&BTreeSet::new());
         }

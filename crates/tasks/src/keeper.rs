@@ -1,14 +1,13 @@
-//! Copies: who keeps the tasks of an origin, and who takes over when members come and go.
+//! Copies: a member joins them with its own records, and takes their tasks over when it becomes the owner.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_core::{Identity, NodeId};
 
-use crate::cluster::KEEPERS;
 use crate::news::News;
 use crate::outbox::Sent;
+use crate::rebalance::RECENT;
 use crate::recovery::JOIN_TIME;
 use crate::store::{OriginLog, Role};
 use crate::task::{Outcome, Record, State, TaskId};
@@ -16,12 +15,9 @@ use crate::tasks::Tasks;
 use crate::wire::Message;
 
 /// Time for workers to report to a new owner before it starts tasks.
-const GRACE: Duration = Duration::from_secs(2);
+pub(crate) const GRACE: Duration = Duration::from_secs(2);
 /// A keeper that others have replaced drops its copies after this time.
-const DROP: Duration = Duration::from_secs(60);
-/// Changes of this time may not have reached all keepers when their owner failed. It is longer than the time after which a
-/// failure is noticed.
-const RECENT: Duration = Duration::from_secs(60);
+pub(crate) const DROP: Duration = Duration::from_secs(60);
 
 impl Tasks {
     /// Creates the log for tasks from this generation, which this member owns from the start.
@@ -29,8 +25,7 @@ impl Tasks {
         let me = self.me;
         if !self.store.logs.contains_key(&me) {
             let told = self.cluster.replica_set(me.id).iter().copied().filter(|keeper| *keeper != me).collect();
-            let role = if self.cluster.leaves { Role::Keeper } else { Role::Owner };
-            self.store.logs.insert(me, OriginLog::new(role, told, None));
+            self.store.logs.insert(me, OriginLog::new(Role::Owner, told, None));
         }
     }
 
@@ -51,10 +46,14 @@ impl Tasks {
 
     /// Handles the records that another member sent. Returns those that found no room.
     pub(crate) fn handle_copies(&mut self, from: NodeId, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
+        self.announce_drain(from);
         let mut refused = Vec::new();
         for (id, record) in records {
             let is_former = record.has_ended() && self.cluster.replica_set(id.origin.id).iter().all(|it| it.id != from);
+            let theirs = record.state.clone();
+            let mut is_news = true;
             if let Some(known) = self.store.local_mut(id) {
+                is_news = known.state != theirs;
                 if is_former && !known.former.contains(&from) {
                     known.former.push(from);
                 }
@@ -64,39 +63,18 @@ impl Tasks {
             } else if !self.add(id, record) {
                 refused.push(id);
             }
+            if self.store.get(id).is_some_and(|mine| mine.state == theirs) {
+                self.store.note_holder(id, from, true);
+                if is_news {
+                    self.supply(id);
+                    self.ask_successor(id.origin.id);
+                }
+            }
             self.note_answer(from, id);
             self.fetched(from, id);
         }
         self.counters.refused += refused.len() as u64;
         refused
-    }
-
-    /// Asks the first keeper of a task that was not asked yet. Returns false if there is none.
-    pub(crate) fn ask_for_copy(&mut self, id: TaskId, mut asked: Vec<NodeId>) -> bool {
-        let replica_set = self.cluster.replica_set(id.origin.id);
-        let next = replica_set.iter().find(|keeper| keeper.id != self.me.id && !asked.contains(&keeper.id));
-        let Some(keeper) = next.filter(|_| asked.len() < KEEPERS) else { return false };
-        asked.push(keeper.id);
-        self.wanted.insert(id, asked);
-        self.say(keeper.id, &Message::Want(id), Sent::Want(id));
-        true
-    }
-
-    /// Handles a member's answer, or its silence, about a task that the application has fetched.
-    pub(crate) fn fetched(&mut self, from: NodeId, id: TaskId) {
-        let is_known = self.store.get(id).is_some();
-        if !is_known && self.wanted.get(&id).is_some_and(|asked| asked.last() != Some(&from)) {
-            return;
-        }
-        let Some(asked) = self.wanted.remove(&id) else { return };
-        // An owner that has just restarted may not have the task back yet.
-        if !is_known && self.ask_for_copy(id, asked) {
-            return;
-        }
-        if let Some(log) = self.store.logs.get_mut(&id.origin).filter(|log| is_known && log.drop_at.is_some()) {
-            log.fetched.insert(id.number);
-        }
-        self.news.push_back(News::Fetched(id));
     }
 
     /// Creates the log for tasks from another generation, unless there is one.
@@ -107,7 +85,8 @@ impl Tasks {
             let role = if is_owner { Role::Heir { at: self.now + grace, is_orderly: false } } else { Role::Keeper };
             let told = replica_set.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
             let drop_at = replica_set.iter().all(|keeper| keeper.id != self.me.id).then_some(self.now + DROP);
-            self.store.logs.insert(origin, OriginLog::new(role, told, drop_at));
+            let steady_at = Some(self.now + RECENT);
+            self.store.logs.insert(origin, OriginLog { steady_at, ..OriginLog::new(role, told, drop_at) });
         }
     }
 
@@ -135,7 +114,6 @@ impl Tasks {
 
     fn add(&mut self, id: TaskId, record: Record) -> bool {
         self.open_log(id.origin, GRACE);
-        let is_recent = record.since + RECENT > self.now;
         if !self.store.insert(id, record) {
             if id.origin != self.me && self.store.logs.get(&id.origin).is_some_and(|log| log.records.is_empty()) {
                 self.store.logs.remove(&id.origin);
@@ -144,10 +122,6 @@ impl Tasks {
         }
         if self.store.owns(id.origin) {
             self.adopt(id, false);
-        }
-        // Another keeper may have missed it.
-        if is_recent {
-            self.share(id);
         }
         if self.store.get(id).is_some_and(Record::has_ended) {
             self.announce(id);
@@ -200,7 +174,7 @@ impl Tasks {
         }
         let Some(record) = self.store.get(id) else { return };
         match record.state {
-            State::Waiting if record.task.retries == 0 && !is_orderly && !record.task.needs_permit => {
+            State::Waiting if record.is_lost_in_doubt() && !is_orderly && !record.is_unstarted => {
                 let reason = b"its owner disappeared, and it may have started"[..].into();
                 self.finish(id, Outcome::Lost, self.me.id, reason);
             }
@@ -208,77 +182,6 @@ impl Tasks {
             State::Running(worker) if !self.cluster.lives(worker) => self.lose(id, worker.id),
             State::Running(_) => self.checks.doubt(self.now, id),
             State::Ended { .. } => (),
-        }
-    }
-
-    /// Moves the records to where they belong, after members came or went. `left` are members that left in good order.
-    pub(crate) fn rebalance(&mut self, left: &BTreeSet<NodeId>) {
-        let keepers = self.cluster.replica_set(self.me.id).len();
-        if keepers != self.keepers_changed.0 {
-            self.keepers_changed = (keepers, Some(self.now));
-        }
-        let origins: Vec<Identity> = self.store.logs.keys().copied().collect();
-        origins.into_iter().for_each(|origin| self.rebalance_log(origin, left));
-        self.claim_runs();
-        self.review_restored();
-        let promised: Vec<TaskId> = self.pending_submits.keys().copied().collect();
-        promised.into_iter().for_each(|id| self.check_pending_submit(id));
-    }
-
-    fn rebalance_log(&mut self, origin: Identity, left: &BTreeSet<NodeId>) {
-        let replica_set = self.cluster.replica_set(origin.id);
-        let Some(owner) = replica_set.first().copied() else { return };
-        let (me, now) = (self.me.id, self.now);
-        let Some(log) = self.store.logs.get_mut(&origin) else { return };
-        let (before, is_owner) = (log.role, owner.id == me);
-        // A keeper has told the owner everything, and names it first.
-        let previous = if before == Role::Keeper { log.told.first().copied() } else { Some(self.me) };
-        let is_new_owner = previous != Some(owner);
-        if is_owner && before == Role::Keeper {
-            let is_orderly = previous.is_some_and(|previous| left.contains(&previous.id));
-            log.role = Role::Heir { at: now + GRACE, is_orderly };
-        } else if !is_owner {
-            log.role = Role::Keeper;
-        }
-        let receivers: Vec<Identity> = replica_set.iter().copied().filter(|keeper| keeper.id != me).collect();
-        let count = if is_owner { KEEPERS } else { 1 };
-        let told = core::mem::replace(&mut log.told, receivers.clone());
-        log.drop_at = if replica_set.iter().all(|keeper| keeper.id != me) {
-            Some(log.drop_at.unwrap_or(now + DROP))
-        } else {
-            None
-        };
-        // One member sends a new owner everything. The last keeper sends only what must not be lost.
-        let sends_all = is_owner || before == Role::Owner || replica_set.get(1).is_some_and(|second| second.id == me);
-        if told != receivers {
-            for (number, record) in &mut log.records {
-                record.missing.retain(|missing| receivers.iter().any(|keeper| keeper.id == missing.keeper));
-                for new in receivers.iter().filter(|keeper| is_owner && !told.contains(keeper)) {
-                    record.note_missing(new.id, now, false);
-                    // An answer from the keeper's last generation counts no more.
-                    self.pending_submits
-                        .get_mut(&TaskId { origin, number: *number })
-                        .map(|answered| answered.remove(&new.id));
-                }
-            }
-        }
-        for receiver in receivers.into_iter().take(count) {
-            let is_told = told.contains(&receiver);
-            if is_told && !is_new_owner {
-                continue;
-            }
-            let belongs = |record: &Record| {
-                record.since + RECENT > now
-                    || !record.missing.is_empty()
-                    || !is_told && (sends_all || !record.has_ended())
-            };
-            let numbers = log.records.iter().filter(|(_, record)| belongs(record)).map(|(number, _)| *number);
-            self.outbox.copy(receiver.id, numbers.map(|number| TaskId { origin, number }));
-        }
-        if before == Role::Owner && !is_owner {
-            let waiting = log.records.iter().filter(|(_, record)| record.state == State::Waiting);
-            let waiting: Vec<TaskId> = waiting.map(|(number, _)| TaskId { origin, number: *number }).collect();
-            waiting.into_iter().for_each(|id| self.unline(id));
         }
     }
 
@@ -330,13 +233,18 @@ impl Tasks {
         }
     }
 
+    pub(crate) fn check_pending_submits(&mut self) {
+        let promised: Vec<TaskId> = self.pending_submits.keys().copied().collect();
+        promised.into_iter().for_each(|id| self.check_pending_submit(id));
+    }
+
     /// Tells the application once a new task has all its copies.
     pub(crate) fn check_pending_submit(&mut self, id: TaskId) {
         let replica_set = self.cluster.replica_set(id.origin.id);
         let Some(answered) = self.pending_submits.get(&id) else { return };
         let mut others = replica_set.iter().filter(|keeper| keeper.id != self.me.id);
         let keeps = |id: NodeId| answered.contains(&id) && self.greetings.has_heard(id);
-        if others.all(|keeper| keeps(keeper.id)) {
+        if self.joining.waits_until().is_none() && others.all(|keeper| keeps(keeper.id)) {
             let copies = self.held(id);
             self.pending_submits.remove(&id);
             self.store.local_mut(id).into_iter().for_each(|record| record.copies = copies);

@@ -27,6 +27,7 @@ impl<P: Peer> Layer<P> for Tasks {
             Event::Direct(direct) if direct.port == PORT => {
                 self.hear(direct.from.id);
                 match Message::decode(self.now, &direct.data) {
+                    Some(Message::Want(id)) if id.is_partial() => self.tell_origin(node, direct.from.id, id),
                     Some(message) => self.handle_message(direct.from, message),
                     None => self.counters.dropped += 1,
                 }
@@ -75,6 +76,10 @@ impl<P: Peer> Layer<P> for Tasks {
         self.handle_transfers();
         self.handle_logs();
         self.handle_recovery();
+        self.handle_joining();
+        if self.lookups.deadline.is_some_and(|at| at <= now) {
+            self.continue_lookups();
+        }
         while let Some(id) = self.store.take_expired(now) {
             // Only the owner knows whether the task has started. A later owner checks the expiry when it adopts the task.
             if self.store.owns(id.origin) && !self.is_held(id) {
@@ -113,6 +118,8 @@ impl Tasks {
             self.checks.poll_timeout(),
             self.retries.poll_timeout(),
             self.probe,
+            self.lookups.deadline,
+            self.joining.waits_until(),
             self.recovery.deadline,
             self.greetings.poll_timeout(),
             self.transfers.poll_timeout(self.now),
@@ -140,6 +147,9 @@ impl Tasks {
             }
             Message::Stop(id) => self.stop_run(id),
             Message::Check(ids) => self.handle_check(ids),
+            Message::Refuse(ids) if ids.len() == 2 && ids[0].is_partial() => {
+                self.handle_origin(ids[0], ids[1].origin.id)
+            }
             Message::Refuse(ids) => {
                 for id in ids {
                     self.acknowledge(from.id, id, false);
@@ -152,8 +162,9 @@ impl Tasks {
                 }
             }
             Message::Hello { asks: true } => self.greet_back(from.id),
-            Message::Hello { asks: false } => self.handle_version(from.id, 1),
-            Message::Version(version) => self.handle_version(from.id, version),
+            Message::Hello { asks: false } => self.handle_version(from, 1),
+            Message::Version(version) => self.handle_version(from, version),
+            Message::Unstarted(id) => self.handle_unstarted(from.id, id),
             Message::Probe => (),
             Message::Want(id) if self.store.get(id).is_some() => self.outbox.copy(from.id, [id]),
             Message::Want(id) => self.refuse(from.id, vec![id]),
@@ -184,7 +195,7 @@ impl Tasks {
                 changed.push(member.id);
             }
         }
-        if changed.is_empty() {
+        if !self.cluster.has_changed {
             return false;
         }
         // Whether it is gone or another generation of it began: it has neither offers nor tasks.
@@ -192,6 +203,7 @@ impl Tasks {
             self.local_workers.forget(id);
             self.outbox.forget(id);
             self.greetings.forget(id);
+            self.drain.forget(id);
             self.lanes.forget(id);
             self.forget_transfers(id);
             self.recovery.forget(id);

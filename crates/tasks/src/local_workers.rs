@@ -61,6 +61,8 @@ pub(crate) struct Run {
     pub(crate) start: u32,
     /// The number of the start that the application was told. A later owner may count otherwise.
     pub(crate) attempt: u32,
+    /// Whether the task may not start again.
+    pub(crate) is_last_try: bool,
     /// The owner that knows of this run.
     pub(crate) owner: Identity,
     pub(crate) progress: String,
@@ -161,6 +163,11 @@ impl LocalWorkers {
         Some((owner, skill, slots))
     }
 
+    /// Whether an owner has not answered a request for tasks yet.
+    pub(crate) fn awaits_tasks(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
     /// An owner has answered, or will not. Returns whether an offer may have overtaken the answer.
     pub(crate) fn answered(&mut self, owner: NodeId) -> bool {
         let Some(request) = self.requests.remove(&owner) else { return false };
@@ -213,7 +220,8 @@ impl LocalWorkers {
     pub(crate) fn start(&mut self, id: TaskId, start: u32, skill: &Skill, owner: Identity) -> Option<u64> {
         let (seat, _) = self.free(skill)?;
         self.seats.get_mut(&seat)?.busy += 1;
-        self.running.insert(id, Run { seat, start, attempt: start, owner, progress: String::new() });
+        let run = Run { seat, start, attempt: start, is_last_try: false, owner, progress: String::new() };
+        self.running.insert(id, run);
         Some(seat)
     }
 

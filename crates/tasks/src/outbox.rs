@@ -208,6 +208,22 @@ impl Outbox {
         self.copies.remove(&member);
     }
 
+    /// The copies that are queued or in flight, with their receivers.
+    pub(crate) fn unsettled_copies(&self) -> impl Iterator<Item = (NodeId, TaskId)> {
+        let queued = self.copies.iter().flat_map(|(to, copies)| copies.ids.iter().map(|id| (*to, *id)));
+        let in_flight = self.sent.iter().flat_map(|(message, sent)| {
+            let ids = if let Sent::Copies(ids) = sent { &ids[..] } else { &[] };
+            ids.iter().map(|id| (message.to, *id))
+        });
+        queued.chain(in_flight)
+    }
+
+    /// The tasks whose result or cancellation has not reached their owner.
+    pub(crate) fn unsettled_ends(&self) -> impl Iterator<Item = TaskId> {
+        let reports = self.reports.values().map(|waiting| &waiting.report);
+        reports.filter(|it| matches!(it.what, What::Done(_) | What::Failed(_) | What::Cancel)).map(|it| it.id)
+    }
+
     /// Whether everything has arrived.
     pub(crate) fn is_empty(&self) -> bool {
         self.notes.is_empty()

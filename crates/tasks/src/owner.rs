@@ -44,8 +44,10 @@ impl Tasks {
             record.since = now;
             record.permit = if record.permit == Permit::Asked { Permit::Missing } else { record.permit };
             record.progress = None;
+            record.is_unstarted = record.is_lost_in_doubt();
             record.expiry.is_none_or(|at| at > now)
         });
+        self.share_if_draining(id);
         if self.hold(id) {
             return false;
         }
@@ -86,6 +88,7 @@ impl Tasks {
         self.checks.watch(self.now);
         self.recovery.end(id);
         self.note_change(id);
+        self.share_if_draining(id);
         let now = self.now;
         self.store.change(id, |record| {
             record.starts = record.starts.saturating_add(1);
@@ -153,13 +156,8 @@ impl Tasks {
 
     /// A task did not arrive at its worker.
     pub(crate) fn not_given(&mut self, worker: NodeId, id: TaskId, start: u32, why: NotGiven) {
-        let is_current = |tasks: &Self| {
-            let record = tasks.store.get(id).filter(|_| tasks.store.owns(id.origin));
-            record.is_some_and(|record| {
-                record.starts == start && record.worker().is_some_and(|running| running.id == worker)
-            })
-        };
-        if !is_current(self) {
+        let is_current = |record: &Record| record.starts == start && record.worker().is_some_and(|it| it.id == worker);
+        if !self.is_owner(id) || !self.store.get(id).is_some_and(is_current) {
             return;
         }
         self.store.change(id, |record| record.avoid = Some(worker));
@@ -266,9 +264,12 @@ impl Tasks {
                         record.starts = starts.max(start);
                     });
                     self.checks.watch(now);
+                    self.share_if_draining(id);
                 }
                 State::Running(running) if running == worker => {
-                    self.store.change(id, |record| record.progress = Some(text).filter(|text| !text.is_empty()));
+                    if let Some(record) = self.store.local_mut(id) {
+                        record.progress = Some(text).filter(|text| !text.is_empty());
+                    }
                     if id.origin.id == self.me.id {
                         self.news.push_back(News::Progress(id));
                     }

@@ -1,6 +1,6 @@
 //! Hands messages to the node, and acts on their fate.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec;
@@ -54,6 +54,9 @@ impl Tasks {
     #[inline(never)]
     pub(crate) fn flush<P: Peer>(&mut self, node: &mut Node<P>) {
         self.outbox.retry = self.outbox.retry.filter(|at| *at > self.now);
+        if self.cluster.has_changed {
+            self.rebalance(&BTreeSet::new());
+        }
         loop {
             self.ask();
             while let Some(skill) = self.dirty_queues.pop_first() {

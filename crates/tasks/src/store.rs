@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
+use crate::holders::Holders;
 use crate::task::{Outcome, Record, State, TaskId};
 
 /// Time for which a finished task is remembered.
@@ -35,8 +36,10 @@ pub(crate) struct OriginLog {
     pub(crate) records: BTreeMap<u64, Record>,
     /// Number of records of tasks that have not ended.
     pub(crate) open: usize,
-    /// Members that were sent all records.
+    /// The other keepers, in their order.
     pub(crate) told: Vec<Identity>,
+    /// When the owner will have had time to send them all records.
+    pub(crate) steady_at: Option<Instant>,
     /// When this member drops the log, because others keep it now.
     pub(crate) drop_at: Option<Instant>,
     /// Numbers of the tasks that the application has fetched. They outlast the next drop.
@@ -45,7 +48,7 @@ pub(crate) struct OriginLog {
 
 impl OriginLog {
     pub(crate) fn new(role: Role, told: Vec<Identity>, drop_at: Option<Instant>) -> Self {
-        Self { role, records: BTreeMap::new(), open: 0, told, drop_at, fetched: BTreeSet::new() }
+        Self { role, records: BTreeMap::new(), open: 0, told, steady_at: None, drop_at, fetched: BTreeSet::new() }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -150,7 +153,9 @@ impl Store {
         self.index(id, false);
         let record = self.local_mut(id)?;
         record.is_from_disk = false;
+        record.holders = Holders::NONE;
         let result = f(record);
+        record.is_unstarted &= record.state == State::Waiting;
         self.index(id, true);
         Some(result)
     }
@@ -158,6 +163,15 @@ impl Store {
     /// A record, to change fields that are neither saved nor indexed.
     pub(crate) fn local_mut(&mut self, id: TaskId) -> Option<&mut Record> {
         self.logs.get_mut(&id.origin)?.records.get_mut(&id.number)
+    }
+
+    /// Notes whether a member has a record, if that member is one of its keepers.
+    pub(crate) fn note_holder(&mut self, id: TaskId, member: NodeId, holds: bool) {
+        let Some(log) = self.logs.get_mut(&id.origin) else { return };
+        let place = log.told.iter().position(|keeper| keeper.id == member);
+        if let Some((record, place)) = log.records.get_mut(&id.number).zip(place) {
+            record.holders.set(place, holds);
+        }
     }
 
     /// Adds a record to the indexes, or removes it.

@@ -1,6 +1,6 @@
 //! Tasks, and the records that members keep of them.
 
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::borrow::Borrow;
@@ -15,6 +15,7 @@ use gossip_core::{Identity, Instant, NodeId};
 use crate::cluster::MAX_SKILLS;
 use crate::copies::Missing;
 use crate::extras::Extras;
+use crate::holders::Holders;
 use crate::memory::{LARGE, charge};
 use crate::trust::Verdict;
 
@@ -22,6 +23,10 @@ use crate::trust::Verdict;
 pub(crate) const MAX_PROGRESS: usize = 200;
 /// Memory that a record takes beside its payload and result, roughly.
 const OVERHEAD: usize = 400;
+/// Number of bytes of the origin's id in the text of a task's id.
+const SHOWN: usize = 4;
+/// Takes the place of the other bytes in a partial id.
+const NOT_SHOWN: [u8; 12] = *b"????????????";
 
 /// Id of a task: the generation of the member where it was submitted, and a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -32,10 +37,34 @@ pub struct TaskId {
     pub number: u64,
 }
 
+impl TaskId {
+    /// Reads the text of an id, which has only the start of the origin. The result is displayed as that text, but equals
+    /// the id of no task. [`Tasks::fetch`](crate::Tasks::fetch) asks other members for the rest.
+    pub fn partial(text: &str) -> Option<Self> {
+        let (start, rest) = text.split_once('.')?;
+        let (generation, number) = rest.split_once(".t")?;
+        let mut bytes = [0; 16];
+        bytes[..SHOWN].copy_from_slice(&u32::from_str_radix(start, 16).ok()?.to_be_bytes());
+        bytes[SHOWN..].copy_from_slice(&NOT_SHOWN);
+        let origin = Identity::new(NodeId::from_bytes(bytes), generation.parse().ok()?);
+        Some(Self { origin, number: number.parse().ok()? }).filter(|id| id.to_string() == text)
+    }
+
+    /// Whether the id is from [`TaskId::partial`].
+    pub fn is_partial(&self) -> bool {
+        self.origin.id.as_bytes()[SHOWN..] == NOT_SHOWN
+    }
+
+    /// Whether the text of the id may name this origin.
+    pub(crate) fn fits(&self, origin: NodeId) -> bool {
+        self.origin.id.as_bytes()[..SHOWN] == origin.as_bytes()[..SHOWN]
+    }
+}
+
 /// The first eight digits of the origin's id, its generation, and the number: `6e87284d.1763700000000.t42`.
 impl fmt::Display for TaskId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.origin.id.as_bytes()[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        self.origin.id.as_bytes()[..SHOWN].iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
         write!(f, ".{}.t{}", self.origin.generation, self.number)
     }
 }
@@ -210,6 +239,10 @@ pub struct Record {
     pub(crate) is_from_disk: bool,
     /// Keepers that hold no copy, as far as the owner knows.
     pub(crate) missing: Vec<Missing>,
+    /// Keepers that have sent or acknowledged the record since its last change.
+    pub(crate) holders: Holders,
+    /// Whether this member is sure that the task has not started. Set only for a task that [`Self::is_lost_in_doubt`].
+    pub(crate) is_unstarted: bool,
     /// Former keepers that have sent an end. They show it until they drop their copies, so they learn of a better one.
     pub(crate) former: Vec<NodeId>,
 }
@@ -243,6 +276,8 @@ impl Record {
             permit: Permit::Missing,
             is_from_disk: false,
             missing: Vec::new(),
+            holders: Holders::NONE,
+            is_unstarted: false,
             former: Vec::new(),
         }
     }
@@ -272,6 +307,11 @@ impl Record {
         self.starts <= u32::from(self.task.retries)
     }
 
+    /// Whether a new owner has to end the task as lost, if an earlier one may have started it.
+    pub(crate) fn is_lost_in_doubt(&self) -> bool {
+        self.task.retries == 0 && !self.task.needs_permit
+    }
+
     /// Whether somebody has to permit the next start first.
     pub(crate) fn lacks_permit(&self) -> bool {
         self.task.needs_permit && self.permit != Permit::Granted(self.starts.saturating_add(1))
@@ -299,8 +339,6 @@ impl Record {
 
 #[cfg(test)]
 mod tests {
-    use alloc::string::ToString as _;
-
     use super::*;
 
     #[test]

@@ -1,9 +1,7 @@
 //! The tasks of one member: its state, and the commands of the application.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
-use alloc::string::ToString as _;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::hash::Hasher as _;
 
 use gossip_core::kv::{KvError, Scope};
@@ -15,12 +13,15 @@ use crate::checks::Checks;
 use crate::cluster::{Advert, Cluster};
 use crate::config::TasksConfig;
 use crate::counters::Counters;
+use crate::drain::Drain;
 use crate::evidence::Evidence;
 use crate::extras::{Extras, MAX_EXTRAS};
 use crate::greeting::Greetings;
+use crate::joining::Joining;
 use crate::lanes::Lanes;
 use crate::local_workers::LocalWorkers;
 use crate::long::Transfers;
+use crate::lookup::Lookups;
 use crate::memory::LARGE;
 use crate::news::{News, SubmitError, Why};
 use crate::outbox::Outbox;
@@ -69,8 +70,9 @@ pub struct Tasks {
     pub(crate) probe: Option<Instant>,
     /// Number of keepers for each task, and when it changed last.
     pub(crate) keepers_changed: (usize, Option<Instant>),
-    /// Tasks that the application wants to know about, and the members that were asked.
-    pub(crate) wanted: BTreeMap<TaskId, Vec<NodeId>>,
+    pub(crate) lookups: Lookups,
+    pub(crate) joining: Joining,
+    pub(crate) drain: Drain,
     pub(crate) news: VecDeque<News>,
     pub(crate) counters: Counters,
     pub(crate) lanes: Lanes,
@@ -113,7 +115,9 @@ impl Tasks {
             unreachable: BTreeMap::new(),
             probe: None,
             keepers_changed: (0, None),
-            wanted: BTreeMap::new(),
+            lookups: Lookups::default(),
+            joining: Joining::Done,
+            drain: Drain::default(),
             news: VecDeque::new(),
             counters: Counters::default(),
             lanes: Lanes::new(node),
@@ -292,6 +296,7 @@ impl Tasks {
         seat: u64,
         slots: u16,
     ) -> Result<(), KvError> {
+        let slots = if self.cluster.leaves { 0 } else { slots };
         self.local_workers.seats.entry(seat).and_modify(|seat| seat.slots = slots);
         self.act(node, now, |_| ());
         self.advertise(node, now)
@@ -356,28 +361,6 @@ impl Tasks {
         self.act(node, now, |tasks| tasks.report_progress(id, &text[..end]));
     }
 
-    /// Prepares to leave the cluster: other members take over the tasks that this one owns, and it starts none. The node may
-    /// leave once [`Tasks::is_settled`] returns true.
-    pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        self.act(node, now, |tasks| {
-            tasks.local_workers.seats.values_mut().for_each(|seat| seat.slots = 0);
-            tasks.cluster.leaves = true;
-            tasks.cluster.clear_replica_cache();
-            tasks.rebalance(&BTreeSet::new());
-        });
-        // Without an advert there are no more offers. The key-value store may be full of other keys, which harms nobody
-        // here.
-        _ = self.advertise(node, now);
-    }
-
-    /// Whether no task runs here, and other members know everything that they should.
-    pub fn is_settled(&self) -> bool {
-        self.local_workers.running.is_empty()
-            && self.outbox.is_empty()
-            && self.transfers.are_sent()
-            && !self.greetings.holds_copies()
-    }
-
     /// The next news for the application.
     pub fn poll_news(&mut self) -> Option<News> {
         self.news.pop_front()
@@ -391,33 +374,6 @@ impl Tasks {
     /// The tasks that this member keeps.
     pub fn iter(&self) -> impl Iterator<Item = (TaskId, &Record)> {
         self.store.iter()
-    }
-
-    /// Asks a task's owner for what it knows. [`News::Fetched`] follows, and then [`Tasks::get`] has the task for at least a
-    /// minute, unless no keeper knows it. Returns false if nobody is asked, because this member is the owner and knows best.
-    pub fn fetch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) -> bool {
-        self.act(node, now, |tasks| {
-            let knows_best = tasks.is_owner(id) && (id.origin == tasks.me || tasks.store.get(id).is_some());
-            !knows_best && tasks.ask_for_copy(id, Vec::new())
-        })
-    }
-
-    /// Whether the answer to [`Tasks::fetch`] is still to come.
-    pub fn is_fetching(&self, id: TaskId) -> bool {
-        self.wanted.contains_key(&id)
-    }
-
-    /// Reads the id of a task as [`TaskId`] is displayed. `None` if it is invalid, or its origin is not known.
-    pub fn find<P: Peer>(&self, node: &Node<P>, text: &str) -> Option<TaskId> {
-        let mut parts = text.splitn(3, '.');
-        let (start, generation, number) = (parts.next()?, parts.next()?.parse().ok()?, parts.next()?);
-        let number = number.strip_prefix('t')?.parse().ok()?;
-        let start = u32::from_str_radix(start, 16).ok()?.to_be_bytes();
-        let members = node.members().iter().map(|member| Identity::new(member.id, generation));
-        let origins = self.store.logs.keys().copied().chain(members);
-        let origins =
-            origins.filter(|origin| origin.generation == generation && origin.id.as_bytes().starts_with(&start));
-        origins.map(|origin| TaskId { origin, number }).find(|id| id.to_string() == text)
     }
 
     /// The members that keep the tasks from an origin. The first of them is the owner.

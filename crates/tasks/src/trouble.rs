@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use crate::copies::{Missing, promised};
+use crate::copies::Missing;
 use crate::outbox::Sent;
 use crate::store::Role;
 use crate::task::Record;
@@ -52,7 +52,7 @@ impl Tasks {
     pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
         let workers = self.unreachable.iter().filter(|(worker, _)| self.cluster.advert(**worker).is_some());
         let workers = workers.map(|(worker, since)| Trouble::UnreachableWorker { worker: *worker, since: *since });
-        let wanted = promised(node, |status| status != Status::Left);
+        let wanted = self.promised(node, |status| status != Status::Left);
         let mut short = Vec::new();
         for log in self.store.logs.values().filter(|log| log.role != Role::Keeper && log.open > 0) {
             let too_few = (log.told.len() < wanted).then_some(self.keepers_changed.1);

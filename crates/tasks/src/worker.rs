@@ -58,6 +58,7 @@ impl Tasks {
         }
         if let Some(seat) = self.local_workers.start(id, start, &task.skill, owner) {
             self.counters.started += 1;
+            self.local_workers.running.entry(id).and_modify(|run| run.is_last_try = start > task.retries.into());
             self.inputs.extend((task.payload.len() > LARGE).then(|| (id, Arc::clone(&task.payload))));
             self.news.push_back(News::Run { seat, id, start, task });
         } else {
@@ -68,6 +69,9 @@ impl Tasks {
     pub(crate) fn end_run(&mut self, id: TaskId, what: What) {
         self.parts.take(id);
         if let Some(run) = self.local_workers.end(id) {
+            if self.cluster.leaves && run.is_last_try && what == What::Gone {
+                self.drain.broken_off.insert(id);
+            }
             if !matches!(what, What::Declined) {
                 self.local_workers.learn(self.now, id.origin.id, matches!(what, What::Done(_)));
             }

@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Extras, News, TaskId};
 
 use super::Services;
+use crate::health::{self, Problem};
+use crate::leaving::Leaving;
+use crate::lifecycle::{Awaited, Owed, Part};
 use crate::output::Output;
 #[cfg(feature = "committee")]
 use crate::permits::Cx;
@@ -26,6 +30,43 @@ impl<P: Peer> Services<P> {
     /// Cancels a task, wherever it is. [`Output::Cancelled`] follows, once for all calls that overlap.
     pub fn cancel_task(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) {
         self.cancels.begin(&mut self.tasks, node, now, id);
+    }
+
+    /// Tells the tasks whether the member knows its cluster.
+    pub(super) fn advance_tasks(&mut self, node: &mut Node<P>, now: Instant) {
+        match (self.knows_cluster(), self.tasks.is_joining()) {
+            (false, false) => self.tasks.begin_joining(now),
+            (true, true) => self.tasks.end_joining(node, now),
+            _ => {}
+        }
+    }
+
+    /// Ends the hand-over. From now on, the members that have taken tasks over answer for them.
+    pub(super) fn close_tasks(&mut self, node: &mut Node<P>) {
+        node.close_port(port::TASKS);
+        self.leaving = Leaving::Closed(self.count_owed_tasks(node));
+    }
+
+    fn count_owed_tasks(&self, node: &Node<P>) -> usize {
+        let mut owed = self.tasks.owed();
+        // A cluster of one is not expected to hand anything over. Without a disk it still loses its unfinished tasks.
+        if node.members().len() == 1 && self.knows_cluster() {
+            owed.retain(|id| self.disk.is_none() && self.tasks.get(*id).is_some_and(|record| !record.has_ended()));
+        }
+        owed.len()
+    }
+
+    pub(super) fn drain_tasks(&mut self, node: &mut Node<P>, now: Instant) {
+        self.reputation.write(&mut self.tasks, node, now);
+        self.leaving = Leaving::begin(&mut self.tasks, node, now);
+    }
+
+    pub(super) fn poll_leaving(&mut self, node: &mut Node<P>, now: Instant) -> Option<Output<P>> {
+        self.leaving.poll(&mut self.tasks, node, now)
+    }
+
+    pub(super) fn has_leaving_news(&self) -> bool {
+        self.leaving.is_done(&self.tasks)
     }
 
     /// Whether no change of the tasks is on its way to the disk.
@@ -63,5 +104,26 @@ impl<P: Peer> Services<P> {
             }
             (news, _) => self.outputs.push_back(Output::Task(news)),
         }
+    }
+}
+
+pub(super) struct TaskPart<'a, P: Peer>(pub(super) &'a Services<P>);
+
+impl<P: Peer> Part<P> for TaskPart<'_, P> {
+    fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
+        None
+    }
+
+    fn is_busy(&self, _: &Node<P>) -> bool {
+        self.0.leaving.is_busy(&self.0.tasks)
+    }
+
+    fn owed(&self, node: &Node<P>) -> Vec<Owed> {
+        let tasks = if let Leaving::Closed(tasks) = self.0.leaving { tasks } else { self.0.count_owed_tasks(node) };
+        if tasks == 0 { Vec::new() } else { vec![Owed::Tasks(tasks)] }
+    }
+
+    fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
+        self.0.tasks.troubles(node, now).iter().map(|trouble| health::tasks(node, trouble)).collect()
     }
 }

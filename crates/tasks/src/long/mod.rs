@@ -41,6 +41,11 @@ impl Transfers {
         self.outgoing.values().filter_map(|peer| peer.poll_timeout(now)).chain(incoming).chain(self.retry).min()
     }
 
+    /// Whether a long message from this member is arriving.
+    pub(crate) fn is_receiving(&self, from: NodeId) -> bool {
+        self.incoming.contains_key(&from)
+    }
+
     /// Whether nothing is left to send.
     pub(crate) fn are_sent(&self) -> bool {
         self.outgoing.is_empty()

@@ -15,6 +15,7 @@ use gossip_core::{Instant, NodeId};
 use siphasher::sip::SipHasher13;
 
 use super::needs::{FILTER, KEY, Needs};
+use crate::drain::claims_permit;
 use crate::queue::{Place, place};
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
@@ -100,10 +101,10 @@ impl Tasks {
         self.queues.values().map(|queue| queue.plain_len()).sum::<usize>() + self.routing.filed.len()
     }
 
-    /// Puts a task into its queues.
+    /// Puts a task into its queues, unless it is left to the next owner.
     pub(crate) fn enqueue(&mut self, id: TaskId) {
         self.unline(id);
-        let Some(record) = self.store.get(id) else { return };
+        let Some(record) = self.store.get(id).filter(|it| !self.cluster.leaves || claims_permit(it)) else { return };
         let (skill, filter) = (record.task.skill.clone(), record.extras.get(FILTER));
         if filter.is_none() && record.extras.get(KEY).is_none() {
             return self.push(id, skill, None);

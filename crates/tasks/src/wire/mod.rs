@@ -31,7 +31,7 @@ pub(crate) enum Message {
     Stop(TaskId),
     /// Owner to worker: reports of these tasks are overdue. Does the worker still have them?
     Check(Vec<(TaskId, u32)>),
-    /// The sender has no room for copies of these tasks, or does not know them.
+    /// The sender has no room for copies of these tasks, or does not know them. A partial id may be followed by the whole one.
     Refuse(Vec<TaskId>),
     /// The sender takes part in this protocol, and asks whether the receiver does.
     Hello { asks: bool },
@@ -49,6 +49,8 @@ pub(crate) enum Message {
     Piece { transfer: u64, offset: usize, data: Vec<u8> },
     /// Worker to owner: bytes of the result so far.
     Part { id: TaskId, start: u32, offset: usize, data: Vec<u8> },
+    /// To the next owner: this task without retries has not started.
+    Unstarted(TaskId),
 }
 
 /// The announcement of a long message.
@@ -175,6 +177,7 @@ const BEGIN: u8 = 12;
 const REPLY: u8 = 13;
 const PIECE: u8 = 14;
 const PART: u8 = 15;
+const UNSTARTED: u8 = 16;
 
 impl Message {
     /// The input or the result of a message about a single task.
@@ -249,6 +252,10 @@ impl Message {
                 to.bytes.push(WANT);
                 to.id(*id);
             }
+            Self::Unstarted(id) => {
+                to.bytes.push(UNSTARTED);
+                to.id(*id);
+            }
             Self::Version(version) => to.bytes.extend([VERSION, *version]),
             Self::Probe => to.bytes.push(PROBE),
             Self::Begin(begin) => to.begin(begin),
@@ -282,6 +289,7 @@ impl Message {
             REFUSE => Self::Refuse(from.all(Reader::id)?),
             HELLO => Self::Hello { asks: from.flag()? },
             WANT => Self::Want(from.id()?),
+            UNSTARTED => Self::Unstarted(from.id()?),
             VERSION => Self::Version(from.u8()?),
             PROBE => return Some(Self::Probe),
             BEGIN => Self::Begin(from.begin()?),

@@ -1,0 +1,179 @@
+//! The hand-over before a member leaves.
+//!
+//! A draining member owns its tasks until it has left, so that all members agree on the owner. It sends its records to
+//! the keepers that stay. The first of those is its *successor*.
+//!
+//! A copy counts once its receiver has also said that it stays. That receiver can only begin to drain later than this
+//! member, and then hands the copy on. So members that drain together never rely on each other in a circle.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use gossip_core::{Identity, Instant, Node, NodeId, Peer};
+
+use crate::holders::Holders;
+use crate::outbox::Sent;
+use crate::task::{Permit, Record, State, TaskId};
+use crate::tasks::Tasks;
+use crate::wire::Message;
+
+#[derive(Debug, Default)]
+pub(crate) struct Drain {
+    /// Members that were told that this one drains.
+    informed: BTreeSet<NodeId>,
+    /// Members that have answered a greeting since the drain began.
+    answered: BTreeSet<NodeId>,
+    /// Tasks whose permit this member had or awaited when the drain began. No other owner can use that permit.
+    permitted: Vec<TaskId>,
+    /// Tasks whose last try was broken off here.
+    pub(crate) broken_off: BTreeSet<TaskId>,
+}
+
+impl Drain {
+    pub(crate) fn forget(&mut self, member: NodeId) {
+        self.informed.remove(&member);
+        self.answered.remove(&member);
+    }
+}
+
+impl Tasks {
+    /// Prepares to leave the cluster. This member runs no further task, and gives out only those whose permit it has asked
+    /// for. Members that stay get its tasks, copies and results. The node may leave once [`Tasks::is_settled`] returns true.
+    pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.act(node, now, |tasks| {
+            tasks.local_workers.seats.values_mut().for_each(|seat| seat.slots = 0);
+            tasks.cluster.leaves = true;
+            tasks.cluster.clear_replica_cache();
+            let owned = tasks.store.iter().filter(|(id, record)| !record.has_ended() && tasks.store.owns(id.origin));
+            for id in owned.map(|(id, _)| id).collect::<Vec<_>>() {
+                let Some(record) = tasks.store.local_mut(id) else { continue };
+                // An owner does not tell its keepers of each start.
+                record.holders = Holders::NONE;
+                let claims_permit = claims_permit(record);
+                // A worker that drains, too, gives its task back.
+                tasks.drain.permitted.extend((record.permit != Permit::Missing).then_some(id));
+                if !claims_permit {
+                    tasks.unline(id);
+                }
+            }
+            tasks.rebalance(&BTreeSet::new());
+        });
+        // Without an advert there are no more offers. The key-value store may be full of other keys, which harms nobody
+        // here.
+        _ = self.advertise(node, now);
+    }
+
+    /// Whether no task runs here, and other members know everything that they should.
+    pub fn is_settled(&self) -> bool {
+        self.local_workers.running.is_empty()
+            && self.outbox.is_empty()
+            && self.transfers.are_sent()
+            && !self.greetings.holds_copies()
+            && !(self.cluster.leaves && self.awaits_others())
+    }
+
+    fn awaits_others(&self) -> bool {
+        !self.outbox.sent.is_empty()
+            || self.cluster.has_changed
+            || self.local_workers.awaits_tasks()
+            || self.greetings.awaited().any(|member| self.cluster.takes_part(member))
+            || self.drain.permitted.iter().filter_map(|id| self.store.get(*id)).any(claims_permit)
+            || self.has_unshared_submits()
+    }
+
+    /// The tasks that would suffer if the node left now, after [`Tasks::leave`]. No member that stays is known to have
+    /// their latest state, or their only start depends on this member. Looks at each task.
+    pub fn owed(&self) -> BTreeSet<TaskId> {
+        let in_flight: BTreeSet<_> = self.outbox.unsettled_copies().collect();
+        let mut owed = self.drain.broken_off.clone();
+        owed.extend(self.local_workers.running.keys().copied().chain(self.outbox.unsettled_ends()));
+        for (origin, log) in &self.store.logs {
+            let stays = |keeper: NodeId| self.drain.answered.contains(&keeper) && self.cluster.stays(keeper);
+            let staying: Vec<_> = log.told.iter().enumerate().filter(|(_, keeper)| stays(keeper.id)).collect();
+            for (number, record) in &log.records {
+                let id = TaskId { origin: *origin, number: *number };
+                let mut holders = staying.iter().filter(|(place, _)| record.holders.contains(*place));
+                if claims_permit(record) || holders.all(|(_, keeper)| in_flight.contains(&(keeper.id, id))) {
+                    owed.insert(id);
+                }
+            }
+        }
+        owed
+    }
+
+    /// Sends a change to the keepers that an owner which stays would keep to itself.
+    pub(crate) fn share_if_draining(&mut self, id: TaskId) {
+        if self.cluster.leaves {
+            self.share(id);
+        }
+    }
+
+    /// Tells a member once that this one drains, if it does.
+    pub(crate) fn announce_drain(&mut self, to: NodeId) {
+        if self.cluster.leaves && self.cluster.is_live(to) && self.drain.informed.insert(to) {
+            self.greet_back(to);
+        }
+    }
+
+    /// Asks a member whether it stays, if this one drains.
+    pub(crate) fn ask_whether_stays(&mut self, member: NodeId) {
+        if self.cluster.leaves && self.cluster.stays(member) && self.greetings.awaited().all(|it| it != member) {
+            self.announce_drain(member);
+            self.ask_version(member);
+        }
+    }
+
+    /// Asks the successor for an origin whether it stays, if this member drains and has no answer yet.
+    pub(crate) fn ask_successor(&mut self, origin: NodeId) {
+        let successor = self.cluster.leaves.then(|| self.cluster.successor(origin)).flatten();
+        if let Some(successor) = successor.filter(|it| !self.drain.answered.contains(it)) {
+            self.ask_whether_stays(successor);
+        }
+    }
+
+    /// Handles a member's word on whether it drains.
+    pub(crate) fn handle_intent(&mut self, from: Identity, is_draining: bool) {
+        if self.cluster.lives(from) {
+            self.cluster.note_answer(from.id, is_draining);
+            self.drain.answered.extend(self.cluster.leaves.then_some(from.id));
+        }
+    }
+
+    /// Tells the next owner, which has the record, that a task without retries has not started. It could not know otherwise.
+    pub(crate) fn vouch(&mut self, holder: NodeId, id: TaskId) {
+        let Some(record) = self.store.local_mut(id).filter(|record| record.is_unstarted) else { return };
+        if self.cluster.successor(id.origin.id) == Some(holder) {
+            // The next owner may start the task, but not while this member owns it.
+            record.is_unstarted = self.cluster.leaves;
+            self.say(holder, &Message::Unstarted(id), Sent::Note);
+        }
+    }
+
+    pub(crate) fn handle_unstarted(&mut self, from: NodeId, id: TaskId) {
+        let is_from_owner = self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == from);
+        let Some(record) = self.store.get(id).filter(|record| !record.has_ended() && !record.is_unstarted) else {
+            return;
+        };
+        // Only the owner knows that a worker has given the task back.
+        if record.state != State::Waiting && !is_from_owner {
+            return;
+        }
+        self.store.change(id, |record| {
+            record.state = State::Waiting;
+            record.starts = 0;
+            record.is_unstarted = true;
+        });
+        let successor = self.cluster.successor(id.origin.id).filter(|it| *it != self.me.id);
+        // The sender may drain, which this member does not know yet.
+        if let Some(successor) = successor.filter(|it| *it != from || self.cluster.leaves) {
+            self.outbox.copy(successor, [id]);
+        }
+    }
+}
+
+/// Whether a waiting task has or awaits the permit for its next start.
+pub(crate) fn claims_permit(record: &Record) -> bool {
+    record.state == State::Waiting
+        && record.task.needs_permit
+        && (record.permit == Permit::Asked || !record.lacks_permit())
+}

@@ -1,0 +1,29 @@
+//! The other keepers that are known to have a record.
+
+use gossip_core::Identity;
+
+/// A set of places in [`OriginLog::told`](crate::store::OriginLog::told), which has four at most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Holders(u8);
+
+impl Holders {
+    pub(crate) const NONE: Self = Self(0);
+    pub(crate) const ALL: Self = Self(u8::MAX);
+
+    pub(crate) fn contains(self, place: usize) -> bool {
+        self.0 & (1 << place) != 0
+    }
+
+    pub(crate) fn set(&mut self, place: usize, holds: bool) {
+        self.0 = if holds { self.0 | (1 << place) } else { self.0 & !(1 << place) };
+    }
+
+    /// The same members, by their places in a new list of keepers.
+    pub(crate) fn renumbered(self, before: &[Identity], after: &[Identity]) -> Self {
+        let mut holders = Self::NONE;
+        for (place, keeper) in after.iter().enumerate() {
+            holders.set(place, before.iter().position(|it| it == keeper).is_some_and(|old| self.contains(old)));
+        }
+        holders
+    }
+}

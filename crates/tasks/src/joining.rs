@@ -1,0 +1,56 @@
+//! A member that is still joining is no cluster of one. Its submissions and look-ups wait for a moment.
+
+use gossip_core::{Instant, Node, Peer};
+
+use crate::recovery::JOIN_TIME;
+use crate::tasks::Tasks;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Joining {
+    /// Calls wait until this time.
+    Until(Instant),
+    /// Calls answer from what this member has.
+    Overdue,
+    Done,
+}
+
+impl Joining {
+    pub(crate) fn waits_until(self) -> Option<Instant> {
+        if let Self::Until(end) = self { Some(end) } else { None }
+    }
+}
+
+impl Tasks {
+    /// Notes that this member does not know its cluster yet. Until [`Tasks::end_joining`], and for five seconds at most, no
+    /// task counts as kept or as unknown. After that time new tasks are [short of copies](crate::Copies::is_short).
+    pub fn begin_joining(&mut self, now: Instant) {
+        self.joining = Joining::Until(now + JOIN_TIME);
+    }
+
+    /// Notes that this member knows its cluster.
+    pub fn end_joining<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.act(node, now, |tasks| tasks.stop_waiting(Joining::Done));
+    }
+
+    /// Whether [`Tasks::end_joining`] is still to come.
+    pub fn is_joining(&self) -> bool {
+        self.joining != Joining::Done
+    }
+
+    /// Whether this member has accepted tasks, and has not met the members that should keep them.
+    pub(crate) fn has_unshared_submits(&self) -> bool {
+        self.is_joining() && self.counters.submitted > 0 && self.cluster.live().all(|member| member == self.me.id)
+    }
+
+    pub(crate) fn handle_joining(&mut self) {
+        if self.joining.waits_until().is_some_and(|end| end <= self.now) {
+            self.stop_waiting(Joining::Overdue);
+        }
+    }
+
+    fn stop_waiting(&mut self, joining: Joining) {
+        self.joining = joining;
+        self.check_pending_submits();
+        self.continue_lookups();
+    }
+}

@@ -1,0 +1,149 @@
+//! Sends records to the keepers that lack them, and changes roles when members come and go.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Identity, NodeId};
+
+use crate::holders::Holders;
+use crate::keeper::{DROP, GRACE};
+use crate::replicas::Site;
+use crate::store::Role;
+use crate::task::{State, TaskId};
+use crate::tasks::Tasks;
+
+/// Changes of this time may not have reached all keepers when their owner failed. It is longer than the time after which a
+/// failure is noticed.
+pub(crate) const RECENT: Duration = Duration::from_secs(60);
+
+/// The keepers that this member has to supply with the records of one origin.
+#[derive(Clone, Copy, Debug)]
+enum Duty {
+    /// An owner supplies all.
+    All,
+    /// A keeper supplies the owner.
+    Owner,
+    /// A keeper that drains supplies all, unless the successor at this place has the record.
+    AllUnless(usize),
+}
+
+impl Duty {
+    fn receivers(self, keepers: &[Identity], holders: Holders) -> impl Iterator<Item = NodeId> {
+        let count = match self {
+            Self::Owner => 1,
+            Self::AllUnless(successor) if holders.contains(successor) => 0,
+            Self::All | Self::AllUnless(_) => keepers.len(),
+        };
+        keepers.iter().take(count).enumerate().filter(move |(at, _)| !holders.contains(*at)).map(|(_, it)| it.id)
+    }
+}
+
+impl Tasks {
+    /// Notes the place of a member, which may be this one. Copies prefer members with a disk, then other zones, then other
+    /// hosts. They move with the next command or change of the members.
+    ///
+    /// All members that have a site must be told the same sites. Pass `None` for a member that is gone, or that is told
+    /// none, such as one of version 0.1.2.
+    pub fn set_site(&mut self, member: NodeId, site: Option<Site>) {
+        self.cluster.set_site(member, site);
+    }
+
+    /// Moves the records to where they belong, after members came or went. `left` are members that left in good order.
+    pub(crate) fn rebalance(&mut self, left: &BTreeSet<NodeId>) {
+        self.cluster.has_changed = false;
+        let keepers = self.cluster.replica_set(self.me.id).len();
+        if keepers != self.keepers_changed.0 {
+            self.keepers_changed = (keepers, Some(self.now));
+        }
+        for origin in self.store.logs.keys().copied().collect::<Vec<_>>() {
+            let is_new_owner = self.update_role(origin, left);
+            let has_new_keepers = self.update_keepers(origin);
+            if is_new_owner || has_new_keepers || self.cluster.leaves {
+                self.supply_log(origin, is_new_owner);
+            }
+        }
+        self.claim_runs();
+        self.review_restored();
+        self.check_pending_submits();
+    }
+
+    /// Returns whether the log has another owner than before.
+    fn update_role(&mut self, origin: Identity, left: &BTreeSet<NodeId>) -> bool {
+        let Some(owner) = self.cluster.replica_set(origin.id).first().copied() else { return false };
+        let Some(log) = self.store.logs.get_mut(&origin) else { return false };
+        let before = log.role;
+        // A keeper names the owner first.
+        let previous = if before == Role::Keeper { log.told.first().copied() } else { Some(self.me) };
+        if owner.id != self.me.id {
+            log.role = Role::Keeper;
+        } else if before == Role::Keeper {
+            let is_orderly = previous.is_some_and(|previous| left.contains(&previous.id));
+            log.role = Role::Heir { at: self.now + GRACE, is_orderly };
+        }
+        if before != Role::Keeper && log.role == Role::Keeper {
+            let waiting = log.records.iter().filter(|(_, record)| record.state == State::Waiting);
+            let waiting: Vec<TaskId> = waiting.map(|(number, _)| TaskId { origin, number: *number }).collect();
+            waiting.into_iter().for_each(|id| self.unline(id));
+        }
+        previous != Some(owner)
+    }
+
+    /// Returns whether the log has other keepers than before.
+    fn update_keepers(&mut self, origin: Identity) -> bool {
+        let now = self.now;
+        let replica_set = self.cluster.replica_set(origin.id);
+        let Some(log) = self.store.logs.get_mut(&origin) else { return false };
+        let others: Vec<Identity> = replica_set.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
+        log.drop_at = (others.len() == replica_set.len()).then(|| log.drop_at.unwrap_or(now + DROP));
+        if log.told == others {
+            return false;
+        }
+
+        let before = core::mem::replace(&mut log.told, others);
+        let was_steady = log.steady_at.replace(now + RECENT).is_some_and(|at| at <= now);
+        for (number, record) in &mut log.records {
+            // The owner has had time to send an old result to all keepers. So they need not send it to each other.
+            if was_steady && record.has_ended() && record.since + RECENT <= now && record.missing.is_empty() {
+                record.holders = Holders::ALL;
+            }
+            record.holders = record.holders.renumbered(&before, &log.told);
+            record.missing.retain(|missing| log.told.iter().any(|keeper| keeper.id == missing.keeper));
+            for new in log.told.iter().filter(|keeper| log.role != Role::Keeper && !before.contains(keeper)) {
+                record.note_missing(new.id, now, false);
+                // An answer from the keeper's last generation counts no more.
+                if let Some(answered) = self.pending_submits.get_mut(&TaskId { origin, number: *number }) {
+                    answered.remove(&new.id);
+                }
+            }
+        }
+        true
+    }
+
+    fn supply_log(&mut self, origin: Identity, is_new_owner: bool) {
+        let duty = self.duty(origin);
+        let Some(log) = self.store.logs.get(&origin).filter(|log| !log.records.is_empty()) else { return };
+        for (number, record) in &log.records {
+            // An acknowledgement may have been for an earlier state of an unfinished task.
+            let is_repeated = !record.has_ended() && (is_new_owner || record.is_unstarted);
+            let holders = if is_repeated { Holders::NONE } else { record.holders };
+            let id = TaskId { origin, number: *number };
+            duty.receivers(&log.told, holders).for_each(|keeper| self.outbox.copy(keeper, [id]));
+        }
+        self.ask_successor(origin.id);
+    }
+
+    /// Passes on a record that is news to this member. Its sender may know other keepers.
+    pub(crate) fn supply(&mut self, id: TaskId) {
+        let duty = self.duty(id.origin);
+        let Some(log) = self.store.logs.get(&id.origin) else { return };
+        let Some(record) = log.records.get(&id.number) else { return };
+        duty.receivers(&log.told, record.holders).for_each(|keeper| self.outbox.copy(keeper, [id]));
+    }
+
+    fn duty(&self, origin: Identity) -> Duty {
+        let Some(log) = self.store.logs.get(&origin).filter(|log| log.role == Role::Keeper) else { return Duty::All };
+        let successor = log.told.iter().position(|keeper| self.cluster.leaves && self.cluster.stays(keeper.id));
+        successor.map_or(Duty::Owner, Duty::AllUnless)
+    }
+}

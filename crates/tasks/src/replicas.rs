@@ -1,0 +1,144 @@
+//! The choice of the members that keep the tasks of an origin.
+//!
+//! Versions up to 0.1.2 take the three members with the highest rank. They send reports and questions to the first one,
+//! and drop copies that their rule does not give them. So the owner is chosen by rank alone, and such a member keeps
+//! copies exactly where it expects to. The other copies go to the best places.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::hash::Hasher as _;
+
+use gossip_core::{Identity, NodeId};
+use siphasher::sip::SipHasher13;
+
+/// Number of members that keep a task, the owner included.
+pub(crate) const KEEPERS: usize = 3;
+
+/// The place of a member, for [`Tasks::set_site`](crate::Tasks::set_site).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Site {
+    /// Whether the member's tasks outlast its restart.
+    pub has_disk: bool,
+    /// The member's machine.
+    pub host: Option<String>,
+    /// The member's zone.
+    pub zone: Option<String>,
+    /// Whether the member is about to leave.
+    pub is_draining: bool,
+}
+
+/// A live member that can keep tasks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Candidate<'a> {
+    pub(crate) member: Identity,
+    /// `None` if the member chooses by rank alone.
+    pub(crate) site: Option<&'a Site>,
+    pub(crate) stays: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Choice {
+    /// The owner comes first. An owner that drains is followed by all keepers of the time after it.
+    pub(crate) keepers: Arc<[Identity]>,
+    /// The members on which the choice depends. It would be the same without all others.
+    pub(crate) contenders: Vec<NodeId>,
+}
+
+pub(crate) fn choose(origin: NodeId, mut ranked: Vec<Candidate<'_>>) -> Choice {
+    ranked.sort_by_cached_key(|it| (Reverse(rank(origin, it.member.id)), it.member));
+    let owner = ranked.first().map(|owner| owner.member);
+    // If all members drain, the usual keepers get the last changes for their disks.
+    if ranked.iter().any(|it| it.stays) {
+        ranked.retain(|it| it.stays);
+    }
+    let others = spread(&ranked).into_iter().map(|it| it.member).filter(|member| Some(*member) != owner);
+    let keepers: Arc<[Identity]> = owner.into_iter().chain(others).collect();
+
+    let by_rank = ranked.iter().take(KEEPERS).map(|it| &it.member).filter(|member| !keepers.contains(member));
+    let contenders = keepers.iter().chain(by_rank).map(|member| member.id).collect();
+    Choice { keepers, contenders }
+}
+
+/// The first candidate, and those that are least likely to fail with it.
+fn spread<'a>(ranked: &[Candidate<'a>]) -> Vec<Candidate<'a>> {
+    let Some((first, others)) = ranked.split_first() else { return Vec::new() };
+    let by_rank = others.iter().take(KEEPERS - 1).filter(|it| first.site.is_none() || it.site.is_none());
+    let mut chosen: Vec<_> = core::iter::once(first).chain(by_rank).copied().collect();
+    while chosen.len() < KEEPERS {
+        let free = others.iter().filter(|it| chosen.iter().all(|taken| taken.member != it.member));
+        let best = free.filter_map(|it| Some((it, it.site?))).min_by_key(|(_, site)| risk(site, &chosen));
+        let Some((best, _)) = best else { break };
+        chosen.push(*best);
+    }
+    chosen
+}
+
+/// The drawbacks of a site, the worst one first. A zone or a host without a name may be any.
+fn risk(site: &Site, chosen: &[Candidate<'_>]) -> [bool; 3] {
+    let taken = || chosen.iter().filter_map(|it| it.site);
+    let shares_zone = site.zone.is_none() || taken().any(|other| other.zone == site.zone);
+    let shares_host = site.host.is_none() || taken().any(|other| other.host == site.host);
+    [!site.has_disk, shares_zone, shares_host]
+}
+
+/// The origin comes first, then the others in the order of rendezvous hashing (Thaler and Ravishankar 1998).
+fn rank(origin: NodeId, member: NodeId) -> u64 {
+    if origin == member {
+        return u64::MAX;
+    }
+    let mut hasher = SipHasher13::new();
+    hasher.write(origin.as_bytes());
+    hasher.write(member.as_bytes());
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Chooses among members that are given by rank, each as a word: `d` for a disk, its zone, its host, and `!` if it
+    /// drains. `old` has no site. Returns the ranks of the keepers.
+    fn keepers(words: &str) -> Vec<usize> {
+        let origin = NodeId::from_name("origin");
+        let mut members: Vec<_> = (0..9).map(|byte| Identity::new(NodeId::from_bytes([byte; 16]), 1)).collect();
+        members.sort_by_key(|member| Reverse(rank(origin, member.id)));
+        let site = |word: &str| Site {
+            has_disk: word.starts_with('d'),
+            zone: Some(word[1..2].into()),
+            host: Some(word[2..3].into()),
+            is_draining: word.ends_with('!'),
+        };
+        let sites: Vec<_> = words.split(' ').map(|word| (word != "old").then(|| site(word))).collect();
+        let candidates = members.iter().zip(&sites).map(|(member, site)| {
+            let site = site.as_ref();
+            Candidate { member: *member, site, stays: site.is_none_or(|site| !site.is_draining) }
+        });
+        let choice = choose(origin, candidates.rev().collect());
+        choice.keepers.iter().map(|keeper| members.iter().position(|member| member == keeper).unwrap()).collect()
+    }
+
+    #[test]
+    fn copies_prefer_disks_then_other_zones_then_other_hosts() {
+        assert_eq!(keepers("dA1 dA1 dA1 dA1"), [0, 1, 2]);
+        assert_eq!(keepers("-A1 -B2 -C3 dA1 dA1"), [0, 3, 4]);
+        assert_eq!(keepers("dA1 dA2 dB3 dB4 dC5"), [0, 2, 4]);
+        assert_eq!(keepers("-A1 -A1 -A2 -A2 -A3"), [0, 2, 4]);
+    }
+
+    #[test]
+    fn a_released_member_keeps_the_copies_that_its_own_rule_gives_it() {
+        assert_eq!(keepers("old -A1 -A1 dB2"), [0, 1, 2]);
+        assert_eq!(keepers("dA1 -A1 old dB2"), [0, 2, 3]);
+        assert_eq!(keepers("dA1 -A1 -A1 old"), [0, 1, 2]);
+    }
+
+    #[test]
+    fn a_draining_member_gets_no_copies_while_another_one_stays() {
+        assert_eq!(keepers("dA1 dB2! -A1"), [0, 2]);
+        assert_eq!(keepers("dA1! dA1! dA1 dA1 dA1"), [0, 2, 3, 4]);
+        assert_eq!(keepers("dA1! dA1! dA1! dA1!"), [0, 1, 2]);
+    }
+}
