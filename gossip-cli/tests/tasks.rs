@@ -229,3 +229,14 @@ fn check_list(agent: &Agent, done: &BTreeSet<String>, names: &[String]) {
     }
     assert_eq!(listed, done.len(), "{list}");
 }
+
+#[test]
+fn a_refused_line_of_a_batch_has_a_kind() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let document = agent.http_get("/openapi.json").json();
+    let answer = agent.http_json("POST", "/v1/tasks/batch", &json!({ "tasks": [{ "can": "two words" }] }));
+    let line: Value = answer.body.lines().find(|line| line.starts_with('{')).unwrap().parse().unwrap();
+    fits(&document, "post", "/v1/tasks/batch", "application/x-ndjson", &line);
+    assert_eq!(line["kind"], "invalid");
+}

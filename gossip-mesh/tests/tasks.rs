@@ -1,5 +1,9 @@
 //! Tasks and their workers.
 
+mod copies;
+mod draining;
+mod joining;
+
 use std::sync::Arc;
 
 use gossip_mesh::tasks::{Extras, Needs, Task, Verdict};

@@ -1,10 +1,11 @@
 //! Tasks that were submitted together, and their news.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use gossip_core::Instant;
 use gossip_tasks::{Extras, SubmitError, Task, TaskId};
 use tokio::sync::Notify;
 
@@ -13,6 +14,8 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::transport::Address;
 
+/// Maximum time until a new task is safe. A failed member is noticed sooner.
+const SAFE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval at which a submitter asks whether it still has to wait for an earlier task with its idempotency key.
 const ORIGINAL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -20,7 +23,8 @@ const ORIGINAL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Update {
-    /// The task is on disk and has its copies, or this is the reason why not.
+    /// The task is on disk and has its copies, or this is the reason why not. Each task has it within 20 s.
+    /// After [`ErrorKind::Timeout`] the task runs all the same, and may still become safe.
     pub safe: Option<Result<()>>,
     /// The task has ended.
     pub has_ended: bool,
@@ -50,6 +54,9 @@ pub struct Batch<P: Address = SocketAddr> {
     ids: Vec<TaskId>,
     refusal: Option<SubmitError>,
     follower: Arc<Follower>,
+    /// The tasks that have had no [`Update::safe`] yet, and the end of their time.
+    pending: BTreeSet<TaskId>,
+    deadline: Instant,
 }
 
 impl<P: Address> Queue<P> {
@@ -68,7 +75,8 @@ impl<P: Address> Queue<P> {
     /// Submits tasks in their order, up to the first one that is refused. They share their messages and their write to the
     /// disk. `None` means that the member is leaving.
     pub fn submit_all(&self, all: impl IntoIterator<Item = (Task, Extras)>) -> Option<Batch<P>> {
-        let (mut ids, follower) = (Vec::new(), Arc::default());
+        let mut ids = Vec::new();
+        let follower = Arc::default();
         let mut clients = lock(&self.0.tasks);
         if clients.is_closed {
             return None;
@@ -78,7 +86,13 @@ impl<P: Address> Queue<P> {
                 .try_for_each(|(task, extras)| tasks.submit_with(node, now, task, extras).map(|id| ids.push(id)))
         });
         ids.iter().for_each(|id| clients.followers.entry(*id).or_default().push(Arc::clone(&follower)));
-        Some(Batch { queue: self.clone(), ids, refusal: submitted.err(), follower })
+        let pending = ids.iter().copied().collect();
+        let deadline = self.now() + SAFE_TIMEOUT;
+        Some(Batch { queue: self.clone(), ids, refusal: submitted.err(), follower, pending, deadline })
+    }
+
+    fn now(&self) -> Instant {
+        self.0.handle.inspect(|_, now| now)
     }
 }
 
@@ -99,25 +113,40 @@ impl<P: Address> Batch<P> {
             let is_closed = lock(&self.queue.0.tasks).is_closed;
             let updates = std::mem::take(&mut *lock(&self.follower.updates));
             if is_closed || !updates.is_empty() {
+                for (id, _) in updates.iter().filter(|(_, update)| update.safe.is_some()) {
+                    self.pending.remove(id);
+                }
                 return Some(updates).filter(|updates| !updates.is_empty());
             }
-            self.follower.notify.notified().await;
+            let news = self.follower.notify.notified();
+            if self.pending.is_empty() {
+                news.await;
+            } else if self.queue.0.runtime.timeout(self.deadline.since(self.queue.now()), news).await.is_none() {
+                for id in &self.pending {
+                    self.follower.update(*id, |update| _ = update.safe.get_or_insert_with(|| Err(late(*id))));
+                }
+            }
         }
     }
 
-    /// Waits until each task is on disk and has its copies. Returns the outcomes in the order of [`Self::ids`].
+    /// Waits until each task is on disk and has its copies, for 20 s at most. Returns the outcomes in the order of
+    /// [`Self::ids`].
     pub async fn safe(mut self) -> Vec<Result<TaskId>> {
-        let (mut outcomes, mut open) = (BTreeMap::new(), self.ids.clone());
-        while !open.is_empty()
+        let mut outcomes = BTreeMap::new();
+        while !self.pending.is_empty()
             && let Some(updates) = self.next().await
         {
             outcomes.extend(updates.into_iter().filter_map(|(id, update)| Some((id, update.safe?))));
-            open.retain(|id| !outcomes.contains_key(id));
         }
         let stopped =
             |id| Error::new(ErrorKind::Stopped, format!("the member stopped before the task {id} had all copies"));
         self.ids.iter().map(|id| outcomes.get(id).cloned().unwrap_or_else(|| Err(stopped(id))).map(|()| *id)).collect()
     }
+}
+
+fn late(id: TaskId) -> Error {
+    Error::new(ErrorKind::Timeout, format!("the task {id} was submitted, but not all copies were made in time"))
+        .hint("it runs all the same, so do not submit it again")
 }
 
 impl<P: Address> Drop for Batch<P> {

@@ -44,6 +44,6 @@ impl<P: Address> Submitted<P> {
     /// # Errors
     /// [`ErrorKind::Disk`] if the disk refuses, and [`ErrorKind::Timeout`] if the owner does not answer in 20 s.
     pub async fn cancel_and_wait(&self) -> Result<()> {
-        self.mesh.task_queue().cancel(self.id).await
+        self.mesh.task_queue().cancel(self.locate().await?).await
     }
 }

@@ -46,7 +46,8 @@ impl<P: Address> Mesh<P> {
     /// there is such a worker, and is tried three times.
     ///
     /// # Errors
-    /// If the skill is invalid, the input is too long, or too many tasks wait.
+    /// If the skill is invalid, the input is too long, or too many tasks wait. [`ErrorKind::Timeout`] if a live member or
+    /// the disk has not taken the task after 20 s. It runs all the same.
     pub async fn submit(&self, skill: &str, input: impl Into<Bytes>) -> Result<Submitted<P>> {
         self.submit_task(Task::new(parse_skill(skill)?, &input.into())).await
     }
@@ -91,9 +92,9 @@ impl<P: Address> Mesh<P> {
     /// Finds a task by the text of its id, for example after a restart or on another member.
     ///
     /// # Errors
-    /// If the text is no id of a known member's task.
+    /// If the text is no id. Whether the task exists shows in [`Submitted::result`].
     pub fn task(&self, id: &str) -> Result<Submitted<P>> {
-        let found = self.task_queue().find(id);
+        let found = self.task_queue().find(id).or_else(|| TaskId::partial(id));
         Ok(Submitted { mesh: self.clone(), id: found.ok_or_else(|| unknown(id))? })
     }
 
@@ -110,14 +111,35 @@ impl<P: Address> Mesh<P> {
 
 impl<P: Address> Submitted<P> {
     /// The id. Its text works with [`Mesh::task`] and `gossip task result`.
+    ///
+    /// If this member has never met the submitter, the id is [partial](TaskId::partial) until the task was looked up.
     pub fn id(&self) -> TaskId {
-        self.id
+        let whole = self.id.is_partial().then(|| self.mesh.task_queue().find(&self.id.to_string()));
+        whole.flatten().unwrap_or(self.id)
+    }
+
+    /// The whole id, for which other members may have to be asked.
+    async fn locate(&self) -> Result<TaskId> {
+        if !self.id.is_partial() {
+            return Ok(self.id);
+        }
+        let text = self.id.to_string();
+        self.mesh.task_queue().locate(&text).await.ok_or_else(|| self.not_found())
+    }
+
+    fn not_found(&self) -> Error {
+        let error = unknown(&self.id.to_string());
+        if self.mesh.task_queue().inspect(|view| view.is_in_doubt(self.id)) {
+            return error.hint("it may exist: this member is still joining, or others have not answered");
+        }
+        error
     }
 
     /// The copies of the task on other members, if this one owns it. If they [are short](Copies::is_short), the task
     /// may be lost with this member.
     pub fn copies(&self) -> Option<Copies> {
-        self.mesh.task_queue().with(|tasks, node, _| tasks.copies(node, self.id))
+        let id = self.id();
+        self.mesh.task_queue().with(|tasks, node, _| tasks.copies(node, id))
     }
 
     /// Waits until the task has ended, and returns its worker's output. Cancel safe.
@@ -125,7 +147,8 @@ impl<P: Address> Submitted<P> {
     /// # Errors
     /// [`ErrorKind::Remote`] if it has failed, expired, or was cancelled or lost. [`ErrorKind::NotFound`] if it is forgotten.
     pub async fn result(&self) -> Result<Bytes> {
-        let (queue, id) = (self.mesh.task_queue(), self.id);
+        let queue = self.mesh.task_queue();
+        let id = self.locate().await?;
         let state = || queue.with(|tasks, _, _| tasks.get(id).map(|record| record.state.clone()));
         loop {
             let is_elsewhere = !matches!(state(), Some(State::Ended { .. })) && queue.fetch(id).await;
@@ -134,7 +157,7 @@ impl<P: Address> Submitted<P> {
                 Some(State::Ended { outcome: Outcome::Done, result, .. }) => return Ok(Bytes::from_owner(result)),
                 Some(State::Ended { outcome, result, .. }) => return Err(ended(id, outcome, &result)),
                 _ if self.mesh.handle().is_closed() => return Err(Error::stopped()),
-                None if !queue.with(|tasks, _, _| tasks.is_fetching(id)) => return Err(unknown(&id.to_string())),
+                None if !queue.with(|tasks, _, _| tasks.is_fetching(id)) => return Err(self.not_found()),
                 // The answers to other callers' questions count as changes, and must not cause further questions.
                 _ if is_elsewhere => self.mesh.sleep(REFRESH).await,
                 _ => _ = self.mesh.shared.runtime.timeout(REFRESH, changes.changed()).await,
@@ -145,7 +168,16 @@ impl<P: Address> Submitted<P> {
     /// Cancels the task, and stops its worker. Nothing happens if it has ended. A crash right after this call may
     /// undo it: [`Submitted::cancel_and_wait`] tells when it holds.
     pub fn cancel(&self) {
-        self.mesh.task_queue().with(|tasks, node, now| tasks.cancel(node, now, self.id));
+        let id = self.id();
+        if !id.is_partial() {
+            return self.mesh.task_queue().with(|tasks, node, now| tasks.cancel(node, now, id));
+        }
+        let task = self.clone();
+        self.mesh.shared.runtime.spawn(Box::pin(async move {
+            if let Err(error) = task.cancel_and_wait().await {
+                tracing::warn!("cannot cancel the task {id}: {error}");
+            }
+        }));
     }
 }
 

@@ -65,7 +65,7 @@ impl<P: Address> Submitted<P> {
     /// # Errors
     /// If the task is not done, or is forgotten.
     pub async fn rate(&self, verdict: Verdict) -> Result<NodeId> {
-        let id = self.id;
+        let id = self.locate().await?;
         self.mesh.task_queue().rate(id, verdict).await.map_err(|error| match error {
             RateError::Unknown => unknown(&id.to_string()),
             _ => Error::invalid(format!("{id}: {error}")),

@@ -28,6 +28,15 @@ impl<P: Address> Queue<P> {
     pub fn find(&self, text: &str) -> Option<TaskId> {
         self.with(|tasks, node, _| tasks.find(node, text))
     }
+
+    /// As [`Queue::find`], but asks the other members if this one has never met the task's submitter.
+    pub async fn locate(&self, text: &str) -> Option<TaskId> {
+        if let Some(id) = self.find(text) {
+            return Some(id);
+        }
+        self.fetch(TaskId::partial(text)?).await;
+        self.find(text)
+    }
 }
 
 /// The methods that take `&mut self` only fill caches.
@@ -40,6 +49,11 @@ impl<P: Address> View<'_, P> {
     /// The members that keep the tasks of an origin. The first one owns them.
     pub fn keepers(&mut self, origin: NodeId) -> Arc<[Identity]> {
         self.tasks.keepers(origin)
+    }
+
+    /// Whether a task that this member lacks may exist all the same, because the member is still joining or asking.
+    pub fn is_in_doubt(&self, id: TaskId) -> bool {
+        self.tasks.is_joining() || self.tasks.is_fetching(id)
     }
 
     /// The reason why a task waits.

@@ -12,15 +12,15 @@ use super::error::ApiError;
 use super::http::stream::{self, Stream, Writer};
 use super::names::name_of;
 use super::state::State;
-use super::tasks::{self, SAFE};
+use super::tasks;
 use crate::agent::tasks::{row, shortage, state};
-use crate::exit::{Code, Failure};
+use crate::exit::{Code, Failure, Kind};
 use crate::task;
 
 /// Maximum number of tasks in one request.
 const MAX_TASKS: usize = 1024;
 
-/// A line of the answer, and its bytes with the name of their field.
+/// A line of the answer, and one more field with its name.
 type Line = (BatchEvent, Option<(&'static str, Bytes)>);
 
 /// The state of one task in the answer.
@@ -42,7 +42,8 @@ struct Answer {
 /// Submits tasks, and streams their ids once they are safe, and their results on request.
 pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
     let count = checked_count(request.tasks.len())?;
-    let (mut all, mut invalid) = (Vec::with_capacity(count), None);
+    let mut all = Vec::with_capacity(count);
+    let mut invalid = None;
     for body in request.tasks {
         let is_repeated = body.repeated;
         match tasks::task_of(state, body) {
@@ -63,7 +64,7 @@ pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream
     let refusal = batch.refusal().map(tasks::refused).or(invalid).map(ApiError::into_failure);
     let refusals =
         refusal.iter().flat_map(|first| (batch.ids().len()..count).enumerate().map(move |it| refused(first, it)));
-    let lines = refusals.map(|line| (line, None)).collect();
+    let lines = refusals.collect();
     let open = batch.ids().iter().enumerate().map(|(index, id)| ((*id, index), Open::default())).collect();
     let (to, stream) = stream::writer();
     let answer = Answer { open, waits: request.wait, has_details: request.details };
@@ -77,17 +78,21 @@ pub(super) fn checked_count(count: usize) -> Result<usize, ApiError> {
 }
 
 /// The line for a task that was refused, or that comes `after` places behind the one that was.
-fn refused(first: &Failure, (after, index): (usize, usize)) -> BatchEvent {
-    let Failure { code, message, hint, .. } = match after > 0 && first.code != Code::Busy {
+fn refused(first: &Failure, (after, index): (usize, usize)) -> Line {
+    let Failure { code, message, hint, kind } = match after > 0 && first.code != Code::Busy {
         true => Failure::failed("an earlier task of the request was refused"),
         false => first.clone(),
     };
-    BatchEvent::Refused(TaskRefused { index, error: message, hint, exit: code.number() })
+    let line = TaskRefused { index, error: message, hint, exit: code.number() };
+    (BatchEvent::Refused(line), Some(kind_field(&kind)))
+}
+
+fn kind_field(kind: &Kind) -> (&'static str, Bytes) {
+    ("kind", kind.name().into())
 }
 
 impl Answer {
     async fn write(mut self, queue: Queue, mut batch: Batch, mut lines: Vec<Line>, mut to: Writer<BatchEvent>) {
-        let (mut late, mut is_late) = (std::pin::pin!(tokio::time::sleep(SAFE)), false);
         loop {
             for (line, bytes) in lines.drain(..) {
                 to.write(&line, bytes.as_ref().map(|(name, bytes)| (*name, &**bytes))).await;
@@ -95,34 +100,33 @@ impl Answer {
             if !to.flush().await || self.open.is_empty() {
                 return;
             }
-            let (updates, problem) = tokio::select! {
-                updates = batch.next() => {
-                    let problem = updates.is_none().then_some(tasks::STOPPED);
-                    (updates.unwrap_or_default(), problem)
-                }
-                () = &mut late, if !is_late => (BTreeMap::new(), Some(tasks::LATE)),
+            let updates = tokio::select! {
+                updates = batch.next() => updates,
                 () = to.closed() => return,
             };
-            is_late |= problem.is_some();
             queue.inspect(|view| {
                 let mut cx = Cx { view, lines: &mut lines };
-                updates.into_iter().for_each(|(id, update)| self.update(&mut cx, id, &update));
-                for (id, index) in problem.iter().flat_map(|_| self.open.keys().copied()).collect::<Vec<_>>() {
-                    self.advance(&mut cx, (id, index), problem.map(|problem| Err(problem.into())));
+                match updates {
+                    Some(updates) => updates.into_iter().for_each(|(id, update)| self.update(&mut cx, id, &update)),
+                    None => self.stop(&mut cx),
                 }
             });
-            if problem == Some(tasks::STOPPED) {
-                self.open.clear();
-            }
         }
+    }
+
+    /// Adds the last lines of an agent that stops.
+    fn stop(&mut self, cx: &mut Cx<'_, '_>) {
+        for place in self.open.keys().copied().collect::<Vec<_>>() {
+            self.advance(cx, place, Some(Err(tasks::STOPPED.into())));
+        }
+        self.open.clear();
     }
 
     fn update(&mut self, cx: &mut Cx<'_, '_>, id: TaskId, update: &Update) {
         let mut next = 0;
-        while let Some((place, open)) = self.open.range_mut((id, next)..=(id, usize::MAX)).next() {
+        while let Some((&place, open)) = self.open.range_mut((id, next)..=(id, usize::MAX)).next() {
             open.has_ended |= update.has_ended;
-            let (place, safe) =
-                (*place, update.safe.as_ref().map(|safe| safe.as_ref().copied().map_err(tasks::not_safe)));
+            let safe = update.safe.as_ref().map(|safe| safe.as_ref().copied().map_err(tasks::not_safe));
             self.advance(cx, place, safe);
             next = place.1 + 1;
         }
@@ -138,9 +142,11 @@ impl Answer {
         let details = ends.then(details).flatten();
         if let Some((safe, details)) = accepted {
             let warning = cx.view.tasks().copies(cx.view.node, id).filter(Copies::is_short).map(shortage);
-            let error = safe.err().map(|problem| tasks::unsafe_task(id, &problem).message);
+            let failure = safe.err().map(|problem| tasks::unsafe_task(id, &problem));
+            let kind = failure.as_ref().map(|failure| kind_field(&failure.kind));
+            let error = failure.map(|failure| failure.message);
             let line = TaskAccepted { index, task: id.to_string(), warning, error, details };
-            cx.lines.push((BatchEvent::Accepted(line), None));
+            cx.lines.push((BatchEvent::Accepted(line), kind));
         }
         if let Some(Part { attempt, offset, data, .. }) =
             (self.waits && open.is_accepted).then(|| open.parts.read(cx.view.tasks(), id)).flatten()
@@ -152,9 +158,16 @@ impl Answer {
         if let Some(record) = cx.view.tasks().get(id).filter(|_| ends)
             && let gossip_tasks::State::Ended { by, result, .. } = &record.state
         {
-            let (task, worker) = (id.to_string(), name_of(&cx.view.node.members(), *by));
-            let (state, attempt) = (state(record), record.starts);
-            let line = TaskEnded { index, task, state, worker, attempt, details, result: None, result_hex: None };
+            let line = TaskEnded {
+                index,
+                task: id.to_string(),
+                state: state(record),
+                worker: name_of(&cx.view.node.members(), *by),
+                attempt: record.starts,
+                details,
+                result: None,
+                result_hex: None,
+            };
             cx.lines.push((BatchEvent::Ended(line), Some(("result", Bytes::from_owner(Arc::clone(result))))));
         }
         if ends || open.is_accepted && !self.waits {

@@ -22,10 +22,8 @@ use crate::agent::tasks::{row, worker};
 use crate::exit::{Failure, Kind};
 use crate::{digits, task};
 
-/// Maximum time until a new task is safe. A failed member is noticed sooner.
-pub(super) const SAFE: Duration = Duration::from_secs(20);
 /// Reasons why a task is not safe.
-pub(super) const LATE: &str = "not all copies were made in time";
+const LATE: &str = "not all copies were made in time";
 pub(super) const STOPPED: &str = "the agent stopped before all copies were made";
 /// Maximum length of an idempotency key, in bytes.
 const MAX_KEY: usize = 128;
@@ -92,19 +90,17 @@ async fn submit_task(state: &State, task: Task, extras: Extras) -> Result<api::T
     state.tasks.room_for_input(task.payload.len()).await;
     let batch = state.tasks.submit_all([(task, extras)]).ok_or_else(stopping)?;
     let Some(&id) = batch.ids().first() else { return Err(batch.refusal().map_or_else(stopping, refused)) };
-    let problem = match tokio::time::timeout(SAFE, batch.safe()).await.as_deref() {
-        Ok([Err(error)]) => not_safe(error),
-        Ok(_) => return show_task(&state.tasks, id),
-        Err(_) => LATE.into(),
-    };
-    Err(unsafe_task(id, &problem).into())
+    match &batch.safe().await[..] {
+        [Err(error)] => Err(unsafe_task(id, &not_safe(error)).into()),
+        _ => show_task(&state.tasks, id),
+    }
 }
 
 pub(super) fn not_safe(error: &gossip_mesh::Error) -> String {
-    if error.kind == gossip_mesh::ErrorKind::Disk {
-        format!("not saved here: {}", error.message)
-    } else {
-        STOPPED.into()
+    match error.kind {
+        gossip_mesh::ErrorKind::Disk => format!("not saved here: {}", error.message),
+        gossip_mesh::ErrorKind::Timeout => LATE.into(),
+        _ => STOPPED.into(),
     }
 }
 
@@ -170,8 +166,7 @@ impl Reply<api::Task> for Shown {
 
 /// Shows one task with its result, wherever it is.
 pub(super) async fn show(state: &State, text: &str) -> Result<Shown, ApiError> {
-    let id = find(&state.tasks, text)?;
-    state.tasks.fetch(id).await;
+    let id = known(&state.tasks, text).await?;
     let (mut task, result) = current(&state.tasks, id).ok_or_else(|| unknown(text))?;
     if let Some(result) = result.clone().filter(|result| result.len() > SHORT) {
         let (mut to, line) = stream::writer();
@@ -188,10 +183,10 @@ pub(super) async fn show(state: &State, text: &str) -> Result<Shown, ApiError> {
 /// Streams the states of a task until it has ended.
 pub(super) async fn watch(state: &State, text: &str, has_parts: bool) -> Result<Stream<api::Task>, ApiError> {
     let (queue, me) = (state.tasks.clone(), state.me);
-    let id = find(&queue, text)?;
+    let id = locate(&queue, text).await?;
     let mut changes = queue.watch(id);
     let mut is_elsewhere = queue.fetch(id).await;
-    let (mut last, mut result) = current(&queue, id).ok_or_else(|| unknown(text))?;
+    let (mut last, mut result) = current(&queue, id).ok_or_else(|| not_found(&queue, id))?;
     let (mut to, lines) = stream::writer();
     task::spawn(async move {
         let mut cursor = Cursor::default();
@@ -337,12 +332,27 @@ pub(super) fn find(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
     queue.find(text).ok_or_else(|| unknown(text))
 }
 
+/// As [`find`], also for a task whose submitter this agent has never met.
+pub(super) async fn locate(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
+    let partial = TaskId::partial(text).ok_or_else(|| unknown(text))?;
+    queue.locate(text).await.ok_or_else(|| not_found(queue, partial))
+}
+
 /// Finds a task, and gets its state from its owner.
 async fn known(queue: &Queue, text: &str) -> Result<TaskId, ApiError> {
-    let id = find(queue, text)?;
+    let id = locate(queue, text).await?;
     queue.fetch(id).await;
     let is_known = queue.inspect(|view| view.tasks().get(id).is_some());
-    if is_known { Ok(id) } else { Err(unknown(text)) }
+    if is_known { Ok(id) } else { Err(not_found(queue, id)) }
+}
+
+/// The error for a task that a look-up has not found.
+fn not_found(queue: &Queue, id: TaskId) -> ApiError {
+    let error = unknown(&id.to_string());
+    if queue.inspect(|view| view.is_in_doubt(id)) {
+        return error.hint("it may exist: this agent is still joining, or other members have not answered");
+    }
+    error
 }
 
 pub(super) fn unknown(text: &str) -> ApiError {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use gossip_api::{BatchEvent, SubmitTask, SubmitTasks, Task, TaskAccepted, TaskEnded};
+use gossip_api::{BatchEvent, SubmitTask, SubmitTasks, Task, TaskAccepted, TaskEnded, TaskRefused};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -87,16 +87,8 @@ impl Sender {
                         }
                         BatchEvent::Refused(line) if is_open.get(line.index) == Some(&true) => {
                             is_open[line.index] = false;
-                            let failure = Failure::of_code(Code::from_number(line.exit.into()), line.error, line.hint);
-                            let again = || Step::Again(Box::new(request.tasks[line.index].clone()));
-                            (
-                                line.index,
-                                if failure.code == Code::Busy {
-                                    again()
-                                } else {
-                                    Step::Sent(Sent::Refused(Some(failure)))
-                                },
-                            )
+                            let task = &request.tasks[line.index];
+                            (line.index, refused(line, &json, task))
                         }
                         BatchEvent::Ended(line) if ids.get_mut(line.index).is_some_and(|id| id.take().is_some()) => {
                             (line.index, Step::Ended(Box::new(ended(line, json))))
@@ -199,6 +191,15 @@ fn accepted(TaskAccepted { task, warning, error, .. }: TaskAccepted, mut json: V
     }
     let json = json.get_mut("details").map_or_else(|| json!({ "task": task }), Value::take);
     Sent::Task(Box::new(Reply { typed: Task { task, warning, ..Task::default() }, json }))
+}
+
+fn refused(line: TaskRefused, json: &Value, task: &SubmitTask) -> Step {
+    let code = Code::from_number(line.exit.into());
+    if code == Code::Busy {
+        return Step::Again(Box::new(task.clone()));
+    }
+    let kind = json["kind"].as_str().and_then(|name| Kind::read(name, None, None)).unwrap_or(Kind::of_code(code));
+    Step::Sent(Sent::Refused(Some(Failure::of_code(code, line.error, line.hint).of_kind(kind))))
 }
 
 fn ended(TaskEnded { task, state, result, result_hex, .. }: TaskEnded, mut line: Value) -> Reply<Task> {

@@ -273,8 +273,17 @@ variants! {
     }
 }
 
+/// Describes the field `kind` of a line with an error. A further field would break programs that create these structs.
+#[cfg(feature = "routes")]
+fn add_kind(schema: &mut schemars::Schema) {
+    let description = "The kind of `error`, as in other errors. Agents up to 0.1.2 send none.";
+    if let Some(properties) = schema.get_mut("properties") {
+        properties["kind"] = serde_json::json!({ "description": description, "type": "string" });
+    }
+}
+
 answers! {
-    #[cfg_attr(feature = "routes", schemars(inline))]
+    #[cfg_attr(feature = "routes", schemars(inline, transform = add_kind))]
     pub struct TaskAccepted {
         /// Place of the task in the request, from 0.
         pub index: usize,
@@ -290,7 +299,7 @@ answers! {
         pub details: Option<Box<Task>>,
     }
 
-    #[cfg_attr(feature = "routes", schemars(inline))]
+    #[cfg_attr(feature = "routes", schemars(inline, transform = add_kind))]
     pub struct TaskRefused {
         /// Place of the task in the request, from 0.
         pub index: usize,

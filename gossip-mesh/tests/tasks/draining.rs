@@ -1,0 +1,187 @@
+//! Members that stop in good order lose no task and no result.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use gossip_mesh::tasks::{Task, TasksConfig};
+use gossip_mesh::testing::Network;
+use gossip_mesh::{BoxError, Bytes, Mesh, Owed};
+
+use crate::S;
+
+/// The number of starts for each input.
+type Starts = Arc<Mutex<BTreeMap<Bytes, usize>>>;
+
+/// The environment variable `SEEDS` asks for more of them.
+fn seeds(otherwise: u64) -> RangeInclusive<u64> {
+    1..=std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(otherwise)
+}
+
+fn work(net: &Network, member: &Mesh, starts: &Starts) -> Result<(), BoxError> {
+    let net = net.clone();
+    let starts = Arc::clone(starts);
+    member.work("echo", 1, move |job| {
+        *starts.lock().unwrap().entry(job.input.clone()).or_default() += 1;
+        let net = net.clone();
+        async move {
+            net.sleep(S / 3).await;
+            Ok(job.input)
+        }
+    })?;
+    Ok(())
+}
+
+/// Submits a task with its place in `ids` as the input. Every second one has no retries.
+async fn submit(member: &Mesh, ids: &mut Vec<String>) -> Result<(), BoxError> {
+    let retries = (ids.len() % 2) as u8;
+    let task = Task { retries, ..Task::new("echo".parse()?, ids.len().to_string().as_bytes()) };
+    ids.push(member.submit_task(task).await?.id().to_string());
+    Ok(())
+}
+
+async fn check_done_once(member: &Mesh, ids: &[String], starts: &Starts) -> Result<(), BoxError> {
+    for (number, id) in ids.iter().enumerate() {
+        assert_eq!(member.task(id)?.result().await?, number.to_string());
+    }
+    match starts.lock().unwrap().iter().find(|(_, count)| **count > 1) {
+        Some(repeated) => Err(format!("a task has started again: {repeated:?}").into()),
+        None => Ok(()),
+    }
+}
+
+async fn drain(member: &Mesh) -> usize {
+    member.drain().await.iter().map(|owed| if let Owed::Tasks(tasks) = owed { *tasks } else { 0 }).sum()
+}
+
+#[test]
+fn all_members_but_one_drain_at_once() {
+    for seed in seeds(4) {
+        Network::run(seed, async |net| {
+            let mut members = net.start(["a", "b", "c", "d", "e", "f", "g", "h"]).await?.to_vec();
+            let last = members.remove(seed as usize % 8);
+            let mut ids = Vec::new();
+            for member in members.iter().chain(&members) {
+                submit(member, &mut ids).await?;
+            }
+            net.set_loss(if seed % 2 == 0 { 0.05 } else { 0.0 });
+            let drains: Vec<_> = members.into_iter().map(|it| tokio::spawn(async move { drain(&it).await })).collect();
+            for owed in drains {
+                assert_eq!(owed.await?, 0, "seed {seed}");
+            }
+            let starts = Starts::default();
+            work(&net, &last, &starts)?;
+            check_done_once(&last, &ids, &starts).await
+        });
+    }
+}
+
+/// Replaces five members in turn, under load. With a folder they have disks and keep their names.
+async fn roll_out(net: &Network, rollouts: usize, folder: Option<&Path>) -> Result<(), BoxError> {
+    let starts = Starts::default();
+    let mut ids = Vec::new();
+    let mut members = Vec::new();
+    for step in 0..5 * (rollouts + 1) {
+        if step >= 5 {
+            assert_eq!(drain(&members.remove(0)).await, 0, "step {step}");
+        }
+        let builder = match folder {
+            Some(folder) => net.member(&format!("m{}", step % 5)).data_dir(folder.join((step % 5).to_string())),
+            None => net.member(&format!("m{step}")),
+        };
+        let new = builder.start().await?;
+        new.ready().await?;
+        work(net, &new, &starts)?;
+        members.push(new);
+        for member in members.iter().chain([&members[0]; 2]) {
+            submit(member, &mut ids).await?;
+        }
+        if step == 7 {
+            // Old results have to move, too.
+            net.sleep(70 * S).await;
+        }
+    }
+    // Former keepers drop their copies after a minute.
+    net.sleep(70 * S).await;
+    check_done_once(&members[4], &ids, &starts).await
+}
+
+fn rollouts() -> usize {
+    if std::env::var_os("GOSSIP_LONG").is_some() { 10 } else { 3 }
+}
+
+#[test]
+fn tasks_and_results_survive_rollouts_under_new_names() {
+    for seed in seeds(1) {
+        Network::run(seed, async |net| roll_out(&net, rollouts(), None).await);
+    }
+}
+
+#[test]
+fn tasks_and_results_survive_rollouts_with_disks() {
+    for seed in seeds(1) {
+        let folder = tempfile::tempdir().unwrap();
+        Network::run(seed, async |net| roll_out(&net, rollouts(), Some(folder.path())).await);
+    }
+}
+
+#[test]
+fn an_idle_member_with_copies_drains_at_once() {
+    Network::run(1, async |net| {
+        let [a, b, _c, _d] = net.start(["a", "b", "c", "d"]).await?;
+        a.submit("later", "").await?;
+        b.submit("later", "").await?;
+        let began = net.elapsed();
+        assert_eq!(drain(&b).await, 0);
+        assert!(net.elapsed() < began + S / 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_drain_passes_by_keepers_that_have_just_crashed() {
+    Network::run(2, async |net| {
+        let [a, others @ ..] = net.start(["a", "b", "c", "d", "e"]).await?;
+        let id = a.submit("later", "").await?.id();
+        let keepers = a.task_queue().inspect(|view| view.keepers(a.id()));
+        for keeper in others.iter().filter(|it| keepers.iter().any(|keeper| keeper.id == it.id())) {
+            net.crash(keeper).await;
+        }
+        assert_eq!(drain(&a).await, 0);
+        assert!(others.iter().all(|it| it.task_queue().inspect(|view| view.tasks().get(id).is_some())));
+        Ok(())
+    });
+}
+
+#[test]
+fn tasks_that_nobody_takes_are_owed() {
+    Network::run(3, async |net| {
+        let full = net.member("full").task_limits(TasksConfig { max_bytes: 0, ..TasksConfig::default() });
+        let _full = full.start().await?;
+        let [a] = net.start(["a"]).await?;
+        a.submit("later", "").await?;
+        assert_eq!(drain(&a).await, 1);
+
+        let [b, _c] = net.start(["b", "c"]).await?;
+        b.ready().await?;
+        net.partition(&["b"]);
+        b.submit("later", "").await?;
+        assert_eq!(drain(&b).await, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_last_try_that_is_broken_off_is_owed() {
+    Network::run(4, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        b.work("echo", 2, |_| std::future::pending::<Result<Bytes, _>>())?;
+        let mut ids = Vec::new();
+        submit(&a, &mut ids).await?;
+        submit(&a, &mut ids).await?;
+        net.until(|| b.task_queue().inspect(|view| view.tasks().running()) == 2).await;
+        assert_eq!(drain(&b).await, 1);
+        Ok(())
+    });
+}
