@@ -2,7 +2,7 @@
 
 use std::array;
 use std::io::{self, IoSliceMut};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use quinn_udp::RecvMeta;
 
@@ -63,11 +63,11 @@ impl Inbox {
         self.full
     }
 
-    /// Passes on each datagram, splitting joined ones, and empties the inbox.
-    pub(crate) fn drain(&mut self, mut take: impl FnMut(&SocketAddr, &mut [u8])) {
+    /// Passes on each datagram with its sender and its destination, splitting joined ones, and empties the inbox.
+    pub(crate) fn drain(&mut self, mut take: impl FnMut(&SocketAddr, Option<IpAddr>, &mut [u8])) {
         let metas = &self.metas[..self.filled];
         for (meta, buffer) in metas.iter().zip(self.bytes.chunks_exact_mut(BUFFER_LEN)) {
-            split(meta.len, meta.stride, buffer, |datagram| take(&canonical(meta.addr), datagram));
+            split(meta.len, meta.stride, buffer, |datagram| take(&canonical(meta.addr), meta.dst_ip, datagram));
         }
         self.filled = 0;
     }
@@ -133,7 +133,7 @@ mod tests {
         let mut inbox = Inbox::new(0);
         while received.len() < 4 {
             if inbox.fill(&socket).is_ok() {
-                inbox.drain(|from, datagram| received.push((*from, datagram.to_vec())));
+                inbox.drain(|from, _, datagram| received.push((*from, datagram.to_vec())));
             }
         }
         let from = sender.local_addr().unwrap();

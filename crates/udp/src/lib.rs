@@ -52,6 +52,8 @@ mod platform;
 #[cfg(all(test, target_os = "linux"))]
 #[allow(dead_code, reason = "it is only compiled, so that a change on Linux does not break it unseen")]
 mod platform_other;
+mod reply_sources;
+pub mod routing;
 mod running;
 pub mod runtime;
 mod shards;

@@ -1,11 +1,12 @@
 //! The datagrams for one sending system call.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use gossip_handle::{TransportCounters, Turn};
 
 use crate::platform::{is_congestion, is_too_large};
+use crate::reply_sources::ReplySources;
 use crate::runtime::Datagrams;
 use crate::socket::Socket;
 
@@ -22,13 +23,21 @@ pub(crate) struct Outbox {
     sent: usize,
     /// Datagrams that were too long for their path.
     too_large: Vec<(SocketAddr, usize)>,
+    pub(crate) sources: ReplySources,
 }
 
 impl Outbox {
     pub(crate) fn new(datagram_mtu: usize) -> Self {
         // The system provides the pages of this capacity only when datagrams reach them.
         let bytes = Vec::with_capacity(BATCH * datagram_mtu);
-        Self { datagram_mtu, bytes, datagrams: Vec::new(), sent: 0, too_large: Vec::new() }
+        Self {
+            datagram_mtu,
+            bytes,
+            datagrams: Vec::new(),
+            sent: 0,
+            too_large: Vec::new(),
+            sources: ReplySources::default(),
+        }
     }
 
     /// Takes the next datagrams from the node. Call this only when the last batch is sent: packets that are not built
@@ -71,7 +80,10 @@ impl Outbox {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock || is_congestion(&error) => return,
                 // The error may be an ICMP answer to an earlier datagram, which the system reports on the next call. A
                 // second error belongs to this datagram.
-                Err(_) if !tried => tried = true,
+                Err(_) if !tried => {
+                    tried = true;
+                    self.sources.forget_if_lost(to);
+                }
                 // Packets that the node cannot split still arrive in fragments.
                 Err(error) if is_too_large(&error) && self.send_in_fragments(socket, to, len) => {
                     self.sent += 1;
@@ -94,7 +106,7 @@ impl Outbox {
     fn send_in_fragments(&mut self, socket: &Socket<impl Datagrams>, to: SocketAddr, len: usize) -> bool {
         self.too_large.push((to, len));
         let at = self.sent * self.datagram_mtu;
-        socket.send_in_fragments(to, &self.bytes[at..at + len]).is_ok()
+        socket.send_in_fragments(to, self.sources.get(to), &self.bytes[at..at + len]).is_ok()
     }
 }
 
@@ -105,10 +117,11 @@ pub(crate) struct Waiting<'a> {
 }
 
 impl<'a> Waiting<'a> {
-    pub(crate) fn iter(self) -> impl Iterator<Item = (SocketAddr, &'a [u8])> {
-        let Outbox { datagram_mtu, bytes, datagrams, sent, .. } = self.outbox;
+    /// The destination, the source and the bytes of each.
+    pub(crate) fn iter(self) -> impl Iterator<Item = (SocketAddr, Option<IpAddr>, &'a [u8])> {
+        let Outbox { datagram_mtu, bytes, datagrams, sent, sources, .. } = self.outbox;
         let all = datagrams.iter().zip(bytes.chunks_exact(*datagram_mtu));
-        all.skip(*sent).map(|((to, len), buffer)| (*to, &buffer[..*len]))
+        all.skip(*sent).map(|((to, len), buffer)| (*to, sources.get(*to), &buffer[..*len]))
     }
 }
 
@@ -150,6 +163,25 @@ mod tests {
         let mut buffer = [0; 10];
         assert_eq!(socket.recv(&mut buffer).unwrap(), 1);
         buffer[0]
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_datagram_comes_from_the_address_that_its_peer_used_while_the_machine_has_that() {
+        let used_and_seen = [("127.0.0.1", "127.0.0.1"), ("127.0.0.2", "127.0.0.2"), ("203.0.113.77", "127.0.0.1")];
+        let peers = used_and_seen.map(|_| UdpSocket::bind("127.0.0.1:0").unwrap());
+        let mut outbox = outbox(&peers.each_ref().map(|peer| peer.local_addr().unwrap()));
+        for (peer, (used, _)) in peers.iter().zip(used_and_seen) {
+            outbox.sources.note(peer.local_addr().unwrap(), used.parse().unwrap());
+        }
+
+        let mut unreachable = Vec::new();
+        outbox.flush(&Blocking::socket("0.0.0.0:0").unwrap(), &mut unreachable, &TransportCounters::default());
+        assert_eq!(unreachable, []);
+        for (peer, (_, seen)) in peers.iter().zip(used_and_seen) {
+            peer.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+            assert_eq!(peer.recv_from(&mut [0; 1]).unwrap().1.ip().to_string(), seen);
+        }
     }
 
     #[test]

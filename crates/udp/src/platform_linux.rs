@@ -49,8 +49,8 @@ pub(crate) fn send<'a>(
     Ok(sent)
 }
 
-/// Sends a datagram that is too long for its path in fragments.
-pub(crate) fn send_in_fragments(socket: &Socket, ipv6: bool, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
+/// Lets the system fragment the datagram of `send`.
+pub(crate) fn with_fragments(socket: &Socket, ipv6: bool, send: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let let_system = |fragment: bool| -> io::Result<()> {
         // Mapped IPv4 addresses follow the IPv4 option.
         let (short, long) = if fragment {
@@ -63,9 +63,9 @@ pub(crate) fn send_in_fragments(socket: &Socket, ipv6: bool, to: SocketAddr, byt
         }
         Ok(sockopt::set_ip_mtu_discover(socket, short)?)
     };
-    let sent = let_system(true).and_then(|()| Ok(retry_on_intr(|| sendto(socket, bytes, SendFlags::DONTWAIT, &to))?));
+    let sent = let_system(true).and_then(|()| send());
     let_system(false)?;
-    sent.map(|_| ())
+    sent
 }
 
 /// Whether a datagram is longer than the path allows.

@@ -43,7 +43,7 @@ pub(crate) fn is_too_large(error: &io::Error) -> bool {
 }
 
 /// Unsupported: only Linux can allow fragments for a single datagram.
-pub(crate) fn send_in_fragments(_: &Socket, _: bool, _: SocketAddr, _: &[u8]) -> io::Result<()> {
+pub(crate) fn with_fragments(_: &Socket, _: bool, _: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

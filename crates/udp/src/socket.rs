@@ -1,10 +1,10 @@
 //! The UDP socket and its batched system calls.
 
 use std::io::{self, IoSliceMut};
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, SocketAddr, TcpListener, UdpSocket};
 use std::task::{Context, Poll};
 
-use quinn_udp::{RecvMeta, UdpSockRef, UdpSocketState};
+use quinn_udp::{RecvMeta, Transmit, UdpSockRef, UdpSocketState};
 use socket2::{Domain, Protocol, SockRef, Type};
 
 use crate::address::{Scope, canonical, mapped};
@@ -22,6 +22,7 @@ pub(crate) struct Socket<D> {
     state: UdpSocketState,
     /// Whether the socket is of the IPv6 family, which needs mapped IPv4 addresses.
     ipv6: bool,
+    has_all_addresses: bool,
     scope: Scope,
 }
 
@@ -54,7 +55,11 @@ impl<D: Datagrams> Socket<D> {
             tracing::debug!("cannot enable reports of undelivered datagrams: {error}");
         }
         let io = take_over(socket.into())?;
-        Ok(Self { io, state, ipv6: addr.is_ipv6(), scope })
+        Ok(Self { io, state, ipv6: addr.is_ipv6(), has_all_addresses: addr.ip().is_unspecified(), scope })
+    }
+
+    pub(crate) fn has_all_addresses(&self) -> bool {
+        self.has_all_addresses
     }
 
     /// Allows further sockets to join this one. Until now it had the port alone.
@@ -86,15 +91,26 @@ impl<D: Datagrams> Socket<D> {
     ///
     /// Does not ask the runtime first: some consider a socket writable for good after an error report.
     pub(crate) fn send(&self, waiting: Waiting<'_>) -> io::Result<usize> {
-        let address = |to| if self.ipv6 { self.scope.apply(mapped(to)) } else { to };
-        let datagrams = waiting.iter().map(|(to, bytes)| (address(to), bytes));
-        platform::send(&self.io.socket(), &self.state, datagrams)
+        // A batch cannot name source addresses.
+        if let Some((to, source @ Some(_), bytes)) = waiting.iter().next() {
+            return self.send_one(to, source, bytes).map(|()| 1);
+        }
+        let batch = waiting.iter().take_while(|(_, source, _)| source.is_none());
+        platform::send(&self.io.socket(), &self.state, batch.map(|(to, _, bytes)| (self.destination(to), bytes)))
     }
 
     /// Sends one datagram, which is too long for its path, in fragments.
-    pub(crate) fn send_in_fragments(&self, to: SocketAddr, bytes: &[u8]) -> io::Result<()> {
-        let to = if self.ipv6 { self.scope.apply(mapped(to)) } else { to };
-        platform::send_in_fragments(&self.io.socket(), self.ipv6, to, bytes)
+    pub(crate) fn send_in_fragments(&self, to: SocketAddr, source: Option<IpAddr>, bytes: &[u8]) -> io::Result<()> {
+        platform::with_fragments(&self.io.socket(), self.ipv6, || self.send_one(to, source, bytes))
+    }
+
+    fn send_one(&self, to: SocketAddr, src_ip: Option<IpAddr>, contents: &[u8]) -> io::Result<()> {
+        let transmit = Transmit { destination: self.destination(to), ecn: None, contents, segment_size: None, src_ip };
+        self.state.try_send(UdpSockRef::from(&*self.io.socket()), &transmit)
+    }
+
+    fn destination(&self, to: SocketAddr) -> SocketAddr {
+        if self.ipv6 { self.scope.apply(mapped(to)) } else { to }
     }
 
     /// The next peer to which the system could not deliver, if it reports one.

@@ -106,8 +106,13 @@ impl Worker {
 
         let Self { driver, inbox, outbox, unreachable, streams, .. } = self;
         let (deadline, more_frames) = driver.turn(|turn| {
-            // The node counts the packets that it drops.
-            inbox.drain(|from, packet| _ = turn.handle_packet(from, packet));
+            inbox.drain(|from, to, packet| {
+                // The node counts the packets that it drops.
+                let outcome = turn.handle_packet(from, packet);
+                if let Some(to) = to.filter(|_| socket.has_all_addresses()) {
+                    outbox.sources.handle_received(*from, to, outcome);
+                }
+            });
             unreachable.drain(..).for_each(|peer| turn.handle_unreachable(&peer));
             if let Some(streams) = streams {
                 streams.drain(turn);

@@ -1,9 +1,10 @@
 //! The local address of a connection. A machine that moves to another network loses it. The system does not tell the
 //! connection, which would stay silent until its retransmissions run out.
 
-use std::io::ErrorKind;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
+
+use crate::routing::is_local;
 
 /// Time without an answer after which the address is checked.
 const PATIENCE: Duration = Duration::from_millis(300);
@@ -11,14 +12,12 @@ const PATIENCE: Duration = Duration::from_millis(300);
 /// Checks the local address of a connection while the other end is silent.
 #[derive(Debug)]
 pub(super) struct Source {
-    /// The address, with port 0.
     addr: SocketAddr,
     check_at: Option<Instant>,
 }
 
 impl Source {
-    pub(super) fn new(mut addr: SocketAddr) -> Self {
-        addr.set_port(0);
+    pub(super) fn new(addr: SocketAddr) -> Self {
         Self { addr, check_at: None }
     }
 
@@ -36,8 +35,7 @@ impl Source {
 
     /// Runs a check that is due. Returns whether it shows that the machine has lost the address.
     pub(super) fn is_lost(&mut self, now: Instant) -> bool {
-        self.check_at.take_if(|at| *at <= now).is_some()
-            && UdpSocket::bind(self.addr).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
+        self.check_at.take_if(|at| *at <= now).is_some() && matches!(is_local(self.addr), Ok(false))
     }
 }
 

@@ -1,0 +1,41 @@
+//! Questions to the system's routing table. They connect a UDP socket, which sends nothing.
+
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+
+/// Any port but 0 can be connected to.
+const DISCARD_PORT: u16 = 9;
+
+/// Returns the local address that the system chooses for packets to `peer`.
+///
+/// # Errors
+/// If there is no route, or no socket can be opened.
+pub fn route_to(peer: SocketAddr) -> io::Result<IpAddr> {
+    let any: IpAddr = if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0))?;
+    socket.connect(peer)?;
+    Ok(socket.local_addr()?.ip())
+}
+
+/// Returns whether this machine has the IP address of `addr` now.
+///
+/// # Errors
+/// If the system does not tell, for example because no socket can be opened.
+pub fn is_local(mut addr: SocketAddr) -> io::Result<bool> {
+    addr.set_port(0);
+    // Binding proves nothing: with `ip_nonlocal_bind` (ip(7)) every address can be bound.
+    let outcome = UdpSocket::bind(addr).and_then(|socket| {
+        addr.set_port(DISCARD_PORT);
+        match addr.ip() {
+            ip if ip.is_unspecified() => Ok(true),
+            // IPv4 has no route from a foreign address.
+            IpAddr::V4(_) => socket.connect(addr).map(|()| true),
+            // IPv6 prefers the destination itself as the source (RFC 6724, section 5, rule 1).
+            ip @ IpAddr::V6(_) => route_to(addr).map(|source| source == ip),
+        }
+    });
+    outcome.or_else(|error| match error.kind() {
+        ErrorKind::AddrNotAvailable | ErrorKind::NetworkUnreachable | ErrorKind::HostUnreachable => Ok(false),
+        _ => Err(error),
+    })
+}
