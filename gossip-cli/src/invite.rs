@@ -1,9 +1,8 @@
 //! `gossip invite`: prints the secret string with which a member joins.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use gossip_api::GetInvite;
+use gossip_api::{GetConfig, GetInvite};
 use gossip_core::Keyring;
 use gossip_mesh::Invite;
 use gossip_mesh::transport::Contact;
@@ -20,14 +19,17 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
     let invite = if args.new {
         exposed(Invite::new(keyring([Some(&*new_key(&Keyring::default())?)].into_iter())?, args.contacts))?
     } else {
-        let given = Client::new(socket::find(socket)?).call(&GetInvite { contact: args.contacts }).await?;
+        let client = Client::new(socket::find(socket)?);
+        let keeps_contacts = args.contacts.is_empty() && (args.add_key || args.first_key);
+        let contact = if keeps_contacts { configured_contacts(&client).await? } else { args.contacts };
+        let given = client.call(&GetInvite { contact }).await?;
         let mut invite = Invite::parse(&given.invite).map_err(failure)?;
         let added = args.add_key.then(|| new_key(&invite.keyring)).transpose()?;
         let kept = if args.first_key { 1 } else { usize::MAX };
         invite.keyring = keyring(added.as_deref().map(Some).into_iter().chain(invite.keyring.expose().take(kept)))?;
         gossip_api::Invite { needs_key_pair: given.needs_key_pair, ..exposed(invite)? }
     };
-    if invite.contacts.iter().all(|it| it.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_loopback())) {
+    if invite.contacts.iter().all(|contact| is_loopback(contact)) {
         output::note("this invite works on this machine only, because its contacts are on the loopback device");
     }
     if invite.needs_key_pair {
@@ -35,6 +37,18 @@ pub(crate) async fn run(args: InviteArgs, socket: Option<PathBuf>, json: bool) -
     }
     close_output_to_others()?;
     if json { output::json(&invite) } else { output::line(&invite.invite) }
+}
+
+/// The agent's contacts that other machines can use, too.
+async fn configured_contacts(client: &Client) -> Result<Vec<String>, Failure> {
+    let running = client.call(&GetConfig).await?;
+    let contacts =
+        running.config["agent"]["join"].as_array().into_iter().flatten().filter_map(|contact| contact.as_str());
+    Ok(contacts.filter(|contact| !is_loopback(contact)).map(String::from).collect())
+}
+
+fn is_loopback(contact: &str) -> bool {
+    Contact::parse(contact).is_ok_and(|contact| contact.is_loopback())
 }
 
 /// Checks the contacts, and writes the invite as its string.

@@ -118,3 +118,30 @@ fn commands_get_the_invite_only_on_request() {
     assert_eq!(inner.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&inner.stderr).contains("GOSSIP_PASS_INVITE=1"), "{inner:?}");
 }
+
+#[test]
+fn later_invites_keep_the_name_of_the_contact() {
+    let name = "a-name-with-more-than-63-letters-is-invalid-so-no-server-is-asked-for-it";
+    // A socket that is bound to IPv4 sends nothing there.
+    let address = "[2001:db8::1]:7";
+    let site = Site::new();
+    let mut command = agent(&site, "a");
+    command.args(["--bind", "127.0.0.1:0", "--join", "127.0.42.4"]);
+    command.env("GOSSIP_INVITE", gossip(&["invite", "--new", name, address]).ok().stdout);
+    let a = Agent::launch(&site, "a", command);
+
+    assert_eq!(a.ask(&["invite"])["contacts"], serde_json::json!([name]));
+    for step in ["--add-key", "--first-key"] {
+        assert_eq!(a.ask(&["invite", step])["contacts"], serde_json::json!([name, address]));
+        assert_eq!(a.ask(&["invite", step, "other"])["contacts"], serde_json::json!(["other"]));
+    }
+}
+
+#[test]
+fn an_agent_warns_of_an_empty_invite() {
+    let site = Site::new();
+    let mut command = agent(&site, "a");
+    command.args(["--bind", "127.0.0.1:0"]).env("GOSSIP_INVITE", "");
+    let a = Agent::launch(&site, "a", command);
+    a.poll("the warning", |a| a.log().contains("GOSSIP_INVITE is set but empty").then_some(()));
+}

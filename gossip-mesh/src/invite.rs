@@ -6,12 +6,12 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use gossip_core::{Keyring, Status};
+use gossip_core::{Keyring, Node, Status};
 use zeroize::Zeroizing;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
-use crate::transport::Address;
+use crate::transport::{Address, Contact};
 
 const PREFIX: &str = "gossip1:";
 /// A line of the keyring: a key, or no bytes for `unsealed`.
@@ -47,7 +47,7 @@ impl Invite {
         Self { contacts: contacts.into_iter().map(|it| it.to_string()).collect(), cluster: String::new(), keyring }
     }
 
-    /// Reads the variable `GOSSIP_INVITE`. `None` if it is unset or empty.
+    /// Reads the variable `GOSSIP_INVITE`. `None` if it is unset or empty. An empty one logs a warning.
     ///
     /// # Errors
     /// As [`Invite::parse`]. Also if the `gossip` binary has withheld the invite from this program, which would
@@ -61,8 +61,17 @@ impl Invite {
             )
             .hint("start the outer gossip with GOSSIP_PASS_INVITE=1, or unset GOSSIP_INVITE_WITHHELD to do without"));
         }
+        Self::warn_if_variable_is_empty();
         let parse = |value: std::ffi::OsString| Self::parse(&Zeroizing::new(value.to_string_lossy().into_owned()));
         value.map(parse).transpose().map_err(|error| error.prefixed("GOSSIP_INVITE: "))
+    }
+
+    /// Logs the warning of [`Invite::from_env`], for a program that sets up its log later. A missing secret often leaves
+    /// the variable empty.
+    pub fn warn_if_variable_is_empty() {
+        if std::env::var_os(Self::VARIABLE).is_some_and(|value| value.is_empty()) {
+            tracing::warn!("GOSSIP_INVITE is set but empty, so it gives this member neither contacts nor a key");
+        }
     }
 
     /// Reads a file with an invite.
@@ -144,30 +153,76 @@ fn checksum(bytes: &[u8]) -> [u8; 4] {
 }
 
 impl<P: Address> Mesh<P> {
-    /// Returns an invite to this cluster. It has up to three contacts: members that are not behind NAT come first, and
-    /// this one before others.
+    /// Returns an invite to this cluster. Its first contacts are the host names among [`Mesh::contacts`], because names
+    /// outlast addresses. Up to three addresses follow: members that are not behind NAT come first, and this one before
+    /// others. It has loopback addresses only if there is no other contact.
     ///
     /// # Errors
     /// If the member has no keyring with a key.
     pub fn invite(&self) -> Result<Invite> {
+        let configured = self.contacts();
         self.handle().with(|node, _| {
             let keyring = node.keyring().filter(|keyring| keyring.ids().any(|id| id.is_some())).ok_or_else(|| {
                 Error::invalid("this member has no key, so it cannot invite others")
                     .hint("`gossip invite --new HOST` begins a cluster with a key; `--join` enters one without")
             })?;
-            let (members, me) = (node.members(), node.identity().id);
-            let others = members.iter().filter(|member| member.id != me && member.status == Status::Alive);
-            let contact = |member: gossip_core::Member<'_, P>| {
-                let route = node.route(member.id);
-                let is_hidden = route.as_ref().is_some_and(|route| route.is_behind_nat || route.is_unreachable);
-                // The observed address of another member has worked from here.
-                let observed = route.and_then(|route| route.addr).filter(|_| member.id != me);
-                (is_hidden, observed.unwrap_or_else(|| member.addr.clone()))
-            };
-            let mut contacts: Vec<_> = members.get(me).into_iter().chain(others).map(contact).collect();
-            contacts.sort_by_key(|(is_hidden, _)| *is_hidden);
-            let contacts = contacts.iter().take(CONTACTS).map(|(_, addr)| addr);
+            let contacts = choose_contacts(configured, member_addresses(node));
             Ok(Invite { cluster: node.config().cluster.clone(), ..Invite::new(keyring.clone(), contacts) })
         })
+    }
+}
+
+/// The addresses at which live members listen, the best contact first.
+fn member_addresses<P: Address>(node: &Node<P>) -> Vec<String> {
+    let members = node.members();
+    let me = node.identity().id;
+    let has_udp = node.route(me).is_none_or(|route| !route.is_stream_only);
+    let others = members.iter().filter(|member| member.id != me && member.status == Status::Alive);
+
+    let mut addresses = Vec::new();
+    for member in members.get(me).into_iter().chain(others) {
+        let route = node.route(member.id);
+        // Such a member is seen at the source port of its connection, where nobody listens.
+        if has_udp && route.as_ref().is_some_and(|route| route.is_stream_only && route.addr.is_some()) {
+            continue;
+        }
+        let is_hidden = route.as_ref().is_some_and(|route| route.is_behind_nat || route.is_unreachable);
+        // The observed address of another member has worked from here.
+        let observed = route.and_then(|route| route.addr).filter(|_| member.id != me);
+        addresses.push((is_hidden, observed.as_ref().unwrap_or(member.addr).to_string()));
+    }
+    addresses.sort_by_key(|(is_hidden, _)| *is_hidden);
+    addresses.into_iter().map(|(_, addr)| addr).collect()
+}
+
+fn choose_contacts(configured: Vec<String>, addresses: Vec<String>) -> Vec<String> {
+    let is_host_name = |text: &String| Contact::parse(text).is_ok_and(|it| !it.is_address() && !it.is_loopback());
+    let is_loopback = |text: &String| Contact::parse(text).is_ok_and(|it| it.is_loopback());
+    let mut contacts: Vec<String> = configured.into_iter().filter(is_host_name).collect();
+    let is_one_machine = contacts.is_empty() && addresses.iter().all(is_loopback);
+    contacts.extend(addresses.into_iter().filter(|addr| is_one_machine || !is_loopback(addr)).take(CONTACTS));
+    contacts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chosen(configured: &str, addresses: &str) -> String {
+        let list = |text: &str| text.split_whitespace().map(String::from).collect();
+        choose_contacts(list(configured), list(addresses)).join(" ")
+    }
+
+    #[test]
+    fn host_names_come_before_three_addresses() {
+        let addresses = "10.0.0.1:1 10.0.0.2:1 10.0.0.3:1 10.0.0.4:1";
+        assert_eq!(chosen("localhost 10.0.0.9 seed:7", addresses), "seed:7 10.0.0.1:1 10.0.0.2:1 10.0.0.3:1");
+    }
+
+    #[test]
+    fn loopback_addresses_are_named_only_if_there_is_nothing_else() {
+        assert_eq!(chosen("seed", "127.0.0.1:1"), "seed");
+        assert_eq!(chosen("", "[::1]:1 10.0.0.2:1"), "10.0.0.2:1");
+        assert_eq!(chosen("localhost", "127.0.0.1:1"), "127.0.0.1:1");
     }
 }

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import logging
 import os
 import re
 import socket
@@ -11,7 +12,12 @@ from urllib.parse import urlsplit
 
 from .errors import from_agent
 
-_DEFAULT_PORT, _CONTACT = 7946, 3
+log = logging.getLogger("gossip_mesh")
+
+_DEFAULT_PORT = 7946
+_CONTACT = 3
+# Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes.
+_NOWHERE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 
 
 def contacts_of(invite: str) -> list[str]:
@@ -23,11 +29,12 @@ def contacts_of(invite: str) -> list[str]:
     return contacts
 
 
-def _own_address() -> str:
-    """The source address of the default route. Connecting a UDP socket sends nothing."""
-    with contextlib.suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as probe:
-        probe.connect(("192.0.2.1", 9))
-        return str(probe.getsockname()[0])
+def _own_address(bound: str | None) -> str:
+    """The source address of a default route. Connecting a UDP socket sends nothing."""
+    for family in [socket.AF_INET] if bound == "0.0.0.0" else _NOWHERE:
+        with contextlib.suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((_NOWHERE[family], 9))
+            return str(probe.getsockname()[0])
     return "127.0.0.1"
 
 
@@ -48,11 +55,13 @@ def _free_port(host: str, wanted: int) -> int:
 
 def found(binary: str, options: dict[str, str]) -> str:
     """Returns an invite whose contact is this machine, and sets the port of `bind`. A data directory keeps it."""
+    if os.environ.get("GOSSIP_INVITE") == "":
+        log.warning("GOSSIP_INVITE is set but empty, so this member has a cluster of its own")
     kept = Path(options["data-dir"], "invite") if "data-dir" in options else None
     if kept and kept.exists():
         return kept.read_text()
     bind = urlsplit(f"//{options.get('bind', '')}")
-    host = _own_address() if bind.hostname in (None, "0.0.0.0", "::") else str(bind.hostname)
+    host = _own_address(bind.hostname) if bind.hostname in (None, "0.0.0.0", "::") else str(bind.hostname)
     port = bind.port or _free_port(host, _DEFAULT_PORT if bind.port is None else 0)
     if bind.hostname:
         options["bind"] = re.sub(r"(:\d+)?$", f":{port}", bind.netloc, count=1)

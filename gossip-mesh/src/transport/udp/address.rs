@@ -1,7 +1,8 @@
 //! Addresses as users write them: where to listen, and where others reach this member.
 
-use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
+
+use gossip_udp::routing::is_local;
 
 use crate::error::{Error, Result};
 
@@ -24,17 +25,7 @@ pub(crate) fn is_own(addr: SocketAddr, bound: SocketAddr, advertised: SocketAddr
     if addr == bound || addr == advertised {
         return true;
     }
-    // Only addresses of this machine can be bound.
-    bound.ip().is_unspecified() && addr.port() == bound.port() && UdpSocket::bind((addr.ip(), 0)).is_ok()
-}
-
-/// The local address from which packets to `contact` are sent. Connecting a UDP socket asks the routing table and sends
-/// nothing.
-pub(crate) fn route_to(contact: SocketAddr) -> io::Result<IpAddr> {
-    let any: IpAddr = if contact.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0))?;
-    socket.connect(contact)?;
-    Ok(socket.local_addr()?.ip())
+    bound.ip().is_unspecified() && addr.port() == bound.port() && is_local(addr).unwrap_or(false)
 }
 
 /// Parses an address with or without a port. An IPv6 address without a port needs no brackets.

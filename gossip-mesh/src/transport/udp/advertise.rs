@@ -1,24 +1,36 @@
-//! The address at which other members reach this one.
+//! The address at which a member listens, and the address at which other members reach it.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use super::address::{parse_address, route_to};
+use gossip_udp::routing::route_to;
+
+use super::address::parse_address;
 use super::contact::Contact;
 use crate::error::{Error, Result};
 use crate::transport::Runtime;
 
 /// Maximum time that the start waits for a name server.
-const LOOKUP_PATIENCE: Duration = Duration::from_secs(3);
-/// An address for documentation (RFC 5737), used to find the default route. Nothing is ever sent there.
-const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Addresses for documentation (RFC 5737, RFC 3849), used to find the default routes. Nothing is ever sent there.
+const NOWHERE: [SocketAddr; 2] = [
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9),
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)), 9),
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Advertised {
     /// None if it is the bound address. Port 0 means the bound port.
     pub(super) addr: Option<SocketAddr>,
-    /// No contact could be resolved yet, so the address is a guess until one can.
+    /// No contact has a route yet, so the address is a guess until one has.
     pub(super) is_guessed: bool,
+}
+
+/// The route to a contact.
+#[derive(Clone, Copy, Debug)]
+struct Route {
+    source: IpAddr,
+    contact_has_ipv6: bool,
 }
 
 /// Takes the `given` address. Without one, an unspecified `bind` takes the local address of the route to a contact.
@@ -28,6 +40,33 @@ pub(super) async fn choose(
     given: Option<&str>,
     contacts: &[Contact],
 ) -> Result<Advertised> {
+    let needs_route = given.is_none() && bind.ip().is_unspecified();
+    if needs_route && contacts.is_empty() {
+        return Err(Error::invalid(format!("cannot bind {bind}: other members cannot reach an unspecified address"))
+            .hint("call `advertise`, or `join` to use the local address of the route to a contact"));
+    }
+    let route = if needs_route { route_to_any(runtime, bind, contacts).await } else { None };
+    choose_by_route(bind, given, route)
+}
+
+/// Chooses the address to bind, too. That is `like`, but `[::]` replaces `0.0.0.0` unless IPv4 is known to be enough.
+pub(super) async fn choose_with_bind(
+    runtime: &dyn Runtime,
+    like: SocketAddr,
+    given: Option<&str>,
+    contacts: &[Contact],
+) -> Result<(SocketAddr, Advertised)> {
+    let may_need_ipv6 = like.ip() == Ipv4Addr::UNSPECIFIED && !contacts.iter().all(Contact::is_ipv4);
+    if !may_need_ipv6 || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_err() {
+        return Ok((like, choose(runtime, like, given, contacts).await?));
+    }
+    let dual_stack = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), like.port());
+    let route = route_to_any(runtime, dual_stack, contacts).await;
+    let bind = if route.is_none_or(|route| route.contact_has_ipv6) { dual_stack } else { like };
+    Ok((bind, choose_by_route(bind, given, route)?))
+}
+
+fn choose_by_route(bind: SocketAddr, given: Option<&str>, route: Option<Route>) -> Result<Advertised> {
     if let Some(text) = given {
         let addr = parse_address(text, 0).map_err(|error| error.prefixed("cannot advertise "))?;
         if addr.ip().is_unspecified() {
@@ -41,26 +80,30 @@ pub(super) async fn choose(
     if !bind.ip().is_unspecified() {
         return Ok(Advertised { addr: None, is_guessed: false });
     }
-    if contacts.is_empty() {
-        return Err(Error::invalid(format!("cannot bind {bind}: other members cannot reach an unspecified address"))
-            .hint("call `advertise`, or `join` to use the local address of the route to a contact"));
-    }
-    let found = runtime.timeout(LOOKUP_PATIENCE, route_to_any(runtime, bind, contacts)).await.flatten();
-    let ip = found.or_else(|| route_to(NOWHERE).ok()).unwrap_or(Ipv4Addr::LOCALHOST.into());
-    Ok(Advertised { addr: Some(SocketAddr::new(ip, 0)), is_guessed: found.is_none() })
+    let ip = route.map_or_else(|| default_source(bind), |route| route.source);
+    Ok(Advertised { addr: Some(SocketAddr::new(ip, 0)), is_guessed: route.is_none() })
 }
 
-/// The local address of the route to the first contact that has one.
-async fn route_to_any(runtime: &dyn Runtime, bind: SocketAddr, contacts: &[Contact]) -> Option<IpAddr> {
+/// The local address of a default route, or else the loopback address.
+fn default_source(bind: SocketAddr) -> IpAddr {
+    let mut usable = NOWHERE.into_iter().filter(|addr| bind.is_ipv6() || addr.is_ipv4());
+    usable.find_map(|addr| route_to(addr).ok()).unwrap_or(Ipv4Addr::LOCALHOST.into())
+}
+
+/// The route to the first contact that has one.
+async fn route_to_any(runtime: &dyn Runtime, bind: SocketAddr, contacts: &[Contact]) -> Option<Route> {
     // Addresses first: they need no name server.
     let (addresses, names): (Vec<_>, Vec<_>) = contacts.iter().partition(|contact| contact.is_address());
-    for contact in addresses.into_iter().chain(names) {
-        let found = contact.resolve(runtime, bind).await.unwrap_or_default();
-        if let Some(ip) = found.into_iter().find_map(|addr| route_to(addr).ok()) {
-            return Some(ip);
+    let search = async {
+        for contact in addresses.into_iter().chain(names) {
+            let found = contact.resolve(runtime, bind).await.unwrap_or_default();
+            if let Some(source) = contact.route(&found) {
+                return Some(Route { source, contact_has_ipv6: found.iter().any(SocketAddr::is_ipv6) });
+            }
         }
-    }
-    None
+        None
+    };
+    runtime.timeout(LOOKUP_TIMEOUT, search).await.flatten()
 }
 
 #[cfg(test)]
@@ -93,6 +136,17 @@ mod tests {
         let contacts = contacts(&["a-name-with-more-than-63-letters-is-invalid-so-no-server-is-asked-for-it"]);
         let advertised = advertised(addr("0.0.0.0:7946"), None, &contacts).await.unwrap();
         assert!(advertised.is_guessed && advertised.addr.is_some_and(|addr| !addr.ip().is_unspecified()));
+    }
+
+    #[tokio::test]
+    async fn an_invite_binds_both_families_unless_ipv4_is_known_to_be_enough() {
+        let runtime = crate::transport::Tokio::current().unwrap();
+        let unknown = "a-name-with-more-than-63-letters-is-invalid-so-no-server-is-asked-for-it";
+        let has_ipv6 = UdpSocket::bind("[::]:0").is_ok();
+        for (list, is_dual_stack) in [(&[unknown][..], has_ipv6), (&[unknown, "127.0.0.1"], false)] {
+            let (bind, _) = choose_with_bind(&runtime, addr("0.0.0.0:7"), None, &contacts(list)).await.unwrap();
+            assert_eq!(bind, addr(if is_dual_stack { "[::]:7" } else { "0.0.0.0:7" }), "{list:?}");
+        }
     }
 
     #[tokio::test]

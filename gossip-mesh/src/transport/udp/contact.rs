@@ -3,6 +3,8 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
+use gossip_udp::routing::route_to;
+
 use super::address::{self, DEFAULT_PORT};
 use crate::error::{Error, Result};
 use crate::transport::Runtime;
@@ -63,6 +65,23 @@ impl Contact {
     /// Whether the contact is an address, which needs no look-up.
     pub(crate) fn is_address(&self) -> bool {
         matches!(self.host, Host::Address(_))
+    }
+
+    /// Whether the contact is a loopback address or `localhost`, and so leads no other machine to this one.
+    pub fn is_loopback(&self) -> bool {
+        self.bind_like().ip().is_loopback()
+    }
+
+    /// Whether the contact is an IPv4 address.
+    pub(super) fn is_ipv4(&self) -> bool {
+        matches!(self.host, Host::Address(IpAddr::V4(_)))
+    }
+
+    /// The local address of the route to one of the contact's addresses. Many hosts have their own name at 127.0.1.1.
+    /// Other machines resolve that name differently, so such an address does not count.
+    pub(super) fn route(&self, addresses: &[SocketAddr]) -> Option<IpAddr> {
+        let mut telling = addresses.iter().filter(|addr| self.is_loopback() || !addr.ip().is_loopback());
+        telling.find_map(|addr| route_to(*addr).ok())
     }
 
     /// The address to listen on for a member that reaches this contact, or is this contact.
@@ -170,6 +189,13 @@ mod tests {
             let failure = resolve(contact, "127.0.0.1:0").await.unwrap_err();
             assert!(failure.message.contains(contact) && failure.message.contains(word), "{}", failure.message);
         }
+    }
+
+    #[test]
+    fn a_host_name_on_the_loopback_device_gives_no_route() {
+        let route = |contact| Contact::parse(contact).unwrap().route(&[addr("127.0.0.1:7946")]);
+        assert_eq!(route("host-a"), None);
+        assert_eq!(route("localhost"), Some(Ipv4Addr::LOCALHOST.into()));
     }
 
     #[test]

@@ -64,8 +64,11 @@ fn launch(start: Start) -> Work<Result<Mesh>> {
         let contacts = plan.contacts.iter().map(|text| Contact::parse(text)).collect::<Result<Vec<_>>>();
         let contacts = contacts.map_err(|error| error.prefixed("cannot join through "))?;
         let like = contacts.first().filter(|_| plan.binds_like_contact).map(Contact::bind_like);
-        let bind = like.unwrap_or(bind);
-        let advertised = advertise::choose(&*runtime, bind, plan.advertise.as_deref(), &contacts).await?;
+        let given = plan.advertise.as_deref();
+        let (bind, advertised) = match like {
+            Some(like) => advertise::choose_with_bind(&*runtime, like, given, &contacts).await?,
+            None => (bind, advertise::choose(&*runtime, bind, given, &contacts).await?),
+        };
         if !start.is_encrypted() && !bind.ip().is_loopback() {
             tracing::warn!(
                 "bound to {bind} without a keyring: packets are not sealed (encrypted), so everybody who can reach this \
@@ -81,8 +84,13 @@ fn launch(start: Start) -> Work<Result<Mesh>> {
             .map_err(|error| unbound(&error))?;
         let (node, layers) = start.open(bound.advertised(), None, options.seed, bound.now())?;
         let (udp, ready) = bound.start(node, |handle| layers.attach(handle));
-        let (bound, is_guessed) = (udp.local_addr(), AtomicBool::new(advertised.is_guessed));
-        let sockets = Arc::new(Sockets { bound, is_guessed, handle: udp.handle().clone(), runtime });
+        let sockets = Arc::new(Sockets {
+            bound: udp.local_addr(),
+            is_guessed: AtomicBool::new(advertised.is_guessed),
+            prefers_own_family: like.is_some(),
+            handle: udp.handle().clone(),
+            runtime,
+        });
         Ok(ready.run(Running { sockets, node: Arc::new(Mutex::new(Some(udp))) }))
     })
 }
@@ -104,6 +112,9 @@ struct Sockets {
     bound: SocketAddr,
     /// The advertised address is a guess. The route to the first contact that is found gives the right one.
     is_guessed: AtomicBool,
+    /// A name with IPv4 and IPv6 addresses is asked only in the family of the advertised address. In the other family
+    /// the contact would see this member at another address, as if it were behind NAT.
+    prefers_own_family: bool,
     handle: Handle<SocketAddr>,
     runtime: Arc<dyn Runtime>,
 }
@@ -114,10 +125,9 @@ struct Running {
 }
 
 impl Sockets {
-    /// Returns the advertised address, after correcting a guess by the route to one of these contacts.
-    fn advertised(&self, contacts: &[SocketAddr]) -> SocketAddr {
-        let route = || contacts.iter().find_map(|contact| address::route_to(*contact).ok());
-        let route = self.is_guessed.load(Relaxed).then(route).flatten();
+    /// Returns the advertised address, after correcting a guess by the route to a contact.
+    fn advertised(&self, contact: &Contact, addresses: &[SocketAddr]) -> SocketAddr {
+        let route = self.is_guessed.load(Relaxed).then(|| contact.route(addresses)).flatten();
         self.handle.with(|node, now| {
             let guess = node.members().get(node.identity().id).map_or(self.bound, |me| *me.addr);
             let me =
@@ -141,7 +151,11 @@ impl Link<SocketAddr> for Running {
         Box::pin(async move {
             let contact = contact.map_err(|error| error.prefixed("cannot join through "))?;
             let mut addresses = contact.resolve(&*sockets.runtime, sockets.bound).await?;
-            let me = sockets.advertised(&addresses);
+            let me = sockets.advertised(&contact, &addresses);
+            let is_of_own_family = |address: &SocketAddr| address.is_ipv4() == me.is_ipv4();
+            if sockets.prefers_own_family && addresses.iter().any(is_of_own_family) {
+                addresses.retain(is_of_own_family);
+            }
             addresses.retain(|address| !address::is_own(*address, sockets.bound, me));
             Ok(addresses)
         })
