@@ -246,9 +246,15 @@ fn size(folder: &Path) -> u64 {
 /// Closes the folder's files to other users, since keys can hold secrets.
 fn close_to_others(folder: &Path) -> Result<(), Error> {
     for file in [LOCK, IDENTITY, STATE, CLUSTER].iter().chain(&journal::FILES).map(|name| folder.join(name)) {
-        let open = fs::metadata(&file).is_ok_and(|metadata| metadata.mode() & 0o077 != 0);
-        if open && let Err(error) = fs::set_permissions(&file, fs::Permissions::from_mode(0o600)) {
-            return Err(Error::cannot("restrict access to", &file, &error));
+        let mode = fs::metadata(&file).map_or(0, |metadata| metadata.mode());
+        if mode & 0o077 != 0
+            && let Err(error) = fs::set_permissions(&file, fs::Permissions::from_mode(0o600))
+        {
+            // A container may get a new user, and reach its volume through the group. Only the owner can change a mode.
+            let is_open_to_all = mode & 0o007 != 0;
+            if is_open_to_all || error.kind() != io::ErrorKind::PermissionDenied {
+                return Err(Error::cannot("restrict access to", &file, &error));
+            }
         }
     }
     Ok(())
