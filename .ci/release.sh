@@ -17,3 +17,14 @@ commit_of() {
     fi
     printf '%s\n' "$commit"
 }
+
+# Builds the program of a released version, and prints its path.
+binary_of() {
+    local commit folder
+    commit=$(commit_of "$1") || return
+    folder=$(realpath -m "${CARGO_TARGET_DIR:-target}")/$commit
+    mkdir -p "$folder"
+    git archive "$commit" | tar -xC "$folder" || return
+    (cd "$folder" && CARGO_BUILD_BUILD_DIR=$folder/target cargo build --locked -p gossip-cli --target-dir target) || return
+    printf '%s\n' "$folder/target/debug/gossip"
+}

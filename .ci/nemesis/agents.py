@@ -6,13 +6,17 @@ import shutil
 import signal
 import subprocess
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 from pathlib import Path
 from random import Random
 
 from .api import Answer, Api, Json
 from .clock import eventually, now
-from .network import Network, ip_of
+from .network import Network, execute, ip_of
 from .report import Report
+
+# `ip netns exec` gives each program mounts of its own. These leave it one hosts file, and no name server.
+OWN_RESOLVER = 'mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/nsswitch.conf && shift 2 && exec "$@"'
 
 
 @dataclass
@@ -23,13 +27,25 @@ class Cluster:
     folder: Path
     seed: int
     size: int
-    byzantine: bool
+    byzantine: bool = False
 
     def __post_init__(self) -> None:
         self.network, self.report = Network(), Report()
         self.agents = [Agent(self, host) for host in range(self.size)]
         # It is no member, and runs only in the checks of keys.
         self.outsider = Agent(self, self.size)
+        (self.folder / "nsswitch.conf").write_text("hosts: files\n")
+
+    def new_invite(self, contact: str) -> Path:
+        file = self.folder / "invite"
+        file.touch(0o600)
+        file.write_text(execute(self.binary, "invite", "--new", contact))
+        return file
+
+    def publish(self, name: str) -> None:
+        """Lets a name stand for the addresses of all agents."""
+        for agent in self.agents:
+            agent.set_hosts(*(f"{other.ip} {name}" for other in self.agents))
 
     def random(self, purpose: str) -> Random:
         return Random(f"{purpose} {self.seed}")
@@ -59,15 +75,29 @@ class Agent(Api):
     def __init__(self, cluster: Cluster, host: int) -> None:
         self.cluster, self.host, self.name = cluster, host, f"n{host}"
         super().__init__(self.file("sock"))
-        self.address = f"{ip_of(host)}:7946"
+        self.binary = cluster.binary
+        self.namespace = cluster.network.namespace_of(host)
+        self.ip = ip_of(host)
         # The owner in the names of its own keys: its name, or the id of its key pair.
         self.owner = self.name
         self.options: list[str] = []
         self.process: subprocess.Popen[bytes] | None = None
         self.wiped_at = -1.0
 
+    @property
+    def address(self) -> str:
+        return f"{self.ip}:7946"
+
+    def move(self) -> None:
+        """Gives the host a further address, for the agent's next start."""
+        self.ip = str(IPv4Address(self.ip) + 1)
+        self.cluster.network.configure(self.host, f"address add {self.ip}/24 dev uplink")
+
+    def set_hosts(self, *lines: str) -> None:
+        self.file("hosts").write_text("".join(f"{line}\n" for line in lines))
+
     def file(self, extension: str) -> Path:
-        return self.cluster.folder / f"{self.name}.{extension}"
+        return self.cluster.folder / f"n{self.host}.{extension}"
 
     def log(self) -> list[str]:
         return self.file("log").read_text(errors="replace").splitlines()
@@ -75,16 +105,32 @@ class Agent(Api):
     async def start(self) -> None:
         """Starts the agent unless it runs, and waits until it answers."""
         if self.process is None:
-            self._spawn()
+            self.spawn()
             if not await self.answers(60):
                 self.cluster.report.violation("start", f"{self.name} has not answered within 60 s of its start")
 
-    def _spawn(self) -> None:
-        cluster, network = self.cluster, self.cluster.network
-        command = ["ip", "netns", "exec", network.namespace_of(self.host), cluster.binary, "agent", *self.options]
-        command += [f"--name={self.name}", f"--bind={self.address}", f"--cluster={network.router}"]
-        command += [f"--socket={self.socket}", f"--data-dir={self.file('data')}"]
-        command += [f"--join={agent.address}" for agent in cluster.agents]
+    async def ready(self) -> None:
+        await self.run("status", "--ready", "--timeout=30s")
+
+    async def run(self, *arguments: str) -> str:
+        """Runs a command of today's program at this agent. The run ends if it fails."""
+        return await asyncio.to_thread(execute, self.cluster.binary, f"--socket={self.socket}", *arguments)
+
+    def command(self) -> list[str]:
+        return [self.binary, "agent", f"--name={self.name}", f"--socket={self.socket}", *self.arguments()]
+
+    def arguments(self) -> list[str]:
+        place = [
+            f"--bind={self.address}",
+            f"--cluster={self.cluster.network.router}",
+            f"--data-dir={self.file('data')}",
+        ]
+        return self.options + place + [f"--join={agent.address}" for agent in self.cluster.agents]
+
+    def spawn(self) -> None:
+        self.file("hosts").touch()
+        resolver = ["sh", "-c", OWN_RESOLVER, "sh", str(self.file("hosts")), str(self.cluster.folder / "nsswitch.conf")]
+        command = ["ip", "netns", "exec", self.namespace, *resolver, *self.command()]
         variables = {name: os.environ[name] for name in os.environ if not name.startswith("GOSSIP_")}
         with self.file("log").open("a") as log:
             print(f"== start at second {now():.2f} of the run", file=log, flush=True)
@@ -125,7 +171,7 @@ class Agent(Api):
         deadline = now() + 40
         try:
             while process.poll() is None and now() < deadline:
-                await asyncio.sleep(0.05)
+                await asyncio.sleep(0.01)
             if process.returncode != 0:
                 self.cluster.report.violation("exit", f"SIGTERM ended {self.name} with the code {process.returncode}")
         finally:
@@ -159,3 +205,10 @@ class Agent(Api):
         return await self.call(
             "PUT", "/v1/committee", limit + 1, members=names, byzantine=byzantine, timeout_ms=limit * 1000
         )
+
+
+class Invited(Agent):
+    """An agent that has the invite of `Cluster.new_invite`, and only the options that a check gives it."""
+
+    def arguments(self) -> list[str]:
+        return [f"--invite-file={self.cluster.folder / 'invite'}", *self.options]

@@ -49,19 +49,19 @@ class Api:
         return await self.call("GET", path, limit, **fields)
 
     @asynccontextmanager
-    async def follow(self, path: str, **fields: Any) -> AsyncIterator[Events]:
+    async def follow(self, path: str, method: str = "POST", **fields: Any) -> AsyncIterator[Events]:
         """Yields the lines of a streamed answer, each with its time of arrival in `at`. The last event is `closed`."""
         events = Events()
-        reading = asyncio.create_task(self._read_events(path, fields, events))
+        reading = asyncio.create_task(self._read_events(_request(method, path, fields), events))
         try:
             yield events
         finally:
             reading.cancel()
 
-    async def _read_events(self, path: str, fields: Json, events: Events) -> None:
+    async def _read_events(self, request: bytes, events: Events) -> None:
         with suppress(*_LOST):
             async with self._connection() as (reader, writer):
-                writer.write(_request("POST", path, fields))
+                writer.write(request)
                 status, length = await _head(reader)
                 unread = b""
                 async for chunk in _body(reader, length):

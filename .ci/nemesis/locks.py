@@ -52,6 +52,7 @@ def violations(tenures: list[Tenure]) -> Iterator[tuple[str, str]]:
 
 class Locks(Workload):
     name = "locks"
+    brief: tuple[str, ...] = BRIEF
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster)
@@ -62,7 +63,7 @@ class Locks(Workload):
 
     def jobs(self) -> list[Job]:
         async def briefly(agent: Agent, random: Random) -> None:
-            await self.claim(agent, random.choice(BRIEF), random.uniform(0, 0.4))
+            await self.claim(agent, random.choice(self.brief), random.uniform(0, 0.4))
 
         async def for_long(agent: Agent, random: Random) -> None:
             await self.claim(agent, random.choice(LONG), random.uniform(5, 40))
@@ -104,7 +105,9 @@ class Locks(Workload):
         healed, waited = now(), set(self.waiting)
 
         def idle() -> list[str]:
-            return [f"{lock} has not been granted since healing" for lock in BRIEF if self.granted_at[lock] < healed]
+            return [
+                f"{lock} has not been granted since healing" for lock in self.brief if self.granted_at[lock] < healed
+            ]
 
         async def all_are_granted() -> bool:
             return not idle()

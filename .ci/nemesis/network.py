@@ -51,10 +51,19 @@ class Network:
                 "link set dev lo up",
                 f"route add 10.61.0.0/16 via {gateway}",
             ]
-            execute("ip", "-netns", self.router, "-batch", "-", script=outside)
-            execute("ip", "-netns", namespace, "-batch", "-", script=inside)
+            self.configure(None, *outside)
+            self.configure(host, *inside)
         self.cut([])
         self.lose(0)
+
+    def configure(self, host: int | None, *lines: str) -> None:
+        """Runs commands of `ip` at a host, or at the router."""
+        execute("ip", "-netns", self.router if host is None else self.namespace_of(host), "-batch", "-", script=lines)
+
+    def at(self, host: int | None, *command: str, script: Iterable[str] = ()) -> str:
+        """Runs a program at a host, or at the router."""
+        namespace = self.router if host is None else self.namespace_of(host)
+        return execute("ip", "netns", "exec", namespace, *command, script=script)
 
     def remove(self) -> None:
         while self._namespaces:
@@ -81,7 +90,7 @@ class Network:
         self._namespaces.append(namespace)
 
     def _at_router(self, *command: str, script: Iterable[str] = ()) -> str:
-        return execute("ip", "netns", "exec", self.router, *command, script=script)
+        return self.at(None, *command, script=script)
 
     def _set_rules(self, table: str, rules: list[str]) -> None:
         script = [

@@ -31,10 +31,13 @@ class Report:
             self.note(f"VIOLATION {kind}: {text}")
 
     def summarize(self, title: str) -> None:
-        print(", ".join(f"{name} {count}" for name, count in sorted(self.counts.items())))
+        if self.counts:
+            print(", ".join(f"{name} {count}" for name, count in sorted(self.counts.items())))
         for part, times in self.recoveries.items():
             print(f"{part} worked again after {statistics.median(times):.1f} s (median), {max(times):.1f} s (worst)")
-        print(f"this process ran up to {self.delay:.2f} s late")
+        if self.delay:
+            print(f"this process ran up to {self.delay:.2f} s late")
         answered = sum(count for name, count in self.counts.items() if name.endswith(".answered"))
         found = ", ".join(f"{count} {kind}" for kind, count in self.violations.items()) or "none"
-        print(f"{title}: {answered} operations, {self.counts['faults']} faults; violations: {found}")
+        extent = f"{answered} operations, {self.counts['faults']} faults; " if self.counts else ""
+        print(f"{title}: {extent}violations: {found}")

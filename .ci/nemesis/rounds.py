@@ -44,9 +44,6 @@ class Run:
                 await security.check_denial()
             for task in filter(None, (key_changes, supervisor)):
                 task.cancel()
-        for agent in self.cluster.agents:
-            for line in (line for line in agent.log() if "panicked" in line):
-                self.report.violation("panic", f"{agent.name}: {line}")
 
     async def assemble(self) -> None:
         agents = self.cluster.agents

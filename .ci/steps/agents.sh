@@ -76,16 +76,21 @@ need_namespaces() {
     need nft "Debian has it in nftables"
 }
 
+# Runs a module of .ci/nemesis. Takes its name and its options.
+in_namespaces() {
+    need_namespaces
+    python3 -c 'from asyncio import TaskGroup' 2> /dev/null || skip "Python 3.11 is missing"
+    build_binary
+    PYTHONPATH=.ci python3 -B -m "$1" "$gossip" "${@:2}"
+}
+
 # Takes options of .ci/nemesis.
 nemesis() {
     local run
-    need_namespaces
-    python3 -c 'from asyncio import TaskGroup' 2> /dev/null || skip "Python 3.11 is missing"
-    PYTHONPATH=.ci python3 -B -m unittest -q nemesis.test_checkers
-    build_binary
     for run in $(seq "$(size 1 3)"); do
-        PYTHONPATH=.ci python3 -B -m nemesis "$gossip" "$@" --seed $((seed + run)) --seconds "$(size 45 120)"
+        in_namespaces nemesis "$@" --seed $((seed + run)) --seconds "$(size 45 120)"
     done
+    PYTHONPATH=.ci python3 -B -m unittest -q nemesis.test_checkers
 }
 
 nemesis_plain() {
@@ -94,6 +99,29 @@ nemesis_plain() {
 
 nemesis_secure() {
     nemesis --secure
+}
+
+nemesis_rollouts() {
+    in_namespaces nemesis.rollouts --seed "$seed" --count "$(size 2 10)"
+    in_namespaces nemesis.rollouts --seed "$seed" --count "$(size 2 10)" --without-disks
+    in_namespaces nemesis.start_and_stop
+}
+
+mixed_rollout() {
+    local released
+    need_namespaces
+    released=$(binary_of "${releases[-1]}")
+    in_namespaces nemesis.rollouts --seed "$seed" --count 1 --upgrade "$released"
+}
+
+networks_hosts() {
+    in_namespaces nemesis.hosts
+}
+
+networks_pods() {
+    python3 -c 'import yaml' 2> /dev/null || skip "PyYAML is missing: Debian has it in python3-yaml"
+    need curl "Debian has it in curl"
+    in_namespaces nemesis.pods gossip-cli/packaging
 }
 
 # The runs mostly wait, so they go side by side.
