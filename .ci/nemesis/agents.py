@@ -31,6 +31,8 @@ class Cluster:
 
     def __post_init__(self) -> None:
         self.network, self.report = Network(), Report()
+        # The names of replaced members, by their ids. A new agent may know such a member by its id only.
+        self.former_names: dict[str, str] = {}
         self.agents = [Agent(self, host) for host in range(self.size)]
         # It is no member, and runs only in the checks of keys.
         self.outsider = Agent(self, self.size)

@@ -68,6 +68,11 @@ class KeptLocks(Locks):
         if tenure.until < wanted and any(agent.process is process for agent, process in running):
             self.report.violation("lock-lost", f"{tenure} ended while its agent ran")
 
+    async def judge(self) -> None:
+        await super().judge()
+        gaps = [later.since - earlier.until for earlier, later in pairwise(self.tenures[self.brief[0]])]
+        self.report.note(f"longest time without a holder of the contended lock: {max(gaps, default=0):.2f} s")
+
 
 class Messages(Workload):
     """A published message reaches another member, and all that run from then on. A direct message is read."""

@@ -161,8 +161,11 @@ class Map(Workload):
 
     @staticmethod
     async def state_at(agent: Agent) -> State:
+        def named(key: str) -> str:
+            return re.sub(r"(?<=^@)[^/]+", lambda owner: agent.cluster.former_names.get(owner[0], owner[0]), key)
+
         entries = await agent.entries("") or {}
-        return {key: content(entry) for key, entry in entries.items() if re.match(r"(@[^/]+/)?map/", key)}
+        return {named(key): content(entry) for key, entry in entries.items() if re.match(r"(@[^/]+/)?map/", key)}
 
     async def settle(self) -> list[str]:
         await self.hold()

@@ -56,6 +56,11 @@ class Rollouts:
             for job in jobs:
                 job.cancel()
         self.report.note(f"locks lost at running members: {self.report.violations['lock-lost']}")
+        lost = self.report.counts["tasks.lost"]
+        self.report.note(f"`once` tasks that ended as lost: {lost}")
+        # docs/tasks.md allows that beside members up to 0.1.2.
+        if lost and not self.options.upgrade:
+            self.report.violation("tasks", f"{lost} tasks ended as lost")
         for step, times in self.times.items():
             self.report.note(f"time to {step}: {statistics.median(times):.2f} s (median), {max(times):.2f} s (worst)")
 
@@ -85,6 +90,7 @@ class Rollouts:
     async def replace(self, agent: Agent, number: int) -> None:
         self.report.note(f"replace {agent.name}")
         self.report.counts["replacements"] += 1
+        self.cluster.former_names[(await agent.get("/v1/info")).body["id"]] = agent.name
         begun = now()
         await agent.stop()
         self.times["stop"].append(now() - begun)
