@@ -1,7 +1,7 @@
 //! Members that look up tasks which they do not keep.
 
 use crate::world::{S, World};
-use gossip_tasks::TaskId;
+use gossip_tasks::{TaskId, Tasks, TasksConfig};
 
 /// A member that is no keeper of the task.
 fn outsider(world: &mut World, id: TaskId) -> usize {
@@ -54,4 +54,28 @@ fn a_task_is_found_at_a_keeper_while_its_restarted_owner_lacks_it() {
     let unknown = TaskId { number: 7, ..id };
     fetch(&mut world, member, unknown);
     assert!(!has(&mut world, member, unknown));
+}
+
+#[test]
+fn a_task_is_found_at_a_former_keeper_while_all_new_ones_lack_it() {
+    let mut world = World::new(1, 2, 0);
+    let job = world.submit(0, S);
+    let id = world.id(job);
+    world.run(S);
+    world.with(0, |_, node, now| node.leave(now));
+    world.run(S);
+    world.crash(0);
+    let full = TasksConfig { max_bytes: 0, ..TasksConfig::default() };
+    for member in 2..24 {
+        world.start(member, 0);
+        world.with(member, |tasks, node, _| *tasks = Tasks::new(node, full.clone()));
+    }
+    world.run(5 * S);
+    world.start(24, 0);
+    world.run(5 * S);
+    let keepers = world.with(24, |tasks, _, _| tasks.keepers(id.origin.id));
+    assert!(keepers.iter().all(|keeper| keeper.id != world.lab.id(1)));
+    assert!(!has(&mut world, 24, id));
+    fetch(&mut world, 24, id);
+    assert!(has(&mut world, 24, id));
 }

@@ -2,6 +2,7 @@
 
 mod world;
 
+mod draining;
 mod fetching;
 mod health;
 mod large;

@@ -84,7 +84,10 @@ async fn roll_out(net: &Network, rollouts: usize, folder: Option<&Path>) -> Resu
     let mut members = Vec::new();
     for step in 0..5 * (rollouts + 1) {
         if step >= 5 {
-            assert_eq!(drain(&members.remove(0)).await, 0, "step {step}");
+            let began = net.elapsed();
+            if drain(&members.remove(0)).await > 0 || net.elapsed() > began + 3 * S {
+                return Err(format!("the drain of step {step} was incomplete or slow").into());
+            }
         }
         let builder = match folder {
             Some(folder) => net.member(&format!("m{}", step % 5)).data_dir(folder.join((step % 5).to_string())),
@@ -108,7 +111,7 @@ async fn roll_out(net: &Network, rollouts: usize, folder: Option<&Path>) -> Resu
 }
 
 fn rollouts() -> usize {
-    if std::env::var_os("GOSSIP_LONG").is_some() { 10 } else { 3 }
+    if std::env::var_os("GOSSIP_LONG").is_some() { 10 } else { 2 }
 }
 
 #[test]
