@@ -131,7 +131,14 @@ impl Workload for Keys {
     }
 
     fn ready(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
-        let Some(join) = self.joins.remove(&node) else { return Ok(()) };
+        let Some(mut join) = self.joins.remove(&node) else { return Ok(()) };
+        // The first host cannot tell a restart from a new cluster until the others find it. Nor can a member that
+        // joins through it meanwhile.
+        if let Some(first) =
+            cx.live().into_iter().find(|other| cx.is_own_contact(*other) && self.joins.contains_key(other))
+        {
+            join.values.retain(|key, allowed| allowed.contains(&read(cx, first, *key)));
+        }
         let has_witness =
             join.witnesses.iter().any(|(other, life)| cx.runs(*other, *life) && cx.hosts[*other].is_live());
         if has_witness && !cx.is_own_contact(node) {

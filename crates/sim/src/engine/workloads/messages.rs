@@ -7,7 +7,7 @@ use gossip_core::broadcast::MessageId;
 use gossip_core::{Event, Instant, Status};
 use gossip_member::Output;
 
-use super::{Check, Cx, Reached, Workload, serial_of};
+use super::{Check, Cx, Phase, Reached, Workload, serial_of};
 use crate::scenario::spec::Work;
 
 const TOPIC: &[u8] = b"t";
@@ -30,6 +30,8 @@ struct Sent {
     sender: (usize, usize),
     due: BTreeSet<(usize, usize)>,
     delivered: BTreeSet<(usize, usize)>,
+    /// The members that were joining amid operations. The others may have made room before these ask for the payload.
+    joining: Vec<usize>,
 }
 
 impl Workload for Messages {
@@ -41,7 +43,9 @@ impl Workload for Messages {
         due.retain(|other| *other != node && cx.status(*other, node).is_some_and(Status::is_live));
         let (sender, due) = ((node, cx.life(node)), due.into_iter().map(|other| (other, cx.life(other))).collect());
         let (at, offset) = (cx.stage.now, self.bytes);
-        self.sent.insert(id, Sent { serial, at, offset, sender, due, delivered: BTreeSet::new() });
+        let mut joining = cx.live();
+        joining.retain(|other| cx.facts.operated.is_some() && cx.facts.presence[*other].phase == Phase::Joining);
+        self.sent.insert(id, Sent { serial, at, offset, sender, due, delivered: BTreeSet::new(), joining });
         self.bytes += payload.len();
         true
     }
@@ -66,7 +70,11 @@ impl Workload for Messages {
                 };
                 for (id, sent) in self.sent.range_mut(id(first)..=id(last.max(first))) {
                     let is_reported = self.stops.get(&sent.sender) == Some(&true);
-                    if sent.due.remove(&me) && !is_reported && cx.is_quiet(sent.at, true) {
+                    if sent.due.remove(&me)
+                        && !is_reported
+                        && !sent.joining.contains(&node)
+                        && cx.is_quiet(sent.at, true)
+                    {
                         return Err(format!("messages: n{node} has lost {id:?} without a fault"));
                     }
                 }
