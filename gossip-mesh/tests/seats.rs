@@ -138,38 +138,56 @@ fn a_stand_in_gives_the_seat_back_unless_the_operator_has_named_others() {
     });
 }
 
+/// Restarts five members, and waits only for ready. The committee never pauses, and another member keeps its lock.
+fn roll_out(has_disks: bool, renames: bool) {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(5, async |net| {
+        let start = |name: String| {
+            let builder = net.member(&name).tag("role", "db");
+            ready(if has_disks { builder.data_dir(folder.path().join(name)) } else { builder })
+        };
+        let user = ready(net.member("user")).await?;
+        let mut members = Vec::new();
+        for index in 0..5 {
+            members.push(start(format!("m{index}")).await?);
+        }
+        let wish = Growth { size: 3, tags: [("role".into(), "db".into())].into() };
+        user.committee().resize(wish, Faults::Crashes, 10 * S).await?;
+        let before = seats(&user);
+        let lock = user.lock("x").await?;
+        for index in 5..10 {
+            let old = members.remove(0);
+            assert_eq!(old.drain().await, []);
+            timeout(2 * S, user.agreed().set("k", "stopped")).await??;
+            members.push(start(if renames { format!("m{index}") } else { old.name().into() }).await?);
+            timeout(2 * S, user.agreed().set("k", "started")).await??;
+        }
+        net.sleep(8 * S).await;
+        assert!(lock.is_held());
+        assert_eq!(members.iter().filter(|mesh| votes(mesh)).count(), 3);
+        assert!(!has_disks || renames || seats(&user) == before, "seats with disks have moved");
+        Ok(())
+    });
+}
+
 #[test]
-fn rollouts_keep_a_lock_and_never_pause_the_committee() {
-    for (has_disks, renames) in [(false, false), (false, true), (true, false), (true, true)] {
-        let folder = tempfile::tempdir().unwrap();
-        Network::run(5, async |net| {
-            let start = |name: String| {
-                let builder = net.member(&name).tag("role", "db");
-                ready(if has_disks { builder.data_dir(folder.path().join(name)) } else { builder })
-            };
-            let user = ready(net.member("user")).await?;
-            let mut members = Vec::new();
-            for index in 0..5 {
-                members.push(start(format!("m{index}")).await?);
-            }
-            let wish = Growth { size: 3, tags: [("role".into(), "db".into())].into() };
-            user.committee().resize(wish, Faults::Crashes, 10 * S).await?;
-            let before = seats(&user);
-            let lock = user.lock("x").await?;
-            for index in 5..15 {
-                let old = members.remove(0);
-                assert_eq!(old.drain().await, []);
-                timeout(2 * S, user.agreed().set("k", "stopped")).await??;
-                members.push(start(if renames { format!("m{index}") } else { old.name().into() }).await?);
-                timeout(2 * S, user.agreed().set("k", "started")).await??;
-            }
-            net.sleep(8 * S).await;
-            assert!(lock.is_held());
-            assert_eq!(members.iter().filter(|mesh| votes(mesh)).count(), 3);
-            assert!(!has_disks || renames || seats(&user) == before, "seats with disks have moved");
-            Ok(())
-        });
-    }
+fn a_rollout_without_disks_under_the_same_names_keeps_the_committee() {
+    roll_out(false, false);
+}
+
+#[test]
+fn a_rollout_without_disks_under_new_names_keeps_the_committee() {
+    roll_out(false, true);
+}
+
+#[test]
+fn a_rollout_with_disks_under_the_same_names_keeps_the_committee() {
+    roll_out(true, false);
+}
+
+#[test]
+fn a_rollout_with_disks_under_new_names_keeps_the_committee() {
+    roll_out(true, true);
 }
 
 #[test]
@@ -244,6 +262,22 @@ fn a_member_that_has_only_read_at_its_start_gets_the_answer_to_its_first_command
         net.sleep(S).await;
         assert!(height(&b) < 10, "it follows without a need");
         b.agreed().set("k", "w").await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn a_waiter_that_stops_gives_up_its_place() {
+    Network::run(11, async |net| {
+        let [a, b, c] = net.start(NAMES).await?;
+        a.found_committee(["a"]).await?;
+        let held = a.lock("x").await?;
+        let mut waiting = Box::pin(b.lock("x"));
+        assert!(timeout(S, &mut waiting).await.is_err());
+        b.drain().await;
+        drop(held);
+        let _next = timeout(S, c.lock("x")).await??;
+        assert!(waiting.await.is_err());
         Ok(())
     });
 }

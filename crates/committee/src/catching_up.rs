@@ -264,6 +264,8 @@ impl<M: Machine> Committee<M> {
             let least = dropped.map_or(0, |(_, height)| height).max(self.next());
             if let Some(state) = state.filter(|state| state.now.height >= least) {
                 self.restore(now, state);
+                // The copy may be old, and the seats that it names may be gone.
+                self.note_gap(now, from, self.next() + 1);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The claims of this member to locks and roles, and the lease that keeps them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use gossip_core::{Identity, Instant};
@@ -57,6 +57,8 @@ pub(super) struct Claims {
     unasked: VecDeque<(u64, Ticket, String)>,
     /// Claims to give up, by the time from which on that is allowed and their number in the registry.
     releases: BTreeMap<(Instant, u64), Name>,
+    /// Once the member stops: the claims that have no place in a queue any more. They wait until the end.
+    withdrawn: Option<BTreeSet<u64>>,
     /// Number of renewals in flight.
     asking: usize,
     renew_at: Instant,
@@ -80,6 +82,7 @@ impl Claims {
             open: BTreeMap::new(),
             unasked: VecDeque::new(),
             releases: BTreeMap::new(),
+            withdrawn: None,
             asking: 0,
             renew_at: now,
             suspended: Duration::ZERO,
@@ -126,13 +129,29 @@ impl Claims {
 
     pub(super) fn add(&mut self, name: Name, note: String, ticket: Ticket) -> u64 {
         self.last += 1;
+        if let Some(withdrawn) = &mut self.withdrawn {
+            withdrawn.insert(self.last);
+            return self.last;
+        }
         self.open.insert(self.last, Open { name, is_placed: false, token: None, held: Held::Waiting });
         self.unasked.push_back((self.last, ticket, note));
         self.last
     }
 
+    pub(super) fn withdraw_waiters(&mut self, now: Instant) {
+        let waiting = self.open.iter().filter(|(_, open)| open.held == Held::Waiting);
+        let waiting: Vec<u64> = waiting.map(|(number, _)| *number).collect();
+        for number in &waiting {
+            self.release(now, *number);
+        }
+        self.withdrawn.get_or_insert_default().extend(waiting);
+    }
+
     /// Gives a claim up. Returns its ticket if the committee was never asked for it.
     pub(super) fn release(&mut self, now: Instant, number: u64) -> Option<Ticket> {
+        if let Some(withdrawn) = &mut self.withdrawn {
+            withdrawn.remove(&number);
+        }
         let open = self.open.remove(&number)?;
         if let Some(index) = self.unasked.iter().position(|(other, ..)| *other == number) {
             return self.unasked.remove(index).map(|(_, ticket, _)| ticket);
@@ -144,6 +163,7 @@ impl Claims {
     pub(super) fn held(&self, number: u64, now: Instant) -> Held {
         match self.open.get(&number).map_or(Held::Ended, |open| open.held) {
             Held::Granted(_) if !self.lasts(now) => Held::Ended,
+            Held::Ended if self.withdrawn.as_ref().is_some_and(|all| all.contains(&number)) => Held::Waiting,
             held => held,
         }
     }

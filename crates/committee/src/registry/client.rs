@@ -302,6 +302,13 @@ impl Client {
         self.advance(node, now);
     }
 
+    /// Gives up the places of all claims that wait, because this member is about to stop. Neither they nor later claims
+    /// are granted, and their tickets may stay unanswered. Holders keep their locks.
+    pub fn withdraw_waiters<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.claims.withdraw_waiters(now);
+        self.advance(node, now);
+    }
+
     /// Whether commands of this member wait for a decision.
     pub fn has_commands(&self) -> bool {
         !self.asked.is_empty()

@@ -27,6 +27,8 @@ pub(super) struct Departure {
     is_settled: bool,
     /// Whether the other members lose a vote for good.
     pub(super) owes_seat: bool,
+    /// When the claims that wait for locks were given up. Each would block its lock for a lease.
+    withdrawn_at: Option<Instant>,
     pub(super) is_over: bool,
     /// The members that have said that they stop. They are no successors.
     retiring: Vec<NodeId>,
@@ -40,16 +42,30 @@ impl Departure {
         // Only the operator decides whom a committee of named members trusts not to lie.
         let stays = is_named && (cx.has_disk || cx.committee().faults() == Faults::Lies);
         let is_settled = stays || !has_seat(cx.client);
-        Self { began: cx.now, is_settled, owes_seat: false, is_over: false, retiring: vec![cx.me()], check: None }
+        Self {
+            began: cx.now,
+            is_settled,
+            owes_seat: false,
+            withdrawn_at: None,
+            is_over: false,
+            retiring: vec![cx.me()],
+            check: None,
+        }
     }
 
     pub(super) fn advance<P: Peer>(&mut self, cx: &mut Cx<'_, P>, review: &mut Review) {
         let waited = cx.now.since(self.began);
         let is_alone = cx.node.members().live() <= 1;
-        let may_wait = !self.is_settled && !cx.has_disk && !is_alone && waited < MAJORITY_TIMEOUT;
+        let may_wait = !cx.has_disk && waited < MAJORITY_TIMEOUT;
         let is_hopeless = cx.committee().mode(cx.node) != Mode::Normal && !may_wait || waited >= HAND_OVER_TIMEOUT;
         self.is_settled = self.is_settled || is_hopeless || is_alone || self.hand_over(cx, review);
-        self.is_over = self.is_settled && (is_hopeless || !cx.client.has_commands() || waited >= COMMAND_TIMEOUT);
+
+        if self.withdrawn_at.is_none() && (!cx.is_finishing_work || waited >= HAND_OVER_TIMEOUT) {
+            self.withdrawn_at = Some(cx.now);
+            cx.client.withdraw_waiters(cx.node, cx.now);
+        }
+        let is_quiet = self.withdrawn_at.is_some_and(|at| !cx.client.has_commands() || cx.now >= at + COMMAND_TIMEOUT);
+        self.is_over = self.is_settled && (is_quiet || cx.committee().mode(cx.node) != Mode::Normal);
         self.owes_seat = has_seat(cx.client) && !cx.has_disk && !is_alone;
     }
 

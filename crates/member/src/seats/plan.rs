@@ -132,14 +132,14 @@ impl<'a, P: Peer> Plan<'a, P> {
         let mut candidates = Candidate::all(&self.members, self.tags());
         candidates.retain(|candidate| self.standing(candidate.id) == Standing::Sound);
         // The state must not drift from disks into memory, where a stop of all members would lose it.
-        let disks = former.iter().filter(|id| self.goal != Goal::Resize && self.has_disk(**id) == Some(true)).count();
+        let disks = former.iter().filter(|id| self.goal != Goal::Resize && self.is_lasting(**id)).count();
         let lasting: Vec<_> = candidates.iter().filter(|it| it.placement.has_disk != Some(false)).cloned().collect();
         let before = list.len();
         choose(&self.members, list, &lasting, size);
         let reserved = disks.saturating_sub(list.len() - before);
         choose(&self.members, list, &candidates, size.saturating_sub(reserved));
 
-        former.sort_by_key(|id| self.has_disk(*id) != Some(true));
+        former.sort_by_key(|id| !self.is_lasting(*id));
         append(list, former.into_iter(), size);
     }
 
@@ -162,11 +162,22 @@ impl<'a, P: Peer> Plan<'a, P> {
                 _ => Standing::Replaceable,
             };
         }
-        if member.is_none() && !is_named && matches!(self.goal, Goal::Resize | Goal::HandOver) {
+        // A member does not hear of those that left before it joined. Released seats do not replace them in time.
+        if member.is_none() && !is_named && (self.goal != Goal::Fill || self.has_released_seat()) {
             return Standing::Replaceable;
         }
         let votes = self.retiring.is_none() || self.committee.presence(id) == Presence::Voting;
         if is_live && votes { Standing::Sound } else { Standing::Away }
+    }
+
+    fn has_released_seat(&self) -> bool {
+        let mut known = self.committee.seats().into_iter().filter_map(|id| self.members.get(id));
+        known.any(|seat| seat.status.is_live() && self.has_disk(seat.id).is_none())
+    }
+
+    /// Whether a seat is thought to have a disk. An unknown one is taken to be like this member.
+    fn is_lasting(&self, id: NodeId) -> bool {
+        self.has_disk(id).unwrap_or(self.has_own_disk)
     }
 
     fn has_disk(&self, id: NodeId) -> Option<bool> {

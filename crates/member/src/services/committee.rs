@@ -83,7 +83,19 @@ impl<P: Peer> Services<P> {
     ) -> R {
         let has_disk = self.disk.is_some();
         let has_contacts = self.contacts.names().next().is_some();
-        f(&mut self.seats, &mut Cx { node, now, client: &mut self.committee, has_disk, has_contacts })
+        let is_finishing_work = self.phase() == Phase::Draining && self.has_work(node);
+        f(
+            &mut self.seats,
+            &mut Cx { node, now, client: &mut self.committee, has_disk, has_contacts, is_finishing_work },
+        )
+    }
+
+    fn has_work(&self, node: &Node<P>) -> bool {
+        #[cfg(feature = "tasks")]
+        if super::tasks::TaskPart(self).is_busy(node) {
+            return true;
+        }
+        self.queries.is_busy(node)
     }
 }
 
