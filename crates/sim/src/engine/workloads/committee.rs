@@ -83,11 +83,15 @@ impl Workload for Seats {
         let presence = cx.facts.presence[node];
         // An undisturbed rollout has to keep the committee, whatever its members report.
         let is_disturbed = cx.facts.has_plain_stops || !cx.is_faultless(Instant::ZERO);
-        cx.facts.may_lose_committee |= presence.reported.seat && presence.forgets() && is_disturbed;
+        // A named seat with a disk does not move, and the last member has nobody to take its seat.
+        let cannot_move = (presence.has_disk && cx.is_named(node)) || cx.live().is_empty();
+        let keeps_seat =
+            presence.reported.seat || (cannot_move && cx.committee(node, Committee::has_vote) == Some(true));
+        cx.facts.may_lose_committee |= keeps_seat && presence.forgets() && is_disturbed;
     }
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
-        let is_wanted = cx.spec.member.as_ref().is_some_and(|member| member.setup.committee.is_some());
+        let is_wanted = cx.wanted_seats().is_some();
         let is_promised = is_wanted || (cx.facts.committee.is_some() && cx.facts.operated.is_some());
         if is_promised && !cx.may_lose_committee() && !cx.can_decide() {
             return Some(format!("no committee can decide{}", cx.views()));
@@ -149,13 +153,30 @@ impl Cx<'_> {
     }
 
     /// Whether the scenario asks for seats that the remaining members cannot take.
-    pub(in crate::engine) fn lacks_members_for_seats(&self) -> bool {
-        let is_gone = |node: &usize| self.facts.presence[*node].is_gone;
-        match self.spec.member.as_ref().and_then(|member| member.setup.committee.as_ref()) {
-            Some(lifecycle::Seats::Size(size)) => self.live().len() < *size,
-            Some(lifecycle::Seats::Nodes(nodes)) => nodes.iter().any(is_gone),
-            None => self.spec.works().flat_map(|work| &work.seats).any(is_gone),
+    pub(in crate::engine) fn lacks_members_for_seats(&mut self) -> bool {
+        let Some(lifecycle::Seats::Size(size)) = self.wanted_seats() else {
+            return (0..self.hosts.len()).any(|node| self.facts.presence[node].is_gone && self.is_named(node));
+        };
+        let live = self.live();
+        if live.len() < *size {
+            return true;
         }
+
+        // The successor of a seat with a disk needs a disk too.
+        let Some((_, seats, _)) = self.roster() else { return false };
+        let presence = &self.facts.presence;
+        seats.iter().any(|seat| presence[*seat].is_gone && presence[*seat].has_disk)
+            && live.iter().all(|node| seats.contains(node) || !presence[*node].has_disk)
+    }
+
+    fn wanted_seats(&self) -> Option<&lifecycle::Seats> {
+        self.spec.member.as_ref()?.setup.committee.as_ref()
+    }
+
+    /// Whether the scenario names this member for a seat.
+    fn is_named(&self, node: usize) -> bool {
+        matches!(self.wanted_seats(), Some(lifecycle::Seats::Nodes(nodes)) if nodes.contains(&node))
+            || self.spec.works().any(|work| work.seats.contains(&node))
     }
 
     /// Notes when the operator has stopped more seats than the committee can spare.

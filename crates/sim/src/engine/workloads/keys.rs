@@ -9,7 +9,7 @@ use gossip_core::Event;
 use gossip_core::kv::{KvError, Scope};
 use gossip_member::Output;
 
-use super::{Check, Cx, Reached, Workload, serial_of};
+use super::{Check, Cx, Phase, Reached, Workload, serial_of};
 use crate::scenario::spec::Work;
 
 /// The writer of a key, whether the key is its own, and its number.
@@ -55,13 +55,15 @@ fn read(cx: &mut Cx<'_>, node: usize, key: Key) -> Option<u64> {
 }
 
 impl Keys {
-    /// Notes the writes that all ready members have.
+    /// Notes the writes that all ready and all stopping members have.
     fn begin_join(&mut self, cx: &mut Cx<'_>, node: usize) {
         let ready = cx.ready();
+        let stopping = (0..cx.hosts.len()).filter(|other| cx.facts.presence[*other].phase == Phase::Stopping);
+        let holders = stopping.chain(ready.iter().copied()).collect::<Vec<_>>();
         let mut values = BTreeMap::new();
         for (key, writes) in &self.keys {
             let Some(last) = writes.last() else { continue };
-            if ready.iter().all(|other| read(cx, *other, *key) == last.value) {
+            if holders.iter().all(|other| read(cx, *other, *key) == last.value) {
                 // A write of an earlier life may be concurrent with the last one.
                 let rivals = writes.iter().filter(|it| it.life != last.life && it.value.is_some());
                 values.insert(*key, rivals.chain([last]).map(|it| it.value).collect());
@@ -138,6 +140,12 @@ impl Workload for Keys {
             cx.live().into_iter().find(|other| cx.is_own_contact(*other) && self.joins.contains_key(other))
         {
             join.values.retain(|key, allowed| allowed.contains(&read(cx, first, *key)));
+        }
+        // A member that has just returned with its disk may have missed writes. Then not all had them.
+        for other in cx.live().into_iter().filter(|other| self.joins.contains_key(other)) {
+            if cx.facts.presence[other].has_disk && cx.life(other) > 1 {
+                join.values.retain(|key, allowed| allowed.contains(&read(cx, other, *key)));
+            }
         }
         let has_witness =
             join.witnesses.iter().any(|(other, life)| cx.runs(*other, *life) && cx.hosts[*other].is_live());

@@ -101,7 +101,7 @@ pub(super) struct Facts {
     pub(super) is_rolling: bool,
     /// Whether members were stopped outside of a rollout, with no regard for the committee.
     pub(super) has_plain_stops: bool,
-    /// Whether a log was lost in a fault, or a member has reported that its seat ends with it.
+    /// Whether a log was lost in a fault, or a seat has ended with its member as the manual allows.
     pub(super) may_lose_committee: bool,
     /// The last time at which the committee lacked its majority for a reason that the manual names.
     without_majority: Option<Instant>,
