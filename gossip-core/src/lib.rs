@@ -44,6 +44,8 @@ mod congestion;
 pub mod direct;
 pub mod error;
 pub mod event;
+#[cfg(any(feature = "broadcast", feature = "kv"))]
+mod heirs;
 pub mod identity;
 #[cfg(feature = "kv")]
 pub mod kv;
@@ -87,6 +89,8 @@ pub use lane::Lane;
 #[cfg(feature = "direct")]
 pub use layer::Layer;
 pub use membership::{Hearing, Member, Members, Status, Verdict};
+#[cfg(any(feature = "broadcast", feature = "kv"))]
+pub use node::Unconfirmed;
 pub use node::{Node, Transmit};
 pub use peer::{InvalidPeer, Peer};
 pub use relay::{DEFAULT_RELAY_LIMIT, Route};

@@ -46,8 +46,6 @@ pub(crate) struct Cx<'a, P> {
     pub(crate) events: &'a mut Events<P>,
     pub(crate) stats: &'a mut Stats,
     pub(crate) uplink: &'a mut Uplink,
-    /// Whether another member has all writes of this node's map. A node that leaves waits for it.
-    pub(crate) handed_over: &'a mut bool,
 }
 
 impl<P: Peer> Cx<'_, P> {

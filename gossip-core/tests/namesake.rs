@@ -57,6 +57,16 @@ fn the_later_life_keeps_the_id_and_the_earlier_stops() {
 }
 
 #[test]
+fn a_winner_that_loses_a_moment_later_says_why_it_stops() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    start_namesake(&mut cluster, 3, 50, 2);
+    cluster.until(10, "3 has stopped", |cluster| has_left(cluster, 3));
+    start_namesake(&mut cluster, 3, 60, 3);
+    cluster.until(20, "50 has stopped", |cluster| has_left(cluster, 50));
+    assert_eq!(told(&cluster, 50), [(50, 3), (60, 50)]);
+}
+
+#[test]
 fn of_two_in_the_same_life_the_lower_address_keeps_the_id() {
     for (of, at) in [(5, 50), (50, 5)] {
         for early in [false, true] {

@@ -91,6 +91,7 @@ macro_rules! behaviours {
             who_publishes_too_fast_is_told_to_wait_and_nothing_is_lost,
             who_sends_to_a_full_inbox_waits_and_nothing_is_lost,
             a_slow_consumer_is_told_how_much_it_missed,
+            a_shutdown_delivers_the_accepted_messages,
             a_shutdown_in_the_middle_of_traffic_ends_everything_that_waits,
             a_place_that_is_taken_is_refused_and_named,
             garbage_on_connections_disturbs_nobody,

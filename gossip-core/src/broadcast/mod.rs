@@ -36,6 +36,7 @@ pub use message::{Message, MessageId, SendOptions};
 pub(crate) use overlay::estimate::Path;
 pub use receipts::Delivery;
 pub use receipts::coverage::{Coverage, Survey};
+pub(crate) use receipts::hand_over::MessageHandOver;
 
 use self::bulk::Bulk;
 use self::log::Log;
@@ -89,6 +90,8 @@ pub(crate) enum Intent {
         count: u8,
         has: u64,
     },
+    /// Asks which parts of these payloads a member has.
+    PayloadQuestion(SmallVec<[ShortId; 1]>),
     /// The short ids of recent messages.
     Recent,
     /// The ranges of sequence numbers held, by origin.
@@ -362,6 +365,9 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             }
             Intent::Receipt { token, count, has } => {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::answer(token, count.into(), has, w));
+            }
+            Intent::PayloadQuestion(ids) => {
+                _ = packet.section(tag::BODY_WANT, |w| ids.iter().try_for_each(|id| id.write(w)));
             }
             Intent::Recent => self.write_recent(cx, packet),
             Intent::Digest { wants_answer } => {

@@ -17,6 +17,8 @@ pub(super) struct Inbox {
     senders: BTreeMap<NodeId, Sender>,
     /// Number of messages that the application still accepts at each port. `usize::MAX` leaves it to the event queue.
     rooms: [usize; PORTS as usize],
+    /// Ports that accept nothing, whatever their room.
+    closed: [bool; PORTS as usize],
     /// The sender that was forgotten last. The next search continues after it.
     forgotten: NodeId,
 }
@@ -31,7 +33,18 @@ struct Sender {
 
 impl Inbox {
     pub(super) fn new() -> Self {
-        Self { senders: BTreeMap::new(), rooms: [usize::MAX; PORTS as usize], forgotten: NodeId::from_bytes([0; 16]) }
+        Self {
+            senders: BTreeMap::new(),
+            rooms: [usize::MAX; PORTS as usize],
+            closed: [false; PORTS as usize],
+            forgotten: NodeId::from_bytes([0; 16]),
+        }
+    }
+
+    pub(super) fn close(&mut self, port: u8) {
+        if let Some(is_closed) = self.closed.get_mut(usize::from(port)) {
+            *is_closed = true;
+        }
     }
 
     pub(super) fn set_room(&mut self, port: u8, room: usize) {
@@ -70,7 +83,7 @@ impl Inbox {
     /// Passes a message to the application, if there is room. Returns whether there was.
     pub(super) fn take<P>(&mut self, cx: &mut Cx<'_, P>, from: Identity, port: u8, data: &[u8]) -> bool {
         let room = &mut self.rooms[usize::from(port)];
-        if *room == 0 || !cx.events.has_room() {
+        if *room == 0 || self.closed[usize::from(port)] || !cx.events.has_room() {
             cx.stats.direct_refused += 1;
             return false;
         }

@@ -64,6 +64,10 @@ impl<P: Peer> DirectState<P> {
         Directs::new(&self.outbox, max_len(config, Lane::Datagram))
     }
 
+    pub(crate) fn close_port(&mut self, port: u8) {
+        self.inbox.close(port);
+    }
+
     /// Sets how many more messages the application accepts at a port.
     pub(crate) fn set_room(&mut self, port: u8, room: usize) {
         self.inbox.set_room(port, room);

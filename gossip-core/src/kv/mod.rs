@@ -28,10 +28,12 @@ pub use error::KvError;
 pub use facade::{Entry, Holding, Kv, Merge};
 pub use persist::Writes;
 pub(crate) use persist::{Persisted, Position, Replay, SnapshotCursor, Tracking};
+pub use repair::catch_up::CatchUp;
 #[cfg(feature = "reports")]
 pub use reports::acks::{Acks, Quorum};
 #[cfg(feature = "reports")]
 pub use reports::report::{Cost, Diff, DiffId, Difference, End};
+pub(crate) use sending::hand_over::WriteHandOver;
 pub use version::{KvEvent, Pen, Scope, Version};
 pub use write::{Expect, KvMut, WriteOptions};
 
@@ -45,6 +47,7 @@ use self::data::store::Store;
 use self::large::fetch::Fetching;
 use self::large::parts::Serving;
 use self::own::signed::OwnKeys;
+use self::repair::catch_up::CatchingUp;
 use self::repair::compare::{self, Comparison};
 use self::repair::frames_in_flight::FramesInFlight;
 use self::repair::pull::{Pull, Span};
@@ -84,6 +87,8 @@ pub(crate) enum Intent {
     /// Awaited writes, and the question whether the receiver has them.
     #[cfg(feature = "reports")]
     Ask(NodeId),
+    /// The question which writes of this node the receiver has seen.
+    AskReceipt,
     /// Which writes of this writer this node has seen.
     Receipt(Identity),
     /// A message of a comparison.
@@ -113,6 +118,9 @@ pub(crate) struct KvState<P> {
     salt: u16,
     /// This node as a writer, and the counter of its last write.
     counter: (Identity, u64),
+    /// The counter up to which another member is known to have the writes of this node.
+    confirmed: u64,
+    catching_up: Option<CatchingUp>,
     hot: Hot,
     push_at: Option<Instant>,
     #[cfg(feature = "broadcast")]
@@ -143,6 +151,8 @@ impl<P: Peer> KvState<P> {
             skew_told: None,
             salt,
             counter: (Identity::new(NodeId::from_bytes([0; 16]), 0), 0),
+            confirmed: 0,
+            catching_up: None,
             hot: Hot::default(),
             push_at: None,
             #[cfg(feature = "broadcast")]
@@ -212,7 +222,7 @@ impl<P: Peer> KvState<P> {
         self.counter = (writer, version.counter);
         #[cfg(feature = "broadcast")]
         self.progress.begin(writer, before);
-        *cx.handed_over = false;
+        self.confirmed = self.confirmed.min(before);
         let added = self.context.add(cx.hashes, usize::MAX, writer, before + 1, version.counter);
         debug_assert!(added, "this node's own writes have no holes");
         self.push(cx, version);
@@ -239,6 +249,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             return;
         }
         let known = from.is_known();
+        if self.catching_up.is_some() && known {
+            self.hear_source(cx, from, &section);
+        }
         self.note_summary();
         if matches!(section, Section::Summary(_)) {
             self.tend_stability(cx);
@@ -247,7 +260,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             Section::Entries(entries) => self.handle_entries(cx, from, entries),
             Section::Delta(delta) => self.handle_answered(cx, from, delta),
             Section::Summary(fingerprint) if fingerprint == self.fingerprint() => {
-                *cx.handed_over = true;
+                self.confirmed = self.counter.1;
                 if known {
                     self.stability.has_all(from.sender);
                     // Equal fingerprints: the sender has seen all that this node has seen, awaited writes included.
@@ -326,6 +339,7 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             Intent::Delta(delta) => self.write_delta(cx, to, delta, packet),
             #[cfg(feature = "reports")]
             Intent::Ask(member) => self.write_question(cx, member, packet),
+            Intent::AskReceipt => _ = packet.section(tag::KV_RECEIPT, |w| Receipt::Question(self.counter.0).write(w)),
             Intent::Receipt(writer) => self.write_receipt(writer, packet),
         }
     }

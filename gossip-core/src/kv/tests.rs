@@ -402,7 +402,7 @@ fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_
         // Answers took seconds during an overload.
         kv.state.pull.answers.sample(core::time::Duration::from_secs(3));
         if is_guess {
-            kv.state.leave(kv.cx.now);
+            kv.state.leave();
             kv.state.mismatch(&mut kv.cx, &2);
             kv.state.pull_if_due(&mut kv.cx);
         } else {

@@ -147,6 +147,9 @@ impl<P: Peer> Membership<P> {
 
     pub(super) fn handle_cookie(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, cookie: u64) {
         if self.is_running() && self.joining.takes_cookie(cx.now, &cx.config.membership, from.addr) {
+            if from.row.is_some() {
+                self.joining.has_returned(from.addr);
+            }
             // A contact that is held down may have no other way to hear of that, and to refute it in its welcome.
             self.tell_verdict(cx, from);
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Join { cookie });

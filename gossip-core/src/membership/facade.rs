@@ -121,4 +121,10 @@ impl<'a, P: Peer> Members<'a, P> {
     pub fn revision(&self) -> u64 {
         self.table.revision()
     }
+
+    /// Whether a member has newer metadata than this node has received.
+    pub fn awaits_metadata(&self, id: NodeId) -> bool {
+        let notes = self.table.find(id).map(|index| self.table.notes(index));
+        notes.is_some_and(|notes| notes.profile_version() > notes.held_version())
+    }
 }

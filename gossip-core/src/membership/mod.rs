@@ -151,6 +151,22 @@ impl<P: Peer> Membership<P> {
         self.joining.add(cx.now, &cx.config.membership, contact)
     }
 
+    #[cfg(any(feature = "broadcast", feature = "kv"))]
+    pub(crate) fn is_joining(&self) -> bool {
+        self.joining.is_under_way()
+    }
+
+    /// Exchanges profiles with a member, and pings it. The ping and its ack carry the fingerprints of all protocols.
+    #[cfg(feature = "kv")]
+    pub(crate) fn ask_for_state(&mut self, cx: &mut Cx<'_, P>, source: MemberIndex) {
+        let to = Target::member(cx.table, source);
+        self.intents.push(cx.stats, to.clone(), Intent::Ping { number: cx.rng.u32(), promise: 0 });
+        self.intents.push(cx.stats, to, Intent::Profiles(SmallVec::from_slice(&[ME])));
+        if let Some((peer, members)) = self.profiles.request(cx.table, cx.rng, Some(source)) {
+            self.intents.push(cx.stats, Target::to(peer), Intent::ProfileRequest(members));
+        }
+    }
+
     pub(crate) fn set_address(&mut self, cx: &mut Cx<'_, P>, addr: P) {
         self.restate(cx, |record| record.addr = addr);
     }

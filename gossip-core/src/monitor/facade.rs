@@ -53,7 +53,9 @@ impl<'a, P: Peer> Monitor<'a, P> {
     /// or marked as left.
     pub fn lags(&self) -> impl Iterator<Item = (NodeId, Lag)> + use<'a, P> {
         let (kv, mut length) = (self.kv, None);
-        self.state.lags(self.now, self.me, self.interval).map(move |(id, lag)| {
+        let members = self.members.clone();
+        let is_member = move |id| members.get(id).is_some_and(|member| member.status != Status::Left);
+        self.state.lags(self.now, self.me, self.interval).filter(move |(id, _)| is_member(*id)).map(move |(id, lag)| {
             let length = *length.get_or_insert_with(|| average_length(kv));
             (id, Lag { bytes: lag.writes.saturating_mul(length), ..lag })
         })
@@ -81,7 +83,8 @@ impl<'a, P: Peer> Monitor<'a, P> {
     }
 
     /// Returns the maximum age of the state that this node reads, by the last member that had nothing newer. In a healthy
-    /// cluster it stays near the probe interval. It grows while this node lacks writes or hears nobody.
+    /// cluster it stays near the probe interval. It grows while this node lacks writes or hears nobody. Members
+    /// that are down here may have newer writes, on the other side of a partition.
     pub fn staleness(&self) -> Duration {
         if self.members.len() == 1 { Duration::ZERO } else { self.now.since(self.state.level) }
     }

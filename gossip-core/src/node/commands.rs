@@ -18,7 +18,7 @@ use crate::direct::{DirectId, Directs};
 use crate::error::CommandError;
 use crate::identity::{Identity, NodeId};
 #[cfg(feature = "kv")]
-use crate::kv::{Kv, KvMut};
+use crate::kv::{CatchUp, Kv, KvMut};
 use crate::membership::Members;
 #[cfg(feature = "kv")]
 use crate::monitor::Monitor;
@@ -44,15 +44,41 @@ impl<P: Peer> Node<P> {
         self.membership.retry_join(&self.shared.cx(now), contact);
     }
 
-    /// Leaves the cluster. The node makes sure that another member holds the writes made here, and says goodbye
-    /// until a member acknowledges it.
+    /// As [`Node::retry_join`], for a contact that may have restarted without its memory. The question also merges two
+    /// clusters if the answer comes from a member that this node remembers, or is encrypted by this node's keyring.
+    pub fn rejoin(&mut self, now: Instant, contact: &P) {
+        #[cfg(feature = "sealed")]
+        let is_encrypted = self.keyring().is_some();
+        #[cfg(not(feature = "sealed"))]
+        let is_encrypted = false;
+        self.membership.rejoin(&self.shared.cx(now), contact, is_encrypted);
+    }
+
+    /// Asks a member for the writes and the metadata that this node lacks, sooner than gossip would. Repeat the call
+    /// until it returns [`CatchUp::Done`], about once in a round trip or less often. Another `source` begins anew.
+    #[cfg(feature = "kv")]
+    pub fn catch_up(&mut self, now: Instant, source: NodeId) -> CatchUp {
+        let cx = &mut self.shared.cx(now);
+        let Some(row) = cx.table.find(source).filter(|_| source != cx.me.id) else { return CatchUp::Silent };
+        self.membership.ask_for_state(cx, row);
+        if cx.config.kv.enabled { self.kv.catch_up(cx.table.row(row).member) } else { CatchUp::Done }
+    }
+
+    /// Leaves the cluster. The node first delivers the writes and messages that it has accepted, for up to half of
+    /// `membership.leave_timeout`. Then it says goodbye until a member acknowledges that.
     /// [`crate::Event::Left`] reports the end, within `membership.leave_timeout`. Keep driving the node until then; it
     /// takes no commands meanwhile.
     #[inline(never)]
     pub fn leave(&mut self, now: Instant) {
+        if !self.membership.takes_commands() {
+            return;
+        }
         #[cfg(feature = "kv")]
-        self.kv.leave(now);
-        self.membership.leave(&mut self.shared.cx(now));
+        self.kv.leave();
+        #[cfg(any(feature = "broadcast", feature = "kv"))]
+        self.hand_over(now);
+        self.membership.leave(&self.shared.cx(now));
+        self.say_goodbye_if_done(now);
     }
 
     /// Marks a member that is down as left, on all members, so that nobody contacts it any more to see whether it is
@@ -143,6 +169,12 @@ impl<P: Peer> Node<P> {
     #[cfg(feature = "direct")]
     pub fn set_inbox_room(&mut self, port: u8, room: usize) {
         self.direct.set_room(port, room);
+    }
+
+    /// Refuses all further direct messages at a port, whatever its room. Senders are told that the inbox is full.
+    #[cfg(feature = "direct")]
+    pub fn close_port(&mut self, port: u8) {
+        self.direct.close_port(port);
     }
 
     /// This node's identity. Its generation grows if other members remember an earlier run under a higher one.

@@ -6,6 +6,8 @@
 mod commands;
 #[cfg(all(feature = "ablation", debug_assertions, not(test)))]
 mod compiled;
+#[cfg(any(feature = "broadcast", feature = "kv"))]
+mod hand_over;
 #[cfg(feature = "identities")]
 mod identities;
 #[cfg(feature = "kv")]
@@ -18,6 +20,8 @@ mod transmit;
 
 use alloc::vec::Vec;
 
+#[cfg(any(feature = "broadcast", feature = "kv"))]
+pub use hand_over::Unconfirmed;
 #[cfg(feature = "kv")]
 pub use journal::Recovery;
 
@@ -111,6 +115,8 @@ pub struct Node<P: Peer> {
     averages: Averages<P>,
     #[cfg(feature = "kv")]
     monitor: MonitorState,
+    #[cfg(any(feature = "broadcast", feature = "kv"))]
+    hand_over: Option<alloc::boxed::Box<hand_over::HandOver>>,
 }
 
 /// State that all protocols of a node share.
@@ -128,7 +134,6 @@ struct Shared<P> {
     stats: Stats,
     pacing: Pacing,
     uplink: Uplink,
-    handed_over: bool,
     /// Scratch memory for the packet that is being written.
     ids: Vec<NodeId>,
 }
@@ -153,7 +158,6 @@ impl<P: Peer> Shared<P> {
             events: &mut self.events,
             stats: &mut self.stats,
             uplink: &mut self.uplink,
-            handed_over: &mut self.handed_over,
         }
     }
 }
@@ -187,6 +191,8 @@ impl<P: Peer> Node<P> {
             averages: Averages::new(now),
             #[cfg(feature = "kv")]
             monitor: MonitorState::new(now),
+            #[cfg(any(feature = "broadcast", feature = "kv"))]
+            hand_over: None,
             shared: Shared {
                 now,
                 wall: (now, 0),
@@ -198,7 +204,6 @@ impl<P: Peer> Node<P> {
                 stats: Stats::default(),
                 pacing: Pacing::new(now, config.max_bytes_per_second),
                 uplink: Uplink::new(now, config.membership.suspicion.patience),
-                handed_over: true,
                 ids: Vec::new(),
                 config,
             },
@@ -290,6 +295,8 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "identities")]
             self.repair_own_keys(now);
         }
+        #[cfg(any(feature = "broadcast", feature = "kv"))]
+        self.continue_hand_over(now);
         self.settle(now, None);
         self.run_relay(now);
     }
@@ -309,6 +316,23 @@ impl<P: Peer> Node<P> {
         if !cx.table.signals.is_empty() {
             self.relay.settle(cx);
         }
+        if self.membership.is_handing_over() {
+            self.say_goodbye_if_done(now);
+        }
+    }
+
+    /// Lets a node that leaves say goodbye, unless writes or messages are still on their way.
+    #[cold]
+    fn say_goodbye_if_done(&mut self, now: Instant) {
+        #[cfg(any(feature = "broadcast", feature = "kv"))]
+        if self.is_handing_over() {
+            return;
+        }
+        #[cfg(feature = "direct")]
+        if self.directs().pending() > 0 {
+            return;
+        }
+        self.membership.end_hand_over(&mut self.shared.cx(now));
     }
 
     /// Sets the Unix time in milliseconds, which orders concurrent writes. Without it, this node's own time does.
@@ -360,6 +384,8 @@ impl<P: Peer> Node<P> {
             self.renewal.poll_timeout(),
             #[cfg(feature = "kv")]
             self.averages.poll_timeout(),
+            #[cfg(any(feature = "broadcast", feature = "kv"))]
+            self.hand_over.as_ref().and_then(|hand_over| hand_over.round_at),
             self.next_transmit(),
         ])
     }

@@ -194,6 +194,10 @@ impl<P: Peer> Node<P> {
 
     /// Passes a section to its protocol, if the packet is worth enough for it.
     fn handle_section(&mut self, now: Instant, source: &Source<'_, P>, worth: Worth, section: Section<'_, P>) {
+        #[cfg(any(feature = "broadcast", feature = "kv"))]
+        if self.hand_over.is_some() && worth.heard {
+            self.hear_heir(now, source, &section);
+        }
         let cx = &mut self.shared.cx(now);
         match section {
             #[cfg(feature = "sealed")]

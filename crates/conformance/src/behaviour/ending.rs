@@ -4,7 +4,7 @@ use std::thread;
 
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::{KvError, Scope};
-use gossip_core::{MemberChange, NodeId, Peer};
+use gossip_core::{Event, MemberChange, NodeId, Peer};
 use gossip_handle::{Handle, SendFailure, Sending};
 
 use crate::adapter::Adapter;
@@ -46,6 +46,28 @@ pub fn a_shutdown_in_the_middle_of_traffic_ends_everything_that_waits<A: Adapter
             assert!(!changes.contains(&MemberChange::Down), "{}: {} saw {changes:?}", lab.title(), member.name);
         }
         lab.works(&members[0], &members[1], b"after").await;
+    });
+}
+
+/// A node publishes long messages, and shuts down at once. They arrive all the same.
+pub fn a_shutdown_delivers_the_accepted_messages<A: Adapter>(adapter: &A) {
+    const COUNT: usize = 20;
+    run(adapter, "a shutdown delivers the accepted messages", async |lab| {
+        let mut members = lab.cluster(&["a", "b"]).await;
+        let Some(leaving) = members.pop() else { return };
+        let mut events = lab.handle(&members[0]).events();
+        for _ in 0..COUNT {
+            let published = lab.handle(&leaving).publish(b"news", &[7; 20_000]);
+            assert!(published.is_ok(), "{}: {published:?}", lab.title());
+        }
+        lab.shutdown(leaving).await;
+
+        let mut arrived = 0;
+        while arrived < COUNT {
+            let event = lab.within("the messages arrive", events.recv()).await;
+            assert!(event.is_some(), "{}: the receiver has stopped", lab.title());
+            arrived += usize::from(matches!(event, Some(Event::Broadcast(_))));
+        }
     });
 }
 

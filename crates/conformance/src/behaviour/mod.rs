@@ -14,7 +14,8 @@ pub use broadcasts::{
     a_payload_of_100_kib_is_delivered_once,
 };
 pub use ending::{
-    a_place_that_is_taken_is_refused_and_named, a_shutdown_in_the_middle_of_traffic_ends_everything_that_waits,
+    a_place_that_is_taken_is_refused_and_named, a_shutdown_delivers_the_accepted_messages,
+    a_shutdown_in_the_middle_of_traffic_ends_everything_that_waits,
 };
 pub use hostile::{connections_that_never_speak_nor_read_disturb_nobody, garbage_on_connections_disturbs_nobody};
 pub use keys::keys_are_set_read_and_deleted_by_all;

@@ -9,7 +9,7 @@ use core::time::Duration;
 use gossip_collections::BTreeMap;
 
 use super::Bulk;
-use super::room::patience;
+use super::room::{IDLE, patience};
 use crate::broadcast::overlay::slots::{LinkSlot, Slots};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -127,6 +127,21 @@ impl<P: Peer> Bulk<P> {
         } else if !self.lacks(short) {
             self.neighbours.note(now, slot, Status::Confirmed, short);
         }
+    }
+
+    /// The number of parts of a payload, unless it is gone.
+    pub(in crate::broadcast) fn parts(&self, short: ShortId) -> Option<u32> {
+        self.bodies.get(short).map(|body| body.parts())
+    }
+
+    pub(in crate::broadcast) fn is_confirmed(&self, short: ShortId) -> bool {
+        self.bodies.get(short).is_some_and(|body| body.is_confirmed)
+    }
+
+    /// Whether a member may still need a payload from this node.
+    pub(in crate::broadcast) fn is_in_demand(&self, now: Instant, short: ShortId) -> bool {
+        self.confirmations.is_awaited(short)
+            || self.bodies.get(short).is_some_and(|body| !body.is_confirmed && now < body.touched + IDLE)
     }
 
     fn lacks(&self, short: ShortId) -> bool {

@@ -251,6 +251,16 @@ impl History {
         expired
     }
 
+    /// The places of all kept messages.
+    pub(crate) fn places(&self) -> core::ops::Range<MessagePlace> {
+        self.front..self.front + self.kept.len() as u64
+    }
+
+    /// Whether another member is known to have a message.
+    pub(crate) fn is_acknowledged(&self, place: MessagePlace) -> bool {
+        self.pushed(place).is_some_and(|(_, acknowledgements, _)| acknowledgements > 0)
+    }
+
     fn kept(&self, place: MessagePlace) -> Option<&Kept> {
         self.kept.get(usize::try_from(place.checked_sub(self.front)?).ok()?)
     }

@@ -1,6 +1,7 @@
 //! Delivery of messages sent here: whether anybody acknowledged them, and surveys of how many members have them.
 
 pub(super) mod coverage;
+pub(super) mod hand_over;
 pub(super) mod sampling;
 
 use alloc::collections::BinaryHeap;

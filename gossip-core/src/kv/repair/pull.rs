@@ -165,9 +165,16 @@ impl<P: Peer> Pull<P> {
 
 impl<P: Peer> KvState<P> {
     /// Begins to hand over this node's writes before it leaves.
-    pub(crate) fn leave(&mut self, now: Instant) {
-        (self.pull.is_leaving, self.pull.next) = (true, None);
-        self.push_at = self.push_at.map(|at| at.min(now));
+    pub(crate) fn leave(&mut self) {
+        self.pull.is_leaving = true;
+        self.pull.next = None;
+    }
+
+    /// Plans a request that waits only for the open one. A transfer that is under way goes on instead.
+    pub(in crate::kv) fn pull_at_once(&mut self, now: Instant, with: &P) {
+        if self.pull.next.as_ref().is_none_or(|next| matches!(next.why, Why::Summary | Why::Gap(_))) {
+            self.pull.next = Some(Next { with: with.clone(), at: now, why: Why::News });
+        }
     }
 
     /// Plans a request because a member's fingerprint differs. The missing writes are usually on their way, so the

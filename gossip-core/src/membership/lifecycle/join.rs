@@ -45,6 +45,8 @@ struct Contact<P> {
     met: bool,
     /// Whether the questions ask to merge the contact's cluster with this one.
     merges: bool,
+    /// Whether they do so once a member that this node remembers has answered.
+    awaits_return: bool,
 }
 
 impl<P> Contact<P> {
@@ -61,6 +63,7 @@ impl<P> Contact<P> {
             retried: None,
             met: false,
             merges: given,
+            awaits_return: false,
         }
     }
 
@@ -160,6 +163,28 @@ impl<P: Peer> Joining<P> {
             }
             _ => self.add_quietly(now, config.join_retry, config, addr),
         }
+    }
+
+    /// Hurries the question of [`Self::ask_once`] to a contact that may have restarted.
+    pub(in crate::membership) fn await_return(&mut self, now: Instant, addr: &P, merges: bool) {
+        let Some(at) = self.contacts.iter().position(|contact| contact.addr == *addr) else { return };
+        self.contacts[at].merges |= merges;
+        self.contacts[at].awaits_return = true;
+        self.turn = at;
+        self.next = Some(now);
+    }
+
+    /// Notes that a member of the table has answered at this address.
+    pub(in crate::membership) fn has_returned(&mut self, addr: &P) {
+        for contact in self.contacts.iter_mut().filter(|contact| contact.addr == *addr) {
+            contact.merges |= contact.awaits_return;
+        }
+    }
+
+    /// Whether a join of the application has no outcome yet.
+    #[cfg(any(feature = "broadcast", feature = "kv"))]
+    pub(in crate::membership) fn is_under_way(&self) -> bool {
+        self.contacts.iter().any(|contact| contact.report && !contact.failed)
     }
 
     /// Notes that the table has a row with this address.

@@ -22,8 +22,8 @@ const GOODBYE_FANOUT: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Phase {
     Running,
-    /// This node is about to leave, but still acts like any other member. That ends when another member has all that
-    /// was written here, or at `until`. A member is pinged at `next` to find out.
+    /// This node is about to leave, but still acts like any other member. That ends when others have its writes and
+    /// messages, or at `until`. A member is pinged at `next`, which shows it what it lacks.
     HandingOver {
         until: Instant,
         next: Instant,
@@ -61,6 +61,10 @@ impl<P: Peer> Membership<P> {
         self.phase == Phase::Running
     }
 
+    pub(crate) fn is_handing_over(&self) -> bool {
+        matches!(self.phase, Phase::HandingOver { .. })
+    }
+
     pub(crate) fn has_left(&self) -> bool {
         self.phase == Phase::Left
     }
@@ -88,13 +92,18 @@ impl<P: Peer> Membership<P> {
 
     /// Begins to leave. [`Event::Left`] follows when the goodbye has spread and a member has acknowledged it, or after
     /// `membership.leave_timeout`.
-    pub(crate) fn leave(&mut self, cx: &mut Cx<'_, P>) {
-        if self.phase == Phase::Running {
-            // Half of the time is for what was written here, half for the goodbye.
-            let until = cx.now + cx.config.membership.leave_timeout / 2;
-            self.phase = Phase::HandingOver { until, next: cx.now };
+    pub(crate) fn leave(&mut self, cx: &Cx<'_, P>) {
+        // Half of the time is for the hand-over, half for the goodbye.
+        let until = cx.now + cx.config.membership.leave_timeout / 2;
+        self.phase = Phase::HandingOver { until, next: cx.now };
+    }
+
+    /// Says goodbye before the time of the hand-over is over.
+    pub(crate) fn end_hand_over(&mut self, cx: &mut Cx<'_, P>) {
+        if let Phase::HandingOver { until, .. } = &mut self.phase {
+            *until = cx.now;
+            self.go_on_leaving(cx);
         }
-        self.go_on_leaving(cx);
     }
 
     /// Says goodbye for a member that is down, under the incarnation in which it failed, so that it can return under a
@@ -128,7 +137,7 @@ impl<P: Peer> Membership<P> {
     #[cfg_attr(feature = "fast", inline)]
     pub(in crate::membership) fn go_on_leaving(&mut self, cx: &mut Cx<'_, P>) {
         if let Phase::HandingOver { until, next } = self.phase {
-            if *cx.handed_over || until <= cx.now || cx.table.live().len() == 1 {
+            if until <= cx.now {
                 let config = &cx.config.membership;
                 self.phase = Phase::Leaving {
                     until: cx.now + config.leave_timeout / 2,

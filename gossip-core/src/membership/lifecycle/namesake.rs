@@ -233,7 +233,8 @@ impl<P: Peer> Membership<P> {
             let mine = cx.table.row(ME).incarnation;
             self.refute(cx, question.heard.map_or(mine, |heard| heard.max(mine)));
         }
-        if self.namesakes.is_news(cx.now, question.id) && known {
+        // A node that stops always says why, even if it has reported its id a moment ago.
+        if self.namesakes.is_news(cx.now, question.id) && known || !wins {
             let (winner, loser) = if wins { (held, theirs) } else { (theirs, held) };
             cx.events.push(Event::Namesake { id: question.id, winner, loser });
         }

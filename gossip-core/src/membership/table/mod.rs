@@ -303,7 +303,7 @@ impl<P: Peer> Table<P> {
     }
 
     /// Whether the row still belongs to this generation of a member, and the member is live.
-    #[cfg(feature = "broadcast")]
+    #[cfg(any(feature = "broadcast", feature = "kv"))]
     pub(crate) fn is_member(&self, index: MemberIndex, member: Identity) -> bool {
         self.get(index).is_some_and(|row| row.status.is_live() && row.member == member)
     }

@@ -1,0 +1,178 @@
+//! Finds out which heirs have the messages of this node, and sends again what they lack.
+
+use alloc::vec::Vec;
+
+use gossip_collections::{BTreeMap, SmallVec};
+
+use crate::broadcast::message::MessagePlace;
+use crate::broadcast::{Broadcast, Intent, timing};
+use crate::heirs::{HeirSet, Heirs};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::wire::broadcast::{MAX_RECEIPT, Receipt, ShortId};
+use crate::wire::bulk::Have;
+
+/// Maximum number of recent messages that the heirs are asked about although a neighbour has acknowledged them.
+const MAX_ACKNOWLEDGED: usize = 256;
+/// Maximum number of questions to one heir in a round.
+const QUESTIONS_PER_ROUND: usize = 4;
+/// Maximum number of payloads that one heir is asked about in a round. It would not answer for more.
+const PAYLOADS_PER_ROUND: usize = 16;
+/// Maximum number of messages that are sent again in a round.
+const RESENDS_PER_ROUND: usize = 256;
+
+#[derive(Debug)]
+struct Pending {
+    place: MessagePlace,
+    short: ShortId,
+    /// Whether any member has the message. It need not be an heir.
+    is_acknowledged: bool,
+    holders: HeirSet,
+}
+
+/// The payload of a message that is sent in parts.
+#[derive(Debug)]
+struct Payload {
+    parts: u32,
+    /// Whether the tree has confirmed it. An heir that has just joined may not be in the tree yet.
+    is_confirmed: bool,
+    holders: HeirSet,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct MessageHandOver {
+    /// Each [`MAX_RECEIPT`] of them are one question.
+    messages: Vec<Pending>,
+    payloads: BTreeMap<ShortId, Payload>,
+    /// The first place of the history that was not looked at.
+    next_place: MessagePlace,
+    /// The token of the first question. The others have the following ones.
+    first_token: u16,
+    resends_left: usize,
+}
+
+impl MessageHandOver {
+    /// Adds the messages that the application has sent since the last call.
+    pub(crate) fn begin<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &Broadcast<P>) {
+        let history = &broadcast.log.history;
+        let places = history.places();
+        let recent = Some(cx.now.saturating_sub(timing::recent(cx)));
+        let known = self.messages.len();
+        for place in (places.start.max(self.next_place)..places.end).rev() {
+            let Some((message, short)) = history.get(place).zip(history.short(place)) else { continue };
+            if message.id.origin() != *cx.me || message.topic().first() == Some(&0) {
+                continue;
+            }
+            let is_acknowledged = history.is_acknowledged(place);
+            let is_recent = history.born(place) >= recent && self.messages.len() < known + MAX_ACKNOWLEDGED;
+            if is_acknowledged && !is_recent && !broadcast.bulk.is_in_demand(cx.now, short) {
+                continue;
+            }
+            self.messages.push(Pending { place, short, is_acknowledged, holders: 0 });
+            if let Some(parts) = broadcast.bulk.parts(short) {
+                self.payloads.insert(short, Payload { parts, is_confirmed: false, holders: 0 });
+            }
+        }
+        self.messages[known..].reverse();
+        self.next_place = places.end;
+        if known == 0 {
+            self.first_token = cx.rng.u32() as u16;
+        }
+    }
+
+    pub(crate) fn unconfirmed(&self) -> usize {
+        let lacks_payload =
+            |short| self.payloads.get(short).is_some_and(|payload| !payload.is_confirmed && payload.holders == 0);
+        self.messages.iter().filter(|message| !message.is_acknowledged || lacks_payload(&message.short)).count()
+    }
+
+    pub(crate) fn is_held_by(&self, heir: HeirSet) -> bool {
+        self.messages.iter().all(|message| message.holders & heir != 0)
+            && self.payloads.values().all(|payload| payload.holders & heir != 0)
+    }
+
+    pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, heirs: &Heirs) {
+        self.review(broadcast);
+        // More packets would only lengthen the queue of a full uplink.
+        let has_room = broadcast.intents.is_empty();
+        self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
+
+        for (heir, to) in heirs.live(cx.table) {
+            let questions = self.messages.chunks(MAX_RECEIPT).enumerate();
+            let open = questions.filter(|(_, chunk)| chunk.iter().any(|message| message.holders & heir == 0));
+            for (number, chunk) in open.take(if has_room { QUESTIONS_PER_ROUND } else { 1 }) {
+                let token = self.first_token.wrapping_add(number as u16);
+                let ids = chunk.iter().map(|message| message.short).collect();
+                broadcast.intents.push(cx.stats, to.clone(), Intent::Question(token, ids));
+            }
+
+            let lacking = self.payloads.iter().filter(|(_, payload)| payload.holders & heir == 0);
+            let ids: SmallVec<[ShortId; 1]> = lacking.map(|(short, _)| *short).take(PAYLOADS_PER_ROUND).collect();
+            if !ids.is_empty() {
+                broadcast.intents.push(cx.stats, to, Intent::PayloadQuestion(ids));
+            }
+        }
+    }
+
+    /// Takes in the acknowledgements and confirmations of neighbours. A withdrawn message needs none.
+    fn review<P: Peer>(&mut self, broadcast: &Broadcast<P>) {
+        let history = &broadcast.log.history;
+        for message in &mut self.messages {
+            let is_withdrawn = history.places().contains(&message.place) && history.get(message.place).is_none();
+            message.is_acknowledged |= is_withdrawn || history.is_acknowledged(message.place);
+        }
+        self.payloads.retain(|short, payload| {
+            payload.is_confirmed = broadcast.bulk.is_confirmed(*short);
+            broadcast.bulk.parts(*short).is_some()
+        });
+    }
+
+    /// Returns whether the receipt confirms something new.
+    pub(crate) fn handle_receipt<P: Peer>(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        broadcast: &mut Broadcast<P>,
+        from: &Source<'_, P>,
+        heir: HeirSet,
+        receipt: &Receipt<'_>,
+    ) -> bool {
+        let Receipt::Answer { token, bits } = receipt else { return false };
+        let number = usize::from(token.wrapping_sub(self.first_token));
+        let Some(chunk) = self.messages.chunks_mut(MAX_RECEIPT).nth(number) else { return false };
+
+        let mut is_progress = false;
+        let mut lacking = SmallVec::new();
+        for (at, message) in chunk.iter_mut().enumerate().filter(|(_, message)| message.holders & heir == 0) {
+            if bits.get(at / 8).is_some_and(|byte| byte >> (at % 8) & 1 == 1) {
+                message.holders |= heir;
+                message.is_acknowledged = true;
+                is_progress = true;
+            } else if self.resends_left > 0 && !broadcast.is_on_its_way(cx, message.place) {
+                self.resends_left -= 1;
+                lacking.push(message.place);
+            }
+        }
+        if !lacking.is_empty() {
+            broadcast.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Messages(lacking));
+        }
+        is_progress
+    }
+
+    /// Returns whether the heir has a whole payload that it had not confirmed.
+    pub(crate) fn handle_have(&mut self, heir: HeirSet, have: &Have<'_>) -> bool {
+        let Some(payload) = self.payloads.get_mut(&have.body) else { return false };
+        let is_progress = payload.holders & heir == 0 && have.ranges().next() == Some(0..payload.parts);
+        if is_progress {
+            payload.holders |= heir;
+        }
+        is_progress
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Whether a message still waits for a neighbour, or is too young to have reached all members.
+    fn is_on_its_way(&mut self, cx: &Cx<'_, P>, place: MessagePlace) -> bool {
+        let spread_time = cx.config.membership.gossip_interval;
+        self.flights.get_mut(place).is_some_and(|flight| flight.is_queued() || cx.now < flight.since + spread_time)
+    }
+}

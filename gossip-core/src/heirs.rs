@@ -1,0 +1,40 @@
+//! The members to which a node hands its writes and messages over before it leaves.
+//!
+//! One member is not enough, because it may be about to leave too. So a node asks all members of a small cluster, and a
+//! sample of a large one.
+
+use alloc::vec::Vec;
+
+use crate::identity::Identity;
+use crate::membership::{MemberIndex, Table};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+
+/// A set of heirs, with one bit for each.
+pub(crate) type HeirSet = u16;
+
+const MAX_HEIRS: usize = HeirSet::BITS as usize;
+
+#[derive(Debug, Default)]
+pub(crate) struct Heirs(Vec<(MemberIndex, Identity)>);
+
+impl Heirs {
+    /// Adds live members while there is room.
+    pub(crate) fn fill<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+        let is_new = |row| !self.0.contains(&(row, cx.table.row(row).member));
+        let rows = cx.table.sample(cx.rng, MAX_HEIRS - self.0.len(), is_new);
+        self.0.extend(rows.into_iter().map(|row| (row, cx.table.row(row).member)));
+    }
+
+    /// Returns the bit and the address of each heir that is still live.
+    pub(crate) fn live<'a, P: Peer>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = (HeirSet, Target<P>)> + 'a {
+        let live = self.0.iter().enumerate().filter(|(_, (row, member))| table.is_member(*row, *member));
+        live.map(|(at, (row, _))| (1 << at, Target::member(table, *row)))
+    }
+
+    /// Returns the bit of a sender, if that is an heir.
+    pub(crate) fn find<P: Peer>(&self, from: &Source<'_, P>) -> Option<HeirSet> {
+        let at = self.0.iter().position(|(_, member)| *member == from.sender)?;
+        from.is_known().then_some(1 << at)
+    }
+}

@@ -1,0 +1,91 @@
+//! Finds out when this node has all writes that another member had.
+//!
+//! Equal fingerprints show that at once, but are rare under constant writes. Differing ones make the other member send
+//! the pages of its context. The writes that these pages list are then awaited.
+
+use alloc::vec::Vec;
+
+use crate::identity::Identity;
+use crate::kv::KvState;
+use crate::kv::data::context::max_writers;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source};
+use crate::wire::kv::{ContextPage, Section};
+
+/// The state of [`Node::catch_up`](crate::Node::catch_up).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CatchUp {
+    /// The member has not answered since the last call.
+    Silent,
+    /// The member answers, and may have writes that this node lacks.
+    Behind,
+    /// This node has all writes that the member had at the first call.
+    Done,
+}
+
+/// The part of the source's writers that its pages have listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Listed {
+    Through(Option<Identity>),
+    All,
+}
+
+#[derive(Debug)]
+pub(in crate::kv) struct CatchingUp {
+    source: Identity,
+    has_answered: bool,
+    listed: Listed,
+    /// Listed writers, each with the counter up to which the source has all of its writes.
+    awaited: Vec<(Identity, u64)>,
+}
+
+impl CatchingUp {
+    fn note_page(&mut self, page: &ContextPage<'_>, max_writers: usize) {
+        let listed = self.listed;
+        if Listed::Through(page.after) > listed {
+            return;
+        }
+        let new = page.writers.iter().filter(|seen| Listed::Through(Some(seen.writer)) > listed);
+        let room = max_writers.saturating_sub(self.awaited.len());
+        self.awaited.extend(new.map(|seen| (seen.writer, seen.through)).take(room));
+
+        let last = page.writers.iter().last().map(|seen| seen.writer);
+        self.listed = listed.max(if page.cut { Listed::Through(last) } else { Listed::All });
+    }
+}
+
+impl<P: Peer> KvState<P> {
+    pub(crate) fn catch_up(&mut self, source: Identity) -> CatchUp {
+        let mut state = self.catching_up.take().filter(|state| state.source == source).unwrap_or(CatchingUp {
+            source,
+            has_answered: false,
+            listed: Listed::Through(None),
+            awaited: Vec::new(),
+        });
+        state.awaited.retain(|(writer, last)| self.context.through(*writer) < *last);
+        if state.listed == Listed::All && state.awaited.is_empty() {
+            return CatchUp::Done;
+        }
+        let has_answered = core::mem::take(&mut state.has_answered);
+        self.catching_up = Some(state);
+        if has_answered { CatchUp::Behind } else { CatchUp::Silent }
+    }
+
+    /// Reads the fingerprints and pages of the source.
+    #[cold]
+    pub(in crate::kv) fn hear_source(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
+        let own_fingerprint = self.fingerprint();
+        let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) else { return };
+        let is_first_answer = !core::mem::replace(&mut state.has_answered, true);
+        match section {
+            Section::Summary(fingerprint) if *fingerprint == own_fingerprint => {
+                state.listed = Listed::All;
+                state.awaited.clear();
+            }
+            Section::Summary(_) if is_first_answer => self.pull_at_once(cx.now, from.addr),
+            Section::Context(page) => state.note_page(page, max_writers(cx.config)),
+            _ => (),
+        }
+    }
+}

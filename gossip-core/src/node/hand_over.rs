@@ -1,0 +1,153 @@
+//! The hand-over before a node leaves: it asks its heirs for receipts of its writes and messages, and sends again what
+//! they lack.
+
+use alloc::boxed::Box;
+
+use super::Node;
+#[cfg(feature = "broadcast")]
+use crate::broadcast::MessageHandOver;
+use crate::heirs::{HeirSet, Heirs};
+#[cfg(feature = "kv")]
+use crate::kv::WriteHandOver;
+use crate::peer::Peer;
+use crate::protocol::Source;
+use crate::time::Instant;
+use crate::wire::{self, Section};
+
+/// The writes and messages of a node that no other member is known to have, from [`Node::unconfirmed`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Unconfirmed {
+    /// Number of writes to the key-value store.
+    pub writes: u64,
+    /// Number of broadcast messages.
+    pub messages: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct HandOver {
+    heirs: Heirs,
+    #[cfg(feature = "kv")]
+    writes: WriteHandOver,
+    #[cfg(feature = "broadcast")]
+    messages: MessageHandOver,
+    /// The time of the next round of questions. `None` once the hand-over has ended.
+    pub(super) round_at: Option<Instant>,
+    /// When an heir last answered.
+    answered_at: Instant,
+    /// When an heir last confirmed something new.
+    progress_at: Instant,
+}
+
+impl HandOver {
+    fn is_held_by(&self, heir: HeirSet) -> bool {
+        let parts = [
+            #[cfg(feature = "kv")]
+            self.writes.is_held_by(heir),
+            #[cfg(feature = "broadcast")]
+            self.messages.is_held_by(heir),
+        ];
+        !parts.contains(&false)
+    }
+}
+
+impl<P: Peer> Node<P> {
+    /// Begins to make sure that other members have the writes and messages that this node has accepted so far. The node
+    /// goes on taking commands. [`Node::leave`] does the same, so this is only for a caller that has more time than
+    /// `membership.leave_timeout`.
+    #[inline(never)]
+    pub fn hand_over(&mut self, now: Instant) {
+        let cx = &mut self.shared.cx(now);
+        let hand_over = self.hand_over.get_or_insert_with(Box::default);
+        #[cfg(feature = "kv")]
+        hand_over.writes.begin(cx, &mut self.kv);
+        #[cfg(feature = "broadcast")]
+        hand_over.messages.begin(cx, &self.broadcast);
+
+        hand_over.round_at = Some(cx.now);
+        hand_over.answered_at = cx.now;
+        hand_over.progress_at = cx.now;
+        self.continue_hand_over(now);
+    }
+
+    /// Whether a hand-over goes on. It ends when the others have everything, or when none of them answers.
+    pub fn is_handing_over(&self) -> bool {
+        self.hand_over.as_ref().is_some_and(|hand_over| hand_over.round_at.is_some())
+    }
+
+    /// The part of the last [`Node::hand_over`] or [`Node::leave`] that no other member has confirmed.
+    pub fn unconfirmed(&self) -> Unconfirmed {
+        let mut unconfirmed = Unconfirmed::default();
+        #[cfg(feature = "kv")]
+        if let Some(hand_over) = &self.hand_over {
+            unconfirmed.writes = hand_over.writes.unconfirmed(&self.kv);
+        }
+        #[cfg(feature = "broadcast")]
+        if let Some(hand_over) = &self.hand_over {
+            unconfirmed.messages = hand_over.messages.unconfirmed();
+        }
+        unconfirmed
+    }
+
+    /// Asks the heirs again, if that is due.
+    pub(super) fn continue_hand_over(&mut self, now: Instant) {
+        let cx = &mut self.shared.cx(now);
+        let Some(hand_over) = &mut self.hand_over else { return };
+        if hand_over.round_at.take_if(|at| *at <= cx.now).is_none() || self.membership.has_left() {
+            return;
+        }
+        hand_over.round_at = Some(cx.now + cx.config.membership.gossip_interval);
+        hand_over.heirs.fill(cx);
+        #[cfg(feature = "kv")]
+        hand_over.writes.ask(cx, &mut self.kv, &hand_over.heirs);
+        #[cfg(feature = "broadcast")]
+        hand_over.messages.ask(cx, &mut self.broadcast, &hand_over.heirs);
+        self.end_hand_over_if_done();
+    }
+
+    /// Reads a section if it answers a question of the hand-over.
+    #[cold]
+    pub(super) fn hear_heir(&mut self, now: Instant, from: &Source<'_, P>, section: &Section<'_, P>) {
+        let cx = &mut self.shared.cx(now);
+        let Some(hand_over) = &mut self.hand_over else { return };
+        let Some(heir) = hand_over.heirs.find(from) else { return };
+        let is_progress = match section {
+            #[cfg(feature = "kv")]
+            Section::Kv(wire::kv::Section::Receipt(wire::kv::Receipt::Answer(seen))) => {
+                hand_over.writes.handle_receipt(cx, &mut self.kv, from, heir, seen)
+            }
+            #[cfg(feature = "broadcast")]
+            Section::Broadcast(wire::broadcast::Section::Receipt(receipt)) => {
+                hand_over.messages.handle_receipt(cx, &mut self.broadcast, from, heir, receipt)
+            }
+            #[cfg(feature = "broadcast")]
+            Section::Bulk(wire::bulk::Section::Have(have)) => hand_over.messages.handle_have(heir, have),
+            _ => return,
+        };
+        hand_over.answered_at = cx.now;
+        if is_progress {
+            hand_over.progress_at = cx.now;
+            self.end_hand_over_if_done();
+        }
+    }
+
+    fn end_hand_over_if_done(&mut self) {
+        let is_confirmed = self.unconfirmed() == Unconfirmed::default();
+        let Some(hand_over) = &mut self.hand_over else { return };
+        let now = self.shared.now;
+        let table = &self.shared.table;
+        let config = &self.shared.config.membership;
+
+        let is_done = if is_confirmed {
+            // An heir that is dead or slow does not hold the node up. It gets the rest from the others.
+            now >= hand_over.progress_at + config.probe_timeout
+                || hand_over.heirs.live(table).all(|(heir, _)| hand_over.is_held_by(heir))
+        } else {
+            let is_alone = table.live().len() <= 1 && !self.membership.is_joining();
+            is_alone || now >= hand_over.answered_at + config.leave_timeout / 2
+        };
+        if is_done {
+            hand_over.round_at = None;
+        }
+    }
+}
