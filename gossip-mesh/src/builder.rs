@@ -43,6 +43,8 @@ struct Wishes {
     secrets: Secrets,
     #[cfg(feature = "tasks")]
     tasks: gossip_tasks::TasksConfig,
+    #[cfg(feature = "committee")]
+    committee: Option<gossip_member::Declared>,
 }
 
 impl Mesh<SocketAddr> {
@@ -78,6 +80,8 @@ impl<T: Transport> Builder<T> {
             secrets: Secrets::default(),
             #[cfg(feature = "tasks")]
             tasks: gossip_tasks::TasksConfig::default(),
+            #[cfg(feature = "committee")]
+            committee: None,
         };
         Self { transport, wishes }
     }
@@ -199,8 +203,16 @@ impl<T: Transport> Builder<T> {
         self
     }
 
+    /// Declares the committee. The members found it once they have met, unless the cluster has one. Give all of them the
+    /// same, at each start.
+    #[cfg(feature = "committee")]
+    pub fn committee(mut self, declared: gossip_member::Declared) -> Self {
+        self.wishes.committee = Some(declared);
+        self
+    }
+
     /// Opens the data directory and the sockets, and starts the member. It does not wait for the contacts:
-    /// [`Members::wait_for`](crate::members::Members::wait_for) does.
+    /// [`Mesh::ready`] does.
     ///
     /// # Errors
     /// If a setting is invalid, or the data directory or a socket cannot be opened. Nothing runs then.
@@ -222,6 +234,11 @@ impl Wishes {
         Profile::new(&self.name, self.tags.clone()).map_err(Error::of_profile)?;
         #[cfg(feature = "encryption")]
         self.secrets.check()?;
+        #[cfg(feature = "committee")]
+        if self.committee.as_ref().is_some_and(|declared| !declared.is_valid()) {
+            let max = gossip_committee::MAX_SEATS;
+            return Err(Error::invalid(format!("a committee has 1 to {max} members, and no name twice")));
+        }
 
         let mut disk = None;
         let mut unread = Vec::new();
@@ -285,6 +302,11 @@ impl Start {
         let mut settings = Settings::new(profile, generation, addr, wishes.plan.config, runtime.unix_ms());
         (settings.id, settings.contacts) = (id, wishes.plan.contacts);
         settings.inbox = inbox;
+        settings.host = runtime.host();
+        #[cfg(feature = "committee")]
+        {
+            settings.committee = wishes.committee;
+        }
         #[cfg(feature = "encryption")]
         {
             (settings.keyring, settings.signing) = (wishes.secrets.keyring.transpose()?, wishes.secrets.signing);

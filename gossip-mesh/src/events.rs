@@ -8,6 +8,7 @@ use futures_lite::future::{or, pending};
 use gossip_core::broadcast::MessageId;
 use gossip_core::reserved::topic::PREFIX;
 use gossip_core::{MemberChange, MemberEvent};
+use gossip_member::Placement;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -104,8 +105,14 @@ impl<P: Address> Events<P> {
         let Self { shared, arrivals, ready, .. } = self;
         shared.handle.with(|node, now| {
             for change in changes {
-                let is_named = node.members().get(change.id).is_some_and(|row| !row.metadata.is_empty());
-                ready.extend(arrivals.take(now, change, is_named).into_iter().map(Event::Member));
+                let row = node.members().get(change.id);
+                let is_named = row.as_ref().is_some_and(|row| !row.metadata.is_empty());
+                let mut events = arrivals.take(now, change, is_named);
+                // A member announces in its metadata that it drains. Its name and tags stay, and its goodbye follows.
+                if row.is_some_and(|row| Placement::of(&row).is_draining) {
+                    events.retain(|event| event.change != MemberChange::Updated);
+                }
+                ready.extend(events.into_iter().map(Event::Member));
             }
         });
     }

@@ -19,6 +19,7 @@ pub mod keys;
 #[cfg(feature = "libp2p")]
 #[path = "transport/libp2p.rs"]
 pub mod libp2p;
+mod lifecycle;
 mod log;
 pub mod members;
 mod mesh;
@@ -44,6 +45,7 @@ pub use gossip_core as node;
 pub use gossip_core::{Config, NodeId};
 #[cfg(feature = "encryption")]
 pub use invite::Invite;
+pub use lifecycle::{Awaited, Owed, Phase};
 pub use mesh::Mesh;
 pub use subscription::Subscription;
 

@@ -1,14 +1,51 @@
 //! Logs what happens to the member.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use gossip_core::{Claimant, Event, JoinError, MemberChange, MemberEvent, NodeId, Status};
-use gossip_member::Profile;
+use gossip_member::{Kind, Owed, Problem, Profile};
 
 use crate::error::{Error, ErrorKind};
 use crate::lock;
-use crate::mesh::Shared;
+use crate::mesh::{Phase, Shared};
 use crate::transport::Address;
+
+/// Time between two looks at the problems. A shorter problem may not be logged.
+const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Logs when each kind of problem begins and ends, until the member leaves.
+pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
+    let mut open = BTreeMap::new();
+    while shared.runtime.timeout(PROBLEM_INTERVAL, shared.reached(Phase::Leaving)).await.is_none() {
+        let problems = shared.with_room(|services, node, now| services.problems(node, now));
+        let now = shared.now();
+
+        open.retain(|kind: &Kind, began| {
+            let lasts = problems.iter().any(|problem| problem.kind == *kind);
+            if !lasts {
+                tracing::info!("problem {} has ended after {} s", kind.name(), now.since(*began).as_secs());
+            }
+            lasts
+        });
+        for Problem { kind, message, next, since, .. } in problems {
+            open.entry(kind).or_insert_with(|| {
+                tracing::warn!("problem {} has begun: {message}; next: {next}", kind.name());
+                since.unwrap_or(now)
+            });
+        }
+    }
+}
+
+pub(crate) fn not_handed_over(owed: &Owed) {
+    match owed {
+        Owed::Letters(count) => {
+            tracing::warn!("{count} unread messages are lost: only an agent with --data-dir keeps them");
+        }
+        _ => tracing::warn!("not handed over to another member: {owed}"),
+    }
+}
 
 pub(crate) struct Log<'a, P: Address> {
     shared: &'a Shared<P>,

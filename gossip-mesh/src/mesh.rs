@@ -1,4 +1,4 @@
-//! The running member, and its end.
+//! The running member.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,15 +7,15 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use gossip_core::{Instant, Node, NodeId};
 use gossip_handle::{Attached, Handle};
-use gossip_member::{Profile, Services};
+use gossip_member::{Owed, Profile, Services};
 use tokio::sync::watch;
 
 use crate::disk::{Disk, Files};
 use crate::error::{Error, Result};
 use crate::keys::ChangeLog;
 use crate::messages::{Past, Topics};
+use crate::queries;
 use crate::transport::{Address, Link, Runtime};
-use crate::{lock, queries};
 
 /// A running member of a cluster. Cheap to clone, and callable from any thread.
 ///
@@ -37,6 +37,8 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) phase: watch::Sender<Phase>,
     /// The reason why the node has ended by itself.
     pub(crate) fault: Mutex<Option<Error>>,
+    /// What the member had not handed over when its node ended.
+    pub(crate) owed: Mutex<Vec<Owed>>,
     pub(crate) seen_at: Mutex<Option<P>>,
     pub(crate) disk: Disk,
     pub(crate) changes: OnceLock<Arc<ChangeLog<P>>>,
@@ -51,12 +53,13 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) committee: gossip_committee_handle::CommitteeHandle<P>,
 }
 
-/// The steps of a member's end, in their order.
+/// The steps of the member's tasks, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
+    Joining,
     Running,
     Leaving,
-    /// Other members have the tasks.
+    /// The member has drained, and its node may leave.
     HandedOver,
     /// The node sends and receives nothing more.
     Closed,
@@ -82,8 +85,9 @@ impl<P: Address> Shared<P> {
             handle,
             services,
             runtime,
-            phase: watch::Sender::new(Phase::Running),
+            phase: watch::Sender::new(Phase::Joining),
             fault: Mutex::default(),
+            owed: Mutex::default(),
             seen_at: Mutex::default(),
             disk: Disk::new(files),
             changes: OnceLock::new(),
@@ -140,10 +144,15 @@ impl<P: Address> Mesh<P> {
     /// If a key is invalid, or name and tags are longer than `membership.max_metadata`.
     pub fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<()> {
         let profile = Profile::new(self.name(), tags).map_err(Error::of_profile)?;
-        self.handle().with(|node, now| {
-            let metadata = profile.encode(node.config().membership.max_metadata).map_err(Error::of_profile)?;
+        self.with(|services, node, now| {
+            let metadata = services.metadata(node, &profile).map_err(Error::of_profile)?;
             node.set_metadata(now, &metadata).map_err(|_| Error::stopped())
         })
+    }
+
+    /// The contacts, as they were given.
+    pub fn contacts(&self) -> Vec<String> {
+        self.with(|services, _, _| services.contacts().map(String::from).collect())
     }
 
     /// Replaces the contacts of [`Builder::join`](crate::Builder::join).
@@ -155,32 +164,6 @@ impl<P: Address> Mesh<P> {
     /// Waits for a time on the member's clock, on any runtime.
     pub async fn sleep(&self, time: std::time::Duration) {
         self.shared.runtime.sleep(time).await;
-    }
-
-    /// Hands the tasks over, tells the others, and makes the last writes. It takes a few seconds at most, plus the time
-    /// of the disk. The member goes on leaving if this future is dropped.
-    pub async fn leave(&self) {
-        if self.shared.enter(Phase::Leaving) {
-            #[cfg(feature = "tasks")]
-            lock(&self.shared.tasks).close();
-            self.with(|services, node, now| services.leave(node, now));
-            let mesh = self.clone();
-            self.shared.runtime.spawn(Box::pin(async move {
-                mesh.shared.reached(Phase::HandedOver).await;
-                mesh.link.leave().await;
-            }));
-        }
-        self.shared.reached(Phase::Ended).await;
-        self.link.leave().await;
-    }
-
-    /// Waits until the member has ended and its data directory is free.
-    ///
-    /// # Errors
-    /// If it has not left by [`Mesh::leave`], most of all [`Namesake`](crate::ErrorKind::Namesake).
-    pub async fn stopped(&self) -> Result<()> {
-        self.shared.reached(Phase::Ended).await;
-        lock(&self.shared.fault).clone().map_or(Ok(()), Err)
     }
 
     /// Keeps other members out of the data directory until the result is dropped, also after this one has ended. It is

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::disk::Files;
 use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
-use crate::log::Log;
+use crate::log::{self, Log};
 use crate::mesh::{Mesh, Phase, Shared};
 use crate::messages::FIRST_SUBSCRIPTION;
 use crate::transport::{Address, Link};
@@ -65,6 +65,7 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
         time.await;
         early.upgrade().inspect(|shared| shared.topics.drop_unclaimed());
     }));
+    runtime.spawn(Box::pin(log::problems(shared())));
     #[cfg(feature = "encryption")]
     runtime.spawn(Box::pin(crate::secrets::remind(shared())));
 }
@@ -94,7 +95,6 @@ impl<P: Address> Pump<P> {
             }
         }
         self.shared.close();
-        self.shared.services.with(|services, _, _| services.close());
         self.take_outputs();
         while self.writing > 0
             && let Some(done) = outcomes.recv().await
@@ -120,6 +120,7 @@ impl<P: Address> Pump<P> {
                 Output::Saved { through, result } => shared.disk.answer(through, &result),
                 Output::Query(news) => shared.deliver_query(news),
                 Output::Reach(round, findings) => shared.queries.deliver_findings(round, findings),
+                Output::Ready => _ = shared.enter(Phase::Running),
                 Output::HandedOver => _ = shared.enter(Phase::HandedOver),
                 #[cfg(feature = "committee")]
                 Output::Committee(news) => shared.committee.deliver(news),
@@ -208,10 +209,20 @@ impl<P: Address> Pump<P> {
 impl<P: Address> Shared<P> {
     /// A node that has ended runs no timers and reaches nobody, so no caller must wait for it.
     fn close(&self) {
-        if *self.phase.borrow() == Phase::Running {
+        if *self.phase.borrow() < Phase::Leaving {
             lock(&self.fault).get_or_insert_with(|| Error::new(ErrorKind::Stopped, "the node stopped unexpectedly"));
         }
-        self.enter(Phase::Closed);
+        if self.enter(Phase::Closed) {
+            let owed = self.services.with(|services, node, now| {
+                // After a sudden end, this counts the writes and messages that nobody has confirmed.
+                node.hand_over(now);
+                let owed = services.owed(node);
+                services.close();
+                owed
+            });
+            owed.iter().for_each(log::not_handed_over);
+            *lock(&self.owed) = owed;
+        }
         self.queries.close();
         #[cfg(feature = "tasks")]
         lock(&self.tasks).close();
@@ -228,6 +239,7 @@ impl<P: Address> Shared<P> {
 impl<P: Address> Drop for End<P> {
     fn drop(&mut self) {
         self.0.close();
+        self.0.topics.close();
         self.0.disk.close();
         self.0.enter(Phase::Ended);
     }

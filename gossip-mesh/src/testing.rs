@@ -104,7 +104,7 @@ impl Network {
         Builder::new(name, Simulated { network: self.clone(), name: name.into() }).join(others)
     }
 
-    /// Starts members with the default settings, and waits until they know each other.
+    /// Starts members with the default settings, and waits until they know each other and are ready.
     ///
     /// # Errors
     /// If a name is invalid or in use.
@@ -114,6 +114,9 @@ impl Network {
             members.push(self.member(name).start().await?);
         }
         self.until(|| members.iter().all(|member| names.iter().all(|name| member.members().get(name).is_some()))).await;
+        for member in &members {
+            member.ready().await?;
+        }
         Ok(std::array::from_fn(|at| members[at].clone()))
     }
 
@@ -256,6 +259,10 @@ impl Runtime for Virtual {
 
     fn sleep(&self, time: Duration) -> Work {
         self.0.sleep(time)
+    }
+
+    fn host(&self) -> Option<String> {
+        None
     }
 
     fn unix_ms(&self) -> u64 {

@@ -1,5 +1,5 @@
 //! Finds the cluster through contacts. Names may appear late, move, and stand for several addresses. A contact is asked
-//! for as long as it is no member, unless it has left.
+//! for as long as it is no member. That includes one that has left, because most stops are restarts.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -13,6 +13,11 @@ const MAX_LOOKUP_PAUSE: Duration = Duration::from_secs(30);
 /// The pause between two questions to an address is this part of the time for which it has been missing.
 const RETRY_SHARE: u32 = 16;
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// Time after the goodbye of a contact in which it is asked more often than each `membership.reconnect_interval`. It
+/// may come back without its memory, and is a cluster of its own until it is asked.
+const RESTART_TIME: Duration = Duration::from_secs(30);
+/// In that time, it is asked twice in each `membership.join_retry` by about this many members.
+const EAGER_MEMBERS: usize = 8;
 /// Maximum number of addresses of one name.
 const MAX_ADDRESSES: usize = 256;
 
@@ -54,8 +59,10 @@ struct Address<P> {
     addr: P,
     /// Whether it was passed to [`Node::join`].
     given: bool,
-    /// `None` while it needs no question: it is a member, has left, or has answered for a member at another address.
+    /// `None` while it needs no question: it is a member, or has answered for a member at another address.
     missing_since: Option<Instant>,
+    /// Whether it is missing because its member has said goodbye.
+    has_left: bool,
     asked: Instant,
 }
 
@@ -87,6 +94,8 @@ pub enum ContactFault {
     ForeignKey,
     /// This member is alone, and packets came that it could not read.
     Unreadable,
+    /// It was a member, and now neither it nor any other contact is one.
+    Gone,
 }
 
 impl ContactFault {
@@ -99,6 +108,7 @@ impl ContactFault {
             }
             Self::SilentSealed => "check that a member with the same keyring and cluster label runs there",
             Self::ForeignKey | Self::Unreadable => "give all members the same keyring and cluster label",
+            Self::Gone => "start it again, or give this agent a contact that is still in use",
         }
     }
 }
@@ -111,6 +121,7 @@ impl fmt::Display for ContactFault {
             Self::SilentSealed => "it has never answered, and may have another keyring",
             Self::ForeignKey => "it seals its packets by a key that is not in this keyring",
             Self::Unreadable => "it has never answered, and packets of another keyring or cluster label came",
+            Self::Gone => "it is no member any more",
         })
     }
 }
@@ -134,6 +145,15 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter_mut().for_each(Contact::look_up);
         self.lookup_pause = FIRST_LOOKUP_PAUSE;
         self.lookup_at = (!self.contacts.is_empty()).then(|| now + FIRST_LOOKUP_PAUSE);
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.contacts.iter().map(|contact| contact.name.as_str())
+    }
+
+    /// Whether a name is unresolved, or has an address that is no member.
+    pub(crate) fn has_missing(&self) -> bool {
+        self.contacts.iter().any(Contact::has_missing)
     }
 
     /// Takes a name to resolve. It is not handed out again before [`Self::handle_resolved`] was called for it.
@@ -175,11 +195,13 @@ impl<P: Peer> Contacts<P> {
             match event {
                 Event::Members(changes) => {
                     for member in changes {
-                        let is_down = member.change == MemberChange::Down && node.members().at(&member.addr).is_none();
-                        contact.saw(&member.addr, is_down.then_some(now));
+                        let has_left = member.change == MemberChange::Left;
+                        let is_gone = has_left || member.change == MemberChange::Down;
+                        let is_missing = is_gone && node.members().at(&member.addr).is_none();
+                        contact.saw(&member.addr, is_missing.then_some(now), has_left);
                     }
                 }
-                Event::Join { contact: addr, result: Ok(_) } => contact.saw(addr, None),
+                Event::Join { contact: addr, result: Ok(_) } => contact.saw(addr, None, false),
                 #[cfg(feature = "identities")]
                 Event::ForeignKey { peer, .. } if contact.addresses().any(|at| at.addr == *peer) => {
                     contact.foreign_key = true;
@@ -190,19 +212,16 @@ impl<P: Peer> Contacts<P> {
         self.wake(node, now);
     }
 
-    /// Resolves names again, and asks one missing address in each `membership.reconnect_interval`.
+    /// Resolves names again, and asks one missing address.
     pub fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         let alone = is_alone(node);
         if self.lookup_at.take_if(|at| *at <= now).is_some() {
-            self.contacts.iter_mut().filter(|contact| alone || contact.is_missing()).for_each(Contact::look_up);
+            self.contacts.iter_mut().filter(|contact| alone || contact.has_missing()).for_each(Contact::look_up);
             self.lookup_pause = (self.lookup_pause * 2).min(MAX_LOOKUP_PAUSE);
         }
         if self.retry_at.take_if(|at| *at <= now).is_some() {
             self.contacts.iter_mut().for_each(|contact| contact.join(node, now));
-            // A node that is alone asks its contacts by itself.
-            if !alone {
-                self.retry(node, now);
-            }
+            self.retry(node, now);
         }
         self.wake(node, now);
     }
@@ -216,11 +235,16 @@ impl<P: Peer> Contacts<P> {
     pub fn troubles(&self, node: &Node<P>, now: Instant) -> Vec<ContactTrouble> {
         let (alone, stats) = (is_alone(node), node.stats());
         let unread = [stats.dropped_checksum, stats.dropped_version, stats.dropped_unopened, stats.dropped_unsealed];
+        let are_all_missing = self.contacts.iter().all(Contact::is_missing);
         let trouble = |contact: &Contact<P>| {
             let is_overdue = !contact.met && now >= contact.since + node.config().membership.join_timeout;
+            let gone_since = contact.addresses().filter_map(|address| address.missing_since).max().unwrap_or(now);
             let (since, reason) = match &contact.error {
                 _ if !contact.is_missing() => return None,
                 Some((since, error)) => (*since, ContactFault::Unresolved(error.clone())),
+                None if contact.met && are_all_missing && now >= gone_since + RESTART_TIME => {
+                    (gone_since, ContactFault::Gone)
+                }
                 None if !is_overdue => return None,
                 None if contact.addresses.is_none() => {
                     (contact.since, ContactFault::Unresolved("the look-up of its name has not ended".into()))
@@ -238,27 +262,43 @@ impl<P: Peer> Contacts<P> {
 
     /// Asks the missing address whose pause has been over for longest.
     fn retry(&mut self, node: &mut Node<P>, now: Instant) {
+        let alone = is_alone(node);
         let is_due = |address: &&mut Address<P>| {
             let pause = address.missing_since.map(|since| (now.since(since) / RETRY_SHARE).min(MAX_RETRY_PAUSE));
-            pause.is_some_and(|pause| now >= address.asked + pause)
+            // A node that is alone asks its contacts by itself.
+            address.may_restart(now) || !alone && pause.is_some_and(|pause| now >= address.asked + pause)
         };
         let addresses = self.contacts.iter_mut().flat_map(|contact| contact.addresses.iter_mut().flatten());
         if let Some(address) = addresses.filter(is_due).min_by_key(|address| address.asked) {
             address.asked = now;
-            node.retry_join(now, &address.addr);
+            node.rejoin(now, &address.addr);
         }
     }
 
     /// Starts the timers that have work, and stops the others.
     fn wake(&mut self, node: &Node<P>, now: Instant) {
         let alone = is_alone(node);
-        if self.contacts.iter().any(|contact| alone || contact.is_missing()) {
+        if self.contacts.iter().any(|contact| alone || contact.has_missing()) {
             self.lookup_at.get_or_insert(now + self.lookup_pause);
         } else {
             (self.lookup_at, self.lookup_pause) = (None, FIRST_LOOKUP_PAUSE);
         }
-        let lacks = self.contacts.iter().flat_map(Contact::addresses).any(|address| address.missing_since.is_some());
-        self.retry_at = lacks.then(|| self.retry_at.unwrap_or(now + node.config().membership.reconnect_interval));
+
+        let config = &node.config().membership;
+        let addresses = || self.contacts.iter().flat_map(Contact::addresses);
+        let mut pause = config.reconnect_interval;
+        if addresses().any(|address| address.may_restart(now)) {
+            let groups = node.members().live().div_ceil(EAGER_MEMBERS).max(1) as u32;
+            pause = pause.min(config.join_retry / 2 * groups);
+        }
+        let lacks = addresses().any(|address| address.missing_since.is_some());
+        self.retry_at = lacks.then(|| self.retry_at.map_or(now + pause, |planned| planned.min(now + pause)));
+    }
+}
+
+impl<P> Address<P> {
+    fn may_restart(&self, now: Instant) -> bool {
+        self.has_left && self.missing_since.is_some_and(|since| now < since + RESTART_TIME)
     }
 }
 
@@ -286,6 +326,10 @@ impl<P: Peer> Contact<P> {
         self.addresses.as_ref().is_none_or(missing)
     }
 
+    fn has_missing(&self) -> bool {
+        self.addresses.is_none() || self.addresses().any(|address| address.missing_since.is_some())
+    }
+
     fn look_up(&mut self) {
         if self.lookup == Lookup::Idle {
             self.lookup = Lookup::Queued;
@@ -307,14 +351,21 @@ impl<P: Peer> Contact<P> {
             let status =
                 members.at(&addr).or_else(|| members.iter().find(|row| *row.addr == addr)).map(|row| row.status);
             self.met |= status.is_some();
-            let missing_since = status.is_none_or(|status| status == Status::Down).then_some(now);
-            addresses.push(Address { addr, given: false, missing_since, asked: now });
+            let missing_since = status.is_none_or(|status| !status.is_live()).then_some(now);
+            addresses.push(Address {
+                addr,
+                given: false,
+                missing_since,
+                has_left: status == Some(Status::Left),
+                asked: now,
+            });
         }
         (self.addresses, self.error) = (Some(addresses), None);
     }
 
     /// Passes new addresses to the node, which takes a limited number at a time. A join merges clusters. So a name that
-    /// has led to this cluster once is not followed to a stranger, unless this member is alone.
+    /// has led to this cluster once is not followed to a stranger, unless this member is alone. With a keyring,
+    /// [`Node::rejoin`] follows it all the same: a stranger could not answer.
     fn join(&mut self, node: &mut Node<P>, now: Instant) {
         let may_merge = !(self.met && self.given) || is_alone(node);
         for address in self.addresses.iter_mut().flatten().filter(|address| may_merge && !address.given) {
@@ -323,10 +374,11 @@ impl<P: Peer> Contact<P> {
         }
     }
 
-    /// Notes a member at an address, and since when it is down, if it is.
-    fn saw(&mut self, addr: &P, down_since: Option<Instant>) {
+    /// Notes a member at an address, and since when it is missing, if it is.
+    fn saw(&mut self, addr: &P, missing_since: Option<Instant>, has_left: bool) {
         if let Some(address) = self.addresses.iter_mut().flatten().find(|address| address.addr == *addr) {
-            address.missing_since = down_since;
+            address.missing_since = missing_since;
+            address.has_left = has_left;
             self.met = true;
         }
     }

@@ -4,12 +4,11 @@
 mod cancels;
 mod contacts;
 mod disk;
-#[cfg(feature = "committee")]
-mod growth;
 mod health;
 mod inbox;
 #[cfg(feature = "tasks")]
 mod leaving;
+mod lifecycle;
 mod member;
 mod output;
 #[cfg(feature = "overlay")]
@@ -17,24 +16,29 @@ mod output;
 pub mod overlay;
 #[cfg(all(feature = "tasks", feature = "committee"))]
 mod permits;
+mod placement;
 mod profile;
 pub mod query;
 pub mod reach;
 #[cfg(feature = "tasks")]
 mod reputation;
+#[cfg(feature = "committee")]
+mod seats;
 mod services;
 
 #[cfg(feature = "tasks")]
 pub use cancels::CancelError;
 pub use contacts::{ContactFault, ContactTrouble, Contacts};
 pub use disk::{Batch, DiskStats, File, Pieces, Stored, Write};
-#[cfg(feature = "committee")]
-pub use growth::Growth;
 pub use health::{Kind, Problem};
 pub use inbox::{Inbox, Letter};
+pub use lifecycle::{Awaited, Owed, Phase};
 pub use member::{Member, OpenError, Settings};
 pub use output::Output;
+pub use placement::Placement;
 pub use profile::{Profile, ProfileError};
+#[cfg(feature = "committee")]
+pub use seats::{Declared, Growth, has_tags};
 pub use services::Services;
 #[cfg(feature = "committee")]
 pub use services::TIME_TO_STOP;

@@ -18,10 +18,14 @@ use crate::contacts::Contacts;
 use crate::disk::TaskFiles;
 use crate::disk::{Disk, KeyFiles, Pieces, Stored};
 use crate::inbox::{Inbox, Letter};
+use crate::lifecycle::Arrival;
 use crate::output::Output;
+use crate::placement::Placement;
 use crate::profile::{Profile, ProfileError};
 #[cfg(feature = "tasks")]
 use crate::reputation::Reputation;
+#[cfg(feature = "committee")]
+use crate::seats::{Declared, Seats};
 use crate::services::Services;
 
 /// Everything that a member needs besides its disk. Create it with [`Settings::new`], and change fields as needed.
@@ -54,6 +58,11 @@ pub struct Settings<P> {
     /// The limits of tasks.
     #[cfg(feature = "tasks")]
     pub tasks: TasksConfig,
+    /// A short text that is equal for the members on one machine. Copies and seats prefer other machines.
+    pub host: Option<String>,
+    /// The committee to found, unless the cluster has one. Give all members the same.
+    #[cfg(feature = "committee")]
+    pub committee: Option<Declared>,
 }
 
 impl<P> Settings<P> {
@@ -74,6 +83,9 @@ impl<P> Settings<P> {
             inbox: None,
             #[cfg(feature = "tasks")]
             tasks: TasksConfig::default(),
+            host: None,
+            #[cfg(feature = "committee")]
+            committee: None,
         }
     }
 }
@@ -162,7 +174,8 @@ impl<P: Peer> Member<P> {
         }
         #[cfg(feature = "identities")]
         let id = id.or(key.as_ref().map(KeyPair::id));
-        let metadata = profile.encode(config.membership.max_metadata).map_err(OpenError::Profile)?;
+        let placement = Placement { has_disk: Some(stored.is_some()), host: settings.host, ..Placement::default() };
+        let metadata = profile.encode_with(&placement, config.membership.max_metadata).map_err(OpenError::Profile)?;
         let id = id.unwrap_or_else(|| NodeId::from_name(&profile.name));
         add_reserved(&mut config.broadcast.topics);
         let mut node = Node::new(Identity::new(id, generation), addr, config, seed, now).map_err(OpenError::Config)?;
@@ -203,12 +216,16 @@ impl<P: Peer> Member<P> {
         if let Some(inbox) = &mut inbox {
             inbox.set_refusing(&mut node, false);
         }
-        let services = Services::new(
+        let mut services = Services::new(
             now,
+            placement,
+            Arrival::new(&node, now),
             Contacts::new(contacts, now),
             inbox,
             #[cfg(feature = "committee")]
             committee,
+            #[cfg(feature = "committee")]
+            Seats::new(settings.committee, now),
             #[cfg(feature = "tasks")]
             tasks,
             #[cfg(feature = "tasks")]
@@ -216,6 +233,7 @@ impl<P: Peer> Member<P> {
             disk,
             query_seed(seed),
         );
+        services.advance(&mut node, now);
         Ok(Self { node, services })
     }
 

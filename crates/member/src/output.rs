@@ -49,7 +49,7 @@ pub enum Output<P> {
     },
     /// After [`Services::leave`](crate::Services::leave): the workers here are removed, and must stop their tasks.
     WorkStopped,
-    /// After that: other members have the tasks, or the time for that is over. The node may leave now.
+    /// After that: other members have all that this one has accepted, or the time for that is over. The node may leave now.
     HandedOver,
     /// Replace the inbox on disk atomically, and then call
     /// [`Services::handle_inbox_written`](crate::Services::handle_inbox_written). Only a member with
@@ -65,4 +65,6 @@ pub enum Output<P> {
         /// The reason why the task may still run, if there is one.
         result: Result<(), crate::CancelError>,
     },
+    /// The member has become [ready](crate::Phase::Ready). That happens once.
+    Ready,
 }

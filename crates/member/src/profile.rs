@@ -6,6 +6,8 @@ use std::fmt;
 use gossip_core::{Members, NodeId, Peer};
 use serde::{Deserialize, Serialize};
 
+use crate::placement::Placement;
+
 /// Maximum length of a name, in bytes.
 const MAX_NAME: usize = 64;
 /// Version of the metadata format.
@@ -38,12 +40,35 @@ impl fmt::Display for ProfileError {
 impl std::error::Error for ProfileError {}
 
 /// Metadata format: compact JSON with one-letter fields, readable and small enough for a few hundred bytes of tags.
-#[derive(Deserialize, Serialize)]
-struct Encoded {
-    v: u8,
-    n: String,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    t: BTreeMap<String, String>,
+#[derive(Default, Deserialize, Serialize)]
+pub(crate) struct Metadata {
+    #[serde(rename = "v")]
+    version: u8,
+    #[serde(rename = "n")]
+    name: String,
+    #[serde(rename = "t", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) tags: BTreeMap<String, String>,
+    #[serde(rename = "d", skip_serializing_if = "Option::is_none")]
+    pub(crate) has_disk: Option<bool>,
+    #[serde(rename = "h", skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
+    #[serde(rename = "x", default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_draining: bool,
+}
+
+impl Metadata {
+    fn of(profile: &Profile) -> Self {
+        Self { version: VERSION, name: profile.name.clone(), tags: profile.tags.clone(), ..Self::default() }
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let metadata = serde_json::from_slice::<Self>(bytes).ok()?;
+        (metadata.version == VERSION && check_name(&metadata.name).is_ok()).then_some(metadata)
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("a map with texts as keys is JSON")
+    }
 }
 
 impl Profile {
@@ -66,8 +91,7 @@ impl Profile {
     /// # Errors
     /// If they are longer.
     pub fn encode(&self, max: usize) -> Result<Vec<u8>, ProfileError> {
-        let encoded = Encoded { v: VERSION, n: self.name.clone(), t: self.tags.clone() };
-        let bytes = serde_json::to_vec(&encoded).expect("a map with texts as keys is JSON");
+        let bytes = Metadata::of(self).encode();
         if bytes.len() > max {
             let message =
                 format!("name and tags take {} bytes, but a member's metadata can have at most {max}", bytes.len());
@@ -77,6 +101,13 @@ impl Profile {
         Ok(bytes)
     }
 
+    /// As [`Self::encode`], and adds the placement if there is room for it.
+    pub(crate) fn encode_with(&self, placement: &Placement, max: usize) -> Result<Vec<u8>, ProfileError> {
+        let Placement { has_disk, host, is_draining, .. } = placement.clone();
+        let bytes = Metadata { has_disk, host, is_draining, ..Metadata::of(self) }.encode();
+        if bytes.len() <= max { Ok(bytes) } else { self.encode(max) }
+    }
+
     /// Returns name and tags of a member. An unknown member is named by its id.
     pub fn of<P: Peer>(members: &Members<'_, P>, id: NodeId) -> Self {
         Self::decode(id, members.get(id).map_or(&[], |member| member.metadata))
@@ -84,9 +115,8 @@ impl Profile {
 
     /// Decodes a member's metadata. If it has another format, the name is the first eight digits of the id.
     pub fn decode(id: NodeId, metadata: &[u8]) -> Self {
-        let known = serde_json::from_slice::<Encoded>(metadata).ok();
-        match known.filter(|encoded| encoded.v == VERSION && check_name(&encoded.n).is_ok()) {
-            Some(encoded) => Self { name: encoded.n, tags: encoded.t },
+        match Metadata::decode(metadata) {
+            Some(Metadata { name, tags, .. }) => Self { name, tags },
             None => Self { name: id.to_string()[..8].to_string(), tags: BTreeMap::new() },
         }
     }

@@ -131,14 +131,37 @@ fn a_dead_seed_is_asked_less_and_less_and_a_removed_one_never() {
 }
 
 #[test]
-fn a_contact_that_left_is_not_asked() {
+fn a_contact_that_left_is_asked_rarely_and_a_stranger_at_its_address_is_not_merged() {
     let mut world = World::new(&[("a", &[2]), ("b", &[3])], &[1, 2, 3]);
     world.run(5);
     world.nodes.get_mut(&3).unwrap().leave(world.now);
     world.run(10);
     world.nodes.remove(&3);
-    world.run(30);
-    assert_eq!((world.live(), world.unheard, world.troubles()), (2, 0, vec![]));
+    world.run(300);
+    world.unheard = 0;
+    world.run(100);
+    assert!((2..=6).contains(&world.unheard), "{}", world.unheard);
+    world.start_pair(3, 4);
+    world.run(60);
+    assert_eq!((world.live(), world.troubles()), (2, vec![]));
+}
+
+#[test]
+fn a_name_whose_members_were_all_replaced_is_followed_if_they_have_the_keyring() {
+    let encrypt = |world: &mut World, members: &[u64]| {
+        for at in members {
+            world.nodes.get_mut(at).unwrap().set_keyring(world.now, Keyring::parse(&Keyring::line(&[1; 32])).unwrap());
+        }
+    };
+    let mut world = World::new(&[("a", &[2]), ("b", &[3])], &[1, 2, 3]);
+    encrypt(&mut world, &[1, 2, 3]);
+    world.run(5);
+    world.nodes.remove(&3);
+    world.start_pair(8, 9);
+    encrypt(&mut world, &[8, 9]);
+    world.names.insert("b", vec![8]);
+    world.run(40);
+    assert_eq!(world.live(), 4);
 }
 
 #[test]

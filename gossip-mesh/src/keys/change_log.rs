@@ -42,16 +42,22 @@ struct Inner<P> {
     events: Events<P>,
 }
 
+/// Tells the readers when the task that follows the node ends, also if its runtime drops it.
+struct Follower<P: Peer>(Arc<ChangeLog<P>>);
+
+impl<P: Peer> Drop for Follower<P> {
+    fn drop(&mut self) {
+        self.0.tip.send_modify(|tip| tip.ended = true);
+    }
+}
+
 impl<P: Peer> ChangeLog<P> {
     /// Starts at revision 0 and keeps the last changes of at most `max` keys.
     pub(crate) fn spawn(runtime: &dyn Runtime, handle: &Handle<P>, max: usize) -> Arc<Self> {
         let inner = Mutex::new(Inner { log: Log::new(max), events: handle.events() });
         let changes = Arc::new(Self { inner, tip: watch::Sender::default() });
-        let follow = Arc::clone(&changes);
-        runtime.spawn(Box::pin(async move {
-            while poll_fn(|cx| follow.poll_follow(cx)).await {}
-            follow.tip.send_modify(|tip| tip.ended = true);
-        }));
+        let follow = Follower(Arc::clone(&changes));
+        runtime.spawn(Box::pin(async move { while poll_fn(|cx| follow.0.poll_follow(cx)).await {} }));
         changes
     }
 

@@ -28,6 +28,13 @@ pub trait Runtime: Debug + Send + Sync + 'static {
         let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
     }
+
+    /// A short text that is equal for all members on this machine. Linux has an id for each boot, which the containers
+    /// of a machine share. Other systems have none.
+    fn host(&self) -> Option<String> {
+        let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+        boot_id.get(..8).map(String::from)
+    }
 }
 
 impl dyn Runtime {

@@ -1,5 +1,7 @@
 //! Every part reports its health in one shape: the problem, its beginning, and the next step.
 
+#[cfg(feature = "committee")]
+pub(crate) mod committee;
 pub(crate) mod node;
 mod routes;
 mod symptoms;
@@ -8,6 +10,7 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::contacts::{ContactFault, ContactTrouble};
 use crate::disk::{Disk, Refusal};
+use crate::lifecycle::Awaited;
 use crate::profile::Profile;
 pub(crate) use symptoms::Symptoms;
 
@@ -59,7 +62,7 @@ kinds! {
     SlowPaths = "slow_paths": "Round trips take longer than the configuration expects.",
     NoRelay = "no_relay": "A member is alive, but neither a direct path nor a relay reaches it.",
     SingleRelay = "single_relay": "One member is the only way between this member and others.",
-    Contact = "contact": "A contact has never answered.",
+    Contact = "contact": "A contact has never answered, or no contact is a member any more.",
     Keyring = "keyring": "A contact or a member uses another keyring.",
     Lagging = "lagging": "This member lacks writes.",
     OthersLagging = "others_lagging": "Other live members lack writes.",
@@ -77,6 +80,10 @@ kinds! {
     Liar = "liar": "A member of the committee is proven to lie.",
     Worker = "worker": "A worker cannot be reached.",
     TaskCopies = "task_copies": "Tasks have fewer copies than promised.",
+    CommitteeSeats = "committee_seats": "A seat of the committee is missing, or it has fewer seats than wanted.",
+    Joining = "joining": "This member is not ready yet.",
+    Draining = "draining": "This member is about to stop.",
+    Stopped = "stopped": "This member has stopped.",
 }
 
 impl Problem {
@@ -89,12 +96,31 @@ impl Problem {
     }
 }
 
-pub(crate) fn contact(trouble: &ContactTrouble) -> Problem {
+pub(crate) fn joining(awaited: Awaited, since: Instant) -> Problem {
+    let message = format!("this agent is not ready: it waits for {awaited}");
+    Problem::warning(Kind::Joining, Some(since), message, "`gossip status --ready` waits for that")
+}
+
+pub(crate) fn draining() -> Problem {
+    Problem::warning(Kind::Draining, None, "this agent hands its work over, and then stops", "use another member")
+}
+
+pub(crate) fn stopped() -> Problem {
+    Problem::failure(Kind::Stopped, None, "this member has stopped", "start it again")
+}
+
+/// `is_failure` says that the member has had its time to join, and has met nobody.
+pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool) -> Problem {
     let ContactTrouble { name, since, reason, alone } = trouble;
     let is_keyring = matches!(reason, ContactFault::ForeignKey | ContactFault::Unreadable);
     let kind = if is_keyring { Kind::Keyring } else { Kind::Contact };
-    let effect = if *alone { "this agent has found no cluster" } else { "this agent has joined through others" };
-    Problem::warning(kind, Some(*since), format!("the contact {name}: {reason}; {effect}"), reason.hint())
+    let effect = match reason {
+        ContactFault::Gone => "the cluster may be split, and a restart may not find it",
+        _ if *alone => "this agent has found no cluster",
+        _ => "this agent has joined through others",
+    };
+    let message = format!("the contact {name}: {reason}; {effect}");
+    Problem { is_failure, ..Problem::warning(kind, Some(*since), message, reason.hint()) }
 }
 
 pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
@@ -108,59 +134,6 @@ pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
         Problem::warning(Kind::Snapshot, Some(*since), message, NEXT)
     });
     refusal.into_iter().chain(snapshot)
-}
-
-#[cfg(feature = "committee")]
-pub(crate) fn committee<P: Peer>(node: &Node<P>, trouble: &gossip_committee::Trouble) -> Problem {
-    use gossip_committee::Trouble;
-    let text = || trouble.to_string();
-    let (kind, message, next) = match trouble {
-        Trouble::NoMajority { .. } => (
-            Kind::CommitteeReadOnly,
-            "the committee cannot decide: this agent does not reach a majority of its members".into(),
-            "`gossip committee` shows who is missing; locks, votes and agreed keys wait until they are back",
-        ),
-        Trouble::LogDamaged { .. } => {
-            (Kind::CommitteeLog, text(), "check the disk; a majority of the other members gives this one a new seat")
-        }
-        Trouble::LogRefused { .. } => {
-            (Kind::CommitteeLog, text(), "free space on the disk of the data directory; the write is repeated")
-        }
-        Trouble::NoVote { .. } => (
-            Kind::CommitteeVote,
-            text(),
-            "a majority of the other members gives it a seat; with --byzantine this agent needs --identity",
-        ),
-        Trouble::SecondCommittee { members, .. } => (
-            Kind::SecondCommittee,
-            format!("there is a second committee, so a lock can have two holders: {}", names(node, members)),
-            "stop the members of one of them, and delete their committee.log; docs/committee.md has the steps",
-        ),
-        Trouble::Founding { waits_for, .. } => (
-            Kind::CommitteeFounding,
-            format!("the new committee waits for the consent of {}", names(node, waits_for)),
-            "start these members, or upgrade them; `gossip members` shows whether they are alive",
-        ),
-        Trouble::Liar { member, .. } => (
-            Kind::Liar,
-            format!("{} has signed votes that exclude each other", names(node, &[*member])),
-            "take its seat away: `gossip committee NAME NAME ...` without it",
-        ),
-        Trouble::Outdated { member, .. } => (
-            Kind::CommitteeStalled,
-            format!(
-                "{} has version 0.1.1, and gets no decisions: the agreed keys exceed its limit",
-                names(node, &[*member])
-            ),
-            "upgrade it; until then its locks, votes and agreed keys do not work",
-        ),
-        _ => (
-            Kind::CommitteeStalled,
-            text(),
-            "run `gossip status` on its members; `gossip reachability` names the links that do not work",
-        ),
-    };
-    Problem::warning(kind, Some(trouble.since()), message, next)
 }
 
 #[cfg(feature = "tasks")]
@@ -180,7 +153,7 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
     Problem::warning(Kind::TaskCopies, since, message, next)
 }
 
-fn count(number: usize, one: &str, many: &str) -> String {
+pub(crate) fn count(number: usize, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }
 

@@ -55,9 +55,24 @@ impl Queries {
         (self.running, self.waiting.len())
     }
 
+    /// Refuses further questions, so that their senders can turn to another member.
+    pub(crate) fn drain(&mut self) {
+        self.is_draining = true;
+    }
+
+    /// Number of accepted questions that have no answer yet. The node delivers the answers before it leaves.
+    pub(crate) fn unanswered(&self) -> usize {
+        let untaken = self.news.iter().filter(|news| matches!(news, News::Question(_))).count();
+        untaken + self.waiting.len() + self.running
+    }
+
     /// Takes a question that has a handler. [`News::Run`] follows, unless the time runs out or the asking member is gone.
-    /// Returns false if too many questions wait, and tells the asking member so.
+    /// Returns false if too many questions wait or the member is draining, and tells the asking member so.
     pub fn accept<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, question: Question) -> bool {
+        if self.is_draining {
+            self.refuse(node, now, &question, &Reply::Failed("the member is stopping".into()));
+            return false;
+        }
         if self.waiting.len() >= self.limits.waiting {
             self.refuse(node, now, &question, &Reply::Failed("too many queries wait for a handler".into()));
             return false;

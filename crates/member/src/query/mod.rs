@@ -36,6 +36,8 @@ pub struct Queries {
     running: usize,
     /// Replies on their way. An acknowledgement holds its question.
     sent: BTreeMap<DirectId, Option<Question>>,
+    /// Whether the member is about to stop, and takes no more questions.
+    is_draining: bool,
     /// Time of the first event.
     started: Option<Instant>,
     dropped: [u64; Dropped::ALL.len()],
@@ -111,6 +113,7 @@ impl Queries {
             waiting: VecDeque::new(),
             running: 0,
             sent: BTreeMap::new(),
+            is_draining: false,
             started: None,
             dropped: [0; Dropped::ALL.len()],
             news: VecDeque::new(),

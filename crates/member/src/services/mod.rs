@@ -1,6 +1,9 @@
 //! Everything above the node, as one layer.
 
+#[cfg(feature = "committee")]
+mod committee;
 mod inbox;
+mod lifecycle;
 #[cfg(feature = "committee")]
 mod locks;
 #[cfg(feature = "tasks")]
@@ -9,7 +12,7 @@ mod tasks;
 use std::collections::VecDeque;
 
 #[cfg(feature = "committee")]
-use gossip_committee::registry::{Client, ClientNews};
+use gossip_committee::registry::Client;
 use gossip_core::reserved::port;
 use gossip_core::{Event, Instant, Layer, Node, Peer};
 #[cfg(feature = "tasks")]
@@ -21,19 +24,22 @@ use crate::contacts::Contacts;
 #[cfg(feature = "committee")]
 use crate::disk::Write;
 use crate::disk::{Disk, DiskStats, File};
-#[cfg(feature = "committee")]
-use crate::growth::Growing;
-use crate::health::{self, Problem, Symptoms};
+use crate::health::Symptoms;
 use crate::inbox::Inbox;
 #[cfg(feature = "tasks")]
 use crate::leaving::Leaving;
+use crate::lifecycle::Arrival;
 use crate::output::Output;
 #[cfg(all(feature = "tasks", feature = "committee"))]
 use crate::permits::{Cx, Permits};
+use crate::placement::Placement;
 use crate::query::Queries;
 use crate::reach::Reach;
 #[cfg(feature = "tasks")]
 use crate::reputation::Reputation;
+#[cfg(feature = "committee")]
+use crate::seats::Seats;
+use lifecycle::Step;
 #[cfg(feature = "committee")]
 pub use locks::TIME_TO_STOP;
 
@@ -41,8 +47,12 @@ pub use locks::TIME_TO_STOP;
 /// [`Member::open`](crate::Member::open). Whenever it [has news](Layer::has_news), call [`Services::poll`] until `None`.
 #[derive(Debug)]
 pub struct Services<P: Peer> {
-    #[cfg(feature = "tasks")]
     started: Instant,
+    step: Step,
+    /// When the parts are asked again whether the member may take the next step.
+    check_at: Option<Instant>,
+    placement: Placement,
+    arrival: Arrival,
     contacts: Contacts<P>,
     inbox: Option<Inbox>,
     queries: Queries,
@@ -50,7 +60,7 @@ pub struct Services<P: Peer> {
     #[cfg(feature = "committee")]
     committee: Client,
     #[cfg(feature = "committee")]
-    growing: Growing,
+    seats: Seats,
     #[cfg(feature = "tasks")]
     tasks: Tasks,
     #[cfg(all(feature = "tasks", feature = "committee"))]
@@ -72,18 +82,24 @@ pub struct Services<P: Peer> {
 impl<P: Peer> Services<P> {
     #[allow(clippy::too_many_arguments, reason = "one for each part")]
     pub(crate) fn new(
-        #[cfg_attr(not(feature = "tasks"), allow(unused_variables))] now: Instant,
+        now: Instant,
+        placement: Placement,
+        arrival: Arrival,
         contacts: Contacts<P>,
         inbox: Option<Inbox>,
         #[cfg(feature = "committee")] committee: Client,
+        #[cfg(feature = "committee")] seats: Seats,
         #[cfg(feature = "tasks")] tasks: Tasks,
         #[cfg(feature = "tasks")] reputation: Reputation,
         disk: Option<Disk>,
         seed: u64,
     ) -> Self {
         Self {
-            #[cfg(feature = "tasks")]
             started: now,
+            step: Step::Joining,
+            check_at: None,
+            placement,
+            arrival,
             contacts,
             inbox,
             queries: Queries::new(seed),
@@ -91,7 +107,7 @@ impl<P: Peer> Services<P> {
             #[cfg(feature = "committee")]
             committee,
             #[cfg(feature = "committee")]
-            growing: Growing::default(),
+            seats,
             #[cfg(feature = "tasks")]
             tasks,
             #[cfg(all(feature = "tasks", feature = "committee"))]
@@ -99,7 +115,7 @@ impl<P: Peer> Services<P> {
             #[cfg(feature = "tasks")]
             cancels: Cancels::default(),
             #[cfg(feature = "tasks")]
-            leaving: Leaving::No,
+            leaving: Leaving::default(),
             #[cfg(feature = "tasks")]
             reputation,
             disk,
@@ -135,11 +151,18 @@ impl<P: Peer> Services<P> {
     /// Replaces the contacts.
     pub fn set_contacts(&mut self, now: Instant, names: Vec<String>) {
         self.contacts.set(now, names);
+        self.check_at = Some(now);
+    }
+
+    /// The contacts, as they were configured.
+    pub fn contacts(&self) -> impl Iterator<Item = &str> {
+        self.contacts.names()
     }
 
     /// Handles the outcome of an [`Output::Lookup`].
     pub fn handle_resolved(&mut self, node: &mut Node<P>, now: Instant, name: &str, found: Result<Vec<P>, String>) {
         self.contacts.handle_resolved(node, now, name, found);
+        self.advance(node, now);
     }
 
     /// The reason why the disk cannot store a write of a key now. The application must not make one then.
@@ -194,39 +217,14 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Begins to hand the tasks over to other members. [`Output::WorkStopped`] and [`Output::HandedOver`] follow.
-    #[cfg(feature = "tasks")]
-    pub fn leave(&mut self, node: &mut Node<P>, now: Instant) {
-        self.reputation.write(&mut self.tasks, node, now);
-        self.leaving = Leaving::begin(&mut self.tasks, node, now);
-    }
-
-    /// Reports [`Output::HandedOver`] at once: a member without tasks has nothing to hand over.
-    #[cfg(not(feature = "tasks"))]
-    pub fn leave(&mut self, _: &mut Node<P>, _: Instant) {
-        self.outputs.push_back(Output::HandedOver);
-    }
-
     /// Asks for the last writes, after the node has left. The member may end when [`Self::poll`] returns `None` and no write
     /// is in flight.
     pub fn close(&mut self) {
+        self.step = Step::Stopped;
         if let Some(disk) = &mut self.disk {
             disk.close();
             self.inbox.iter_mut().for_each(Inbox::freeze);
         }
-    }
-
-    /// Everything that is wrong with this member or its cluster. The list is empty if all parts work.
-    pub fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
-        let mut problems = health::node::problems(node, now);
-        problems.extend(self.symptoms.problems(now));
-        problems.extend(self.contacts.troubles(node, now).iter().map(health::contact));
-        problems.extend(self.disk.iter().flat_map(health::disk));
-        #[cfg(feature = "committee")]
-        problems.extend(self.committee.troubles(node, now).iter().map(|trouble| health::committee(node, trouble)));
-        #[cfg(feature = "tasks")]
-        problems.extend(self.tasks.troubles(node, now).iter().map(|trouble| health::tasks(node, trouble)));
-        problems
     }
 
     /// Returns the next job or news.
@@ -266,7 +264,7 @@ impl<P: Peer> Services<P> {
                 .or_else(|| self.queries.poll_news().map(Output::Query))
                 .or_else(|| self.reach.poll_news().map(|(round, findings)| Output::Reach(round, findings)));
             #[cfg(feature = "tasks")]
-            let output = output.or_else(|| self.leaving.poll(&mut self.tasks, node, now));
+            let output = output.or_else(|| self.poll_leaving(node, now));
             return output;
         }
     }
@@ -281,21 +279,6 @@ impl<P: Peer> Services<P> {
             &mut self.reach,
         ];
         layers.into_iter()
-    }
-
-    #[cfg_attr(not(feature = "tasks"), allow(unused_variables))]
-    #[cfg(feature = "committee")]
-    fn handle_committee_news(&mut self, node: &mut Node<P>, now: Instant, news: ClientNews) {
-        self.growing.plan(&self.committee, now);
-        #[cfg(feature = "tasks")]
-        if let ClientNews::Answer { ticket, .. } | ClientNews::Refused { ticket, .. } = &news
-            && self
-                .permits
-                .handle_answer(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee }, *ticket)
-        {
-            return;
-        }
-        self.outputs.push_back(Output::Committee(news));
     }
 }
 
@@ -321,6 +304,7 @@ impl<P: Peer> Layer<P> for Services<P> {
             return true;
         }
         self.contacts.handle_event(node, now, event);
+        self.arrival.handle_event(event);
         self.symptoms.handle_event(node, now, event);
         #[cfg(feature = "tasks")]
         if self.reputation.handle_event(&mut self.tasks, node, now, event) {
@@ -329,6 +313,18 @@ impl<P: Peer> Layer<P> for Services<P> {
         let is_taken = self.layers().any(|layer| layer.handle_event(node, now, event));
         #[cfg(all(feature = "tasks", feature = "committee"))]
         self.committee.committee().proofs().iter().for_each(|proof| self.tasks.trust_mut().convict(now, proof.by));
+        match event {
+            Event::Members(_) => {
+                #[cfg(feature = "committee")]
+                self.advance_seats(node, now);
+                // The events that follow belong to the same packet, and may tell of more members.
+                if !self.knows_cluster() {
+                    self.check_at = Some(now);
+                }
+            }
+            Event::Left => self.step = Step::Stopped,
+            _ => {}
+        }
         is_taken
     }
 
@@ -339,16 +335,23 @@ impl<P: Peer> Layer<P> for Services<P> {
             self.contacts.handle_timeout(node, now);
         }
         #[cfg(feature = "committee")]
-        self.growing.handle_timeout(&mut self.committee, node, now);
+        if self.seats.poll_timeout().is_some_and(|at| at <= now) {
+            self.advance_seats(node, now);
+        }
         #[cfg(all(feature = "tasks", feature = "committee"))]
         self.permits.handle_timeout(&mut Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee });
         #[cfg(feature = "tasks")]
         self.cancels.handle_timeout(&mut self.tasks, node, now);
         #[cfg(feature = "tasks")]
-        self.outputs.extend(self.leaving.poll(&mut self.tasks, node, now));
+        if let Some(output) = self.poll_leaving(node, now) {
+            self.outputs.push_back(output);
+        }
         #[cfg(feature = "tasks")]
         self.reputation.handle_timeout(&mut self.tasks, node, now);
         self.disk.iter_mut().for_each(|disk| disk.handle_timeout(node, now));
+        if [self.check_at, self.arrival.poll_timeout()].into_iter().flatten().any(|at| at <= now) {
+            self.advance(node, now);
+        }
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
@@ -361,7 +364,9 @@ impl<P: Peer> Layer<P> for Services<P> {
             Layer::<P>::poll_timeout(&self.reach),
             self.contacts.poll_timeout(),
             #[cfg(feature = "committee")]
-            self.growing.poll_timeout(),
+            self.seats.poll_timeout(),
+            self.check_at,
+            self.arrival.poll_timeout(),
             #[cfg(all(feature = "tasks", feature = "committee"))]
             self.permits.poll_timeout(),
             #[cfg(feature = "tasks")]
@@ -382,7 +387,7 @@ impl<P: Peer> Layer<P> for Services<P> {
         }
         #[cfg(feature = "tasks")]
         if (self.are_tasks_saved() && (Layer::<P>::has_news(&self.tasks) || self.cancels.has_outcome()))
-            || self.leaving.is_done(&self.tasks)
+            || self.has_leaving_news()
             || self.reputation.is_behind(&self.tasks)
         {
             return true;

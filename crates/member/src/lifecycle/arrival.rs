@@ -1,0 +1,180 @@
+//! The first steps of a member: it meets the cluster, and copies the keys from a member that has them.
+//!
+//! Two members that have just started agree with each other at once, and know nothing. So the keys are compared with a
+//! member that has run for a while, or else with the one that has run longest.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gossip_core::kv::CatchUp;
+use gossip_core::{Event, Instant, Node, NodeId, Peer, Status};
+
+use super::Awaited;
+use crate::contacts::Contacts;
+
+/// Minimum time between two questions for the keys.
+const MIN_PAUSE: Duration = Duration::from_millis(10);
+/// That pause is this part of the time since the first meeting.
+const PAUSE_SHARE: u32 = 4;
+/// Lead in generations, which count milliseconds, from which a member is taken to have the keys.
+const ESTABLISHED_MS: u64 = 60_000;
+/// Time for which contacts and former members that have not answered are awaited, in units of `membership.join_retry`.
+const SILENCE_WAITS: u32 = 3;
+/// Time for which the list of members and their names are awaited, in the same unit. A large cluster takes longer.
+const MEMBER_LIST_WAITS: u32 = 8;
+
+#[derive(Debug)]
+pub(crate) struct Arrival {
+    started: Instant,
+    /// Whether the disk remembers other members.
+    had_company: bool,
+    /// Number of live members that a contact has reported.
+    expected_members: usize,
+    step: Step,
+    check_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+enum Step {
+    Meeting,
+    Copying(Copying),
+    Done,
+}
+
+#[derive(Debug)]
+struct Copying {
+    began: Instant,
+    source: Option<Source>,
+    /// Sources that have not answered.
+    silent: BTreeSet<NodeId>,
+}
+
+/// The member with which the keys are compared.
+#[derive(Clone, Copy, Debug)]
+struct Source {
+    id: NodeId,
+    answered_at: Instant,
+    is_copied: bool,
+}
+
+impl Arrival {
+    pub(crate) fn new<P: Peer>(node: &Node<P>, now: Instant) -> Self {
+        let had_company = node.cluster_id().is_some();
+        Self { started: now, had_company, expected_members: 0, step: Step::Meeting, check_at: None }
+    }
+
+    pub(crate) fn awaited(&self) -> Option<Awaited> {
+        match self.step {
+            Step::Meeting => Some(Awaited::Contact),
+            Step::Copying(_) => Some(Awaited::Keys),
+            Step::Done => None,
+        }
+    }
+
+    /// Whether the member has met nobody within `membership.join_timeout`.
+    pub(crate) fn has_failed<P: Peer>(&self, node: &Node<P>, now: Instant) -> bool {
+        matches!(self.step, Step::Meeting) && now >= self.started + node.config().membership.join_timeout
+    }
+
+    pub(crate) fn handle_event<P>(&mut self, event: &Event<P>) {
+        if let Event::Join { result: Ok(live), .. } = event {
+            self.expected_members = self.expected_members.max(*live);
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.check_at
+    }
+
+    /// Takes the next step, if there is one.
+    pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {
+        match self.step {
+            Step::Done => {}
+            _ if node.members().live() <= 1 => self.wait_alone(node, contacts, now),
+            Step::Meeting => {
+                self.step = Step::Copying(Copying { began: now, source: None, silent: BTreeSet::new() });
+                self.copy(node, contacts, now);
+            }
+            Step::Copying(_) if self.check_at <= Some(now) => self.copy(node, contacts, now),
+            Step::Copying(_) => {}
+        }
+    }
+
+    /// A member without another contact is a cluster of one, unless its former members turn up at once.
+    fn wait_alone<P: Peer>(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
+        let retry = node.config().membership.join_retry;
+        let wait = if self.had_company {
+            retry * SILENCE_WAITS
+        } else if contacts.names().next().is_some() {
+            // This member is the contact of the others. After a restart they ask it twice in each `join_retry`.
+            retry * 2 / 3
+        } else {
+            Duration::ZERO
+        };
+        self.check_at = Some(self.started + wait).filter(|end| *end > now);
+        self.step = if self.check_at.is_some() || contacts.has_missing() { Step::Meeting } else { Step::Done };
+    }
+
+    fn copy<P: Peer>(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, now: Instant) {
+        let Step::Copying(copying) = &mut self.step else { return };
+        let has_keys = copying.ask(node, now);
+
+        let config = &node.config().membership;
+        let members = node.members();
+        let waited = now.since(copying.began);
+        let lacks_members = members.len() < self.expected_members
+            || members.iter().any(|member| member.status.is_live() && members.awaits_metadata(member.id));
+        let may_find_older =
+            contacts.has_missing() && members.iter().all(|member| lead(node, member.id) < ESTABLISHED_MS);
+        let waits = lacks_members && waited < config.join_retry * MEMBER_LIST_WAITS
+            || may_find_older && waited < config.join_retry * SILENCE_WAITS;
+
+        if has_keys && !waits {
+            self.step = Step::Done;
+            self.check_at = None;
+        } else {
+            self.check_at = Some(now + (waited / PAUSE_SHARE).min(config.probe_timeout).max(MIN_PAUSE));
+        }
+    }
+}
+
+impl Copying {
+    /// Asks the best source. Returns whether this member has all keys of that one.
+    fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
+        let Some(id) = self.choose_source(node) else {
+            self.silent.clear();
+            return false;
+        };
+        self.source.take_if(|source| source.id != id);
+        let source = self.source.get_or_insert(Source { id, answered_at: now, is_copied: false });
+        match node.catch_up(now, id) {
+            CatchUp::Done => source.is_copied = true,
+            CatchUp::Behind => source.answered_at = now,
+            _ => {}
+        }
+
+        // A full store takes no more keys. That is a problem of its own.
+        if source.is_copied || node.kv().len() + node.kv().tombstones() >= node.config().kv.max_entries {
+            return true;
+        }
+        if now >= source.answered_at + node.config().membership.suspicion.patience {
+            self.silent.insert(id);
+            self.source = None;
+        }
+        false
+    }
+
+    fn choose_source<P: Peer>(&self, node: &Node<P>) -> Option<NodeId> {
+        let me = node.identity().id;
+        let current = self.source.map(|source| source.id);
+        let others = node.members().iter().filter(|member| member.id != me && member.status == Status::Alive);
+        let candidates = others.map(|member| member.id).filter(|id| !self.silent.contains(id));
+        candidates.max_by_key(|id| (lead(node, *id).min(ESTABLISHED_MS), Some(*id) == current))
+    }
+}
+
+/// Milliseconds by which a member has started before this one.
+fn lead<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
+    let member = node.members().get(id).filter(|member| member.status.is_live());
+    member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))
+}

@@ -1,0 +1,95 @@
+//! The answers of the parts that every member has. Those of the tasks and the committee are in `services`.
+
+use gossip_core::{Instant, Node, Peer};
+
+use super::{Arrival, Awaited, Owed, Part};
+use crate::contacts::Contacts;
+use crate::disk::Disk;
+use crate::health::{self, Problem, Symptoms};
+use crate::inbox::Inbox;
+use crate::query::Queries;
+
+/// Membership, keys and published messages.
+pub(crate) struct NodePart<'a, P> {
+    pub(crate) arrival: &'a Arrival,
+    pub(crate) contacts: &'a Contacts<P>,
+    pub(crate) symptoms: &'a Symptoms<P>,
+    pub(crate) disk: Option<&'a Disk>,
+}
+
+impl<P: Peer> Part<P> for NodePart<'_, P> {
+    fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
+        self.arrival.awaited()
+    }
+
+    fn is_busy(&self, node: &Node<P>) -> bool {
+        node.is_handing_over()
+    }
+
+    fn owed(&self, node: &Node<P>) -> Vec<Owed> {
+        // A cluster of one has nobody to hand anything to, and nobody expects it to.
+        if node.members().len() == 1 && !self.contacts.has_missing() {
+            return Vec::new();
+        }
+        let unconfirmed = node.unconfirmed();
+        let writes = (unconfirmed.writes > 0).then_some(Owed::Writes(unconfirmed.writes));
+        let messages = (unconfirmed.messages > 0).then_some(Owed::Messages(unconfirmed.messages));
+        writes.into_iter().chain(messages).collect()
+    }
+
+    fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
+        let has_failed = self.arrival.has_failed(node, now);
+        let mut problems = health::node::problems(node, now);
+        problems.extend(self.symptoms.problems(now));
+        problems.extend(self.contacts.troubles(node, now).iter().map(|trouble| health::contact(trouble, has_failed)));
+        problems.extend(self.disk.into_iter().flat_map(health::disk));
+        problems
+    }
+}
+
+/// Direct messages that wait for a reader.
+pub(crate) struct InboxPart<'a> {
+    pub(crate) inbox: Option<&'a Inbox>,
+    pub(crate) has_disk: bool,
+}
+
+impl<P: Peer> Part<P> for InboxPart<'_> {
+    fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
+        None
+    }
+
+    /// A reader can take the messages until the member has stopped. Nobody knows whether one will come.
+    fn is_busy(&self, _: &Node<P>) -> bool {
+        false
+    }
+
+    fn owed(&self, _: &Node<P>) -> Vec<Owed> {
+        let unread = self.inbox.map_or(0, Inbox::waiting);
+        if unread == 0 || self.has_disk { Vec::new() } else { vec![Owed::Letters(unread)] }
+    }
+
+    fn problems(&self, _: &Node<P>, _: Instant) -> Vec<Problem> {
+        Vec::new()
+    }
+}
+
+impl<P: Peer> Part<P> for Queries {
+    fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
+        None
+    }
+
+    fn is_busy(&self, _: &Node<P>) -> bool {
+        self.unanswered() > 0
+    }
+
+    fn owed(&self, _: &Node<P>) -> Vec<Owed> {
+        match self.unanswered() {
+            0 => Vec::new(),
+            unanswered => vec![Owed::Answers(unanswered)],
+        }
+    }
+
+    fn problems(&self, _: &Node<P>, _: Instant) -> Vec<Problem> {
+        Vec::new()
+    }
+}

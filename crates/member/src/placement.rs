@@ -1,0 +1,32 @@
+//! Where a member runs, and whether it lasts.
+
+use gossip_core::Member;
+
+use crate::profile::Metadata;
+
+/// The facts by which copies of tasks and seats of the committee are placed. They travel in the member's metadata, if
+/// name and tags leave room for them. Members of version 0.1.2 and earlier have only a zone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Placement {
+    /// Whether the member has a data directory.
+    pub has_disk: Option<bool>,
+    /// Equal for members on one machine: see [`Settings::host`](crate::Settings::host).
+    pub host: Option<String>,
+    /// `membership.zone` of the member's configuration, or else its tag `zone`. Empty if it has neither.
+    pub zone: String,
+    /// Whether the member hands its work over, and is about to leave.
+    pub is_draining: bool,
+}
+
+impl Placement {
+    /// Reads a member's placement. That decodes its metadata.
+    pub fn of<P>(member: &Member<'_, P>) -> Self {
+        let mut metadata = Metadata::decode(member.metadata).unwrap_or_default();
+        let zone = match member.zone {
+            [] => metadata.tags.remove("zone").unwrap_or_default(),
+            configured => String::from_utf8_lossy(configured).into_owned(),
+        };
+        Self { has_disk: metadata.has_disk, host: metadata.host, zone, is_draining: metadata.is_draining }
+    }
+}

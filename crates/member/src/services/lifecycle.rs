@@ -1,0 +1,206 @@
+//! Moves a member from phase to phase, by the answers of its parts.
+
+use std::time::Duration;
+
+use gossip_core::reserved::port;
+use gossip_core::{Instant, Node, Peer, Unconfirmed};
+
+use super::Services;
+use crate::health::{self, Kind, Problem};
+use crate::lifecycle::{Awaited, InboxPart, NodePart, Owed, Part, Phase};
+use crate::output::Output;
+use crate::profile::{Metadata, Profile, ProfileError};
+
+/// Maximum time for tasks, requests and the seat to end or move.
+const WORK_TIMEOUT: Duration = Duration::from_secs(8);
+/// Maximum time after that for the others to get the writes and messages.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The part of that time for which a member that has just started waits for its first contact.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(4);
+/// Time after which a draining member tells the others so. Most members have said goodbye by then.
+const ANNOUNCE_DELAY: Duration = Duration::from_millis(20);
+/// The parts are asked again after this part of the time that they have taken, within these limits.
+const CHECK_SHARE: u32 = 16;
+const MIN_CHECK_PAUSE: Duration = Duration::from_millis(5);
+const MAX_CHECK_PAUSE: Duration = Duration::from_secs(1);
+
+/// The phase, with the steps of draining.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Joining,
+    Ready,
+    /// Tasks, requests and the seat end or move. They may still write and publish.
+    Finishing {
+        since: Instant,
+    },
+    /// The node hands its writes and messages over.
+    Delivering {
+        since: Instant,
+        work_until: Instant,
+    },
+    HandedOver,
+    Stopped,
+}
+
+impl<P: Peer> Services<P> {
+    /// The phase of the member. [`Output::Ready`] and [`Output::HandedOver`] tell of changes.
+    pub fn phase(&self) -> Phase {
+        match self.step {
+            Step::Joining => Phase::Joining,
+            Step::Ready => Phase::Ready,
+            Step::Finishing { .. } | Step::Delivering { .. } | Step::HandedOver => Phase::Draining,
+            Step::Stopped => Phase::Stopped,
+        }
+    }
+
+    /// Whether the member has met a contact, or has none but itself, and has the cluster's keys.
+    pub fn knows_cluster(&self) -> bool {
+        self.arrival.awaited().is_none()
+    }
+
+    /// What a joining member still needs.
+    pub fn awaited(&self, node: &Node<P>) -> Vec<Awaited> {
+        if self.step == Step::Joining { self.ask_parts(|part| part.awaited(node)) } else { Vec::new() }
+    }
+
+    /// What the member has not handed over. Ask after [`Output::HandedOver`], or after the node has left.
+    pub fn owed(&self, node: &Node<P>) -> Vec<Owed> {
+        self.ask_parts(|part| part.owed(node))
+    }
+
+    /// Everything that is wrong with this member or its cluster. The list is empty if it is ready and all parts work.
+    pub fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
+        if self.step == Step::Stopped {
+            return vec![health::stopped()];
+        }
+        let mut problems = self.ask_parts(|part| part.problems(node, now));
+        let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
+        match self.awaited(node).first() {
+            Some(Awaited::Contact) if blames_contact => {}
+            // The last contact was removed a moment ago.
+            Some(Awaited::Contact) if self.arrival.has_failed(node, now) && !self.contacts.has_missing() => {}
+            Some(awaited) => problems.push(health::joining(*awaited, self.started)),
+            None if self.phase() == Phase::Draining => problems.push(health::draining()),
+            None => {}
+        }
+        problems
+    }
+
+    /// Begins to drain: the member finishes or hands over all that it has accepted. [`Output::HandedOver`] follows
+    /// within 20 s, and [`Self::owed`] then tells what is left.
+    pub fn leave(&mut self, node: &mut Node<P>, now: Instant) {
+        if self.phase() >= Phase::Draining {
+            return;
+        }
+        self.step = Step::Finishing { since: now };
+        self.queries.drain();
+        #[cfg(feature = "tasks")]
+        self.drain_tasks(node, now);
+        #[cfg(feature = "committee")]
+        self.advance_seats(node, now);
+        self.advance(node, now);
+    }
+
+    /// Encodes name and tags for [`Node::set_metadata`], with this member's [`Placement`](crate::Placement).
+    ///
+    /// # Errors
+    /// If they are longer than `membership.max_metadata`.
+    pub fn metadata(&self, node: &Node<P>, profile: &Profile) -> Result<Vec<u8>, ProfileError> {
+        profile.encode_with(&self.placement, node.config().membership.max_metadata)
+    }
+
+    /// Takes all steps that the parts allow, and plans the next look at them.
+    pub(crate) fn advance(&mut self, node: &mut Node<P>, now: Instant) {
+        self.check_at = None;
+        if !self.knows_cluster() {
+            self.arrival.advance(node, &self.contacts, now);
+            #[cfg(feature = "tasks")]
+            self.advance_tasks(node, now);
+            #[cfg(feature = "committee")]
+            if self.knows_cluster() {
+                self.advance_seats(node, now);
+            }
+        }
+        match self.step {
+            Step::Joining if !self.knows_cluster() => {}
+            Step::Joining if !self.awaited(node).is_empty() => self.check_later(self.started, now),
+            Step::Joining => {
+                self.step = Step::Ready;
+                self.outputs.push_back(Output::Ready);
+            }
+            Step::Finishing { since } => self.finish_work(node, since, now),
+            Step::Delivering { since, work_until } => self.deliver(node, since, work_until, now),
+            Step::Ready | Step::HandedOver | Step::Stopped => {}
+        }
+    }
+
+    fn finish_work(&mut self, node: &mut Node<P>, since: Instant, now: Instant) {
+        let work_until = since + WORK_TIMEOUT;
+        if self.is_busy(node) && now < work_until {
+            if now >= since + ANNOUNCE_DELAY {
+                self.announce_draining(node, now);
+            }
+            return self.check_later(since, now);
+        }
+        self.step = Step::Delivering { since: now, work_until };
+        node.hand_over(now);
+        self.deliver(node, now, work_until, now);
+    }
+
+    fn deliver(&mut self, node: &mut Node<P>, since: Instant, work_until: Instant, now: Instant) {
+        let is_early = now < since + CONTACT_TIMEOUT && !self.arrival.has_failed(node, now);
+        let awaits_cluster = is_early && !self.knows_cluster() && node.unconfirmed() != Unconfirmed::default();
+        if awaits_cluster && !node.is_handing_over() {
+            node.hand_over(now);
+        }
+        // Others may have given this member more work meanwhile.
+        let is_busy = if now < work_until { self.is_busy(node) } else { node.is_handing_over() };
+        if (awaits_cluster || is_busy) && now < since + DELIVERY_TIMEOUT {
+            return self.check_later(since, now);
+        }
+
+        // A message that the node acknowledged from now on would be lost.
+        #[cfg(feature = "tasks")]
+        self.close_tasks(node);
+        node.close_port(port::QUERIES);
+        if self.inbox.is_some() {
+            node.close_port(port::MESSAGES);
+        }
+        self.step = Step::HandedOver;
+        self.outputs.push_back(Output::HandedOver);
+    }
+
+    fn announce_draining(&mut self, node: &mut Node<P>, now: Instant) {
+        if std::mem::replace(&mut self.placement.is_draining, true) {
+            return;
+        }
+        let me = node.members().get(node.identity().id);
+        if let Some(mut metadata) = me.and_then(|me| Metadata::decode(me.metadata)) {
+            metadata.is_draining = true;
+            // It may not fit. The parts also refuse new work by themselves.
+            _ = node.set_metadata(now, &metadata.encode());
+        }
+    }
+
+    fn is_busy(&self, node: &Node<P>) -> bool {
+        self.ask_parts(|part| [part.is_busy(node)]).contains(&true)
+    }
+
+    fn check_later(&mut self, since: Instant, now: Instant) {
+        self.check_at = Some(now + (now.since(since) / CHECK_SHARE).clamp(MIN_CHECK_PAUSE, MAX_CHECK_PAUSE));
+    }
+
+    fn ask_parts<A: IntoIterator>(&self, question: impl Fn(&dyn Part<P>) -> A) -> Vec<A::Item> {
+        let disk = self.disk.as_ref();
+        let parts: &[&dyn Part<P>] = &[
+            &NodePart { arrival: &self.arrival, contacts: &self.contacts, symptoms: &self.symptoms, disk },
+            &InboxPart { inbox: self.inbox.as_ref(), has_disk: disk.is_some() },
+            &self.queries,
+            #[cfg(feature = "committee")]
+            &super::committee::CommitteePart(self),
+            #[cfg(feature = "tasks")]
+            &super::tasks::TaskPart(self),
+        ];
+        parts.iter().flat_map(|part| question(*part)).collect()
+    }
+}

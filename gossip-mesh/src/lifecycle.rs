@@ -1,0 +1,78 @@
+//! The start and the end of a member.
+
+pub use gossip_member::{Awaited, Owed, Phase};
+
+use crate::error::{Error, Result};
+use crate::lock;
+use crate::mesh::{Mesh, Phase as Progress};
+use crate::transport::Address;
+
+impl<P: Address> Mesh<P> {
+    /// The phase of this member.
+    pub fn phase(&self) -> Phase {
+        self.with(|services, _, _| services.phase())
+    }
+
+    /// What this member needs before it is ready. Empty in all later phases.
+    pub fn awaited(&self) -> Vec<Awaited> {
+        self.with(|services, node, _| services.awaited(node))
+    }
+
+    /// Waits until the member has met a contact, has the cluster's keys and the committee's state, and votes if it has a
+    /// seat. Until then a key or a leader that it lacks may exist. A member without another contact is ready at once.
+    ///
+    /// It waits for as long as no contact answers. [`Mesh::problems`] and the log say why.
+    ///
+    /// ```no_run
+    /// # async fn example() -> gossip_mesh::Result<()> {
+    /// let mesh = gossip_mesh::Mesh::builder("web-2").bind("0.0.0.0").join(["web-1"]).start().await?;
+    /// mesh.ready().await?;
+    /// // Serve here, until the process is told to stop.
+    /// for owed in mesh.drain().await {
+    ///     eprintln!("not handed over: {owed}");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// If the member is draining or has stopped.
+    pub async fn ready(&self) -> Result<()> {
+        self.shared.reached(Progress::Running).await;
+        if *self.shared.phase.borrow() == Progress::Running { Ok(()) } else { Err(Error::stopped()) }
+    }
+
+    /// Stops the member in good order, and returns what it could not hand over. It takes no new work, finishes running
+    /// tasks and requests, hands its tasks, seat, writes and messages over, says goodbye, and makes the last writes.
+    ///
+    /// That takes 20 s at most, plus `membership.leave_timeout` and the time of the disk. The member goes on leaving if
+    /// this future is dropped.
+    pub async fn drain(&self) -> Vec<Owed> {
+        if self.shared.enter(Progress::Leaving) {
+            #[cfg(feature = "tasks")]
+            lock(&self.shared.tasks).close();
+            self.with(|services, node, now| services.leave(node, now));
+            let mesh = self.clone();
+            self.shared.runtime.spawn(Box::pin(async move {
+                mesh.shared.reached(Progress::HandedOver).await;
+                mesh.link.leave().await;
+            }));
+        }
+        self.shared.reached(Progress::Ended).await;
+        self.link.leave().await;
+        lock(&self.shared.owed).clone()
+    }
+
+    /// As [`Mesh::drain`]. Only the log tells what was not handed over.
+    pub async fn leave(&self) {
+        self.drain().await;
+    }
+
+    /// Waits until the member has ended and its data directory is free.
+    ///
+    /// # Errors
+    /// If it has not left by [`Mesh::leave`], most of all [`Namesake`](crate::ErrorKind::Namesake).
+    pub async fn stopped(&self) -> Result<()> {
+        self.shared.reached(Progress::Ended).await;
+        lock(&self.shared.fault).clone().map_or(Ok(()), Err)
+    }
+}
