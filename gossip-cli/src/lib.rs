@@ -7,6 +7,7 @@ mod agent;
 mod args;
 mod client;
 mod config;
+mod declared;
 mod demo;
 #[cfg(not(all(feature = "mcp", feature = "sim", feature = "top")))]
 mod features;

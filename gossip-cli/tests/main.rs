@@ -28,6 +28,7 @@ mod invites;
 mod keys_and_messages;
 mod large_tasks;
 mod library;
+mod lifecycle;
 mod limits;
 mod load;
 mod maelstrom;

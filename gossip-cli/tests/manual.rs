@@ -38,6 +38,8 @@ struct Shell {
     site: Site,
     jobs: Vec<Child>,
     addresses: Vec<(String, String)>,
+    /// Whether the page is pasted whole, so that each command has one try.
+    is_pasted: bool,
 }
 
 impl Shell {
@@ -80,7 +82,9 @@ impl Shell {
                 Some((start, _)) => lines.next().is_some_and(|line| line.starts_with(&words(start))),
                 None => lines.next() == Some(words(wanted)),
             });
-            if fits && output.status.success() { Ok(()) } else { Err(format!("{output:?}")) }
+            let works = fits && output.status.success();
+            assert!(works || !self.is_pasted, "$ {line}\n{output:?}");
+            if works { Ok(()) } else { Err(format!("{output:?}")) }
         });
     }
 }
@@ -106,8 +110,8 @@ fn check_names(line: &str) {
     }
 }
 
-fn follow(page: &str) {
-    let mut shell = Shell { site: Site::new(), jobs: Vec::new(), addresses: Vec::new() };
+fn follow(page: &str, is_pasted: bool) {
+    let mut shell = Shell { site: Site::new(), jobs: Vec::new(), addresses: Vec::new(), is_pasted };
     let session = format!("\n{}", blocks(page, "console").concat());
     for step in session.split("\n$ ").skip(1) {
         let (line, printed) = step.split_once('\n').unwrap_or((step, ""));
@@ -121,13 +125,13 @@ fn follow(page: &str) {
 }
 
 #[test]
-fn the_commands_of_the_readme_work() {
-    follow("README.md");
+fn the_commands_of_the_readme_work_at_the_first_try() {
+    follow("README.md", true);
 }
 
 #[test]
 fn the_commands_of_the_start_page_work() {
-    follow("docs/start.md");
+    follow("docs/start.md", false);
 }
 
 #[test]

@@ -25,6 +25,22 @@ class AgentTest(Case):
         await eventually(lambda: asyncio.sleep(0, not is_running(pid)))
         self.assertLess(time.monotonic() - started, 2)
 
+    async def test_join_returns_when_the_member_has_the_keys(self) -> None:
+        first = await self.member("a")
+        await first.set("model", "large")
+        second = await self.member("b")
+        self.assertEqual(await second.api.call("GET /readyz"), {"phase": "ready"})
+        self.assertEqual(await second.get("model"), "large")
+
+    async def test_a_member_that_has_not_joined_says_so(self) -> None:
+        await (await self.member("a")).close()
+        late = await self.member("b", wait=False)
+        with self.assertRaisesRegex(Unconfirmed, "waits for the answer of a contact"):
+            await late.ready(timeout=0)
+        with self.assertLogs("gossip_mesh", "WARNING") as logs:
+            self.assertIsNone(await late.get("model"))
+        self.assertIn("has not joined yet", "".join(logs.output))
+
     async def test_members_meet_by_an_invite_and_leave_when_closed(self) -> None:
         a, b = await self.pair()
         self.assertEqual([it.name for it in await a.members(tags={"role": "b"})], ["b"])

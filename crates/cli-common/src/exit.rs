@@ -74,11 +74,13 @@ pub enum Kind {
     TaskNotSafe(String),
     /// A contact is the agent itself, and no other one has answered.
     OwnAddress,
+    /// The agent is joining, is draining, or has stopped.
+    NotReady,
 }
 
 impl Kind {
     /// The kinds without a field.
-    const PLAIN: [Self; 13] = [
+    const PLAIN: [Self; 14] = [
         Self::Failed,
         Self::Invalid,
         Self::NoAgent,
@@ -92,6 +94,7 @@ impl Kind {
         Self::Forbidden,
         Self::UnknownRequest,
         Self::OwnAddress,
+        Self::NotReady,
     ];
 
     /// The kind of a failure of which only the exit code is known.
@@ -132,6 +135,7 @@ impl Kind {
             Self::UnknownField(_) => "unknown_field",
             Self::TaskNotSafe(_) => "task_not_safe",
             Self::OwnAddress => "own_address",
+            Self::NotReady => "not_ready",
         }
     }
 }

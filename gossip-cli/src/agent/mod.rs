@@ -46,6 +46,9 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let mut parent = pin!(parent::ended(args.end_with_parent));
     let settings = Settings::read(&args)?;
     let log = logs::init(settings.file.agent.log);
+    if settings.invite.is_none() && !args.ignores_invite {
+        gossip_mesh::Invite::warn_if_variable_is_empty();
+    }
     let socket = socket::path(socket);
     let builder = setup::builder(&args, &settings)?;
     // These signals are the agent's controls, so they also work after `nohup gossip agent &`.
@@ -60,7 +63,8 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
 
     mesh.change_log().set_max(settings.file.agent.watch_history);
     let on_history = settings.file.agent.on_event_history;
-    let state = Arc::new(State::new(&mesh, socket, args.data_dir.clone())?);
+    let (reload_sender, mut reload_requests) = tokio::sync::mpsc::channel(1);
+    let state = Arc::new(State::new(&mesh, socket, args.data_dir.clone(), reload_sender)?);
     task::spawn(state.recorder.clone().run());
     task::spawn(committee::report(mesh.committee(), state.feed.clone()));
     let mut reloader = Reloader::start(args, Arc::clone(&state), settings, log, http);
@@ -90,11 +94,13 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
                 tracing::info!("left the cluster on request");
                 break Ok(());
             }
-            _ = hangups.recv() => reloader.reload().await,
+            _ = hangups.recv() => drop(reloader.reload("SIGHUP").await),
+            Some(client) = reload_requests.recv() => drop(client.send(reloader.reload("reload").await)),
             // The member ends by itself only if another live member keeps its name.
             ended = mesh.stopped() => break ended.map_err(mesh_error::failure),
         }
     };
+    drop(reload_requests);
     tokio::select! {
         () = stop(server, reloader, handlers, &state) => outcome,
         () = tokio::time::sleep(ORPHANED), if is_orphan => Ok(()),
@@ -102,7 +108,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     }
 }
 
-/// Prints one line which says that the agent is ready.
+/// Prints one line which says that the agent takes commands. It may still be joining.
 fn announce(state: &State, json: bool) -> Result<(), Failure> {
     let identity = state.mesh.handle().inspect(|node, _| node.identity());
     let (name, addr, socket) = (&state.name, state.advertised(), state.socket.display().to_string());
@@ -135,6 +141,5 @@ async fn stop(server: api::Server, reloader: Reloader, handlers: JoinHandle<()>,
     }
     reloader.stop().await;
     server.stop().await;
-    state.warn_of_unread();
     supervisor::all_ended().await;
 }

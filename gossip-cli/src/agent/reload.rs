@@ -1,10 +1,10 @@
-//! Reads the configuration again on SIGHUP, and applies what may change without a restart.
+//! Reads the configuration again on SIGHUP or `gossip reload`, and applies what may change without a restart.
 //!
 //! A reload is all or nothing: a file that cannot be read, or a port in use, leaves everything as it was.
 
 use std::sync::Arc;
 
-use gossip_api::Event;
+use gossip_api::{Event, Reloaded};
 use gossip_mesh::secrets::key_names;
 use tokio::sync::watch;
 
@@ -52,18 +52,21 @@ impl Reloader {
     }
 
     /// Reads the configuration again. The log, the event stream and the counters report the outcome.
-    pub(super) async fn reload(&mut self) {
-        let outcome = self.try_reload().await;
+    /// `trigger` begins its lines in the log.
+    pub(super) async fn reload(&mut self, trigger: &str) -> Result<Reloaded, Failure> {
+        let outcome = self.try_reload().await.map(|(changed, left)| report(trigger, &changed, &left));
         self.state.reloads.count(outcome.is_ok());
-        let keys = |changes: Vec<Change>| Some(changes.into_iter().map(|change| change.key).collect());
-        let event = match outcome {
-            Ok((changed, left)) => Event::Reload { changed: keys(changed), needs_restart: keys(left), error: None },
+        let event = match outcome.clone() {
+            Ok(Reloaded { changed, needs_restart, .. }) => {
+                Event::Reload { changed: Some(changed), needs_restart: Some(needs_restart), error: None }
+            }
             Err(failure) => {
-                tracing::error!("SIGHUP: the configuration was not changed: {}", failure.message);
+                tracing::error!("{trigger}: the configuration was not changed: {}", failure.message);
                 Event::Reload { changed: None, needs_restart: None, error: Some(failure.message) }
             }
         };
         self.state.feed.emit(event.into());
+        outcome
     }
 
     /// Stops the HTTP servers.
@@ -81,6 +84,7 @@ impl Reloader {
         // The node and the tasks keep the configuration that they were started with.
         new.file.node = self.current.file.node.clone();
         new.file.tasks = self.current.file.tasks.clone();
+        new.file.agent.committee = self.current.file.agent.committee.clone();
         new.check_profile(&self.state.name)?;
         let http = new.http.bind(&self.current.http).await?;
         self.state.mesh.set_tags(new.file.agent.tags.clone()).map_err(failure)?;
@@ -104,7 +108,6 @@ impl Reloader {
         self.state.set_config(new.in_effect());
         let former = std::mem::replace(&mut self.current, new);
         self.follow(&former.hooks);
-        report(&changed, &left);
         Ok((changed, left))
     }
 
@@ -119,14 +122,18 @@ impl Reloader {
     }
 }
 
-fn report(changed: &[Change], left: &[Change]) {
+fn report(trigger: &str, changed: &[Change], left: &[Change]) -> Reloaded {
+    let mut reloaded = Reloaded::default();
     for Change { key, from, to } in changed {
-        tracing::info!("SIGHUP: {key} changed from {from} to {to}");
+        tracing::info!("{trigger}: {key} changed from {from} to {to}");
+        reloaded.changed.push(key.clone());
     }
     for Change { key, from, to } in left {
-        tracing::warn!("SIGHUP: {key} stays {from}: changing it to {to} needs a restart");
+        tracing::warn!("{trigger}: {key} stays {from}: changing it to {to} needs a restart");
+        reloaded.needs_restart.push(key.clone());
     }
     if changed.is_empty() && left.is_empty() {
-        tracing::info!("SIGHUP: the configuration has not changed");
+        tracing::info!("{trigger}: the configuration has not changed");
     }
+    reloaded
 }

@@ -68,6 +68,8 @@ impl Settings {
             read_only: Port::ReadOnly.parse(&agent.http_read_only, flag, true)?,
             token: None,
         };
+        let flag = source("agent.committee", "--committee");
+        agent.committee.check().map_err(|failure| failure.prefixed(&format!("{flag}: ")))?;
         let flag = source("agent.join", "--join");
         for text in &file.agent.join {
             Contact::parse(text).map_err(|error| failure(error).prefixed(&format!("{flag} ")))?;
@@ -127,6 +129,10 @@ fn overlay(file: &mut File, args: &AgentArgs) -> Result<Vec<String>, Failure> {
     if !args.join.is_empty() {
         file.agent.join.clone_from(&args.join);
         overridden.push("agent.join".to_string());
+    }
+    if let Some(committee) = &args.committee {
+        file.agent.committee = committee.clone();
+        overridden.push("agent.committee".to_string());
     }
     if !args.on_event.is_empty() {
         file.agent.on_event.clone_from(&args.on_event);

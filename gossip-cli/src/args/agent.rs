@@ -44,6 +44,10 @@ pub(crate) struct AgentArgs {
     /// Member to join through, HOST or HOST:PORT. Repeatable: one that answers is enough
     #[arg(long, value_name = "CONTACT")]
     pub(crate) join: Vec<String>,
+    /// Committee to found, unless the cluster has one: a number of seats, or names with commas between them. Give all
+    /// agents the same
+    #[arg(long, value_name = "SIZE|NAMES")]
+    pub(crate) committee: Option<crate::declared::DeclaredCommittee>,
     /// Label of the cluster; packets of clusters with another label are refused and counted
     #[arg(long, value_name = "LABEL")]
     pub(crate) cluster: Option<String>,

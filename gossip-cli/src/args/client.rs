@@ -128,7 +128,7 @@ An AI agent starts this command and uses its tools. Most programs want it in the
 pub(crate) enum ClientCommand {
     /// Show whether everything is all right, and what to do if not
     #[command(after_help = STATUS_EXAMPLES)]
-    Status,
+    Status(super::status::StatusArgs),
     /// Sum up the last 24 hours of the agent
     #[command(after_help = REPORT_EXAMPLES)]
     Report,
@@ -154,6 +154,9 @@ pub(crate) enum ClientCommand {
     /// Make the agent leave the cluster gracefully and stop
     #[command(after_help = LEAVE_EXAMPLES)]
     Leave,
+    /// Make the agent read its configuration and key files again, as SIGHUP does
+    #[command(after_help = "Examples:\n  gossip reload\n\nA file with a mistake changes nothing.")]
+    Reload,
     /// Mark a member that is down as left, on all members
     ForceLeave(ForceLeaveArgs),
     /// Write a key, and print the version of the write

@@ -21,7 +21,8 @@ pub(crate) struct InviteArgs {
     /// Keep only the agent's first key, to end a key change
     #[arg(long, conflicts_with_all = ["new", "add_key"])]
     pub(crate) first_key: bool,
-    /// Member to join through, HOST or HOST:PORT. Default: the agent and two other members
+    /// Member to join through, HOST or HOST:PORT. Default: the host names among the agent's contacts, the agent and two
+    /// other members. A key change keeps the agent's contacts
     #[arg(value_name = "CONTACT")]
     pub(crate) contacts: Vec<String>,
 }

@@ -1,12 +1,14 @@
 //! Commands `status`, `aggregate` and `contribute`.
 
+use std::time::Duration;
+
 use clap::Args;
 
 pub(super) const STATUS_EXAMPLES: &str = "\
 Examples:
   gossip status
   gossip status --json | jq -r .convergence.holding
-  gossip status > /dev/null || systemctl restart gossip       as a health check
+  gossip status --ready                    wait until the agent has started and joined
 
 It shows the members by status, who lacks writes, the traffic, and each problem with the next
 step. The exit code is 1 if this agent cannot do its work: it hears no other member, or cannot store writes.
@@ -31,6 +33,16 @@ Examples:
 
 A value stands until it is replaced or withdrawn, and counts only while this agent is alive. Each call sends
 one write to all members, so contribute as often as the answer has to be fresh, not more.";
+
+#[derive(Args, Debug)]
+pub(crate) struct StatusArgs {
+    /// Wait until the agent runs and is ready: it has met the cluster, has its keys, and votes if it has a seat
+    #[arg(long)]
+    pub(crate) ready: bool,
+    /// Give up after this time, with exit code 1, or 3 if no agent runs
+    #[arg(long, value_name = "TIME", requires = "ready", default_value = "30s", value_parser = gossip_cli_common::duration::parse_or_zero)]
+    pub(crate) timeout: Duration,
+}
 
 #[derive(Args, Debug)]
 #[command(after_help = AGGREGATE_EXAMPLES)]

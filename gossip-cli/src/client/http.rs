@@ -5,7 +5,7 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gossip_api::{Encoded, ErrorAnswer, Invalid, Json as _};
+use gossip_api::{Encoded, ErrorAnswer, Invalid, Json as _, PHASE_HEADER};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use tokio::net::UnixStream;
 
 use crate::exit::{Code, Failure, Kind};
-use crate::{socket, task};
+use crate::{output, socket, task};
 
 /// Maximum time to wait for an answer. The slowest one takes half a minute: that to a join which no contact answers.
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
@@ -92,7 +92,11 @@ impl Client {
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(request.body.unwrap_or_default())))
             .map_err(|error| Failure::failed(format!("cannot ask the agent: {error}")))?;
-        sender.send_request(request).await.map_err(|error| self.broken(&error))
+        let response = sender.send_request(request).await.map_err(|error| self.broken(&error))?;
+        if response.status() == StatusCode::OK && response.headers().contains_key(PHASE_HEADER) {
+            output::warn("the agent has not joined yet, so the cluster may have more or newer keys");
+        }
+        Ok(response)
     }
 
     fn unreachable(&self, error: &io::Error) -> Failure {

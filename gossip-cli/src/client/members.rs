@@ -1,6 +1,6 @@
 //! Commands `members`, `rtt`, `join`, `leave` and `force-leave`.
 
-use gossip_api::{Distance, ForceLeave, GetRtt, Join, Leave, ListMembers, Member, Status};
+use gossip_api::{Distance, ForceLeave, GetRtt, Join, ListMembers, Member, Status};
 
 use super::http::Client;
 use super::why;
@@ -74,10 +74,6 @@ pub(super) async fn join(client: &Client, args: JoinArgs, json: bool) -> Result<
         answer.contacts.iter().flat_map(|one| &one.error).for_each(|error| output::warn(&printable(error)));
         output::line(&format!("joined through {}: {} live members", answer.contact, answer.members))
     })
-}
-
-pub(super) async fn leave(client: &Client, json: bool) -> Result<(), Failure> {
-    client.call(&Leave).await?.show(json, |_| output::line("left the cluster; the agent stops"))
 }
 
 pub(super) async fn force_leave(client: &Client, args: ForceLeaveArgs, json: bool) -> Result<(), Failure> {

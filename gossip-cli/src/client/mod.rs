@@ -8,6 +8,7 @@ mod direct;
 mod http;
 mod input;
 mod keys;
+mod lifecycle;
 #[cfg(feature = "mcp")]
 mod mcp;
 mod members;
@@ -40,13 +41,13 @@ pub(crate) use stream::described;
 
 /// Runs one command against the agent at `socket`.
 pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
-    #[cfg(feature = "mcp")]
     let given = socket.clone();
     let socket = socket::find(socket)?;
     let client = Client::new(socket.clone());
     match command {
         ClientCommand::Members(args) => members::list(&client, args, json).await,
-        ClientCommand::Status => status::show(&client, json).await,
+        ClientCommand::Status(args) if args.ready => lifecycle::await_ready(given, args.timeout, json).await,
+        ClientCommand::Status(_) => status::show(&client, json).await,
         ClientCommand::Report => report::show(&client, json).await,
         ClientCommand::Aggregate(args) => aggregate::show(&client, &args, json).await,
         ClientCommand::Contribute(args) => aggregate::contribute(&client, args, json).await,
@@ -54,7 +55,8 @@ pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: b
         ClientCommand::Keyring => status::keyring(&client, json).await,
         ClientCommand::Info => status::info(&client, json).await,
         ClientCommand::Join(args) => members::join(&client, args, json).await,
-        ClientCommand::Leave => members::leave(&client, json).await,
+        ClientCommand::Leave => lifecycle::leave(&client, json).await,
+        ClientCommand::Reload => lifecycle::reload(&client, json).await,
         ClientCommand::ForceLeave(args) => members::force_leave(&client, args, json).await,
         ClientCommand::Set(args) if args.agreed => committee::agreed::set(&client, args, json).await,
         ClientCommand::Get(args) if args.agreed => committee::agreed::get(&client, args, json).await,

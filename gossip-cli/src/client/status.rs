@@ -40,7 +40,10 @@ fn lines(health: &Health) -> Vec<String> {
     }
     let (staleness, sent, received) =
         (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
-    lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old"));
+    let is_apart =
+        health.problems.iter().any(|problem| matches!(problem.kind.as_str(), "joining" | "contact" | "keyring"));
+    let scope = if is_apart || suspect + down > 0 { ", compared with the members that it reaches" } else { "" };
+    lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old{scope}"));
     lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
     let BytesByProtocol { aggregates, broadcast, direct, map, membership, monitor } = traffic.sent_by_protocol;
     let bytes = [aggregates, broadcast, direct, map, membership, monitor];

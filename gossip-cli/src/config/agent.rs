@@ -1,4 +1,5 @@
-//! Table `[agent]`: settings of the agent itself. All except `on_event_history` take effect while the agent runs.
+//! Table `[agent]`: settings of the agent itself. All except `committee` and `on_event_history`
+//! take effect while the agent runs.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -8,6 +9,7 @@ use toml::Value;
 
 use super::table::{self, Refusal, within};
 use crate::args::LogLevel;
+use crate::declared::DeclaredCommittee;
 
 /// Allowed number of handlers that run at once.
 const AT_ONCE: RangeInclusive<usize> = 1..=64;
@@ -26,6 +28,8 @@ pub(crate) struct AgentTable {
     pub(crate) log: LogLevel,
     /// `--join`.
     pub(crate) join: Vec<String>,
+    /// `--committee`.
+    pub(crate) committee: DeclaredCommittee,
     /// `--tag`; an option overrides only the tag with the same key.
     pub(crate) tags: BTreeMap<String, String>,
     /// `--on-event`.
@@ -57,6 +61,7 @@ impl Default for AgentTable {
         Self {
             log: LogLevel::Info,
             join: Vec::new(),
+            committee: DeclaredCommittee::Names(Vec::new()),
             tags: BTreeMap::new(),
             on_event: Vec::new(),
             on_query: Vec::new(),

@@ -18,6 +18,9 @@ from .errors import Error, from_agent
 
 log = logging.getLogger("gossip_mesh.agent")
 
+# An agent needs up to 20 s to hand its work over, and then says goodbye.
+_STOP_SECONDS = 30
+
 
 def find_binary() -> str:
     """Prefers the binary of this package's wheel to one in PATH, which may be of another version."""
@@ -90,7 +93,7 @@ class Agent:
         if process := self._process:
             process.terminate()
             try:
-                await asyncio.wait([self._ended], timeout=10)
+                await asyncio.wait([self._ended], timeout=_STOP_SECONDS)
             finally:
                 process.kill()
                 assert process.stdin

@@ -194,6 +194,7 @@ class Mesh:
 
     join = _opening(mesh.Mesh.join)
     connect = _opening(mesh.Mesh.connect)
+    ready = _blocking(mesh.Mesh.ready)
     serve = _blocking(mesh.Mesh.serve)
     invite = _blocking(mesh.Mesh.invite)
     members = _blocking(mesh.Mesh.members)

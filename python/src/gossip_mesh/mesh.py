@@ -71,7 +71,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
         args: Sequence[str] = (),
         wait: bool = True,
     ) -> Opening:
-        """Starts an agent that ends with this program. With `wait`, a member of the invite must answer.
+        """Starts an agent that ends with this program. With `wait`, it returns when the member is ready.
 
         The default invite is GOSSIP_INVITE. Without one, the agent founds a new sealed cluster: see `invite`.
         `args` are further options of `gossip agent`.
@@ -131,11 +131,28 @@ class Mesh(Keys, Messages, Tasks, Committee):
             is_own = error.kind == "own_address" if error.kind else "this agent itself" in error.message
             if not is_own:
                 raise Unconfirmed(f"cannot join: {error.message}", error.hint) from None
-        # The names of the members follow their ids. Until then a name is the start of the id.
-        for _ in range(200):
-            if all(member.name != member.id[:8] for member in await self.members()):
-                break
-            await asyncio.sleep(0.005)
+        await self.ready()
+
+    async def ready(self, timeout: float = 60) -> None:
+        """Waits until the agent has the cluster's members and keys, and votes if it has a seat. `join` does that."""
+        deadline = self._loop.time() + timeout
+        while reason := await self._why_not_ready():
+            if self._loop.time() >= deadline:
+                raise Unconfirmed(reason, "`gossip status` shows its problems; join(wait=False) does not wait")
+            await asyncio.sleep(0.01)
+
+    async def _why_not_ready(self) -> str | None:
+        try:
+            await self.api.call("GET /readyz")
+        except Error as error:
+            if error.kind == "not_ready":
+                return error.message
+            if error.kind:
+                raise
+            # Agents up to 0.1.2 have no phases. Until the name of a member has come, it is the start of its id.
+            if any(member.name == member.id[:8] for member in await self.members()):
+                return "the names of some members are missing"
+        return None
 
     async def close(self) -> None:
         """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing."""

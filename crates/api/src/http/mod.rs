@@ -11,5 +11,5 @@ mod types;
 pub use codec::{Encoded, Invalid, Json, Lines, Text, millis};
 #[cfg(feature = "routes")]
 pub use openapi::openapi;
-pub use routes::{Operation, ROUTES, Request, Route};
+pub use routes::{LaterOperation, Operation, ROUTES, Request, Route};
 pub use types::*;

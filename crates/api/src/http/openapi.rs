@@ -14,13 +14,13 @@ use crate::change::{Bytes, Change};
 
 const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and, with --http, at a TCP port. With \
     --http-token-file, that port needs the header Authorization: Bearer TOKEN. The port of --http-read-only serves only \
-    the page, metrics, status, info, members, rtt, the card and this document. To keep web pages out, a port refuses \
+    the page, probes, metrics, status, info, members, rtt, the card and this document. To keep web pages out, a port refuses \
     requests with the header Origin, and on the loopback device those with a Host that is neither localhost nor an \
     address. A write needs the header Content-Type: application/json or X-Gossip-Request.";
 const MARK: &str = "Any value. It shows that no web page sent the request. Not needed at the Unix socket, or with \
     Content-Type: application/json.";
 const REFUSED: &str = "Refused: 400 invalid input, 401 token missing or wrong, 403 client not allowed, 404 not found, \
-    405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy.";
+    405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy or not ready.";
 
 /// Returns the OpenAPI 3.1 document of all [`ROUTES`]. `config` is a configuration as JSON, such as the default one: the
 /// document lists its keys and their types.
@@ -36,7 +36,11 @@ pub fn openapi(config: &Value) -> Value {
     let error = answers.subschema_for::<ErrorAnswer>();
     let mut schemas = answers.take_definitions(true);
     schemas.extend(requests.take_definitions(true));
-    schemas.insert("Config".into(), schema_like(config));
+    let mut config = schema_like(config);
+    if let Some(kind) = config.pointer_mut("/properties/agent/properties/committee/type") {
+        *kind = json!(["array", "integer"]);
+    }
+    schemas.insert("Config".into(), config);
     let licence = env!("CARGO_PKG_LICENSE");
     json!({
         "openapi": "3.1.1",

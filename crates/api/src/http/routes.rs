@@ -27,7 +27,10 @@ pub trait Request: Sized {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Route {
+    /// For a route that came after version 0.1.2, this is the operation that is most like it.
     pub operation: Operation,
+    /// The exact operation of such a route.
+    pub later_operation: Option<LaterOperation>,
     pub method: &'static str,
     pub path: &'static str,
     /// Whether the request has a JSON body.
@@ -55,16 +58,37 @@ fn target(path: &str, query: &str) -> String {
 }
 
 macro_rules! routes {
-    ($($method:ident $path:literal as $id:literal: $request:ident => $answer:ty, $media_type:ident;)*) => {
-        /// The operations, each named like its request.
+    (
+        $($method:ident $path:literal as $id:literal: $request:ident => $answer:ty, $media_type:ident;)*
+        @later
+        $($later_method:ident $later_path:literal as $later_id:literal: $later:ident => $later_answer:ty, like $like:ident;)*
+    ) => {
+        /// The operations of version 0.1.2, each named like its request.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Operation {
             $($request,)*
         }
 
+        /// The operations of later versions. [`Operation`] does not grow, because programs may match all its variants.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum LaterOperation {
+            $($later,)*
+        }
+
+        table! {
+            $($method $path $id $request, $answer, $media_type, $request, None;)*
+            $($later_method $later_path $later_id $later, $later_answer, JSON, $like, Some(LaterOperation::$later);)*
+        }
+    };
+}
+
+macro_rules! table {
+    ($($method:ident $path:literal $id:literal $request:ident, $answer:ty, $media_type:ident, $operation:ident, $later:expr;)*) => {
         /// All routes of the agent.
         pub static ROUTES: &[Route] = &[$(Route {
-            operation: Operation::$request,
+            operation: Operation::$operation,
+            later_operation: $later,
             method: stringify!($method),
             path: $path,
             has_body: $request::HAS_BODY,
@@ -162,6 +186,12 @@ routes! {
     GET "/.well-known/agent-card.json" as "agentCard": GetCard => Object, JSON;
     GET "/metrics" as "metrics": GetMetrics => Text, PROMETHEUS;
     GET "/openapi.json" as "openapi": GetOpenApi => Object, JSON;
+
+    @later
+    GET "/livez" as "livez": GetLiveness => Probe, like GetStatus;
+    GET "/readyz" as "readyz": GetReadiness => Probe, like GetStatus;
+    POST "/v1/drain" as "drain": Drain => Drained, like Leave;
+    POST "/v1/reload" as "reload": Reload => Reloaded, like Join;
 }
 
 #[cfg(test)]

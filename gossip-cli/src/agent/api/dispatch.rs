@@ -1,6 +1,6 @@
 //! The handler of each operation.
 
-use gossip_api::{self as api, Object, Operation, Request, Route};
+use gossip_api::{self as api, LaterOperation, Object, Operation, Request, Route};
 use hyper::body::Bytes;
 
 use super::committee::{agreed, locks, seats, votes};
@@ -12,12 +12,13 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{runs, task_batches, tasks, trust};
+use super::{lifecycle, runs, task_batches, tasks, trust};
 
 /// Reads the request, and passes it to its handler.
 pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body) -> Result<Answer, ApiError> {
     let (_turn, body) = state.uploads.admit(route.operation, body).await?;
     let body = if route.has_body { body.read(|max| too_long(state, route, max)).await? } else { Bytes::new() };
+    lifecycle::await_start(state, route.operation).await;
     // Each arm gets the decoded request. It compiles only if its result is the answer that the route declares.
     macro_rules! handlers {
         ($($name:ident($request:pat) => $handler:expr,)*) => {
@@ -44,7 +45,7 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         ListMembers(request) => list::members(state, &request)?,
         GetRtt(request) => rtt::show(state, &request)?,
         Join(request) => join::join(state, request).await?,
-        Leave(_) => list::leave(state).await,
+        Leave(_) => api::Left { left: lifecycle::drain(state).await.left },
         ForceLeave(request) => list::force_leave(state, &request.member)?,
         TestReachability(request) => reachability::test(state, request).await?,
         GetAggregates(request) => aggregates::show(state, &request)?,
@@ -100,6 +101,17 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         RateTask(request) => trust::rate(state, request).await?,
         GetTrust(request) => trust::scores(state, &request)?,
         GetOwners(request) => trust::owners(state, request)?,
+    })
+}
+
+/// As [`answer`], for the routes that came after version 0.1.2. None of them has an input.
+pub(super) async fn answer_later(state: &State, operation: LaterOperation) -> Result<Answer, ApiError> {
+    Ok(match operation {
+        LaterOperation::GetLiveness => lifecycle::liveness(state)?.into_answer(),
+        LaterOperation::GetReadiness => lifecycle::readiness(state)?.into_answer(),
+        LaterOperation::Drain => lifecycle::drain(state).await.into_answer(),
+        LaterOperation::Reload => lifecycle::reload(state).await?.into_answer(),
+        _ => return Err(ApiError::not_found(format!("this agent has no handler for {operation:?}"))),
     })
 }
 

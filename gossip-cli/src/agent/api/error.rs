@@ -46,18 +46,22 @@ impl ApiError {
     }
 
     pub(super) fn into_failure(self) -> Failure {
-        self.failure
+        let kind = self.kind();
+        self.failure.of_kind(kind)
     }
 
     pub(super) fn body(&self) -> Value {
-        let kind = match self.status {
+        self.failure.clone().of_kind(self.kind()).to_json()
+    }
+
+    fn kind(&self) -> Kind {
+        match self.status {
             _ if self.failure.kind != Kind::of_code(self.failure.code) => self.failure.kind.clone(),
             StatusCode::NOT_FOUND => Kind::NotFound,
             StatusCode::PAYLOAD_TOO_LARGE => Kind::TooLarge,
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Kind::Forbidden,
             _ => self.failure.kind.clone(),
-        };
-        self.failure.clone().of_kind(kind).to_json()
+        }
     }
 }
 

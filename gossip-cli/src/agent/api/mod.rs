@@ -7,6 +7,7 @@ mod dispatch;
 mod error;
 mod http;
 mod keys;
+mod lifecycle;
 mod members;
 mod messages;
 mod names;

@@ -14,9 +14,10 @@ use gossip_mesh::committee::Committee;
 use gossip_mesh::inbox::Inbox;
 use gossip_mesh::keys::ChangeLog;
 use gossip_mesh::tasks::Queue;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 
 use super::http::guard::{Access, Port};
+use super::lifecycle::ReloadRequest;
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
@@ -57,10 +58,16 @@ pub(in crate::agent) struct State {
     pub(in crate::agent) recorder: Recorder,
     pub(super) uploads: Uploads,
     pub(super) leave: Notify,
+    pub(super) reload_requests: mpsc::Sender<ReloadRequest>,
 }
 
 impl State {
-    pub(in crate::agent) fn new(mesh: &Mesh, socket: PathBuf, data_dir: Option<PathBuf>) -> Result<Self, Failure> {
+    pub(in crate::agent) fn new(
+        mesh: &Mesh,
+        socket: PathBuf,
+        data_dir: Option<PathBuf>,
+        reload_requests: mpsc::Sender<ReloadRequest>,
+    ) -> Result<Self, Failure> {
         Ok(Self {
             me: mesh.id(),
             handle: mesh.handle().clone(),
@@ -87,15 +94,8 @@ impl State {
             feed: Feed::new(mesh),
             mesh: mesh.clone(),
             leave: Notify::new(),
+            reload_requests,
         })
-    }
-
-    /// Logs the number of unread messages that end with this agent.
-    pub(in crate::agent) fn warn_of_unread(&self) {
-        let count = self.inbox.waiting();
-        if self.data_dir.is_none() && count > 0 {
-            tracing::warn!("{count} unread messages are lost: only an agent with --data-dir keeps them");
-        }
     }
 
     /// Sets the configuration in effect, for clients that ask.

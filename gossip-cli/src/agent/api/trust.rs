@@ -7,7 +7,7 @@ use gossip_tasks::{RateError, Score, Verdict};
 use super::error::ApiError;
 use super::names::{member_named, name_of};
 use super::state::State;
-use super::tasks::{find, needs, unknown};
+use super::tasks::{locate, needs, unknown};
 use crate::agent::tasks::rounded;
 use crate::mesh_error::failure;
 use crate::profile::parse_tags;
@@ -21,7 +21,7 @@ pub(super) async fn rate(state: &State, RateTask { task, verdict }: RateTask) ->
         api::Rating::Bad => Verdict::Bad,
         api::Rating::Unknown => return Err(ApiError::input("`verdict` must be good or bad")),
     };
-    let id = find(&state.tasks, &task)?;
+    let id = locate(&state.tasks, &task).await?;
     let worker = state.tasks.rate(id, judged).await.map_err(|error| match error {
         RateError::Unknown => unknown(&task),
         _ => ApiError::failed(format!("{task}: {error}")).hint("failures count against a worker without a verdict"),

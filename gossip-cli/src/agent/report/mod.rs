@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use gossip_api::{PastProblem, Report, millis};
 use gossip_core::Status;
 use gossip_mesh::Mesh;
+use gossip_mesh::health::Kind;
 use history::{History, Sample};
 
 /// Time between two samples. A shorter problem may be missed.
@@ -68,7 +69,12 @@ impl Recorder {
 
     fn sample(&self) -> Sample {
         let unix_ms = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-        let problems = self.mesh.problems();
+        let mut problems = self.mesh.problems();
+        // An ordinary start or stop is no incident.
+        problems.retain(|problem| match problem.kind {
+            Kind::Joining => self.started.elapsed() >= SAMPLE_EVERY,
+            kind => !matches!(kind, Kind::Draining | Kind::Stopped),
+        });
         let tasks = self.mesh.task_queue().inspect(|view| *view.tasks().counters());
         let height = self.mesh.committee().inspect(|layer, _| layer.moment().height);
         self.mesh.handle().inspect(|node, now| {

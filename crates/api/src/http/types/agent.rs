@@ -206,7 +206,7 @@ answers! {
         pub known: usize,
         /// For how long the oldest write has been missing on a member. Null: none is missing.
         pub oldest_ms: Option<u64>,
-        /// Maximum age of the state that this agent reads.
+        /// Maximum age of the state that this agent reads, compared with the members that it reaches.
         pub staleness_ms: u64,
         /// Members that lack writes, at most 20, the longest lag first.
         pub lagging: Vec<Lag>,

@@ -28,6 +28,8 @@ const INVITE: &str = "/v1/invite";
 pub(crate) const CARD: &str = "/.well-known/agent-card.json";
 /// The paths of the read-only port. They change nothing, and show no keys, messages or tasks. All others are closed.
 const PUBLIC: [&str; 8] = ["/", "/metrics", "/v1/status", "/v1/info", "/v1/members", "/v1/rtt", "/openapi.json", CARD];
+/// The paths of the probes. They tell only the phase, so both ports serve them without a token.
+const PROBES: [&str; 2] = ["/livez", "/readyz"];
 /// The header that marks a write without a JSON body. Its value does not matter.
 const MARK: &str = "x-gossip-request";
 
@@ -107,7 +109,7 @@ impl Refusal {
                 "send `Authorization: Bearer TOKEN`; in a browser, enter the token as the password",
             ),
             Self::ReadOnly => (
-                "this port only serves metrics, status, members, the page and the card",
+                "this port only serves probes, metrics, status, members, the page and the card",
                 "use the agent's socket, or the port of --http",
             ),
         };
@@ -182,6 +184,8 @@ impl Guard {
             || path == INBOX && is_of_a_browser(&head.headers)
         {
             Some(Refusal::Origin)
+        } else if reads && PROBES.contains(&path) {
+            None
         } else if self == Self::ReadOnly {
             (!reads || !PUBLIC.contains(&path)).then_some(Refusal::ReadOnly)
         } else if token.is_some_and(|token| !token.is_in(&head.headers)) {

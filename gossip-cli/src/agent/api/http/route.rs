@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::{ROUTES, Route};
+use gossip_api::{PHASE_HEADER, ROUTES, Route};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
@@ -12,9 +12,9 @@ use super::answer::{Answer, AnswerBody};
 use super::exchange::Exchange;
 use super::guard::Guard;
 use super::request;
-use crate::agent::api::dispatch;
 use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;
+use crate::agent::api::{dispatch, lifecycle};
 use crate::exit::{Failure, Kind};
 
 /// Answers one request. Errors become answers, too.
@@ -25,6 +25,7 @@ pub(crate) async fn respond(
     exchange: &Arc<Exchange>,
 ) -> Response<AnswerBody> {
     let uri = request.uri().clone();
+    let reads_keys = request.method() == Method::GET && matches!(uri.path(), "/v1/key" | "/v1/keys");
     let mut policy = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
     let (status, kind, body) = match answer(&state, guard, request, exchange).await {
         Ok(Answer::Json(value)) => (StatusCode::OK, "application/json", AnswerBody::json(&value)),
@@ -46,6 +47,9 @@ pub(crate) async fn respond(
     {
         headers.insert(ALLOW, methods);
     }
+    if reads_keys && lifecycle::lacks_keys(&state) {
+        headers.insert(PHASE_HEADER, HeaderValue::from_static("joining"));
+    }
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(CONTENT_SECURITY_POLICY, policy);
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -61,6 +65,9 @@ async fn answer(
     let (head, body) = request.into_parts();
     guard.check(&head, &state.http)?;
     let route = route(&head.method, head.uri.path())?;
+    if let Some(operation) = route.later_operation {
+        return dispatch::answer_later(state, operation).await;
+    }
     // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.
     if head.method == Method::HEAD && route.is_stream() {
         return Ok(Answer::Stream(mpsc::channel(1).1));

@@ -71,9 +71,10 @@ fn all(state: &State) -> Aggregates {
 
 /// The zone of a member, or the value of one of its tags.
 fn group_of(member: &Member<'_, SocketAddr>, tag: &str) -> String {
-    let tagged = Profile::decode(member.id, member.metadata).tags.remove(tag);
-    let zone = || if tag == "zone" { String::from_utf8_lossy(member.zone).into_owned() } else { String::new() };
-    tagged.unwrap_or_else(zone)
+    if tag == "zone" {
+        return gossip_member::Placement::of(member).zone;
+    }
+    Profile::decode(member.id, member.metadata).tags.remove(tag).unwrap_or_default()
 }
 
 /// Completes a summary that has only its names and groups.

@@ -8,6 +8,7 @@ use super::terms::Terms;
 use super::wait::Wait;
 use crate::agent::api::error::{ApiError, of_key};
 use crate::agent::api::http::request::bytes;
+use crate::agent::api::lifecycle;
 use crate::agent::api::state::State;
 use crate::agent::content::{entry, siblings};
 use crate::agent::keyname;
@@ -16,6 +17,10 @@ use crate::exit::Failure;
 pub(crate) fn get(state: &State, GetKey { key: text, own }: &GetKey) -> Result<Entry, ApiError> {
     let (scope, key) = keyname::parse(text, *own, state.me)?;
     let found = state.handle.inspect(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
+    if found.is_none() && lifecycle::lacks_keys(state) {
+        let error = ApiError::not_found(format!("no key {text:?} here, but the cluster may have it"));
+        return Err(error.hint("this agent has not joined yet; `gossip status --ready` waits for that"));
+    }
     found.ok_or_else(|| of_key(text, KvError::NotFound))
 }
 

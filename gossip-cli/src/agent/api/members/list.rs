@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::net::SocketAddr;
 
-use gossip_api::{self as api, Left, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
+use gossip_api::{self as api, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
 use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
 
 use crate::agent::api::error::ApiError;
@@ -81,13 +81,6 @@ fn why(members: &Members<'_, SocketAddr>, id: NodeId, now: Instant) -> Why {
         pinged_ms: hearing.and_then(|hearing| hearing.pinged).map(ms),
         round_trip_us: round_trip.map(|time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX)),
     }
-}
-
-/// Asks the agent to leave and stop, and answers when it has left.
-pub(crate) async fn leave(state: &State) -> Left {
-    state.leave.notify_one();
-    state.mesh.leave().await;
-    Left { left: true }
 }
 
 /// Marks a member that is down as left.

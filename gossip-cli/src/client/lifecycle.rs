@@ -1,0 +1,72 @@
+//! Commands `status --ready`, `reload` and `leave`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gossip_api::{Drain, GetReadiness, Leave, Reload, Request as _};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::http::{Client, is_unknown_request};
+use crate::exit::Failure;
+use crate::{output, socket};
+
+/// Time between two questions to an agent that is not ready.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Minimum time for the answer to one of them.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Waits until an agent listens at the socket and is ready.
+pub(super) async fn await_ready(socket: Option<PathBuf>, limit: Duration, json: bool) -> Result<(), Failure> {
+    let began = Instant::now();
+    loop {
+        let client = Client::new(socket::find(socket.clone())?);
+        let left = limit.saturating_sub(began.elapsed());
+        let answer = timeout(left.max(ANSWER_TIMEOUT), ask_readiness(&client)).await;
+        match answer.unwrap_or_else(|_| Err(Failure::failed("the agent does not answer").hint("see its log"))) {
+            Ok(probe) if json => return output::json(&probe),
+            Ok(_) => return output::line("the agent is ready"),
+            Err(failure) if began.elapsed() >= limit => return Err(failure),
+            Err(_) => sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+async fn ask_readiness(client: &Client) -> Result<Value, Failure> {
+    match client.exchange(GetReadiness.encode()).await? {
+        Err(failure) if is_unknown_request(&failure) => {
+            output::warn("the agent runs, but is too old to tell whether it has joined");
+            Ok(json!({ "phase": "ready" }))
+        }
+        answer => answer,
+    }
+}
+
+pub(super) async fn reload(client: &Client, json: bool) -> Result<(), Failure> {
+    let answer = match client.call(&Reload).await {
+        Err(failure) if is_unknown_request(&failure) => Err(failure.hint("the agent is too old: send it SIGHUP")),
+        answer => answer,
+    };
+    answer?.show(json, |reloaded| {
+        if !reloaded.needs_restart.is_empty() {
+            output::warn(&format!("these changes need a restart: {}", reloaded.needs_restart.join(", ")));
+        }
+        match reloaded.changed.as_slice() {
+            [] => output::line("reloaded; no setting has changed"),
+            changed => output::line(&output::printable(&format!("reloaded; changed: {}", changed.join(", ")))),
+        }
+    })
+}
+
+pub(super) async fn leave(client: &Client, json: bool) -> Result<(), Failure> {
+    const LEFT: &str = "left the cluster; the agent stops";
+    match client.call(&Drain).await {
+        Err(failure) if is_unknown_request(&failure) => client.call(&Leave).await?.show(json, |_| output::line(LEFT)),
+        answer => answer?.show(json, |drained| {
+            for owed in &drained.owed {
+                output::warn(&format!("not handed over to another member: {}", owed.text));
+            }
+            output::line(LEFT)
+        }),
+    }
+}

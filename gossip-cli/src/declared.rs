@@ -1,0 +1,45 @@
+//! The committee that `--committee` or `agent.committee` declares.
+
+use std::convert::Infallible;
+use std::str::FromStr;
+
+use gossip_committee::MAX_SEATS;
+use gossip_member::{Declared, Growth};
+use serde::{Deserialize, Serialize};
+
+use crate::exit::Failure;
+use crate::profile;
+
+/// A number of seats, or the names of their members. No names mean that nothing is declared.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(untagged, expecting = "expected a number of seats, or a list of names")]
+pub(crate) enum DeclaredCommittee {
+    Size(usize),
+    Names(Vec<String>),
+}
+
+impl DeclaredCommittee {
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        if self.get().is_some_and(|declared| !declared.is_valid()) {
+            return Err(Failure::input(format!("a committee has 1 to {MAX_SEATS} members, and no name twice")));
+        }
+        let Self::Names(names) = self else { return Ok(()) };
+        names.iter().try_for_each(|name| profile::check_name(name))
+    }
+
+    pub(crate) fn get(&self) -> Option<Declared> {
+        match self {
+            Self::Size(size) => Some(Declared::Size(Growth { size: *size, tags: [].into() })),
+            Self::Names(names) => (!names.is_empty()).then(|| Declared::Names(names.clone())),
+        }
+    }
+}
+
+impl FromStr for DeclaredCommittee {
+    type Err = Infallible;
+
+    fn from_str(text: &str) -> Result<Self, Infallible> {
+        let names = || text.split(',').map(|name| name.trim().to_owned()).collect();
+        Ok(text.trim().parse().map_or_else(|_| Self::Names(names()), Self::Size))
+    }
+}
