@@ -148,7 +148,7 @@ impl Tasks {
             Message::Stop(id) => self.stop_run(id),
             Message::Check(ids) => self.handle_check(ids),
             Message::Refuse(ids) if ids.len() == 2 && ids[0].is_partial() => {
-                self.handle_origin(ids[0], ids[1].origin.id)
+                self.handle_origin(ids[0], ids[1].origin.id);
             }
             Message::Refuse(ids) => {
                 for id in ids {

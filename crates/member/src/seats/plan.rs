@@ -123,8 +123,7 @@ impl<'a, P: Peer> Plan<'a, P> {
 
     /// Adds successors. Seats that find none stay.
     fn fill(&self, list: &mut Vec<NodeId>, size: usize) {
-        let seats = self.committee.seats();
-        let mut former = seats.clone();
+        let mut former = self.committee.seats();
         former.retain(|id| !list.contains(id) && self.standing(*id) != Standing::Out);
         append(list, former.iter().copied().filter(|id| self.standing(*id) == Standing::Sound), size);
         former.retain(|id| !list.contains(id));

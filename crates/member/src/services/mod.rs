@@ -313,15 +313,13 @@ impl<P: Peer> Layer<P> for Services<P> {
         let is_taken = self.layers().any(|layer| layer.handle_event(node, now, event));
         #[cfg(all(feature = "tasks", feature = "committee"))]
         self.committee.committee().proofs().iter().for_each(|proof| self.tasks.trust_mut().convict(now, proof.by));
+        #[cfg(feature = "committee")]
+        if let Event::Members(_) = event {
+            self.advance_seats(node, now);
+        }
         match event {
-            Event::Members(_) => {
-                #[cfg(feature = "committee")]
-                self.advance_seats(node, now);
-                // The events that follow belong to the same packet, and may tell of more members.
-                if !self.knows_cluster() {
-                    self.check_at = Some(now);
-                }
-            }
+            // The events that follow belong to the same packet, and may tell of more members.
+            Event::Members(_) if !self.knows_cluster() => self.check_at = Some(now),
             Event::Left => self.step = Step::Stopped,
             _ => {}
         }

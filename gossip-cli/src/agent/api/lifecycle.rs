@@ -14,14 +14,26 @@ use crate::exit::{Failure, Kind};
 /// Time after the agent's start in which requests wait until it is ready.
 const START_WAIT: Duration = Duration::from_secs(2);
 
-/// A client's wish for a reload. It takes the outcome.
-pub(in crate::agent) type ReloadRequest = oneshot::Sender<Result<Reloaded, Failure>>;
-
 /// Holds a request back while the member has only just started, unless its answer does not depend on the cluster.
 pub(super) async fn await_start(state: &State, operation: Operation) {
-    use Operation::*;
-    let is_local = matches!(operation, GetPage | GetOpenApi | GetMetrics | GetInfo | GetConfig | Join | Leave);
-    let is_listener = matches!(operation, WatchEvents | ServeQuery | ReadInbox | ReserveMessages | Work);
+    let is_local = matches!(
+        operation,
+        Operation::GetPage
+            | Operation::GetOpenApi
+            | Operation::GetMetrics
+            | Operation::GetInfo
+            | Operation::GetConfig
+            | Operation::Join
+            | Operation::Leave
+    );
+    let is_listener = matches!(
+        operation,
+        Operation::WatchEvents
+            | Operation::ServeQuery
+            | Operation::ReadInbox
+            | Operation::ReserveMessages
+            | Operation::Work
+    );
     if let Some(left) = START_WAIT.checked_sub(state.started.elapsed()).filter(|_| !is_local && !is_listener) {
         _ = tokio::time::timeout(left, state.mesh.ready()).await;
     }

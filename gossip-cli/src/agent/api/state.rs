@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use gossip_api::Configuration;
+use gossip_api::{Configuration, Reloaded};
 use gossip_core::NodeId;
 use gossip_handle::Handle;
 use gossip_mesh::Mesh;
@@ -14,10 +14,9 @@ use gossip_mesh::committee::Committee;
 use gossip_mesh::inbox::Inbox;
 use gossip_mesh::keys::ChangeLog;
 use gossip_mesh::tasks::Queue;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::http::guard::{Access, Port};
-use super::lifecycle::ReloadRequest;
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
 use crate::agent::hooks;
@@ -25,6 +24,9 @@ use crate::agent::questions::Questions;
 use crate::agent::report::Recorder;
 use crate::exit::Failure;
 use crate::mesh_error;
+
+/// A client's wish for a reload. It takes the outcome.
+type ReloadRequest = oneshot::Sender<Result<Reloaded, Failure>>;
 
 /// The state that requests read and change.
 pub(in crate::agent) struct State {

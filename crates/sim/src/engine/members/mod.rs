@@ -326,7 +326,7 @@ impl World<'_> {
             Output::Ready => self.handle_ready(node)?,
             Output::HandedOver => self.handle_handed_over(node),
             Output::Event(Event::Left) if self.members.facts.presence[node].phase == Phase::Stopping => {
-                self.end_stop(node)?
+                self.end_stop(node)?;
             }
             // The layers send broadcasts, too, so a gap needs no message of a workload.
             Output::Event(Event::Gap { origin, .. }) if self.cx().is_steady(Instant::ZERO) => {
