@@ -43,7 +43,18 @@ fn the_read_only_port_serves_a_few_routes_and_refuses_all_others() {
         }
     }
     served.sort();
-    let public = ["/", CARD, "/metrics", "/openapi.json", "/v1/info", "/v1/members", "/v1/rtt", "/v1/status"];
+    let public = [
+        "/",
+        CARD,
+        "/livez",
+        "/metrics",
+        "/openapi.json",
+        "/readyz",
+        "/v1/info",
+        "/v1/members",
+        "/v1/rtt",
+        "/v1/status",
+    ];
     assert_eq!(served, public.map(|path| format!("GET {path} 200")));
     for path in ["/metrics/../v1/keys", "//v1/keys", "/v1/%6beys", "/v1/of-a-later-version"] {
         assert_eq!(agent.http_get(path).status, 403, "{path}");

@@ -111,7 +111,9 @@ fn named_seats_without_disks_stop_together_and_get_their_seats_back() {
             let [a, b, c] = net.start(NAMES).await?;
             a.found_committee(NAMES).await?;
             let mut lock = c.lock("x").await?;
-            let owed = timeout(500 * MS, async { tokio::join!(a.drain(), b.drain()) }).await?;
+            // A member answers for `probe_timeout` after its goodbye.
+            let limit = 500 * MS + gossip_mesh::Config::lan().membership.probe_timeout;
+            let owed = timeout(limit, async { tokio::join!(a.drain(), b.drain()) }).await?;
             assert_eq!(owed, (vec![], vec![]));
             assert!(timeout(15 * S, lock.ending()).await.is_err());
             assert!(warning(&c).contains("lacks"));
