@@ -132,6 +132,11 @@ class Mesh(Keys, Messages, Tasks, Committee):
             if not is_own:
                 raise Unconfirmed(f"cannot join: {error.message}", error.hint) from None
         await self.ready()
+        # A ready member has the names of the others. Agents up to 0.1.2 have no phases, and may still show their ids.
+        for _ in range(200):
+            if all(member.name != member.id[:8] for member in await self.members()):
+                break
+            await asyncio.sleep(0.005)
 
     async def ready(self, timeout: float = 60) -> None:
         """Waits until the agent has the cluster's members and keys, and votes if it has a seat. `join` does that."""
@@ -142,17 +147,12 @@ class Mesh(Keys, Messages, Tasks, Committee):
             await asyncio.sleep(0.01)
 
     async def _why_not_ready(self) -> str | None:
-        try:
-            await self.api.call("GET /readyz")
-        except Error as error:
-            if error.kind == "not_ready":
-                return error.message
-            if error.kind:
-                raise
-            # Agents up to 0.1.2 have no phases. Until the name of a member has come, it is the start of its id.
-            if any(member.name == member.id[:8] for member in await self.members()):
-                return "the names of some members are missing"
-        return None
+        status = await self.api.call("GET /v1/status")
+        kinds = {"joining", "draining", "stopped"}
+        # For a member that has met nobody, the fault of a contact takes the place of `joining`.
+        if sum(status["members"].values()) == 1:
+            kinds |= {"contact", "keyring"}
+        return next((problem["problem"] for problem in status["problems"] if problem.get("kind") in kinds), None)
 
     async def close(self) -> None:
         """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing."""
