@@ -14,7 +14,7 @@ use gossip_handle::{Events, Handle};
 use crate::adapter::{Adapter, Start};
 
 /// Time limit of each wait. It is far more than anything takes, so that only tests that hang end here.
-const LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 /// Interval for checking conditions that no event reports, such as counters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 

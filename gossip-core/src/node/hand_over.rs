@@ -62,7 +62,7 @@ impl<P: Peer> Node<P> {
         #[cfg(feature = "kv")]
         hand_over.writes.begin(cx, &mut self.kv);
         #[cfg(feature = "broadcast")]
-        hand_over.messages.begin(cx, &self.broadcast);
+        hand_over.messages.begin(cx, &mut self.broadcast);
 
         hand_over.round_at = Some(cx.now);
         hand_over.answered_at = cx.now;

@@ -8,7 +8,7 @@ use gossip_core::{Event, MemberChange, NodeId, Peer};
 use gossip_handle::{Handle, SendFailure, Sending};
 
 use crate::adapter::Adapter;
-use crate::lab::run;
+use crate::lab::{LIMIT, run};
 
 /// A node shuts down while a thread publishes, writes and sends as fast as possible. From then on the node refuses
 /// everything and all waiting operations end. The other members see it leave, and continue to work.
@@ -53,6 +53,8 @@ pub fn a_shutdown_in_the_middle_of_traffic_ends_everything_that_waits<A: Adapter
 pub fn a_shutdown_delivers_the_accepted_messages<A: Adapter>(adapter: &A) {
     const COUNT: usize = 20;
     run(adapter, "a shutdown delivers the accepted messages", async |lab| {
+        // A busy machine slows the transfer down. The hand-over gets half of this time.
+        lab.config.membership.leave_timeout = LIMIT * 2;
         let mut members = lab.cluster(&["a", "b"]).await;
         let Some(leaving) = members.pop() else { return };
         let mut events = lab.handle(&members[0]).events();

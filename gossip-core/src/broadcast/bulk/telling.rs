@@ -123,10 +123,16 @@ impl<P: Peer> Bulk<P> {
         let stuck: SmallVec<[ShortId; 4]> =
             self.bodies.unsettled().filter(|(_, body)| stuck(body)).map(|(short, _)| short).collect();
         for short in stuck {
-            self.bodies.get_mut(short).into_iter().for_each(|body| body.open = true);
-            self.partners.iter_mut().for_each(|(_, partner)| partner.hide(short));
-            self.add_news(short, ALL);
+            self.open(short);
         }
+    }
+
+    /// Lets any member request any part of an own payload.
+    pub(in crate::broadcast) fn open(&mut self, short: ShortId) {
+        let Some(body) = self.bodies.get_mut(short).filter(|body| !body.open) else { return };
+        body.open = true;
+        self.partners.iter_mut().for_each(|(_, partner)| partner.hide(short));
+        self.add_news(short, ALL);
     }
 
     /// Informs partners that want something of the parts that came since their last news.

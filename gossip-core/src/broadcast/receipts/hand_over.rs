@@ -53,7 +53,7 @@ pub(crate) struct MessageHandOver {
 
 impl MessageHandOver {
     /// Adds the messages that the application has sent since the last call.
-    pub(crate) fn begin<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &Broadcast<P>) {
+    pub(crate) fn begin<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
         let history = &broadcast.log.history;
         let places = history.places();
         let recent = Some(cx.now.saturating_sub(timing::recent(cx)));
@@ -70,6 +70,8 @@ impl MessageHandOver {
             }
             self.messages.push(Pending { place, short, is_acknowledged, holders: 0 });
             if let Some(parts) = broadcast.bulk.parts(short) {
+                // Offers of single blocks save bytes, but a missed one stalls its payload for seconds.
+                broadcast.bulk.open(short);
                 self.payloads.insert(short, Payload { parts, is_confirmed: false, holders: 0 });
             }
         }
