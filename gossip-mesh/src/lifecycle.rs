@@ -13,13 +13,13 @@ impl<P: Address> Mesh<P> {
         self.with(|services, _, _| services.phase())
     }
 
-    /// What this member needs before it is ready. Empty in all later phases.
+    /// The things that this member needs before it is ready. Empty in all later phases.
     pub fn awaited(&self) -> Vec<Awaited> {
         self.with(|services, node, _| services.awaited(node))
     }
 
-    /// Waits until the member has met a contact, has the cluster's keys and the committee's state, and votes if it has a
-    /// seat. Until then a key or a leader that it lacks may exist. A member without another contact is ready at once.
+    /// Waits until the member has met another one, has the cluster's keys and the committee's state, and votes if it has a
+    /// seat. Until then a key or a leader that it lacks may exist. A member without another contact may be ready alone.
     ///
     /// It waits for as long as no contact answers. [`Mesh::problems`] and the log say why.
     ///

@@ -37,7 +37,7 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) phase: watch::Sender<Phase>,
     /// The reason why the node has ended by itself.
     pub(crate) fault: Mutex<Option<Error>>,
-    /// What the member had not handed over when its node ended.
+    /// The work that the member had not handed over when its node ended.
     pub(crate) owed: Mutex<Vec<Owed>>,
     pub(crate) seen_at: Mutex<Option<P>>,
     pub(crate) disk: Disk,

@@ -70,7 +70,7 @@ pub enum Owed {
     Writes(u64),
     /// Published messages that no other member has confirmed.
     Messages(usize),
-    /// Requests and queries whose answer has not arrived.
+    /// Requests and queries whose handler has not ended.
     Answers(usize),
     /// Unread messages in the inbox of a member without a data directory.
     Letters(usize),
@@ -118,15 +118,15 @@ impl fmt::Display for Owed {
 
 /// The questions that every part of a member answers. They have no default answers, so a new part has to give its own.
 pub(crate) trait Part<P: Peer> {
-    /// What the part needs before the member is ready.
+    /// The thing that the part needs before the member is ready.
     fn awaited(&self, node: &Node<P>) -> Option<Awaited>;
 
     /// Whether a draining member should wait for this part.
     fn is_busy(&self, node: &Node<P>) -> bool;
 
-    /// What the part has not handed over.
+    /// The work that the part has not handed over.
     fn owed(&self, node: &Node<P>) -> Vec<Owed>;
 
-    /// What is wrong.
+    /// The problems of the part.
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem>;
 }

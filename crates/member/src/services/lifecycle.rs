@@ -53,17 +53,17 @@ impl<P: Peer> Services<P> {
         }
     }
 
-    /// Whether the member has met a contact, or has none but itself, and has the cluster's keys.
+    /// Whether the member has met another one, or has no contact but itself, and has the cluster's keys.
     pub fn knows_cluster(&self) -> bool {
         self.arrival.awaited().is_none()
     }
 
-    /// What a joining member still needs.
+    /// The things that a joining member still needs.
     pub fn awaited(&self, node: &Node<P>) -> Vec<Awaited> {
         if self.step == Step::Joining { self.ask_parts(|part| part.awaited(node)) } else { Vec::new() }
     }
 
-    /// What the member has not handed over. Ask after [`Output::HandedOver`], or after the node has left.
+    /// The work that the member has not handed over. Ask after [`Output::HandedOver`], or after the node has left.
     pub fn owed(&self, node: &Node<P>) -> Vec<Owed> {
         self.ask_parts(|part| part.owed(node))
     }

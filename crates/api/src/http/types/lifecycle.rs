@@ -28,7 +28,7 @@ answers! {
     #[non_exhaustive]
     pub struct Drained {
         pub left: bool,
-        /// What no other member is known to have.
+        /// The work that no other member is known to have.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         pub owed: Vec<Owed>,
     }
