@@ -83,3 +83,12 @@ fn each_operation_and_setup_is_drawn() {
         assert!(text.contains(&format!("= {value:?}")), "{value}");
     }
 }
+
+#[test]
+fn a_result_that_ends_with_the_members_without_disks_is_reported() {
+    for seed in [2156, 2650] {
+        let scenario = Scenario::parse(&draw_members(seed).to_string(), "t").unwrap();
+        let report = run(&scenario, seed, &mut |_| ()).unwrap();
+        assert!(report.metrics["reached.owed_last_result"].unwrap().as_f64() > 0.0);
+    }
+}

@@ -43,6 +43,7 @@ situations! {
     OwedKeys = "owed_keys",
     OwedMessages = "owed_messages",
     OwedTasks = "owed_tasks",
+    OwedResult = "owed_last_result",
     OwedSeat = "owed_seat",
     CommitteeLost = "committee_lost",
 }

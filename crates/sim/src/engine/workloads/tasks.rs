@@ -45,6 +45,10 @@ struct Job {
     dropped: usize,
     /// Whether one of those had the result, or its member has reported tasks.
     may_vanish: bool,
+    /// Whether a member has stopped with the result on its disk.
+    is_result_saved: bool,
+    /// Whether a member without a disk has stopped with the result, and has reported tasks.
+    is_result_owed: bool,
 }
 
 fn skill() -> Skill {
@@ -54,6 +58,10 @@ fn skill() -> Skill {
 /// The state of a task at a member, and its age.
 fn state(cx: &mut Cx<'_>, node: usize, id: TaskId) -> Option<(State, Duration)> {
     cx.with(node, |services, _, now| services.tasks().get(id).map(|it| (it.state.clone(), now.since(it.since))))?
+}
+
+fn has_ended_elsewhere(cx: &mut Cx<'_>, node: usize, id: TaskId) -> bool {
+    (0..cx.hosts.len()).any(|other| other != node && matches!(state(cx, other, id), Some((State::Ended { .. }, _))))
 }
 
 impl Workload for Jobs {
@@ -94,6 +102,8 @@ impl Workload for Jobs {
                 told: None,
                 dropped: 0,
                 may_vanish: false,
+                is_result_saved: false,
+                is_result_owed: false,
             },
         );
         true
@@ -144,10 +154,22 @@ impl Workload for Jobs {
 
     fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
         let presence = cx.facts.presence[node];
-        for (id, job) in self.jobs.iter_mut().filter(|_| presence.forgets()) {
+        for (id, job) in &mut self.jobs {
             let Some((state, _)) = state(cx, node, *id) else { continue };
+            let has_ended = matches!(state, State::Ended { .. });
+            if !presence.forgets() {
+                job.is_result_saved |= has_ended;
+                continue;
+            }
             job.dropped += 1;
-            job.may_vanish |= presence.reported.tasks || matches!(state, State::Ended { .. });
+            job.may_vanish |= presence.reported.tasks || has_ended;
+            job.is_result_owed |= presence.reported.tasks && has_ended;
+
+            // The last copy of the result is gone. An older copy on a disk may start the task again.
+            if has_ended && job.is_result_owed && !job.is_result_saved && !has_ended_elsewhere(cx, node, *id) {
+                job.told = None;
+                cx.facts.count(Reached::OwedResult);
+            }
         }
     }
 
