@@ -24,7 +24,10 @@ pub(crate) async fn run(args: DemoArgs, socket: Option<PathBuf>, json: bool) -> 
     };
     // The environment may have the secrets of a real cluster.
     (args.keyring, args.ignores_invite) = (None, true);
-    output::note("the cluster works until Ctrl-C: open the address below, or run `gossip top` in another terminal");
+    let option = socket.as_ref().map(|path| format!(" --socket {}", path.display())).unwrap_or_default();
+    output::note(&format!(
+        "the cluster works until Ctrl-C: open the address below, or run `gossip top{option}` in another terminal"
+    ));
     let client = Client::new(socket::path(socket.clone()));
     tokio::select! {
         biased;

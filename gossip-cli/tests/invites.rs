@@ -107,7 +107,7 @@ fn commands_get_the_invite_only_on_request() {
         command.args(["--socket", &site.arg("a.sock"), "lock", "l", "--"]).args(words);
         command.env("GOSSIP_INVITE", invite.trim()).env("GOSSIP_PASS_INVITE", pass).output().unwrap()
     };
-    for (pass, has_invite) in [("", false), ("0", false), ("1", true)] {
+    for (pass, has_invite) in [("", false), ("0", false), ("1", true), ("true", true)] {
         let environment = String::from_utf8_lossy(&under_lock(pass, &["env"]).stdout).into_owned();
         assert!(environment.contains("GOSSIP_LOCK_TOKEN="));
         assert_eq!(environment.contains(invite.trim()), has_invite, "GOSSIP_PASS_INVITE={pass}");

@@ -101,7 +101,7 @@ impl Command {
 /// result or a log.
 fn withhold_invite(command: &mut std::process::Command) {
     let has_invite = std::env::var_os(Invite::VARIABLE).is_some_and(|invite| !invite.is_empty());
-    let is_wanted = std::env::var_os("GOSSIP_PASS_INVITE").is_some_and(|value| value == "1");
+    let is_wanted = std::env::var_os("GOSSIP_PASS_INVITE").is_some_and(|value| value == "1" || value == "true");
     if has_invite && !is_wanted {
         command.env_remove(Invite::VARIABLE).env(Invite::WITHHELD_VARIABLE, "1");
     }
