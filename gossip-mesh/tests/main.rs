@@ -7,6 +7,7 @@ mod keys;
 mod lifecycle;
 mod members;
 mod messages;
+mod newcomers;
 mod requests;
 mod runtimes;
 mod seats;

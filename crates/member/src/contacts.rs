@@ -156,6 +156,20 @@ impl<P: Peer> Contacts<P> {
         self.contacts.iter().any(Contact::has_missing)
     }
 
+    /// Whether any contact has ever answered.
+    pub(crate) fn has_met(&self) -> bool {
+        self.contacts.iter().any(|contact| contact.met)
+    }
+
+    /// The contacts that have never answered, other than this member itself.
+    pub(crate) fn silent(&self) -> impl Iterator<Item = &str> {
+        self.contacts.iter().filter(|contact| !contact.met && contact.is_missing()).map(|contact| contact.name.as_str())
+    }
+
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = &P> {
+        self.contacts.iter().flat_map(Contact::addresses).map(|address| &address.addr)
+    }
+
     /// Takes a name to resolve. It is not handed out again before [`Self::handle_resolved`] was called for it.
     pub fn poll_lookup(&mut self) -> Option<String> {
         let contact = self.contacts.iter_mut().find(|contact| contact.lookup == Lookup::Queued)?;
@@ -186,7 +200,7 @@ impl<P: Peer> Contacts<P> {
     /// Follows the members at the contacts' addresses. Call it with every event of the node.
     pub fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
-            Event::Members(_) | Event::Join { .. } => {}
+            Event::Members(_) | Event::Join { .. } | Event::SeenAt { .. } => {}
             #[cfg(feature = "identities")]
             Event::ForeignKey { .. } => {}
             _ => return,
@@ -201,7 +215,10 @@ impl<P: Peer> Contacts<P> {
                         contact.saw(&member.addr, is_missing.then_some(now), has_left);
                     }
                 }
-                Event::Join { contact: addr, result: Ok(_) } => contact.saw(addr, None, false),
+                // Behind NAT, a contact may be the outer address of this member.
+                Event::Join { contact: addr, result: Ok(_) } | Event::SeenAt { observed: addr, .. } => {
+                    contact.saw(addr, None, false);
+                }
                 #[cfg(feature = "identities")]
                 Event::ForeignKey { peer, .. } if contact.addresses().any(|at| at.addr == *peer) => {
                     contact.foreign_key = true;

@@ -18,7 +18,6 @@ use crate::contacts::Contacts;
 use crate::disk::TaskFiles;
 use crate::disk::{Disk, KeyFiles, Pieces, Stored};
 use crate::inbox::{Inbox, Letter};
-use crate::lifecycle::Arrival;
 use crate::output::Output;
 use crate::placement::Placement;
 use crate::profile::{Profile, ProfileError};
@@ -217,9 +216,9 @@ impl<P: Peer> Member<P> {
             inbox.set_refusing(&mut node, false);
         }
         let mut services = Services::new(
+            &node,
             now,
             placement,
-            Arrival::new(&node, now),
             Contacts::new(contacts, now),
             inbox,
             #[cfg(feature = "committee")]

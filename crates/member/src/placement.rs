@@ -17,6 +17,8 @@ pub struct Placement {
     pub zone: String,
     /// Whether the member hands its work over, and is about to leave.
     pub is_draining: bool,
+    /// Whether the member has a silent contact, behind which there may be a committee. Nobody should found one then.
+    pub(crate) awaits_contact: bool,
 }
 
 impl Placement {
@@ -27,6 +29,7 @@ impl Placement {
             [] => metadata.tags.remove("zone").unwrap_or_default(),
             configured => String::from_utf8_lossy(configured).into_owned(),
         };
-        Self { has_disk: metadata.has_disk, host: metadata.host, zone, is_draining: metadata.is_draining }
+        let Metadata { has_disk, host, is_draining, awaits_contact, .. } = metadata;
+        Self { has_disk, host, zone, is_draining, awaits_contact }
     }
 }

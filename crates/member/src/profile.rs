@@ -54,6 +54,8 @@ pub(crate) struct Metadata {
     pub(crate) host: Option<String>,
     #[serde(rename = "x", default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_draining: bool,
+    #[serde(rename = "w", default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_contact: bool,
 }
 
 impl Metadata {
@@ -103,8 +105,8 @@ impl Profile {
 
     /// As [`Self::encode`], and adds the placement if there is room for it.
     pub(crate) fn encode_with(&self, placement: &Placement, max: usize) -> Result<Vec<u8>, ProfileError> {
-        let Placement { has_disk, host, is_draining, .. } = placement.clone();
-        let bytes = Metadata { has_disk, host, is_draining, ..Metadata::of(self) }.encode();
+        let Placement { has_disk, host, is_draining, awaits_contact, .. } = placement.clone();
+        let bytes = Metadata { has_disk, host, is_draining, awaits_contact, ..Metadata::of(self) }.encode();
         if bytes.len() <= max { Ok(bytes) } else { self.encode(max) }
     }
 

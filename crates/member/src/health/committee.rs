@@ -5,17 +5,18 @@ use gossip_committee::{Committee, MAX_SEATS, Mode, Trouble};
 use gossip_core::{Node, Peer};
 
 use super::{Kind, Problem, count, names};
-use crate::seats::{Declared, Intent, find};
+use crate::seats::{Declared, Intent, find, find_waiting};
 
 /// Compares the committee with the one that the operator wants.
 pub(crate) fn seats<P: Peer>(
     node: &Node<P>,
     committee: &Committee<Registry>,
     declared: Option<&Declared>,
+    silent_contact: Option<&str>,
 ) -> Option<Problem> {
     let warning = |message: String, next| Some(Problem::warning(Kind::CommitteeSeats, None, message, next));
     if !committee.exists() {
-        return warning(unfounded(node, declared?), "start the missing members, or correct the declaration");
+        return Some(unfounded(node, declared?, silent_contact));
     }
     if committee.mode(node) == Mode::ReadOnly {
         return None;
@@ -50,8 +51,19 @@ pub(crate) fn seats<P: Peer>(
     warning(message.into(), "change the committee with `gossip committee`, or correct the declaration")
 }
 
-fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared) -> String {
+fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared, silent_contact: Option<&str>) -> Problem {
+    let warning = |reason: String, next: &str| {
+        Problem::warning(Kind::CommitteeSeats, None, format!("the declared committee is not founded: {reason}"), next)
+    };
     let members = node.members();
+    let of_other = find_waiting(&members).map(|id| format!("a contact of {}", names(node, &[id])));
+    if let Some(contact) = silent_contact.map(|name| format!("the contact {name}")).or(of_other) {
+        return warning(
+            format!("{contact} has not answered, and may know a committee"),
+            "start that contact; if the cluster is new, `gossip committee --size N` founds without it",
+        );
+    }
+
     let reason = match declared {
         _ if !declared.is_valid() => format!("it needs 1 to {MAX_SEATS} different members"),
         Declared::Size(wish) => format!("{} of {} members are live", wish.fill(&[], &members).len(), wish.size),
@@ -60,7 +72,7 @@ fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared) -> String {
             format!("{live} of {} are live", named.join(", "))
         }
     };
-    format!("the declared committee is not founded: {reason}")
+    warning(reason, "start the missing members, or correct the declaration")
 }
 
 fn is_as_declared<P: Peer>(node: &Node<P>, intent: &Intent, declared: &Declared) -> bool {

@@ -133,7 +133,7 @@ impl Arrival {
             self.step = Step::Done;
             self.check_at = None;
         } else {
-            self.check_at = Some(now + (waited / PAUSE_SHARE).min(config.probe_timeout).max(MIN_PAUSE));
+            self.check_at = Some(now + pause_after(node, waited));
         }
     }
 }
@@ -153,8 +153,7 @@ impl Copying {
             _ => {}
         }
 
-        // A full store takes no more keys. That is a problem of its own.
-        if source.is_copied || node.kv().len() + node.kv().tombstones() >= node.config().kv.max_entries {
+        if source.is_copied || is_full(node) {
             return true;
         }
         if now >= source.answered_at + node.config().membership.suspicion.patience {
@@ -173,8 +172,18 @@ impl Copying {
     }
 }
 
+/// The pause before the next question for the keys.
+pub(super) fn pause_after<P: Peer>(node: &Node<P>, waited: Duration) -> Duration {
+    (waited / PAUSE_SHARE).min(node.config().membership.probe_timeout).max(MIN_PAUSE)
+}
+
+/// A full store takes no more keys. That is a problem of its own.
+pub(super) fn is_full<P: Peer>(node: &Node<P>) -> bool {
+    node.kv().len() + node.kv().tombstones() >= node.config().kv.max_entries
+}
+
 /// Milliseconds by which a member has started before this one.
-fn lead<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
+pub(super) fn lead<P: Peer>(node: &Node<P>, id: NodeId) -> u64 {
     let member = node.members().get(id).filter(|member| member.status.is_live());
     member.map_or(0, |member| node.identity().generation.saturating_sub(member.generation))
 }

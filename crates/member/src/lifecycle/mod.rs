@@ -1,6 +1,7 @@
 //! A member's life: it joins, is ready, drains, and stops. `services/lifecycle.rs` moves it from phase to phase.
 
 mod arrival;
+mod contact_check;
 mod parts;
 
 use std::fmt;
@@ -9,6 +10,7 @@ use gossip_core::{Instant, Node, Peer};
 
 use crate::health::{Problem, count};
 pub(crate) use arrival::Arrival;
+pub(crate) use contact_check::{ContactCheck, Heard};
 pub(crate) use parts::{InboxPart, NodePart};
 
 /// The phases of a member, in their order.

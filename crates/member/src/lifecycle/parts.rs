@@ -2,7 +2,7 @@
 
 use gossip_core::{Instant, Node, Peer};
 
-use super::{Arrival, Awaited, Owed, Part};
+use super::{Arrival, Awaited, ContactCheck, Owed, Part};
 use crate::contacts::Contacts;
 use crate::disk::Disk;
 use crate::health::{self, Problem, Symptoms};
@@ -12,6 +12,7 @@ use crate::query::Queries;
 /// Membership, keys and published messages.
 pub(crate) struct NodePart<'a, P> {
     pub(crate) arrival: &'a Arrival,
+    pub(crate) contact_check: &'a ContactCheck<P>,
     pub(crate) contacts: &'a Contacts<P>,
     pub(crate) symptoms: &'a Symptoms<P>,
     pub(crate) disk: Option<&'a Disk>,
@@ -19,7 +20,7 @@ pub(crate) struct NodePart<'a, P> {
 
 impl<P: Peer> Part<P> for NodePart<'_, P> {
     fn awaited(&self, _: &Node<P>) -> Option<Awaited> {
-        self.arrival.awaited()
+        self.arrival.awaited().or(self.contact_check.is_stranded().then_some(Awaited::Contact))
     }
 
     fn is_busy(&self, node: &Node<P>) -> bool {
@@ -41,7 +42,10 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
         let has_failed = self.arrival.has_failed(node, now);
         let mut problems = health::node::problems(node, now);
         problems.extend(self.symptoms.problems(now));
-        problems.extend(self.contacts.troubles(node, now).iter().map(|trouble| health::contact(trouble, has_failed)));
+        for mut trouble in self.contacts.troubles(node, now) {
+            trouble.alone |= self.contact_check.is_stranded();
+            problems.push(health::contact(&trouble, has_failed));
+        }
         problems.extend(self.disk.into_iter().flat_map(health::disk));
         problems
     }

@@ -11,6 +11,8 @@ pub(crate) struct Cx<'a, P: Peer> {
     pub(crate) has_disk: bool,
     /// Whether any contact is configured, even this member itself.
     pub(crate) has_contacts: bool,
+    /// Whether the member needs the answer of a contact before it may found a committee.
+    pub(crate) awaits_contact: bool,
     /// Whether the member drains, and still has tasks or requests. They may need locks.
     pub(crate) is_finishing_work: bool,
 }

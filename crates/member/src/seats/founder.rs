@@ -10,6 +10,7 @@ use gossip_committee::{Faults, Ticket};
 use gossip_core::{Instant, Members, NodeId, Peer};
 
 use super::{Cx, Declared, Growth};
+use crate::placement::Placement;
 use crate::profile::Profile;
 
 /// Time for which a choice by size has to stay the same.
@@ -36,7 +37,7 @@ impl Founder {
             Declared::Size(growth) => (growth.fill(&[], &members), SETTLE_TIME),
         };
         let may_have_forgotten = members.live() <= 1 && !cx.has_disk && cx.now.since(joined) < DISCOVERY_TIME;
-        if list.len() < declared.size() || !list.contains(&cx.me()) || may_have_forgotten {
+        if list.len() < declared.size() || !list.contains(&cx.me()) || may_have_forgotten || lacks_contact(cx) {
             return self.withdraw(cx);
         }
         self.found(cx, list, Faults::Crashes, settle_time);
@@ -46,8 +47,8 @@ impl Founder {
     pub(super) fn by_wish<P: Peer>(&mut self, cx: &mut Cx<'_, P>, wish: &Growth, faults: Faults, joined: Instant) {
         let members = cx.node.members();
         let list = wish.fill(&[], &members);
-        let expects_more = cx.has_contacts && members.live() <= wish.size / 2 && cx.now.since(joined) < DISCOVERY_TIME;
-        if list.is_empty() || expects_more {
+        let expects_more = cx.has_contacts && members.live() <= wish.size / 2 || lacks_contact(cx);
+        if list.is_empty() || expects_more && cx.now.since(joined) < DISCOVERY_TIME {
             return self.withdraw(cx);
         }
         let is_alone = !cx.has_contacts && members.live() <= 1;
@@ -72,6 +73,18 @@ impl Founder {
             cx.client.committee_mut().withdraw(cx.node, cx.now);
         }
     }
+}
+
+/// Whether the live members may be newcomers that have met only each other.
+fn lacks_contact<P: Peer>(cx: &Cx<'_, P>) -> bool {
+    let members = cx.node.members();
+    let has_unknown = members.iter().any(|member| member.status.is_live() && members.awaits_metadata(member.id));
+    cx.awaits_contact || has_unknown || find_waiting(&members).is_some()
+}
+
+/// A live member that waits for a silent contact.
+pub(crate) fn find_waiting<P: Peer>(members: &Members<'_, P>) -> Option<NodeId> {
+    members.iter().find(|member| member.status.is_live() && Placement::of(member).awaits_contact).map(|it| it.id)
 }
 
 /// The live member with this name or id.

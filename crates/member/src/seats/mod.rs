@@ -26,7 +26,7 @@ pub use choice::has_tags;
 pub(crate) use context::Cx;
 use departure::Departure;
 use founder::Founder;
-pub(crate) use founder::find;
+pub(crate) use founder::{find, find_waiting};
 pub use intent::Growth;
 pub(crate) use intent::Intent;
 use resize::Resize;
@@ -71,7 +71,8 @@ pub(crate) struct Seats {
     pub(crate) declared: Option<Declared>,
     /// Since when the member knows its cluster.
     joined: Option<Instant>,
-    had_committee: bool,
+    /// Since when the member knows a committee.
+    known_since: Option<Instant>,
     founder: Founder,
     arrival: Option<Arrival>,
     resize: Option<Resize>,
@@ -87,7 +88,7 @@ impl Seats {
         Self {
             declared,
             joined: None,
-            had_committee: false,
+            known_since: None,
             founder: Founder::default(),
             arrival: Some(Arrival::default()),
             resize: None,
@@ -103,6 +104,10 @@ impl Seats {
         self.arrival.as_ref().map(|arrival| if arrival.has_state() { Awaited::Vote } else { Awaited::Committee })
     }
 
+    pub(crate) fn known_since(&self) -> Option<Instant> {
+        self.known_since
+    }
+
     pub(crate) fn is_handing_over(&self) -> bool {
         self.departure.as_ref().is_some_and(|departure| !departure.is_over)
     }
@@ -113,7 +118,7 @@ impl Seats {
 
     /// The answer to a founding comes when the other members know the committee.
     pub(crate) fn is_resizing(&self) -> bool {
-        self.resize.is_some() || self.had_committee && !self.founder.tickets.is_empty()
+        self.resize.is_some() || self.known_since.is_some() && !self.founder.tickets.is_empty()
     }
 
     pub(crate) fn resize(&mut self, now: Instant, wish: Growth, faults: Faults) {
@@ -154,8 +159,8 @@ impl Seats {
             self.joined = Some(cx.now);
             self.wake(cx.now);
         }
-        if cx.committee().exists() != self.had_committee {
-            self.had_committee = !self.had_committee;
+        if cx.committee().exists() != self.known_since.is_some() {
+            self.known_since = cx.committee().exists().then_some(cx.now);
             self.end_founding(cx);
             self.wake(cx.now);
         }
@@ -200,7 +205,7 @@ impl Seats {
         }
         let Some(joined) = self.joined else { return false };
 
-        if !self.had_committee {
+        if self.known_since.is_none() {
             self.arrival.take_if(|arrival| self.declared.is_none() || arrival.is_overdue(cx));
             match (&self.resize, &self.declared) {
                 (Some(resize), _) => self.founder.by_wish(cx, &resize.wish, resize.faults, joined),

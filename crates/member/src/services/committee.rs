@@ -1,5 +1,7 @@
 //! The rules between the committee and the member's phases.
 
+use std::time::Duration;
+
 use gossip_committee::registry::ClientNews;
 use gossip_committee::{Faults, Refused};
 use gossip_core::{Instant, Node, Peer};
@@ -9,6 +11,9 @@ use crate::health::{self, Problem};
 use crate::lifecycle::{Awaited, Owed, Part, Phase};
 use crate::output::Output;
 use crate::seats::{Cx, Growth, Seats, is_valid_size};
+
+/// Time in which the other members hear of a committee. The mark of an awaited contact stays at least as long.
+const SPREAD_TIME: Duration = Duration::from_secs(30);
 
 impl<P: Peer> Services<P> {
     /// Founds a committee by this wish, or lets the committee grow or shrink to it. It begins once the member knows its
@@ -53,6 +58,29 @@ impl<P: Peer> Services<P> {
         let knows_cluster = self.knows_cluster();
         let is_draining = self.phase() >= Phase::Draining;
         self.with_seats(node, now, |seats, cx| seats.advance(cx, knows_cluster, is_draining));
+        self.announce_awaited_contact(node, now);
+        // A committee that has ended is founded again by the same rules.
+        if knows_cluster && self.awaits_contact() {
+            self.contact_check.resume(now);
+        }
+    }
+
+    /// Keeps members that have joined through this one from founding a committee.
+    fn announce_awaited_contact(&mut self, node: &mut Node<P>, now: Instant) {
+        let known_since = self.seats.known_since();
+        if !self.contact_check.has_begun() || known_since.is_some_and(|since| now < since + SPREAD_TIME) {
+            return;
+        }
+        let has_late_contact = self.placement.awaits_contact || self.contacts.silent().next().is_some();
+        let awaits_contact = known_since.is_none() && has_late_contact && self.awaits_contact();
+        if awaits_contact != self.placement.awaits_contact {
+            self.placement.awaits_contact = awaits_contact;
+            self.announce_placement(node, now);
+        }
+    }
+
+    fn awaits_contact(&self) -> bool {
+        !self.contact_check.has_heard(self.wanted_contacts())
     }
 
     pub(super) fn handle_committee_news(&mut self, node: &mut Node<P>, now: Instant, news: ClientNews) {
@@ -83,10 +111,19 @@ impl<P: Peer> Services<P> {
     ) -> R {
         let has_disk = self.disk.is_some();
         let has_contacts = self.contacts.names().next().is_some();
+        let awaits_contact = self.awaits_contact();
         let is_finishing_work = self.phase() == Phase::Draining && self.has_work(node);
         f(
             &mut self.seats,
-            &mut Cx { node, now, client: &mut self.committee, has_disk, has_contacts, is_finishing_work },
+            &mut Cx {
+                node,
+                now,
+                client: &mut self.committee,
+                has_disk,
+                has_contacts,
+                awaits_contact,
+                is_finishing_work,
+            },
         )
     }
 
@@ -119,7 +156,9 @@ impl<P: Peer> Part<P> for CommitteePart<'_, P> {
         let troubles = committee.troubles(node, now);
         let mut problems: Vec<_> = troubles.iter().map(|trouble| health::committee::problem(node, trouble)).collect();
         if self.0.phase() == Phase::Ready {
-            problems.extend(health::committee::seats(node, committee.committee(), seats.declared.as_ref()));
+            let silent_contact = self.0.contacts.silent().next().filter(|_| self.0.awaits_contact());
+            let declared = seats.declared.as_ref();
+            problems.extend(health::committee::seats(node, committee.committee(), declared, silent_contact));
         }
         problems
     }

@@ -7,7 +7,7 @@ use gossip_core::{Instant, Node, Peer, Unconfirmed};
 
 use super::Services;
 use crate::health::{self, Kind, Problem};
-use crate::lifecycle::{Awaited, InboxPart, NodePart, Owed, Part, Phase};
+use crate::lifecycle::{Awaited, Heard, InboxPart, NodePart, Owed, Part, Phase};
 use crate::output::Output;
 use crate::profile::{Metadata, Profile, ProfileError};
 
@@ -76,7 +76,7 @@ impl<P: Peer> Services<P> {
         let mut problems = self.ask_parts(|part| part.problems(node, now));
         let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
         match self.awaited(node).first() {
-            Some(Awaited::Contact) if blames_contact => {}
+            Some(Awaited::Contact) if blames_contact && !self.contact_check.is_stranded() => {}
             // The last contact was removed a moment ago.
             Some(Awaited::Contact) if self.arrival.has_failed(node, now) && !self.contacts.has_missing() => {}
             Some(awaited) => problems.push(health::joining(*awaited, self.started)),
@@ -112,17 +112,11 @@ impl<P: Peer> Services<P> {
     /// Takes all steps that the parts allow, and plans the next look at them.
     pub(crate) fn advance(&mut self, node: &mut Node<P>, now: Instant) {
         self.check_at = None;
-        if !self.knows_cluster() {
-            self.arrival.advance(node, &self.contacts, now);
-            #[cfg(feature = "tasks")]
-            self.advance_tasks(node, now);
-            #[cfg(feature = "committee")]
-            if self.knows_cluster() {
-                self.advance_seats(node, now);
-            }
+        if self.is_arriving() {
+            self.arrive(node, now);
         }
         match self.step {
-            Step::Joining if !self.knows_cluster() => {}
+            Step::Joining if !self.knows_cluster() || self.contact_check.is_stranded() => {}
             Step::Joining if !self.awaited(node).is_empty() => self.check_later(self.started, now),
             Step::Joining => {
                 self.step = Step::Ready;
@@ -134,11 +128,52 @@ impl<P: Peer> Services<P> {
         }
     }
 
+    pub(super) fn lifecycle_timeout(&self) -> Option<Instant> {
+        [self.check_at, self.arrival.poll_timeout(), self.contact_check.poll_timeout()].into_iter().flatten().min()
+    }
+
+    /// Whether the member still waits for contacts, or for their keys.
+    pub(super) fn is_arriving(&self) -> bool {
+        !self.knows_cluster() || self.contact_check.poll_timeout().is_some()
+    }
+
+    fn arrive(&mut self, node: &mut Node<P>, now: Instant) {
+        self.arrival.advance(node, &self.contacts, now);
+        if self.arrival.awaited() != Some(Awaited::Contact) {
+            self.contact_check.begin(node, &self.contacts, now);
+        }
+        #[cfg(feature = "committee")]
+        let was_stranded = self.contact_check.is_stranded();
+        if self.knows_cluster() {
+            self.contact_check.advance(node, &self.contacts, self.wanted_contacts(), now);
+        }
+
+        #[cfg(feature = "tasks")]
+        self.advance_tasks(node, now);
+        #[cfg(feature = "committee")]
+        {
+            if was_stranded && !self.contact_check.is_stranded() {
+                self.await_committee(now);
+            }
+            self.advance_seats(node, now);
+        }
+    }
+
+    #[cfg_attr(not(feature = "committee"), allow(clippy::unused_self))]
+    pub(super) fn wanted_contacts(&self) -> Heard {
+        #[cfg(feature = "committee")]
+        if matches!(self.seats.declared, Some(crate::Declared::Size(_))) && !self.committee.committee().exists() {
+            return Heard::All;
+        }
+        Heard::Some
+    }
+
     fn finish_work(&mut self, node: &mut Node<P>, since: Instant, now: Instant) {
         let work_until = since + WORK_TIMEOUT;
         if self.is_busy(node) && now < work_until {
-            if now >= since + ANNOUNCE_DELAY {
-                self.announce_draining(node, now);
+            if now >= since + ANNOUNCE_DELAY && !self.placement.is_draining {
+                self.placement.is_draining = true;
+                self.announce_placement(node, now);
             }
             return self.check_later(since, now);
         }
@@ -170,13 +205,11 @@ impl<P: Peer> Services<P> {
         self.outputs.push_back(Output::HandedOver);
     }
 
-    fn announce_draining(&mut self, node: &mut Node<P>, now: Instant) {
-        if std::mem::replace(&mut self.placement.is_draining, true) {
-            return;
-        }
+    pub(super) fn announce_placement(&self, node: &mut Node<P>, now: Instant) {
         let me = node.members().get(node.identity().id);
         if let Some(mut metadata) = me.and_then(|me| Metadata::decode(me.metadata)) {
-            metadata.is_draining = true;
+            metadata.is_draining = self.placement.is_draining;
+            metadata.awaits_contact = self.placement.awaits_contact;
             // It may not fit. The parts also refuse new work by themselves.
             _ = node.set_metadata(now, &metadata.encode());
         }
@@ -193,7 +226,13 @@ impl<P: Peer> Services<P> {
     fn ask_parts<A: IntoIterator>(&self, question: impl Fn(&dyn Part<P>) -> A) -> Vec<A::Item> {
         let disk = self.disk.as_ref();
         let parts: &[&dyn Part<P>] = &[
-            &NodePart { arrival: &self.arrival, contacts: &self.contacts, symptoms: &self.symptoms, disk },
+            &NodePart {
+                arrival: &self.arrival,
+                contact_check: &self.contact_check,
+                contacts: &self.contacts,
+                symptoms: &self.symptoms,
+                disk,
+            },
             &InboxPart { inbox: self.inbox.as_ref(), has_disk: disk.is_some() },
             &self.queries,
             #[cfg(feature = "committee")]

@@ -28,7 +28,7 @@ use crate::health::Symptoms;
 use crate::inbox::Inbox;
 #[cfg(feature = "tasks")]
 use crate::leaving::Leaving;
-use crate::lifecycle::Arrival;
+use crate::lifecycle::{Arrival, ContactCheck};
 use crate::output::Output;
 #[cfg(all(feature = "tasks", feature = "committee"))]
 use crate::permits::{Cx, Permits};
@@ -53,6 +53,7 @@ pub struct Services<P: Peer> {
     check_at: Option<Instant>,
     placement: Placement,
     arrival: Arrival,
+    contact_check: ContactCheck<P>,
     contacts: Contacts<P>,
     inbox: Option<Inbox>,
     queries: Queries,
@@ -82,9 +83,9 @@ pub struct Services<P: Peer> {
 impl<P: Peer> Services<P> {
     #[allow(clippy::too_many_arguments, reason = "one for each part")]
     pub(crate) fn new(
+        node: &Node<P>,
         now: Instant,
         placement: Placement,
-        arrival: Arrival,
         contacts: Contacts<P>,
         inbox: Option<Inbox>,
         #[cfg(feature = "committee")] committee: Client,
@@ -99,7 +100,8 @@ impl<P: Peer> Services<P> {
             step: Step::Joining,
             check_at: None,
             placement,
-            arrival,
+            arrival: Arrival::new(node, now),
+            contact_check: ContactCheck::new(node),
             contacts,
             inbox,
             queries: Queries::new(seed),
@@ -305,6 +307,7 @@ impl<P: Peer> Layer<P> for Services<P> {
         }
         self.contacts.handle_event(node, now, event);
         self.arrival.handle_event(event);
+        self.contact_check.handle_event(event);
         self.symptoms.handle_event(node, now, event);
         #[cfg(feature = "tasks")]
         if self.reputation.handle_event(&mut self.tasks, node, now, event) {
@@ -319,7 +322,9 @@ impl<P: Peer> Layer<P> for Services<P> {
         }
         match event {
             // The events that follow belong to the same packet, and may tell of more members.
-            Event::Members(_) if !self.knows_cluster() => self.check_at = Some(now),
+            Event::Members(_) | Event::Join { .. } | Event::SeenAt { .. } if self.is_arriving() => {
+                self.check_at = Some(now);
+            }
             Event::Left => self.step = Step::Stopped,
             _ => {}
         }
@@ -347,7 +352,7 @@ impl<P: Peer> Layer<P> for Services<P> {
         #[cfg(feature = "tasks")]
         self.reputation.handle_timeout(&mut self.tasks, node, now);
         self.disk.iter_mut().for_each(|disk| disk.handle_timeout(node, now));
-        if [self.check_at, self.arrival.poll_timeout()].into_iter().flatten().any(|at| at <= now) {
+        if self.lifecycle_timeout().is_some_and(|at| at <= now) {
             self.advance(node, now);
         }
     }
@@ -363,8 +368,7 @@ impl<P: Peer> Layer<P> for Services<P> {
             self.contacts.poll_timeout(),
             #[cfg(feature = "committee")]
             self.seats.poll_timeout(),
-            self.check_at,
-            self.arrival.poll_timeout(),
+            self.lifecycle_timeout(),
             #[cfg(all(feature = "tasks", feature = "committee"))]
             self.permits.poll_timeout(),
             #[cfg(feature = "tasks")]

@@ -1,0 +1,169 @@
+//! Tells the cluster from new members that have met only each other. Any silent contact may be the way to the cluster.
+//!
+//! A member is ready once it has heard one contact. A committee that is declared by size needs all of them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gossip_core::kv::CatchUp;
+use gossip_core::{Event, Instant, Node, NodeId, Peer, Status};
+
+use super::arrival::{is_full, lead, pause_after};
+use crate::contacts::Contacts;
+
+/// Lead in generations, which count milliseconds, from which any member counts as a contact.
+const SENIOR_MS: u64 = 10_000;
+/// Time for which the other addresses of a name are awaited. They may be stale, or of another address family.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
+/// Time between two checks while contacts are silent.
+const SILENT_PAUSE: Duration = Duration::from_secs(1);
+/// Maximum number of members whose keys are copied.
+const MAX_SOURCES: usize = 16;
+
+/// The contacts that have answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Heard {
+    Nobody,
+    Some,
+    All,
+}
+
+#[derive(Debug)]
+pub(crate) struct ContactCheck<P> {
+    /// Whether the disk remembers other members. The contacts may be gone for good then.
+    had_company: bool,
+    /// The address of the last join that has succeeded. The application may name others than the contacts.
+    joined_through: Option<P>,
+    company_since: Option<Instant>,
+    /// The contacts whose keys this member has. `None` until it has company or is a cluster of one.
+    heard: Option<Heard>,
+    copying: Option<Copying>,
+    check_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Copying {
+    began: Instant,
+    copied: BTreeSet<NodeId>,
+}
+
+impl<P: Peer> ContactCheck<P> {
+    pub(crate) fn new(node: &Node<P>) -> Self {
+        let had_company = node.cluster_id().is_some();
+        Self { had_company, joined_through: None, company_since: None, heard: None, copying: None, check_at: None }
+    }
+
+    /// Whether the member has company, but none that is known to be the cluster.
+    pub(crate) fn is_stranded(&self) -> bool {
+        self.heard == Some(Heard::Nobody)
+    }
+
+    pub(crate) fn has_begun(&self) -> bool {
+        self.heard.is_some()
+    }
+
+    pub(crate) fn has_heard(&self, wanted: Heard) -> bool {
+        self.heard >= Some(wanted)
+    }
+
+    pub(crate) fn handle_event(&mut self, event: &Event<P>) {
+        if let Event::Join { contact, result: Ok(_) } = event {
+            self.joined_through = Some(contact.clone());
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.check_at
+    }
+
+    /// Notes the contacts that have answered when the member first has company. Its arrival copies their keys.
+    pub(crate) fn begin(&mut self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) {
+        if !self.has_begun() {
+            self.company_since = Some(now);
+            self.heard = Some(self.count_answers(node, contacts, now).min(Heard::Some));
+        }
+    }
+
+    /// Plans a check, because more contacts are wanted than before.
+    #[cfg(feature = "committee")]
+    pub(crate) fn resume(&mut self, now: Instant) {
+        self.check_at.get_or_insert(now);
+    }
+
+    /// Copies the keys of contacts that have answered later. The arrival must be over: a node has one source at a time.
+    pub(crate) fn advance(&mut self, node: &mut Node<P>, contacts: &Contacts<P>, wanted: Heard, now: Instant) {
+        if self.has_heard(wanted) {
+            self.check_at = None;
+            return;
+        }
+        let answered = self.count_answers(node, contacts, now).min(wanted);
+        if self.has_heard(answered) {
+            self.ask_for_own_address(node, now);
+            self.check_at = Some(now + SILENT_PAUSE);
+            return;
+        }
+
+        let sources = self.sources(node, contacts);
+        let copying = self.copying.get_or_insert(Copying { began: now, copied: BTreeSet::new() });
+        self.check_at = Some(now + pause_after(node, now.since(copying.began)));
+        if copying.ask(node, &sources, now) {
+            self.heard = Some(answered);
+            self.copying = None;
+        }
+    }
+
+    fn count_answers(&self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) -> Heard {
+        let awaits_addresses = contacts.has_missing() && self.time_in_company(now) < ADDRESS_TIMEOUT;
+        if contacts.silent().next().is_none() && !awaits_addresses {
+            Heard::All
+        } else if contacts.has_met() || self.had_company || self.joined_through.is_some() || senior(node).is_some() {
+            Heard::Some
+        } else {
+            Heard::Nobody
+        }
+    }
+
+    fn sources(&self, node: &Node<P>, contacts: &Contacts<P>) -> Vec<NodeId> {
+        let members = node.members();
+        let addresses = self.joined_through.iter().chain(contacts.addresses());
+        let others = addresses.filter_map(|addr| members.at(addr)).filter(|member| member.id != node.identity().id);
+        senior(node).into_iter().chain(others.map(|member| member.id)).take(MAX_SOURCES).collect()
+    }
+
+    /// Behind NAT, the silent contact may be this member itself. The answer to a join tells its outer address.
+    fn ask_for_own_address(&self, node: &mut Node<P>, now: Instant) {
+        let is_due = self.check_at <= Some(now) && self.time_in_company(now) < ADDRESS_TIMEOUT;
+        if !is_due || !self.is_stranded() {
+            return;
+        }
+        let me = node.identity().id;
+        let other = node.members().iter().find(|member| member.id != me && member.status == Status::Alive);
+        if let Some(addr) = other.map(|member| member.addr.clone()) {
+            node.retry_join(now, &addr);
+        }
+    }
+
+    fn time_in_company(&self, now: Instant) -> Duration {
+        self.company_since.map_or(Duration::ZERO, |since| now.since(since))
+    }
+}
+
+impl Copying {
+    /// Asks the sources in turn. Returns whether this member has the keys of all.
+    fn ask<P: Peer>(&mut self, node: &mut Node<P>, sources: &[NodeId], now: Instant) -> bool {
+        self.copied.retain(|id| sources.contains(id));
+        for source in sources {
+            if !self.copied.contains(source) && node.catch_up(now, *source) != CatchUp::Done {
+                return is_full(node);
+            }
+            self.copied.insert(*source);
+        }
+        true
+    }
+}
+
+/// The live member that has run longest, if it started well before this one.
+fn senior<P: Peer>(node: &Node<P>) -> Option<NodeId> {
+    let oldest = node.members().iter().map(|member| member.id).max_by_key(|id| lead(node, *id));
+    oldest.filter(|id| lead(node, *id) >= SENIOR_MS)
+}
