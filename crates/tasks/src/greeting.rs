@@ -110,6 +110,13 @@ impl Tasks {
         }
     }
 
+    /// Handles the answer of version 1. Release 0.1.2 sends the same message unasked, as a probe.
+    pub(crate) fn handle_plain_greeting(&mut self, sender: Identity) {
+        if self.greetings.awaited.contains_key(&sender.id) && !self.greetings.takes_pieces(sender.id) {
+            self.handle_version(sender, 1);
+        }
+    }
+
     /// Tells a worker of the waiting tasks again, since it may take more of them than before.
     fn offer_again(&mut self, worker: NodeId) {
         let is_able = |skill: &&Skill| self.next_task(worker, skill, |_| true).is_some();

@@ -162,7 +162,7 @@ impl Tasks {
                 }
             }
             Message::Hello { asks: true } => self.greet_back(from.id),
-            Message::Hello { asks: false } => self.handle_version(from, 1),
+            Message::Hello { asks: false } => self.handle_plain_greeting(from),
             Message::Version(version) => self.handle_version(from, version),
             Message::Unstarted(id) => self.handle_unstarted(from.id, id),
             Message::Probe => (),
@@ -310,6 +310,23 @@ mod tests {
         let refused = tasks.submit(&mut node, NOW, task);
         assert_eq!(refused, Err(crate::news::SubmitError::Full { max: 20_000 }));
         assert!(tasks.store.logs.len() < 50, "{} logs", tasks.store.logs.len());
+    }
+
+    #[test]
+    fn a_probe_of_release_0_1_2_does_not_make_its_sender_an_older_version() {
+        let (mut node, mut tasks) = start();
+        let probe = Message::Hello { asks: false }.encode(NOW);
+        receive(&mut node, &mut tasks, member(2), &probe);
+        assert!(!tasks.greetings.is_old(member(2).id));
+
+        tasks.ask_version(member(2).id);
+        receive(&mut node, &mut tasks, member(2), &probe);
+        assert!(tasks.greetings.is_old(member(2).id));
+
+        receive(&mut node, &mut tasks, member(2), &Message::Version(2).encode(NOW));
+        tasks.ask_version(member(2).id);
+        receive(&mut node, &mut tasks, member(2), &probe);
+        assert!(tasks.greetings.takes_pieces(member(2).id));
     }
 
     #[test]

@@ -89,7 +89,7 @@ impl Tasks {
         self.unreachable.retain(|worker, _| self.cluster.advert(*worker).is_some());
         self.probe = (!self.unreachable.is_empty()).then_some(now + PROBE_INTERVAL);
         for worker in self.unreachable.keys().copied().collect::<Vec<_>>() {
-            self.say(worker, &Message::Hello { asks: false }, Sent::Note);
+            self.say(worker, &Message::Hello { asks: true }, Sent::Note);
         }
     }
 }
