@@ -306,10 +306,8 @@ impl<P: Peer> Node<P> {
         let probe =
             matches!(purpose, Purpose::Membership(membership::Intent::Ping { .. } | membership::Intent::Ack { .. }));
         self.write_purpose(now, to, purpose, &mut packet);
-        // Frames carry no gossip: it should go to many members, a little to each. If sending has to wait, probes carry
-        // none either, so that they do not delay the next ones.
-        if let Some(row) = row.filter(|_| to.max_len.is_none() && to.lane == Lane::Datagram && self.has_room()) {
-            self.fill(now, row, &mut packet, probe);
+        if let Some(row) = row.filter(|_| to.max_len.is_none()) {
+            self.add_gossip(now, to.lane, row, &mut packet, probe);
         }
         if packet.len() <= header {
             return None;
@@ -322,6 +320,20 @@ impl<P: Peer> Node<P> {
             return Some(len);
         }
         Some(packet.finish(&self.shared.hashes))
+    }
+
+    /// Frames carry no gossip: it should go to many members, a little to each. If sending has to wait, probes carry
+    /// none either, so that they do not delay the next ones.
+    #[inline]
+    fn add_gossip(&mut self, now: Instant, lane: Lane, row: MemberIndex, packet: &mut Writer<'_>, is_probe: bool) {
+        if lane == Lane::Datagram && self.has_room() {
+            self.fill(now, row, packet, is_probe);
+        }
+        // A member that joins over the stream lane needs the fingerprint to find out that it has all keys.
+        #[cfg(feature = "kv")]
+        if lane == Lane::Stream && is_probe {
+            self.kv.piggyback_on_probe(&mut self.shared.cx(now), packet);
+        }
     }
 
     /// Writes the sections for which the packet is made, and counts their bytes.

@@ -242,12 +242,13 @@ impl<P: Peer> Strangers<P> {
         self.list.iter_mut().find(|stranger| stranger.addr == *addr)
     }
 
-    /// Notes an unknown sender. `is_member` says whether the one noted before at this address is a member there by now.
-    fn note(&mut self, stranger: Stranger<P>, is_member: impl Fn(&Name) -> bool) {
+    /// Notes an unknown sender. `is_settled` says whether the one noted before at this address is a member there by now,
+    /// or has left.
+    fn note(&mut self, stranger: Stranger<P>, is_settled: impl Fn(&Name) -> bool) {
         if let Some(known) = self.find(&stranger.addr) {
             // A recorded question must not hide the node that is really there. A silent one may have been replaced.
             let is_there = known.fresh && stranger.heard.since(known.heard) < PAUSE;
-            if stranger.fresh || !is_there || known.name.as_ref().is_some_and(is_member) {
+            if stranger.fresh || !is_there || known.name.as_ref().is_some_and(is_settled) {
                 *known = stranger;
             }
         } else if self.list.len() < MAX_STRANGERS {

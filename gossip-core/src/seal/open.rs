@@ -9,7 +9,7 @@ use crate::identity::Identity;
 use crate::lane::Lane;
 #[cfg(feature = "identities")]
 use crate::membership::Membership;
-use crate::membership::{ME, MemberIndex, Table};
+use crate::membership::{ME, MemberIndex, Status, Table};
 use crate::peer::Peer;
 use crate::protocol::Source;
 use crate::time::Instant;
@@ -351,9 +351,12 @@ impl<P: Peer> Seal<P> {
                 return;
             }
         }
-        let is_member =
-            |name: &Name| row_of(seal_cx.table, name).is_some_and(|row| seal_cx.table.is_live_at(row, seal_cx.peer));
-        self.strangers.note(Stranger { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_member);
+        let is_settled = |name: &Name| {
+            let table = seal_cx.table;
+            row_of(table, name)
+                .is_some_and(|row| table.is_live_at(row, seal_cx.peer) || table.row(row).status == Status::Left)
+        };
+        self.strangers.note(Stranger { addr: seal_cx.peer.clone(), name, line, fresh, heard: seal_cx.now }, is_settled);
     }
 
     /// Handles KEY and SEEN, by which members say which packets they can take. Malformed ones are ignored.

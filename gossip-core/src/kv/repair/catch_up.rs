@@ -7,10 +7,13 @@ use alloc::vec::Vec;
 
 use crate::identity::Identity;
 use crate::kv::KvState;
-use crate::kv::data::context::max_writers;
+use crate::kv::data::context::{max_writers, missing};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source};
 use crate::wire::kv::{ContextPage, Section};
+
+/// Maximum number of runs that are awaited for one writer. A writer that was killed may leave gaps between its writes.
+const MAX_RUNS: usize = 8;
 
 /// The state of [`Node::catch_up`](crate::Node::catch_up).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +39,8 @@ pub(in crate::kv) struct CatchingUp {
     source: Identity,
     has_answered: bool,
     listed: Listed,
-    /// Listed writers, each with the counter up to which the source has all of its writes.
-    awaited: Vec<(Identity, u64)>,
+    /// Listed writers, each with the first and the last counter of a run of writes that the source has.
+    awaited: Vec<(Identity, (u64, u64))>,
 }
 
 impl CatchingUp {
@@ -47,8 +50,9 @@ impl CatchingUp {
             return;
         }
         let new = page.writers.iter().filter(|seen| Listed::Through(Some(seen.writer)) > listed);
-        let room = max_writers.saturating_sub(self.awaited.len());
-        self.awaited.extend(new.map(|seen| (seen.writer, seen.through)).take(room));
+        let room = max_writers.saturating_mul(MAX_RUNS).saturating_sub(self.awaited.len());
+        let runs = new.flat_map(|seen| seen.runs().take(MAX_RUNS).map(move |run| (seen.writer, run)));
+        self.awaited.extend(runs.take(room));
 
         let last = page.writers.iter().last().map(|seen| seen.writer);
         self.listed = listed.max(if page.cut { Listed::Through(last) } else { Listed::All });
@@ -63,7 +67,7 @@ impl<P: Peer> KvState<P> {
             listed: Listed::Through(None),
             awaited: Vec::new(),
         });
-        state.awaited.retain(|(writer, last)| self.context.through(*writer) < *last);
+        state.awaited.retain(|(writer, run)| !missing(&[*run], self.context.runs(*writer).iter().copied()).is_empty());
         if state.listed == Listed::All && state.awaited.is_empty() {
             return CatchUp::Done;
         }

@@ -85,7 +85,7 @@ impl<P: Peer> Membership<P> {
     /// Asks a contact once more that may have restarted. With `merges`, any cluster there becomes one with this one.
     pub(crate) fn rejoin(&mut self, cx: &Cx<'_, P>, contact: &P, merges: bool) {
         self.retry_join(cx, contact);
-        self.joining.await_return(cx.now, contact, merges);
+        self.joining.await_return(cx.now, &cx.config.membership, contact, merges);
     }
 
     /// Asks a contact once more.

@@ -166,10 +166,21 @@ impl<P: Peer> Joining<P> {
     }
 
     /// Hurries the question of [`Self::ask_once`] to a contact that may have restarted.
-    pub(in crate::membership) fn await_return(&mut self, now: Instant, addr: &P, merges: bool) {
+    pub(in crate::membership) fn await_return(
+        &mut self,
+        now: Instant,
+        config: &MembershipConfig,
+        addr: &P,
+        merges: bool,
+    ) {
         let Some(at) = self.contacts.iter().position(|contact| contact.addr == *addr) else { return };
-        self.contacts[at].merges |= merges;
-        self.contacts[at].awaits_return = true;
+        let contact = &mut self.contacts[at];
+        contact.merges |= merges;
+        contact.awaits_return = true;
+        // The time of the last question may end before this one is sent. A report to the application is not put off.
+        if !contact.report || contact.failed {
+            contact.asked_until = contact.asked_until.max(Some(now + config.join_retry));
+        }
         self.turn = at;
         self.next = Some(now);
     }
@@ -411,6 +422,20 @@ mod tests {
             })
             .collect();
         assert_eq!(waits, [1, 1, 1, 2, 4, 4]);
+    }
+
+    #[test]
+    fn a_contact_that_may_return_is_asked_although_the_last_question_has_just_ended() {
+        let config = MembershipConfig::default();
+        let mut joining = Joining::new();
+        joining.add(at(0), &config, 1_u64).unwrap();
+        joining.welcomed(&1);
+        for now in [at(1), at(1) + config.join_retry] {
+            joining.ask_once(now, &config, &1, true);
+            joining.await_return(now, &config, &1, false);
+            assert_eq!(joining.expired(now), None);
+            assert_eq!(joining.due(now, &config), Some(1));
+        }
     }
 
     #[test]
