@@ -52,6 +52,8 @@ pub(in crate::engine) struct Reported {
     pub(in crate::engine) messages: bool,
     pub(in crate::engine) tasks: bool,
     pub(in crate::engine) seat: bool,
+    /// Whether its disk has refused one of the last writes.
+    pub(in crate::engine) disk: bool,
 }
 
 /// An orderly stop.
@@ -152,6 +154,11 @@ impl World<'_> {
             Ok(())
         })?;
 
+        let now = self.stage.now;
+        if self.members.facts.presence[node].is_gone && !self.cx().is_quiet(now, false) {
+            self.members.facts.left_in_fault.push(self.members.facts.ids[node]);
+        }
+
         let machine = &mut self.members.machines[node];
         machine.generation = machine.generation.max(self.hosts[node].identity().map_or(0, |me| me.generation));
         self.hosts[node].stop(&mut self.stage, Cause::Left);
@@ -176,6 +183,7 @@ impl World<'_> {
             let disk = &mut self.members.machines[node].disk;
             let Some(file) = disk.next_in_flight() else { return Ok(()) };
             let result = disk.finish(self.stage.now, file, &mut self.members.facts.random);
+            self.members.facts.presence[node].reported.disk |= result.is_err();
             self.cx().with(node, |services, core, now| services.handle_written(core, now, file, result));
         }
         Err(format!("disk: the last writes of n{node} have no end"))

@@ -268,6 +268,7 @@ impl World<'_> {
                 self.make_calls(node, calls)?;
                 self.cx().after(lasts, node, Alarm::Stop(StopPlan::default()));
             }
+            Alarm::Stop(_) if self.must_stay(node) => self.cx().after(POSTPONED, node, alarm),
             Alarm::Stop(plan) => self.begin_stop(node, plan)?,
             Alarm::Workload(of, number) => self.each(|kind, workload, cx| {
                 if kind == of {

@@ -116,7 +116,23 @@ impl World<'_> {
         if presence.is_gone {
             return host.identity().is_none();
         }
-        presence.phase == Phase::Ready && host.is_live() && !host.is_halted()
+        let must_wait = matches!(step, RolloutStep::Stop(..)) && self.must_stay(node);
+        presence.phase == Phase::Ready && host.is_live() && !host.is_halted() && !must_wait
+    }
+
+    /// Whether the stop of a member has to wait. A rollout and a stop that overlap must not take all ready members
+    /// together, because a committee without disks ends with them.
+    pub(super) fn must_stay(&self, node: usize) -> bool {
+        let facts = &self.members.facts;
+        let overlaps = facts.is_rolling && facts.has_plain_stops;
+        let lasting = facts.presence.iter().enumerate().filter(|(_, it)| !it.is_script && !it.is_gone);
+        let others: Vec<_> = lasting.filter(|(other, it)| *other != node && it.phase != Phase::Unused).collect();
+        let is_last_ready = !others.is_empty() && others.iter().all(|(_, it)| it.phase != Phase::Ready);
+        overlaps
+            && is_last_ready
+            && facts.committee.is_some()
+            && facts.presence[node].phase == Phase::Ready
+            && !facts.presence[node].has_disk
     }
 
     fn plan_rollout(&mut self, event: usize, renews: Renewal, down: Duration) {

@@ -214,6 +214,14 @@ fn split(cx: &mut Cx<'_>) -> Option<String> {
     })
 }
 
+/// Whether all members that this one holds down have left during a fault.
+fn has_missed_goodbyes(cx: &mut Cx<'_>, node: usize) -> bool {
+    let left = cx.facts.left_in_fault.clone();
+    let holds =
+        cx.with(node, |_, core, _| core.members().iter().all(|it| it.status != Status::Down || left.contains(&it.id)));
+    !left.is_empty() && holds == Some(true)
+}
+
 /// Finds a member that reports a problem although all works, or none although something cannot work again.
 fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
     let live = cx.live();
@@ -225,8 +233,10 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         let is_quiet = cx.is_steady(Instant::ZERO);
         let lacks_contact = !cx.has_service() && cx.spec.join.via.iter().any(|via| cx.facts.presence[*via].is_gone);
         let lacks_seats = cx.lacks_members_for_seats();
+        let has_missed_goodbyes = has_missed_goodbyes(cx, node);
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
             Problem::SlowPaths => false,
+            Problem::MembersDown => !has_missed_goodbyes,
             Problem::Coverage => is_quiet,
             // A damaged consent stays on the disk until there is a committee.
             Problem::CommitteeLog => cx.facts.committee.is_some() || !cx.facts.damaged[node],

@@ -66,7 +66,13 @@ impl Keys {
             if holders.iter().all(|other| read(cx, *other, *key) == last.value) {
                 // A write of an earlier life may be concurrent with the last one.
                 let rivals = writes.iter().filter(|it| it.life != last.life && it.value.is_some());
-                values.insert(*key, rivals.chain([last]).map(|it| it.value).collect());
+                let mut allowed: Vec<_> = rivals.chain([last]).map(|it| it.value).collect();
+                // A member writes its own keys again from its disk. That replaces a write whose caller had no answer.
+                let (writer, is_own, _) = *key;
+                if writer == node && is_own && !last.is_saved && cx.facts.presence[node].has_disk {
+                    allowed.push(read(cx, node, *key));
+                }
+                values.insert(*key, allowed);
             }
         }
         let witnesses = ready.into_iter().map(|other| (other, cx.life(other))).collect();

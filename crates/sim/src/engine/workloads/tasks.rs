@@ -47,7 +47,7 @@ struct Job {
     may_vanish: bool,
     /// Whether a member has stopped with the result on its disk.
     is_result_saved: bool,
-    /// Whether a member without a disk has stopped with the result, and has reported tasks.
+    /// Whether a member has stopped with the result, and has reported tasks.
     is_result_owed: bool,
 }
 
@@ -58,6 +58,17 @@ fn skill() -> Skill {
 /// The state of a task at a member, and its age.
 fn state(cx: &mut Cx<'_>, node: usize, id: TaskId) -> Option<(State, Duration)> {
     cx.with(node, |services, _, now| services.tasks().get(id).map(|it| (it.state.clone(), now.since(it.since))))?
+}
+
+/// Describes the states of a task at several members. Results are cut short.
+fn describe(states: &[(usize, State)]) -> String {
+    let one = |(node, state): &(usize, State)| match state {
+        State::Ended { outcome, result, .. } => {
+            format!("n{node} {outcome:?} \"{}\"", result[..result.len().min(16)].escape_ascii())
+        }
+        _ => format!("n{node} {state:?}"),
+    };
+    states.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
 fn has_ended_elsewhere(cx: &mut Cx<'_>, node: usize, id: TaskId) -> bool {
@@ -154,16 +165,16 @@ impl Workload for Jobs {
 
     fn stopped(&mut self, cx: &mut Cx<'_>, node: usize) {
         let presence = cx.facts.presence[node];
+        let saves = !presence.forgets() && !presence.reported.disk;
         for (id, job) in &mut self.jobs {
             let Some((state, _)) = state(cx, node, *id) else { continue };
             let has_ended = matches!(state, State::Ended { .. });
-            if !presence.forgets() {
-                job.is_result_saved |= has_ended;
-                continue;
+            if presence.forgets() {
+                job.dropped += 1;
+                job.may_vanish |= presence.reported.tasks || has_ended;
             }
-            job.dropped += 1;
-            job.may_vanish |= presence.reported.tasks || has_ended;
-            job.is_result_owed |= presence.reported.tasks && has_ended;
+            job.is_result_saved |= has_ended && saves;
+            job.is_result_owed |= has_ended && presence.reported.tasks;
 
             // The last copy of the result is gone. An older copy on a disk may start the task again.
             if has_ended && job.is_result_owed && !job.is_result_saved && !has_ended_elsewhere(cx, node, *id) {
@@ -182,14 +193,15 @@ impl Workload for Jobs {
             let why = match known.iter().find(|(node, _)| cx.facts.ids[*node] == owner) {
                 Some((_, end @ State::Ended { .. })) => {
                     let differs = |(_, other): &&(usize, State)| matches!(other, State::Ended { .. }) && other != end;
-                    let other = known.iter().find(differs).map(|_| format!("has different results: {known:?}"));
+                    let other =
+                        known.iter().find(differs).map(|_| format!("has different results: {}", describe(&known)));
                     other.or_else(|| job.check_result(cx, end).err())
                 }
                 Some(_) if job.work.once && !can_decide => None,
                 None if job.kept.is_none_or(|copies| copies.saturating_sub(job.dropped) < lost_disks) => None,
                 None if job.may_vanish && known.iter().all(|(_, state)| matches!(state, State::Ended { .. })) => None,
                 None if known.is_empty() => Some("was accepted, and no member has it".to_owned()),
-                _ => Some(format!("has not ended at its owner: {known:?}")),
+                _ => Some(format!("has not ended at its owner: {}", describe(&known))),
             };
             why.map(|why| format!("{id} of n{} {why}", job.origin))
         })
