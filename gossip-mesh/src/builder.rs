@@ -252,7 +252,7 @@ impl Wishes {
             self.name.clone_from(&opened.name);
             disk = Some(opened);
         }
-        Ok(Start { inbox: self.has_inbox.then_some(unread), wishes: self, runtime, disk })
+        Ok(Start { inbox: self.has_inbox.then_some(unread), wishes: self, runtime, disk, has_fixed_address: false })
     }
 }
 
@@ -263,6 +263,7 @@ pub struct Start {
     runtime: Arc<dyn Runtime>,
     disk: Option<Opened>,
     inbox: Option<Vec<Letter>>,
+    pub(crate) has_fixed_address: bool,
 }
 
 impl Start {
@@ -295,11 +296,12 @@ impl Start {
         seed: [u8; 32],
         now: Instant,
     ) -> Result<(Node<P>, Layers<P>)> {
-        let Self { wishes, runtime, disk, inbox } = self;
+        let Self { wishes, runtime, disk, inbox, has_fixed_address } = self;
         let generation = disk.as_ref().map_or_else(|| runtime.unix_ms(), |disk| disk.generation);
         let (files, stored): (Option<Files>, Option<Stored>) = disk.map(|disk| (disk.files, disk.stored)).unzip();
         let profile = Profile::new(&wishes.name, wishes.tags).map_err(Error::of_profile)?;
         let mut settings = Settings::new(profile, generation, addr, wishes.plan.config, runtime.unix_ms());
+        settings.has_fixed_address = has_fixed_address;
         (settings.id, settings.contacts) = (id, wishes.plan.contacts);
         settings.inbox = inbox;
         settings.host = runtime.host();

@@ -18,7 +18,7 @@ impl<P: Address> Mesh<P> {
         self.with(|services, node, _| services.awaited(node))
     }
 
-    /// Waits until the member has met another one, has the cluster's keys and the committee's state, and votes if it has a
+    /// Waits until the member has met a contact, has the cluster's keys and the committee's state, and votes if it has a
     /// seat. Until then a key or a leader that it lacks may exist. A member without another contact may be ready alone.
     ///
     /// It waits for as long as no contact answers. [`Mesh::problems`] and the log say why.

@@ -200,3 +200,81 @@ fn subscriptions_end_and_the_member_fails_when_its_runtime_is_gone() {
     });
     assert_eq!(problems(&mesh), [(Kind::Stopped, true)]);
 }
+
+#[test]
+fn the_last_member_without_a_disk_reports_its_seat_and_the_writes_that_no_disk_has() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(1, async |net| {
+        let server = net.member("server").data_dir(folder.path()).start().await?;
+        let [first, last] = net.start(["first", "last"]).await?;
+        first.found_committee(["last"]).await?;
+        first.map::<u32>("").set("saved", 1).await?;
+        net.sleep(5 * S).await;
+        server.drain().await;
+
+        first.map::<u32>("").set("unsaved", 1).await?;
+        assert_eq!(first.drain().await, []);
+        assert_eq!(last.drain().await, [Owed::Writes(1), Owed::Seat]);
+        Ok(())
+    });
+}
+
+#[test]
+fn an_encrypted_member_is_ready_at_once_after_a_restart_at_its_address() {
+    Network::run(1, async |net| {
+        let member = |name| net.member(name).keyring(Keyring::parse(&Keyring::line(&[7; 32])).unwrap());
+        let _a = member("a").start().await?;
+        for round in 0..4 {
+            let b = member("b").start().await?;
+            timeout(S / 4, b.ready()).await??;
+            b.map::<u32>("").set("key", round).await?;
+            b.drain().await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_ready_member_has_the_writes_behind_a_gap() {
+    Network::run(1, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        net.set_latency(S / 10);
+        net.partition(&["a"]);
+        a.map::<u32>("").set("lost", 1).await?;
+        net.sleep(2 * S).await;
+        net.heal();
+        a.map::<u32>("").set("kept", 2).await?;
+        net.until(|| b.map::<u32>("").get("kept").unwrap().is_some()).await;
+        net.crash(&a).await;
+        net.sleep(60 * S).await;
+        assert_eq!(b.map::<u32>("").get("lost")?, None);
+
+        net.set_loss(0.3);
+        for _ in 0..20 {
+            let c = net.member("c").start().await?;
+            c.ready().await?;
+            assert_eq!(c.map::<u32>("").get("kept")?, Some(2));
+            c.drain().await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_first_of_two_members_is_ready_at_once_and_has_the_keys_after_any_short_pause() {
+    Network::run(1, async |net| {
+        let mut starts: Vec<_> = (0..20).map(|_| net.member("a").join(["a"])).collect();
+        let mut a = starts.remove(0).start().await?;
+        let [b] = net.start(["b"]).await?;
+        b.map::<u32>("").set("key", 1).await?;
+        for (step, start) in (0..).zip(starts) {
+            net.sleep(10 * S).await;
+            a.leave().await;
+            net.sleep(S / 25 * step).await;
+            a = start.start().await?;
+            timeout(S / 2, a.ready()).await??;
+            assert_eq!(a.map::<u32>("").get("key")?, Some(1), "step {step}");
+        }
+        Ok(())
+    });
+}

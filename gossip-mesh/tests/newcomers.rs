@@ -1,8 +1,8 @@
 //! New members that meet only each other do not take themselves for the cluster.
 
 use gossip_mesh::committee::{Declared, Faults, Growth, Mode};
-use gossip_mesh::testing::Network;
-use gossip_mesh::{Awaited, Mesh, Phase, Result};
+use gossip_mesh::testing::{Network, Simulated};
+use gossip_mesh::{Awaited, Builder, Mesh, Phase, Result};
 use tokio::time::timeout;
 
 use crate::S;
@@ -114,4 +114,51 @@ fn a_member_whose_contact_is_gone_is_ready_when_its_cluster_finds_it() {
         a.join("b").await?;
         Ok(timeout(3 * S, b.ready()).await??)
     });
+}
+
+#[test]
+fn a_silent_contact_counts_after_its_member_has_left() {
+    Network::run(1, async |net| {
+        let later = ["p", "q", "r"].map(|name| net.member(name).join(["x"]).committee(Declared::Size(three_seats())));
+        let (_old, mut new) = start_beside_cluster(&net, [&["a"], &["w"], &["w"], &["w"]]).await?;
+        net.sleep(5 * S).await;
+        new.remove(0).drain().await;
+        for builder in later {
+            new.push(builder.start().await?);
+        }
+        net.sleep(30 * S).await;
+        assert!(new.iter().all(|mesh| mesh.committee().mode() == Mode::None));
+        assert!(report(&new[0]).contains("a contact of w"));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_stand_in_finds_its_contacts_before_they_found_again() {
+    for declared in [Declared::Size(three_seats()), Declared::Names(OLD.map(String::from).into())] {
+        for (seed, absence) in [(1, S), (2, 3 * S), (3, 45 * S), (4, 600 * S)] {
+            Network::run(seed, async |net| {
+                let builders = || OLD.map(|name| net.member(name).join(OLD).committee(declared.clone()));
+                let [first, second] = [builders(), builders()];
+                let [a, b, c] = start_together(first).await?;
+                a.agreed().set("k", "v").await?;
+                let [_stand_in] = net.start(["f"]).await?;
+                assert_eq!(tokio::join!(a.drain(), b.drain(), c.drain()), (vec![], vec![], vec![]));
+
+                net.sleep(absence).await;
+                for mesh in &start_together(second).await? {
+                    assert!(mesh.agreed().get("k").await?.is_some(), "after {absence:?}");
+                }
+                Ok(())
+            });
+        }
+    }
+}
+
+async fn start_together([a, b, c]: [Builder<Simulated>; 3]) -> Result<[Mesh; 3]> {
+    let members = [a.start().await?, b.start().await?, c.start().await?];
+    for member in &members {
+        member.ready().await?;
+    }
+    Ok(members)
 }

@@ -283,3 +283,24 @@ fn a_waiter_that_stops_gives_up_its_place() {
         Ok(())
     });
 }
+
+#[test]
+fn seats_move_to_disks_once_there_are_enough() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(12, async |net| {
+        let with_disk = |name| ready(net.member(name).data_dir(folder.path().join(name)));
+        let a = with_disk("a").await?;
+        let _jobs = net.start(["x", "y"]).await?;
+        resize(&a, 3).await?;
+        let lock = a.lock("l").await?;
+        let _b = with_disk("b").await?;
+        net.sleep(15 * S).await;
+        assert_eq!(seats(&a), ["a", "x", "y"]);
+
+        let _c = with_disk("c").await?;
+        net.sleep(15 * S).await;
+        assert_eq!(seats(&a), NAMES);
+        assert!(lock.is_held());
+        Ok(())
+    });
+}

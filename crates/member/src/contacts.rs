@@ -16,7 +16,7 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// Time after the goodbye of a contact in which it is asked more often than each `membership.reconnect_interval`. It
 /// may come back without its memory, and is a cluster of its own until it is asked.
 const RESTART_TIME: Duration = Duration::from_secs(30);
-/// In that time, it is asked twice in each `membership.join_retry` by about this many members.
+/// In that time, it is asked three times in each `membership.join_retry` by about this many members.
 const EAGER_MEMBERS: usize = 8;
 /// Maximum number of addresses of one name.
 const MAX_ADDRESSES: usize = 256;
@@ -28,6 +28,8 @@ pub struct Contacts<P = SocketAddr> {
     lookup_at: Option<Instant>,
     lookup_pause: Duration,
     retry_at: Option<Instant>,
+    /// Whether the member votes in the committee.
+    has_seat: bool,
 }
 
 #[derive(Debug)]
@@ -129,7 +131,13 @@ impl fmt::Display for ContactFault {
 impl<P: Peer> Contacts<P> {
     /// Begins with a look-up of each name.
     pub fn new(names: Vec<String>, now: Instant) -> Self {
-        let mut contacts = Self { contacts: Vec::new(), lookup_at: None, lookup_pause: Duration::ZERO, retry_at: None };
+        let mut contacts = Self {
+            contacts: Vec::new(),
+            lookup_at: None,
+            lookup_pause: Duration::ZERO,
+            retry_at: None,
+            has_seat: false,
+        };
         contacts.set(now, names);
         contacts
     }
@@ -154,6 +162,17 @@ impl<P: Peer> Contacts<P> {
     /// Whether a name is unresolved, or has an address that is no member.
     pub(crate) fn has_missing(&self) -> bool {
         self.contacts.iter().any(Contact::has_missing)
+    }
+
+    #[cfg(feature = "committee")]
+    pub(crate) fn set_has_seat(&mut self, has_seat: bool) {
+        self.has_seat = has_seat;
+    }
+
+    /// Whether the member has a seat, and all its contacts are away. If they return without their memory, it has to
+    /// find them before they found a second committee.
+    fn is_urgent(&self) -> bool {
+        self.has_seat && self.contacts.iter().all(Contact::is_missing)
     }
 
     /// Whether any contact has ever answered.
@@ -280,10 +299,11 @@ impl<P: Peer> Contacts<P> {
     /// Asks the missing address whose pause has been over for longest.
     fn retry(&mut self, node: &mut Node<P>, now: Instant) {
         let alone = is_alone(node);
+        let is_urgent = self.is_urgent();
         let is_due = |address: &&mut Address<P>| {
             let pause = address.missing_since.map(|since| (now.since(since) / RETRY_SHARE).min(MAX_RETRY_PAUSE));
             // A node that is alone asks its contacts by itself.
-            address.may_restart(now) || !alone && pause.is_some_and(|pause| now >= address.asked + pause)
+            is_urgent || address.may_restart(now) || !alone && pause.is_some_and(|pause| now >= address.asked + pause)
         };
         let addresses = self.contacts.iter_mut().flat_map(|contact| contact.addresses.iter_mut().flatten());
         if let Some(address) = addresses.filter(is_due).min_by_key(|address| address.asked) {
@@ -303,10 +323,10 @@ impl<P: Peer> Contacts<P> {
 
         let config = &node.config().membership;
         let addresses = || self.contacts.iter().flat_map(Contact::addresses);
-        let mut pause = config.reconnect_interval;
+        let mut pause = if self.is_urgent() { config.join_retry } else { config.reconnect_interval };
         if addresses().any(|address| address.may_restart(now)) {
             let groups = node.members().live().div_ceil(EAGER_MEMBERS).max(1) as u32;
-            pause = pause.min(config.join_retry / 2 * groups);
+            pause = pause.min(config.join_retry / 3 * groups);
         }
         let lacks = addresses().any(|address| address.missing_since.is_some());
         self.retry_at = lacks.then(|| self.retry_at.map_or(now + pause, |planned| planned.min(now + pause)));

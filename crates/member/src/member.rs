@@ -18,6 +18,7 @@ use crate::contacts::Contacts;
 use crate::disk::TaskFiles;
 use crate::disk::{Disk, KeyFiles, Pieces, Stored};
 use crate::inbox::{Inbox, Letter};
+use crate::lifecycle::Arrival;
 use crate::output::Output;
 use crate::placement::Placement;
 use crate::profile::{Profile, ProfileError};
@@ -39,6 +40,9 @@ pub struct Settings<P> {
     pub generation: u64,
     /// The address at which others reach the member.
     pub addr: P,
+    /// Whether each start has this address, so that others may have it as their contact. A member without contacts then
+    /// gives them a moment to find it before it is ready.
+    pub has_fixed_address: bool,
     /// The node's configuration.
     pub config: Config,
     /// The Unix time in milliseconds.
@@ -72,6 +76,7 @@ impl<P> Settings<P> {
             id: None,
             generation,
             addr,
+            has_fixed_address: false,
             config,
             unix_ms,
             #[cfg(feature = "identities")]
@@ -219,6 +224,7 @@ impl<P: Peer> Member<P> {
             &node,
             now,
             placement,
+            Arrival::new(&node, settings.has_fixed_address, now),
             Contacts::new(contacts, now),
             inbox,
             #[cfg(feature = "committee")]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::{Event, Identity, Layer as _, NodeId};
-use gossip_member::{Kind, Member, Output, Stored};
+use gossip_member::{Kind, Member, Output, Phase, Stored};
 
 use crate::support::{Alone, settings};
 
@@ -54,4 +54,16 @@ fn a_disk_without_room_is_a_failure_with_its_beginning() {
     assert!(problem.message.contains("10 KiB are free"), "{problem:?}");
     alone.member.services.handle_room(alone.now, Ok(()));
     assert_eq!(alone.problems(), []);
+}
+
+#[test]
+fn a_member_at_a_fixed_address_waits_a_moment_to_be_found_and_has_no_problem() {
+    let mut settings = settings("a", 1, 1);
+    settings.has_fixed_address = true;
+    let retry = settings.config.membership.join_retry;
+    let mut alone = Alone::open(settings, Stored::default());
+    assert_eq!(alone.member.services.phase(), Phase::Joining);
+    assert_eq!(alone.problems(), []);
+    alone.pass(retry);
+    assert_eq!(alone.member.services.phase(), Phase::Ready);
 }

@@ -14,7 +14,7 @@ Examples:
   gossip agent --on-event member=/etc/gossip/on-member --on-event 'message=logger -t gossip'
   gossip agent --on-query 'load=cat /proc/loadavg' --on-query 'df=df -h'
 
-Once the agent is ready, it prints one line with its address and its socket on standard output. Logs go
+Once it takes commands, the agent prints one line with its address and its socket on standard output. Logs go
 to standard error. On SIGTERM, SIGINT and `gossip leave` the agent leaves the cluster and ends with exit
 code 0; a second signal ends it at once. On SIGHUP it reads the --config and --keyring files again. To see
 what the first would change, run `gossip config check FILE`.

@@ -121,8 +121,10 @@ impl<P: Address> Committee<P> {
             }
         };
         self.0.runtime.timeout(PATIENCE, search).await.ok_or_else(|| {
-            Error::new(ErrorKind::NotFound, Refused::NoCommittee)
-                .hint("create one with `Mesh::found_committee` or `gossip committee`, best with three or five members")
+            Error::new(ErrorKind::NotFound, Refused::NoCommittee).hint(
+                "create one with `Mesh::found_committee` or `gossip committee`, best with three or five members; \
+                 if one is declared, `gossip status` tells why it waits",
+            )
         })
     }
 
@@ -158,8 +160,10 @@ impl<P: Address> Committee<P> {
 fn failure(error: Refusal) -> Error {
     let of = |kind| Error::new(kind, &error);
     match error {
-        Refusal::Refused(Refused::NoCommittee) => of(ErrorKind::NotFound)
-            .hint("create one with `gossip committee NAME NAME NAME`, best with three or five members"),
+        Refusal::Refused(Refused::NoCommittee) => of(ErrorKind::NotFound).hint(
+            "create one with `gossip committee NAME NAME NAME`, best with three or five members; \
+                 if one is declared, `gossip status` tells why it waits",
+        ),
         Refusal::Refused(Refused::Exists) => {
             Error::new(ErrorKind::Conflict, "a committee of other members was founded meanwhile")
                 .hint("`gossip committee` shows it; run this command again to change its members")

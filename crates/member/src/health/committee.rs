@@ -56,7 +56,7 @@ fn unfounded<P: Peer>(node: &Node<P>, declared: &Declared, silent_contact: Optio
         Problem::warning(Kind::CommitteeSeats, None, format!("the declared committee is not founded: {reason}"), next)
     };
     let members = node.members();
-    let of_other = find_waiting(&members).map(|id| format!("a contact of {}", names(node, &[id])));
+    let of_other = find_waiting(&members).map(|member| format!("a contact of {}", names(node, &[member.id])));
     if let Some(contact) = silent_contact.map(|name| format!("the contact {name}")).or(of_other) {
         return warning(
             format!("{contact} has not answered, and may know a committee"),

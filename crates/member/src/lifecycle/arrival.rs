@@ -28,6 +28,7 @@ pub(crate) struct Arrival {
     started: Instant,
     /// Whether the disk remembers other members.
     had_company: bool,
+    has_fixed_address: bool,
     /// Number of live members that a contact has reported.
     expected_members: usize,
     step: Step,
@@ -58,9 +59,9 @@ struct Source {
 }
 
 impl Arrival {
-    pub(crate) fn new<P: Peer>(node: &Node<P>, now: Instant) -> Self {
+    pub(crate) fn new<P: Peer>(node: &Node<P>, has_fixed_address: bool, now: Instant) -> Self {
         let had_company = node.cluster_id().is_some();
-        Self { started: now, had_company, expected_members: 0, step: Step::Meeting, check_at: None }
+        Self { started: now, had_company, has_fixed_address, expected_members: 0, step: Step::Meeting, check_at: None }
     }
 
     pub(crate) fn awaited(&self) -> Option<Awaited> {
@@ -105,8 +106,8 @@ impl Arrival {
         let retry = node.config().membership.join_retry;
         let wait = if self.had_company {
             retry * SILENCE_WAITS
-        } else if contacts.names().next().is_some() {
-            // This member is the contact of the others. After a restart they ask it twice in each `join_retry`.
+        } else if self.has_fixed_address || contacts.names().next().is_some() {
+            // This member may be the contact of others. After a restart they ask it three times in each `join_retry`.
             retry * 2 / 3
         } else {
             Duration::ZERO

@@ -15,16 +15,22 @@ use crate::contacts::Contacts;
 const SENIOR_MS: u64 = 10_000;
 /// Time for which the other addresses of a name are awaited. They may be stale, or of another address family.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(8);
+/// Time in which the seats of a committee find a contact that has restarted, in units of `membership.join_retry`.
+const CALLER_WAITS: u32 = 6;
 /// Time between two checks while contacts are silent.
 const SILENT_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of members whose keys are copied.
 const MAX_SOURCES: usize = 16;
 
-/// The contacts that have answered.
+/// The members that this one has heard. Each step includes the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Heard {
     Nobody,
+    /// At least one contact.
     Some,
+    /// Also the members that have this one as their contact: they have had time to find it.
+    Callers,
+    /// Also all other contacts.
     All,
 }
 
@@ -114,12 +120,17 @@ impl<P: Peer> ContactCheck<P> {
 
     fn count_answers(&self, node: &Node<P>, contacts: &Contacts<P>, now: Instant) -> Heard {
         let awaits_addresses = contacts.has_missing() && self.time_in_company(now) < ADDRESS_TIMEOUT;
-        if contacts.silent().next().is_none() && !awaits_addresses {
-            Heard::All
-        } else if contacts.has_met() || self.had_company || self.joined_through.is_some() || senior(node).is_some() {
-            Heard::Some
-        } else {
+        let has_all = contacts.silent().next().is_none() && !awaits_addresses;
+        let has_senior = oldest(node).is_some_and(|id| lead(node, id) >= SENIOR_MS);
+        let has_some = contacts.has_met() || self.had_company || self.joined_through.is_some() || has_senior;
+        if !has_all && !has_some {
             Heard::Nobody
+        } else if self.time_in_company(now) < node.config().membership.join_retry * CALLER_WAITS {
+            Heard::Some
+        } else if has_all {
+            Heard::All
+        } else {
+            Heard::Callers
         }
     }
 
@@ -127,7 +138,7 @@ impl<P: Peer> ContactCheck<P> {
         let members = node.members();
         let addresses = self.joined_through.iter().chain(contacts.addresses());
         let others = addresses.filter_map(|addr| members.at(addr)).filter(|member| member.id != node.identity().id);
-        senior(node).into_iter().chain(others.map(|member| member.id)).take(MAX_SOURCES).collect()
+        oldest(node).into_iter().chain(others.map(|member| member.id)).take(MAX_SOURCES).collect()
     }
 
     /// Behind NAT, the silent contact may be this member itself. The answer to a join tells its outer address.
@@ -162,8 +173,8 @@ impl Copying {
     }
 }
 
-/// The live member that has run longest, if it started well before this one.
-fn senior<P: Peer>(node: &Node<P>) -> Option<NodeId> {
+/// The live member that has run longest, unless that is this one.
+fn oldest<P: Peer>(node: &Node<P>) -> Option<NodeId> {
     let oldest = node.members().iter().map(|member| member.id).max_by_key(|id| lead(node, *id));
-    oldest.filter(|id| lead(node, *id) >= SENIOR_MS)
+    oldest.filter(|id| lead(node, *id) > 0)
 }

@@ -3,6 +3,7 @@
 mod arrival;
 mod contact_check;
 mod parts;
+mod unsaved;
 
 use std::fmt;
 
@@ -12,6 +13,7 @@ use crate::health::{Problem, count};
 pub(crate) use arrival::Arrival;
 pub(crate) use contact_check::{ContactCheck, Heard};
 pub(crate) use parts::{InboxPart, NodePart};
+pub(crate) use unsaved::UnsavedWrites;
 
 /// The phases of a member, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

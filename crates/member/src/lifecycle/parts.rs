@@ -2,7 +2,7 @@
 
 use gossip_core::{Instant, Node, Peer};
 
-use super::{Arrival, Awaited, ContactCheck, Owed, Part};
+use super::{Arrival, Awaited, ContactCheck, Owed, Part, UnsavedWrites};
 use crate::contacts::Contacts;
 use crate::disk::Disk;
 use crate::health::{self, Problem, Symptoms};
@@ -15,6 +15,7 @@ pub(crate) struct NodePart<'a, P> {
     pub(crate) contact_check: &'a ContactCheck<P>,
     pub(crate) contacts: &'a Contacts<P>,
     pub(crate) symptoms: &'a Symptoms<P>,
+    pub(crate) unsaved: &'a UnsavedWrites,
     pub(crate) disk: Option<&'a Disk>,
 }
 
@@ -33,7 +34,8 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
             return Vec::new();
         }
         let unconfirmed = node.unconfirmed();
-        let writes = (unconfirmed.writes > 0).then_some(Owed::Writes(unconfirmed.writes));
+        let unsaved = if self.disk.is_none() { self.unsaved.owed(node) } else { 0 };
+        let writes = Some(unconfirmed.writes.max(unsaved)).filter(|count| *count > 0).map(Owed::Writes);
         let messages = (unconfirmed.messages > 0).then_some(Owed::Messages(unconfirmed.messages));
         writes.into_iter().chain(messages).collect()
     }

@@ -66,7 +66,7 @@ impl Departure {
         }
         let is_quiet = self.withdrawn_at.is_some_and(|at| !cx.client.has_commands() || cx.now >= at + COMMAND_TIMEOUT);
         self.is_over = self.is_settled && (is_quiet || cx.committee().mode(cx.node) != Mode::Normal);
-        self.owes_seat = has_seat(cx.client) && !cx.has_disk && !is_alone;
+        self.owes_seat = has_seat(cx.client) && !cx.has_disk && cx.node.members().len() > 1;
     }
 
     /// Takes the next step. Returns whether the seat needs nothing more.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use gossip_committee::{Faults, Ticket};
-use gossip_core::{Instant, Members, NodeId, Peer};
+use gossip_core::{Instant, Member, Members, NodeId, Peer};
 
 use super::{Cx, Declared, Growth};
 use crate::placement::Placement;
@@ -82,9 +82,9 @@ fn lacks_contact<P: Peer>(cx: &Cx<'_, P>) -> bool {
     cx.awaits_contact || has_unknown || find_waiting(&members).is_some()
 }
 
-/// A live member that waits for a silent contact.
-pub(crate) fn find_waiting<P: Peer>(members: &Members<'_, P>) -> Option<NodeId> {
-    members.iter().find(|member| member.status.is_live() && Placement::of(member).awaits_contact).map(|it| it.id)
+/// A member that waits for a silent contact. One that has gone meanwhile still counts, and comes first.
+pub(crate) fn find_waiting<'a, P: Peer>(members: &Members<'a, P>) -> Option<Member<'a, P>> {
+    members.iter().filter(|member| Placement::of(member).awaits_contact).min_by_key(|member| member.status.is_live())
 }
 
 /// The live member with this name or id.

@@ -20,7 +20,7 @@ use gossip_committee::registry::Reply;
 use gossip_committee::{Answer, Faults, MAX_SEATS, Ticket};
 use gossip_core::{Instant, NodeId, Peer};
 
-use crate::lifecycle::Awaited;
+use crate::lifecycle::{Awaited, Heard};
 use arrival::Arrival;
 pub use choice::has_tags;
 pub(crate) use context::Cx;
@@ -102,6 +102,16 @@ impl Seats {
 
     pub(crate) fn awaited(&self) -> Option<Awaited> {
         self.arrival.as_ref().map(|arrival| if arrival.has_state() { Awaited::Vote } else { Awaited::Committee })
+    }
+
+    /// The contacts that a founding needs.
+    pub(crate) fn wanted_contacts(&self, has_contacts: bool) -> Heard {
+        match self.declared {
+            Some(Declared::Size(_)) => Heard::All,
+            Some(Declared::Names(_)) => Heard::Callers,
+            None if self.resize.is_some() && has_contacts => Heard::Callers,
+            None => Heard::Some,
+        }
     }
 
     pub(crate) fn known_since(&self) -> Option<Instant> {

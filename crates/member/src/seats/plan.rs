@@ -16,7 +16,7 @@ use crate::placement::Placement;
 pub(super) enum Goal {
     /// Fills vacant seats, and gives named members their seats back.
     Fill,
-    /// Also replaces seats that have stopped, and could come back with their disks.
+    /// Also replaces seats that have stopped, and could come back with their disks. Moves seats to disks.
     Replace,
     /// Carries out the operator's wish. Only this goal removes running seats because they are too many.
     Resize,
@@ -92,6 +92,9 @@ impl<'a, P: Peer> Plan<'a, P> {
         if list.len() < size {
             self.fill(&mut list, size);
         }
+        if self.goal == Goal::Replace && self.intent.named().is_empty() {
+            self.move_to_disks(&mut list);
+        }
 
         let sound = list.iter().filter(|id| self.standing(**id) == Standing::Sound).count();
         let faults = self.committee.faults();
@@ -140,6 +143,21 @@ impl<'a, P: Peer> Plan<'a, P> {
 
         former.sort_by_key(|id| !self.is_lasting(*id));
         append(list, former.into_iter(), size);
+    }
+
+    /// Replaces the members without a disk, if there is one with a disk for each of them.
+    fn move_to_disks(&self, list: &mut Vec<NodeId>) {
+        let mut lasting = list.clone();
+        lasting.retain(|id| self.has_disk(*id) != Some(false));
+        if lasting.len() == list.len() || list.iter().any(|id| self.standing(*id) != Standing::Sound) {
+            return;
+        }
+        let mut candidates = Candidate::all(&self.members, self.tags());
+        candidates.retain(|it| it.placement.has_disk == Some(true) && self.standing(it.id) == Standing::Sound);
+        choose(&self.members, &mut lasting, &candidates, list.len());
+        if lasting.len() == list.len() {
+            *list = lasting;
+        }
     }
 
     fn standing(&self, id: NodeId) -> Standing {

@@ -10,7 +10,7 @@ use super::Services;
 use crate::health::{self, Problem};
 use crate::lifecycle::{Awaited, Owed, Part, Phase};
 use crate::output::Output;
-use crate::seats::{Cx, Growth, Seats, is_valid_size};
+use crate::seats::{Cx, Growth, Seats, find_waiting, is_valid_size};
 
 /// Time in which the other members hear of a committee. The mark of an awaited contact stays at least as long.
 const SPREAD_TIME: Duration = Duration::from_secs(30);
@@ -58,8 +58,9 @@ impl<P: Peer> Services<P> {
         let knows_cluster = self.knows_cluster();
         let is_draining = self.phase() >= Phase::Draining;
         self.with_seats(node, now, |seats, cx| seats.advance(cx, knows_cluster, is_draining));
+        self.contacts.set_has_seat(self.committee.committee().has_vote());
         self.announce_awaited_contact(node, now);
-        // A committee that has ended is founded again by the same rules.
+        // A founding needs more contacts than being ready does.
         if knows_cluster && self.awaits_contact() {
             self.contact_check.resume(now);
         }
@@ -72,7 +73,10 @@ impl<P: Peer> Services<P> {
             return;
         }
         let has_late_contact = self.placement.awaits_contact || self.contacts.silent().next().is_some();
-        let awaits_contact = known_since.is_none() && has_late_contact && self.awaits_contact();
+        // Members that join later cannot read the mark of one that has gone.
+        let inherits_mark =
+            || self.seats.declared.is_some() && find_waiting(&node.members()).is_some_and(|it| !it.status.is_live());
+        let awaits_contact = known_since.is_none() && (has_late_contact && self.awaits_contact() || inherits_mark());
         if awaits_contact != self.placement.awaits_contact {
             self.placement.awaits_contact = awaits_contact;
             self.announce_placement(node, now);

@@ -77,6 +77,8 @@ impl<P: Peer> Services<P> {
         let blames_contact = problems.iter().any(|problem| matches!(problem.kind, Kind::Contact | Kind::Keyring));
         match self.awaited(node).first() {
             Some(Awaited::Contact) if blames_contact && !self.contact_check.is_stranded() => {}
+            // A member without contacts only waits to be found.
+            Some(Awaited::Contact) if self.contacts.names().next().is_none() => {}
             // The last contact was removed a moment ago.
             Some(Awaited::Contact) if self.arrival.has_failed(node, now) && !self.contacts.has_missing() => {}
             Some(awaited) => problems.push(health::joining(*awaited, self.started)),
@@ -162,8 +164,8 @@ impl<P: Peer> Services<P> {
     #[cfg_attr(not(feature = "committee"), allow(clippy::unused_self))]
     pub(super) fn wanted_contacts(&self) -> Heard {
         #[cfg(feature = "committee")]
-        if matches!(self.seats.declared, Some(crate::Declared::Size(_))) && !self.committee.committee().exists() {
-            return Heard::All;
+        if !self.committee.committee().exists() {
+            return self.seats.wanted_contacts(self.contacts.names().next().is_some());
         }
         Heard::Some
     }
@@ -231,6 +233,7 @@ impl<P: Peer> Services<P> {
                 contact_check: &self.contact_check,
                 contacts: &self.contacts,
                 symptoms: &self.symptoms,
+                unsaved: &self.unsaved,
                 disk,
             },
             &InboxPart { inbox: self.inbox.as_ref(), has_disk: disk.is_some() },

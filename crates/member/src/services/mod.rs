@@ -28,7 +28,7 @@ use crate::health::Symptoms;
 use crate::inbox::Inbox;
 #[cfg(feature = "tasks")]
 use crate::leaving::Leaving;
-use crate::lifecycle::{Arrival, ContactCheck};
+use crate::lifecycle::{Arrival, ContactCheck, UnsavedWrites};
 use crate::output::Output;
 #[cfg(all(feature = "tasks", feature = "committee"))]
 use crate::permits::{Cx, Permits};
@@ -77,6 +77,7 @@ pub struct Services<P: Peer> {
     #[cfg(feature = "committee")]
     logging: Option<u64>,
     symptoms: Symptoms<P>,
+    unsaved: UnsavedWrites,
     outputs: VecDeque<Output<P>>,
 }
 
@@ -86,6 +87,7 @@ impl<P: Peer> Services<P> {
         node: &Node<P>,
         now: Instant,
         placement: Placement,
+        arrival: Arrival,
         contacts: Contacts<P>,
         inbox: Option<Inbox>,
         #[cfg(feature = "committee")] committee: Client,
@@ -100,7 +102,7 @@ impl<P: Peer> Services<P> {
             step: Step::Joining,
             check_at: None,
             placement,
-            arrival: Arrival::new(node, now),
+            arrival,
             contact_check: ContactCheck::new(node),
             contacts,
             inbox,
@@ -124,6 +126,7 @@ impl<P: Peer> Services<P> {
             #[cfg(feature = "committee")]
             logging: None,
             symptoms: Symptoms::default(),
+            unsaved: UnsavedWrites::default(),
             outputs: VecDeque::new(),
         }
     }
@@ -308,6 +311,7 @@ impl<P: Peer> Layer<P> for Services<P> {
         self.contacts.handle_event(node, now, event);
         self.arrival.handle_event(event);
         self.contact_check.handle_event(event);
+        self.unsaved.handle_event(node, event);
         self.symptoms.handle_event(node, now, event);
         #[cfg(feature = "tasks")]
         if self.reputation.handle_event(&mut self.tasks, node, now, event) {

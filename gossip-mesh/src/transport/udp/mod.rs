@@ -57,7 +57,7 @@ impl Transport for Udp {
 
 /// Boxed, so that this crate compiles the member, and not each application.
 #[inline(never)]
-fn launch(start: Start) -> Work<Result<Mesh>> {
+fn launch(mut start: Start) -> Work<Result<Mesh>> {
     Box::pin(async move {
         let (plan, runtime) = (start.plan(), Arc::clone(start.runtime()));
         let bind = parse_address(&plan.bind, DEFAULT_PORT).map_err(|error| error.prefixed("cannot bind "))?;
@@ -82,6 +82,7 @@ fn launch(start: Start) -> Work<Result<Mesh>> {
         let bound = open(bind, &options)
             .or_else(|error| if like.is_some() { open(SocketAddr::new(bind.ip(), 0), &options) } else { Err(error) })
             .map_err(|error| unbound(&error))?;
+        start.has_fixed_address = bind.port() != 0;
         let (node, layers) = start.open(bound.advertised(), None, options.seed, bound.now())?;
         let (udp, ready) = bound.start(node, |handle| layers.attach(handle));
         let sockets = Arc::new(Sockets {
