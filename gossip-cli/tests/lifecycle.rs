@@ -25,6 +25,8 @@ fn an_agent_that_has_not_joined_is_live_but_not_ready_and_says_so_in_its_answers
     let other = site.start("b", &[]);
     other.ask(&["set", "key", "value"]);
     other.ask(&["join", agent.addr()]);
+    agent.run(&["status", "--ready", "--timeout", "0"]).refused(1, &["not ready"]);
+    agent.ask(&["join", other.addr()]);
     assert_eq!(agent.ask(&["status", "--ready"]), json!({ "phase": "ready" }));
     assert_eq!(agent.ask(&["get", "key"])["value"], "value");
     assert_eq!(agent.http_get("/readyz").status, 200);

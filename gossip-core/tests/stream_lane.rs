@@ -3,7 +3,7 @@
 #![cfg(feature = "kv")]
 
 use gossip_core::kv::Scope;
-use gossip_core::{Config, Status};
+use gossip_core::{Config, Instant, Status};
 
 use crate::cluster::{Cluster, id};
 
@@ -164,4 +164,35 @@ fn a_member_that_restarts_after_a_failed_dial_catches_up_by_frames() {
     cluster.node(2).join(now, 1).unwrap();
     cluster.until(15, "caught up", |cluster| cluster.nodes[&2].kv().len() == 2000);
     assert!(cluster.frames.iter().any(|(from, _, len)| *from == 1 && *len > 2000));
+}
+
+/// Node 1 starts so late that node 2 asks it over both lanes.
+fn join_over_both_lanes() -> Cluster {
+    let mut cluster = Cluster::empty();
+    cluster.start(2, 1, with_stream());
+    cluster.node(2).join(Instant::ZERO, 1).unwrap();
+    cluster.run(1);
+    cluster.start(1, 1, with_stream());
+    cluster.until(5, "they have met", |cluster| cluster.status(1, 2).is_some());
+    assert!(cluster.frames.iter().any(|(from, ..)| *from == 1));
+    cluster
+}
+
+#[test]
+fn a_join_goes_on_over_the_lane_of_the_first_cookie() {
+    let mut cluster = join_over_both_lanes();
+    cluster.lost_frame = |to| to == 1;
+    let now = cluster.now;
+    cluster.node(2).kv_mut(now).set(Scope::Shared, b"key", b"value").unwrap();
+    cluster.until(1, "the write has arrived", Cluster::is_same);
+}
+
+#[test]
+fn a_restarted_node_is_not_answered_over_the_connection_of_its_last_join() {
+    let mut cluster = join_over_both_lanes();
+    cluster.lost_frame = |_| true;
+    cluster.start(2, 2, with_stream());
+    let now = cluster.now;
+    cluster.node(2).join(now, 1).unwrap();
+    cluster.until(1, "it has joined again", |cluster| cluster.status(1, 2).is_some());
 }

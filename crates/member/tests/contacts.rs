@@ -6,9 +6,6 @@ use std::time::Duration;
 use gossip_core::{Config, Event, Identity, Instant, Keyring, Lane, Node, NodeId};
 use gossip_member::{ContactFault, Contacts};
 
-/// The address of node 1 at a router that sends its packets back.
-const OUTER: u64 = 100;
-
 /// Nodes that hear each other at once. The contacts belong to node 1.
 struct World {
     now: Instant,
@@ -76,9 +73,6 @@ impl World {
             }
         }
         for (from, to, packet) in &mut packets {
-            if *to == OUTER {
-                std::mem::swap(from, to);
-            }
             match self.nodes.get_mut(to) {
                 Some(node) => _ = node.handle_packet(self.now, Lane::Datagram, from, packet),
                 None => self.unheard += usize::from(*from == 1),
@@ -198,12 +192,8 @@ fn silence_of_a_contact_with_another_keyring_names_the_keyring() {
 
 #[test]
 fn a_contact_that_is_the_outer_address_of_the_member_is_not_missed() {
-    for is_encrypted in [false, true] {
-        let mut world = World::new(&[("me", &[OUTER])], &[1]);
-        if is_encrypted {
-            world.nodes.get_mut(&1).unwrap().set_keyring(world.now, Keyring::parse(&Keyring::line(&[1; 32])).unwrap());
-        }
-        world.run(11);
-        assert_eq!(world.troubles(), [], "encrypted: {is_encrypted}");
-    }
+    let mut world = World::new(&[("me", &[100]), ("other", &[101])], &[1]);
+    world.run(11);
+    world.contacts.handle_event(&world.nodes[&1], world.now, &Event::SeenAt { observed: 100, advertised: 1 });
+    assert_eq!(world.troubles(), [("other".into(), ContactFault::Silent, true)]);
 }

@@ -46,6 +46,7 @@ use crate::membership::{MemberIndex, Membership};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
+use crate::wire::Sender;
 use crate::wire::relay::{Carried, Path};
 
 /// Number of bytes per second that members and the nodes of the UDP adapters relay for others by default.
@@ -83,7 +84,7 @@ pub(crate) struct Relay<P> {
     budget: search::Budget,
     nat: Nat<P>,
     /// Addresses with which a join runs over the stream lane, and until when.
-    joining: Vec<(P, Instant)>,
+    joining: Vec<(P, Sender, Instant)>,
     /// The sender of the last frame that belongs to a join or to a member behind NAT.
     guest: Option<P>,
     /// Bytes per second relayed for all members together.
@@ -235,7 +236,7 @@ impl<P: Peer> Relay<P> {
         }
         if self.sweep_at <= cx.now {
             self.sweep_at = cx.now + SWEEP;
-            self.joining.retain(|(_, until)| cx.now < *until);
+            self.joining.retain(|(.., until)| cx.now < *until);
             self.partials.expire(cx.now);
             [&mut self.urgent, &mut self.frames].into_iter().for_each(Queue::shrink);
             self.patient.shrink();
@@ -248,18 +249,23 @@ impl<P: Peer> Relay<P> {
     }
 
     /// Notes a frame of a join. The answers have to take the same lane.
-    pub(crate) fn joins_by_stream(&mut self, now: Instant, addr: &P) {
-        self.joining.retain(|(other, _)| other != addr);
+    pub(crate) fn joins_by_stream(&mut self, now: Instant, addr: &P, sender: Sender) {
+        self.joining.retain(|(other, ..)| other != addr);
         if self.joining.len() == MAX_WAITING {
             self.joining.remove(0);
         }
-        self.joining.push((addr.clone(), now + JOIN_BY_STREAM));
+        self.joining.push((addr.clone(), sender, now + JOIN_BY_STREAM));
         self.guest = Some(addr.clone());
         self.wake(now + JOIN_BY_STREAM);
     }
 
+    /// Notes a datagram of a join. The connection of an earlier node at that address is gone.
+    pub(crate) fn joins_by_datagram(&mut self, addr: &P, sender: Sender) {
+        self.joining.retain(|(other, earlier, _)| other != addr || *earlier == sender);
+    }
+
     pub(crate) fn is_joining_by_stream(&self, addr: &P) -> bool {
-        self.joining.iter().any(|(other, _)| other == addr)
+        self.joining.iter().any(|(other, ..)| other == addr)
     }
 
     pub(crate) fn is_guest(&self, addr: &P) -> bool {

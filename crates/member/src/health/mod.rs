@@ -120,7 +120,11 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool) -> Problem {
         _ => "this agent has joined through others",
     };
     let message = format!("the contact {name}: {reason}; {effect}");
-    Problem { is_failure, ..Problem::warning(kind, Some(*since), message, reason.hint()) }
+    let mut next = reason.hint().to_owned();
+    if *alone && matches!(reason, ContactFault::Silent | ContactFault::SilentSealed) {
+        next += "; if it is this machine's outer address, name that with --advertise";
+    }
+    Problem { is_failure, ..Problem::warning(kind, Some(*since), message, next) }
 }
 
 pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {

@@ -104,7 +104,7 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    pub(super) fn seen_at(&mut self, cx: &mut Cx<'_, P>, observed: P) {
+    fn seen_at(&mut self, cx: &mut Cx<'_, P>, observed: P) {
         let advertised = cx.table.row(crate::membership::ME).addr.clone();
         let differs = observed != advertised;
         if core::mem::replace(&mut self.cluster.seen, differs) != differs {

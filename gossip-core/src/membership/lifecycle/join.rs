@@ -297,6 +297,11 @@ impl<P: Peer> Joining<P> {
         self.contacts.iter().any(|contact| contact.addr == *addr && contact.may_answer())
     }
 
+    /// Whether the last question to this contact has no cookie yet.
+    pub(in crate::membership) fn awaits_cookie(&self, addr: &P) -> bool {
+        self.contacts.iter().any(|contact| contact.addr == *addr && contact.asked.is_some())
+    }
+
     /// Whether to answer a cookie from this contact. Only the first one after a question counts, because a slow contact
     /// sends one for each repeated question. Its next answer may take as long, so no contact is asked before.
     pub(in crate::membership) fn takes_cookie(&mut self, now: Instant, config: &MembershipConfig, addr: &P) -> bool {

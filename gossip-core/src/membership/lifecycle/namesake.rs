@@ -191,12 +191,6 @@ impl<P: Peer> Membership<P> {
                         self.namesakes.note_rival(&record);
                     }
                 }
-                // A router has sent this node's own question back, so the contact is its outer address.
-                Section::Join(join)
-                    if join.record.addr == cx.table.row(ME).addr && self.joining.is_given(from.addr) =>
-                {
-                    self.seen_at(cx, from.addr.clone());
-                }
                 Section::Ack(probe) => heard |= self.namesake_answered(cx, from, probe.number),
                 _ => (),
             }

@@ -54,6 +54,10 @@ impl<P: Peer> Membership<P> {
         table.signals.lacks_datagrams || table.signals.joins_deaf || self.joining.has_restarted(contact)
     }
 
+    pub(crate) fn awaits_cookie(&self, contact: &P) -> bool {
+        self.joining.awaits_cookie(contact)
+    }
+
     /// Repeats the question to a contact over the stream lane, if datagrams may not pass.
     pub(in crate::membership) fn join_by_stream(&mut self, cx: &mut Cx<'_, P>, contact: &P) {
         let (is_alone, has_stream) = (cx.table.live().len() == 1, cx.config.transport.stream.is_some());

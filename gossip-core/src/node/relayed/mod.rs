@@ -98,8 +98,12 @@ impl<P: Peer> Node<P> {
         let Received { packet, len, from, lane, relay, row, origin } = *received;
         let cx = &mut self.shared.cx(now);
         if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
-            if lane == Lane::Stream && relay.is_none() {
-                self.relay.joins_by_stream(cx.now, from);
+            // A question may have gone over both lanes. The join goes on over the lane of the first cookie.
+            let is_repeated = packet.find(tag::COOKIE).is_some() && !self.membership.awaits_cookie(from);
+            match lane {
+                _ if relay.is_some() || is_repeated => {}
+                Lane::Stream => self.relay.joins_by_stream(cx.now, from, packet.sender()),
+                Lane::Datagram => self.relay.joins_by_datagram(from, packet.sender()),
             }
             return Rest::AsItCame;
         }
