@@ -92,3 +92,22 @@ fn a_result_that_ends_with_the_members_without_disks_is_reported() {
         assert!(report.metrics["reached.owed_last_result"].unwrap().as_f64() > 0.0);
     }
 }
+
+#[test]
+fn members_that_restart_together_find_the_keys_although_a_clock_is_wrong() {
+    let text = r#"
+        name = "t"
+        nodes = 5
+        duration = "12s"
+        network = { latency = { uniform = ["200us", "1600us"] } }
+        member = { disk = "40ms" }
+        event = [
+            { at = "2s", clock = { count = 2, wall = "-10m" } },
+            { at = "4s", write = { times = 100, every = "50ms", names = 2 } },
+            { at = "8s", restart = { count = 4, down = "200ms", spread = "40ms", state = "kept" } },
+        ]
+    "#;
+    let scenario = Scenario::parse(text, "t").unwrap();
+    let faults: Vec<_> = (1..=40).filter_map(|seed| run(&scenario, seed, &mut |_| ()).err()).collect();
+    assert!(faults.is_empty(), "{faults:?}");
+}

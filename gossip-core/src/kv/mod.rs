@@ -121,6 +121,8 @@ pub(crate) struct KvState<P> {
     /// The counter up to which another member is known to have the writes of this node.
     confirmed: u64,
     catching_up: Option<CatchingUp>,
+    /// Whether this node tells others that it may lack keys.
+    pub(crate) is_joining: bool,
     hot: Hot,
     push_at: Option<Instant>,
     #[cfg(feature = "broadcast")]
@@ -153,6 +155,7 @@ impl<P: Peer> KvState<P> {
             counter: (Identity::new(NodeId::from_bytes([0; 16]), 0), 0),
             confirmed: 0,
             catching_up: None,
+            is_joining: false,
             hot: Hot::default(),
             push_at: None,
             #[cfg(feature = "broadcast")]
@@ -356,6 +359,9 @@ impl<P: Peer> Protocol<P> for KvState<P> {
 
     fn piggyback_on_probe(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         if cx.config.kv.enabled {
+            if self.is_joining {
+                _ = packet.short_section(tag::KV_JOINING, []);
+            }
             _ = packet.short_section(tag::KV_SUMMARY, self.fingerprint().to_be_bytes());
         }
     }

@@ -54,6 +54,12 @@ impl<P: Peer> Node<P> {
         self.membership.rejoin(&self.shared.cx(now), contact, is_encrypted);
     }
 
+    /// Tells others whether this node is still joining. Their [`Node::catch_up`] with it ends in [`CatchUp::Joining`] then.
+    #[cfg(feature = "kv")]
+    pub fn set_joining(&mut self, is_joining: bool) {
+        self.kv.is_joining = is_joining;
+    }
+
     /// Asks a member for the writes and the metadata that this node lacks, sooner than gossip would. Repeat the call
     /// until it returns [`CatchUp::Done`], about once in a round trip or less often. Another `source` begins anew.
     #[cfg(feature = "kv")]

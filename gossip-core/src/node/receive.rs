@@ -242,6 +242,8 @@ impl<P: Peer> Node<P> {
                 self.kv.handle(cx, source, section);
             }
             #[cfg(feature = "kv")]
+            Section::Unknown(tag::KV_JOINING, _) if worth.known => self.kv.hear_joining(source.sender),
+            #[cfg(feature = "kv")]
             Section::Unknown(tag::PROGRESS, body) if worth.known => {
                 self.monitor.handle(cx, &self.kv, source, body);
             }

@@ -177,6 +177,8 @@ pub mod tag {
     pub const AVERAGE_ASK: u8 = 57;
     /// The total that the sender has given to the receiver while both averaged an aggregate.
     pub const AVERAGE_ANSWER: u8 = 58;
+    /// Empty. It comes before `KV_SUMMARY` while the sender joins, and may lack the keys of its cluster.
+    pub const KV_JOINING: u8 = 59;
     /// Short ids of the bodies that the sender wants. The answer is `BODY_HAVE`, repeated for a while on changes.
     pub const BODY_WANT: u8 = 40;
     /// Parts of a body that the sender has: [`super::bulk::Have`].

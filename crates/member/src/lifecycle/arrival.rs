@@ -1,7 +1,7 @@
 //! The first steps of a member: it meets the cluster, and copies the keys from a member that has them.
 //!
 //! Two members that have just started agree with each other at once, and know nothing. So the keys are compared with a
-//! member that has run for a while, or else with the one that has run longest.
+//! member that has finished joining. Older members are asked first, but their clocks may be wrong.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +18,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_SHARE: u32 = 4;
 /// Lead in generations, which count milliseconds, from which a member is taken to have the keys.
 const ESTABLISHED_MS: u64 = 60_000;
+/// Number of joining sources after which the whole cluster is taken to be starting.
+const MAX_JOINING_SOURCES: usize = 16;
 /// Time for which contacts and former members that have not answered are awaited, in units of `membership.join_retry`.
 const SILENCE_WAITS: u32 = 3;
 /// Time for which the list of members and their names are awaited, in the same unit. A large cluster takes longer.
@@ -48,6 +50,8 @@ struct Copying {
     source: Option<Source>,
     /// Sources that have not answered.
     silent: BTreeSet<NodeId>,
+    /// Sources that are joining themselves. Their keys are copied.
+    joining: BTreeSet<NodeId>,
 }
 
 /// The member with which the keys are compared.
@@ -93,12 +97,18 @@ impl Arrival {
             Step::Done => {}
             _ if node.members().live() <= 1 => self.wait_alone(node, contacts, now),
             Step::Meeting => {
-                self.step = Step::Copying(Copying { began: now, source: None, silent: BTreeSet::new() });
+                self.step = Step::Copying(Copying {
+                    began: now,
+                    source: None,
+                    silent: BTreeSet::new(),
+                    joining: BTreeSet::new(),
+                });
                 self.copy(node, contacts, now);
             }
             Step::Copying(_) if self.check_at <= Some(now) => self.copy(node, contacts, now),
             Step::Copying(_) => {}
         }
+        node.set_joining(self.awaited().is_some());
     }
 
     /// A member without another contact is a cluster of one, unless its former members turn up at once.
@@ -107,8 +117,7 @@ impl Arrival {
         let wait = if self.had_company {
             retry * SILENCE_WAITS
         } else if self.has_fixed_address || contacts.names().next().is_some() {
-            // This member may be the contact of others. After a restart they ask it three times in each `join_retry`.
-            retry * 2 / 3
+            time_to_be_found(node)
         } else {
             Duration::ZERO
         };
@@ -140,16 +149,26 @@ impl Arrival {
 }
 
 impl Copying {
-    /// Asks the best source. Returns whether this member has all keys of that one.
+    /// Asks the best source. Returns whether this member has all keys of that one, or of all if they are all joining.
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         let Some(id) = self.choose_source(node) else {
-            self.silent.clear();
-            return false;
+            let has_keys = !self.joining.is_empty() && now >= self.began + time_to_be_found(node);
+            if !has_keys {
+                self.silent.clear();
+                self.joining.clear();
+                self.source = None;
+            }
+            return has_keys;
         };
         self.source.take_if(|source| source.id != id);
         let source = self.source.get_or_insert(Source { id, answered_at: now, is_copied: false });
         match node.catch_up(now, id) {
             CatchUp::Done => source.is_copied = true,
+            CatchUp::Joining => {
+                self.joining.insert(id);
+                self.source = None;
+                return self.ask(node, now);
+            }
             CatchUp::Behind => source.answered_at = now,
             _ => {}
         }
@@ -165,12 +184,21 @@ impl Copying {
     }
 
     fn choose_source<P: Peer>(&self, node: &Node<P>) -> Option<NodeId> {
+        if self.joining.len() >= MAX_JOINING_SOURCES {
+            return None;
+        }
         let me = node.identity().id;
         let current = self.source.map(|source| source.id);
         let others = node.members().iter().filter(|member| member.id != me && member.status == Status::Alive);
-        let candidates = others.map(|member| member.id).filter(|id| !self.silent.contains(id));
+        let candidates =
+            others.map(|member| member.id).filter(|id| !self.silent.contains(id) && !self.joining.contains(id));
         candidates.max_by_key(|id| (lead(node, *id).min(ESTABLISHED_MS), Some(*id) == current))
     }
+}
+
+/// Time in which members find a contact that has restarted. They ask it three times in each `membership.join_retry`.
+fn time_to_be_found<P: Peer>(node: &Node<P>) -> Duration {
+    node.config().membership.join_retry * 2 / 3
 }
 
 /// The pause before the next question for the keys.

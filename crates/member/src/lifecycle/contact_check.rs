@@ -164,7 +164,8 @@ impl Copying {
     fn ask<P: Peer>(&mut self, node: &mut Node<P>, sources: &[NodeId], now: Instant) -> bool {
         self.copied.retain(|id| sources.contains(id));
         for source in sources {
-            if !self.copied.contains(source) && node.catch_up(now, *source) != CatchUp::Done {
+            if !self.copied.contains(source) && !matches!(node.catch_up(now, *source), CatchUp::Done | CatchUp::Joining)
+            {
                 return is_full(node);
             }
             self.copied.insert(*source);

@@ -25,7 +25,9 @@ pub(super) struct Departure {
     began: Instant,
     /// Whether nothing more is done about the seat.
     is_settled: bool,
-    /// Whether the other members lose a vote for good.
+    /// Whether the hand-over has found no majority. A seat with a disk has to come back then.
+    has_failed: bool,
+    /// Whether the other members lose a vote that they may need.
     pub(super) owes_seat: bool,
     /// When the claims that wait for locks were given up. Each would block its lock for a lease.
     withdrawn_at: Option<Instant>,
@@ -45,6 +47,7 @@ impl Departure {
         Self {
             began: cx.now,
             is_settled,
+            has_failed: false,
             owes_seat: false,
             withdrawn_at: None,
             is_over: false,
@@ -58,6 +61,7 @@ impl Departure {
         let is_alone = cx.node.members().live() <= 1;
         let may_wait = !cx.has_disk && waited < MAJORITY_TIMEOUT;
         let is_hopeless = cx.committee().mode(cx.node) != Mode::Normal && !may_wait || waited >= HAND_OVER_TIMEOUT;
+        self.has_failed |= !self.is_settled && is_hopeless && !is_alone;
         self.is_settled = self.is_settled || is_hopeless || is_alone || self.hand_over(cx, review);
 
         if self.withdrawn_at.is_none() && (!cx.is_finishing_work || waited >= HAND_OVER_TIMEOUT) {
@@ -66,7 +70,7 @@ impl Departure {
         }
         let is_quiet = self.withdrawn_at.is_some_and(|at| !cx.client.has_commands() || cx.now >= at + COMMAND_TIMEOUT);
         self.is_over = self.is_settled && (is_quiet || cx.committee().mode(cx.node) != Mode::Normal);
-        self.owes_seat = has_seat(cx.client) && !cx.has_disk && cx.node.members().len() > 1;
+        self.owes_seat = has_seat(cx.client) && (!cx.has_disk || self.has_failed) && cx.node.members().len() > 1;
     }
 
     /// Takes the next step. Returns whether the seat needs nothing more.

@@ -25,6 +25,8 @@ pub enum CatchUp {
     Behind,
     /// This node has all writes that the member had at the first call.
     Done,
+    /// The same, but that member is still joining, and may lack writes itself.
+    Joining,
 }
 
 /// The part of the source's writers that its pages have listed.
@@ -38,6 +40,8 @@ enum Listed {
 pub(in crate::kv) struct CatchingUp {
     source: Identity,
     has_answered: bool,
+    /// Whether the source is joining. `None` before its first fingerprint, which tells that.
+    is_joining: Option<bool>,
     listed: Listed,
     /// Listed writers, each with the first and the last counter of a run of writes that the source has.
     awaited: Vec<(Identity, (u64, u64))>,
@@ -64,16 +68,23 @@ impl<P: Peer> KvState<P> {
         let mut state = self.catching_up.take().filter(|state| state.source == source).unwrap_or(CatchingUp {
             source,
             has_answered: false,
+            is_joining: None,
             listed: Listed::Through(None),
             awaited: Vec::new(),
         });
         state.awaited.retain(|(writer, run)| !missing(&[*run], self.context.runs(*writer).iter().copied()).is_empty());
         if state.listed == Listed::All && state.awaited.is_empty() {
-            return CatchUp::Done;
+            return if state.is_joining == Some(true) { CatchUp::Joining } else { CatchUp::Done };
         }
         let has_answered = core::mem::take(&mut state.has_answered);
         self.catching_up = Some(state);
         if has_answered { CatchUp::Behind } else { CatchUp::Silent }
+    }
+
+    pub(crate) fn hear_joining(&mut self, sender: Identity) {
+        if let Some(state) = self.catching_up.as_mut().filter(|state| state.source == sender) {
+            state.is_joining = Some(true);
+        }
     }
 
     /// Reads the fingerprints and pages of the source.
@@ -82,13 +93,16 @@ impl<P: Peer> KvState<P> {
         let own_fingerprint = self.fingerprint();
         let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) else { return };
         let is_first_answer = !core::mem::replace(&mut state.has_answered, true);
+        if let Section::Summary(_) = section {
+            state.is_joining.get_or_insert(false);
+        }
         match section {
             Section::Summary(fingerprint) if *fingerprint == own_fingerprint => {
                 state.listed = Listed::All;
                 state.awaited.clear();
             }
             Section::Summary(_) if is_first_answer => self.pull_at_once(cx.now, from.addr),
-            Section::Context(page) => state.note_page(page, max_writers(cx.config)),
+            Section::Context(page) if state.is_joining.is_some() => state.note_page(page, max_writers(cx.config)),
             _ => (),
         }
     }

@@ -2,6 +2,7 @@
 //! An orderly stop of its sender does not end that promise, unless the sender reports it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use gossip_core::broadcast::MessageId;
 use gossip_core::{Event, Instant, Status};
@@ -11,6 +12,8 @@ use super::{Check, Cx, Phase, Reached, Workload, serial_of};
 use crate::scenario::spec::Work;
 
 const TOPIC: &[u8] = b"t";
+/// Time in which a new member takes its place in the tree. Senders do not wait for its confirmations before that.
+const NEWCOMER_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct Messages {
@@ -19,6 +22,8 @@ pub(super) struct Messages {
     bytes: usize,
     /// By member and life, after an orderly stop: whether it has reported messages.
     stops: BTreeMap<(usize, usize), bool>,
+    /// By member: its last start.
+    starts: BTreeMap<usize, Instant>,
 }
 
 struct Sent {
@@ -30,11 +35,16 @@ struct Sent {
     sender: (usize, usize),
     due: BTreeSet<(usize, usize)>,
     delivered: BTreeSet<(usize, usize)>,
-    /// The members that were joining amid operations. The others may have made room before these ask for the payload.
+    /// The members that were joining or new amid operations. The others may have made room before these ask for the payload.
     joining: Vec<usize>,
 }
 
 impl Workload for Messages {
+    fn opened(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        self.starts.insert(node, cx.stage.now);
+        Ok(())
+    }
+
     fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
         let (serial, payload) = cx.value(work.bytes);
         let sent = cx.with(node, |_, core, now| core.broadcasts_mut(now).send(TOPIC, &payload));
@@ -44,7 +54,9 @@ impl Workload for Messages {
         let (sender, due) = ((node, cx.life(node)), due.into_iter().map(|other| (other, cx.life(other))).collect());
         let (at, offset) = (cx.stage.now, self.bytes);
         let mut joining = cx.live();
-        joining.retain(|other| cx.facts.operated.is_some() && cx.facts.presence[*other].phase == Phase::Joining);
+        let is_new =
+            |other| at < self.starts[&other] + NEWCOMER_TIME || cx.facts.presence[other].phase == Phase::Joining;
+        joining.retain(|other| cx.facts.operated.is_some() && is_new(*other));
         self.sent.insert(id, Sent { serial, at, offset, sender, due, delivered: BTreeSet::new(), joining });
         self.bytes += payload.len();
         true
@@ -68,11 +80,12 @@ impl Workload for Messages {
                     generation: origin.generation,
                     sequence: *sequence,
                 };
+                let lacks_room = self.bytes > cx.spec.config.broadcast.bulk_bytes / 2;
                 for (id, sent) in self.sent.range_mut(id(first)..=id(last.max(first))) {
                     let is_reported = self.stops.get(&sent.sender) == Some(&true);
                     if sent.due.remove(&me)
                         && !is_reported
-                        && !sent.joining.contains(&node)
+                        && !(lacks_room && sent.joining.contains(&node))
                         && cx.is_quiet(sent.at, true)
                     {
                         return Err(format!("messages: n{node} has lost {id:?} without a fault"));
