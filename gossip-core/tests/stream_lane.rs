@@ -3,7 +3,7 @@
 #![cfg(feature = "kv")]
 
 use gossip_core::kv::Scope;
-use gossip_core::{Config, Instant, Status};
+use gossip_core::{Config, Instant, Lane, Status};
 
 use crate::cluster::{Cluster, id};
 
@@ -167,29 +167,47 @@ fn a_member_that_restarts_after_a_failed_dial_catches_up_by_frames() {
 }
 
 /// Node 1 starts so late that node 2 asks it over both lanes.
-fn join_over_both_lanes() -> Cluster {
+fn start_contact_late() -> Cluster {
     let mut cluster = Cluster::empty();
     cluster.start(2, 1, with_stream());
     cluster.node(2).join(Instant::ZERO, 1).unwrap();
     cluster.run(1);
     cluster.start(1, 1, with_stream());
-    cluster.until(5, "they have met", |cluster| cluster.status(1, 2).is_some());
-    assert!(cluster.frames.iter().any(|(from, ..)| *from == 1));
     cluster
+}
+
+/// Delivers the packets that a node has for one lane, and returns their number.
+fn deliver(cluster: &mut Cluster, from: u64, lane: Lane) -> usize {
+    let now = cluster.now;
+    let mut buf = vec![0; FRAME];
+    let mut count = 0;
+    while let Some(sent) = cluster.node(from).poll_transmit(now, lane, &mut buf) {
+        cluster.node(sent.to).handle_packet(now, lane, &from, &mut buf[..sent.len]).unwrap();
+        count += 1;
+    }
+    count
 }
 
 #[test]
 fn a_join_goes_on_over_the_lane_of_the_first_cookie() {
-    let mut cluster = join_over_both_lanes();
-    cluster.lost_frame = |to| to == 1;
+    let mut cluster = start_contact_late();
     let now = cluster.now;
-    cluster.node(2).kv_mut(now).set(Scope::Shared, b"key", b"value").unwrap();
-    cluster.until(1, "the write has arrived", Cluster::is_same);
+    cluster.node(2).join(now, 1).unwrap();
+    cluster.node(2).handle_timeout(now);
+    for lane in [Lane::Datagram, Lane::Stream] {
+        assert_eq!(deliver(&mut cluster, 2, lane), 1, "the question");
+        assert_eq!(deliver(&mut cluster, 1, Lane::Datagram) + deliver(&mut cluster, 1, Lane::Stream), 1, "the cookie");
+    }
+    assert_eq!(deliver(&mut cluster, 2, Lane::Datagram), 1);
+    assert_eq!(cluster.status(2, 1), Some(Status::Alive));
 }
 
 #[test]
 fn a_restarted_node_is_not_answered_over_the_connection_of_its_last_join() {
-    let mut cluster = join_over_both_lanes();
+    let mut cluster = start_contact_late();
+    cluster.until(5, "they have met", |cluster| cluster.status(1, 2).is_some());
+    assert!(cluster.frames.iter().any(|(from, ..)| *from == 1));
+
     cluster.lost_frame = |_| true;
     cluster.start(2, 2, with_stream());
     let now = cluster.now;
