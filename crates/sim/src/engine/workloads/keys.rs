@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use gossip_core::Event;
-use gossip_core::kv::{KvError, Scope};
+use gossip_core::kv::{KvError, Scope, Version};
 use gossip_member::Output;
 
 use super::{Check, Cx, Phase, Reached, Workload, serial_of};
@@ -38,6 +38,8 @@ struct Join {
 struct Write {
     /// The number of the value, or `None` for a delete.
     value: Option<u64>,
+    /// `None` for the state before the first write.
+    version: Option<Version>,
     life: usize,
     ticket: u64,
     /// Whether the writer's disk has it. A write that it may lack can come back from others at any time.
@@ -54,6 +56,14 @@ fn read(cx: &mut Cx<'_>, node: usize, key: Key) -> Option<u64> {
     cx.with(node, |_, core, _| core.kv().get(scope, name.as_bytes()).map(|it| serial_of(it.value).unwrap_or(0)))?
 }
 
+/// Whether a member has a write. A missing value does not show that it has a delete: it may never have had the key.
+fn holds(cx: &mut Cx<'_>, node: usize, key: Key, write: &Write) -> bool {
+    let (scope, name) = name(cx, key);
+    let versions = cx.with(node, |_, core, _| core.kv().versions(scope, name.as_bytes())).unwrap_or_default();
+    let has_version = write.version.is_some_and(|version| versions.contains(&version));
+    read(cx, node, key) == write.value && (write.value.is_some() || has_version)
+}
+
 impl Keys {
     /// Notes the writes that all ready and all stopping members have.
     fn begin_join(&mut self, cx: &mut Cx<'_>, node: usize) {
@@ -63,7 +73,7 @@ impl Keys {
         let mut values = BTreeMap::new();
         for (key, writes) in &self.keys {
             let Some(last) = writes.last() else { continue };
-            if holders.iter().all(|other| read(cx, *other, *key) == last.value) {
+            if holders.iter().all(|other| holds(cx, *other, *key, last)) {
                 // A write of an earlier life may be concurrent with the last one.
                 let rivals = writes.iter().filter(|it| it.life != last.life && it.value.is_some());
                 let mut allowed: Vec<_> = rivals.chain([last]).map(|it| it.value).collect();
@@ -97,7 +107,7 @@ impl Workload for Keys {
         let key = (node, cx.facts.random.chance(0.5), cx.facts.random.below(work.names));
         let (scope, name) = name(cx, key);
         let value = (read(cx, node, key).is_none() || cx.facts.random.chance(0.5)).then(|| cx.value(work.bytes));
-        let ticket = cx.with(node, |services, core, now| {
+        let accepted = cx.with(node, |services, core, now| {
             if services.disk_refusal().is_some() {
                 return None;
             }
@@ -105,15 +115,17 @@ impl Workload for Keys {
                 Some((_, bytes)) => core.kv_mut(now).set(scope, name.as_bytes(), bytes),
                 None => core.kv_mut(now).delete(scope, name.as_bytes()),
             };
-            written.ok().map(|_| services.save().unwrap_or(0))
+            written.ok().map(|version| (version, services.save().unwrap_or(0)))
         });
-        let Some(ticket) = ticket.flatten() else { return false };
-        let writes =
-            self.keys.entry(key).or_insert_with(|| vec![Write { value: None, life: 0, ticket: 0, is_saved: true }]);
+        let Some((version, ticket)) = accepted.flatten() else { return false };
+        let writes = self
+            .keys
+            .entry(key)
+            .or_insert_with(|| vec![Write { value: None, version: None, life: 0, ticket: 0, is_saved: true }]);
         let value = value.map(|(serial, _)| serial);
         self.joins.values_mut().filter_map(|join| join.values.get_mut(&key)).for_each(|values| values.push(value));
         self.handed_over.remove(&key);
-        writes.push(Write { value, life: cx.life(node), ticket, is_saved: false });
+        writes.push(Write { value, version: Some(version), life: cx.life(node), ticket, is_saved: false });
         true
     }
 

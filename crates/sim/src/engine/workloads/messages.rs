@@ -88,7 +88,10 @@ impl Workload for Messages {
                         && !(lacks_room && sent.joining.contains(&node))
                         && cx.is_quiet(sent.at, true)
                     {
-                        return Err(format!("messages: n{node} has lost {id:?} without a fault"));
+                        let age = sent.at.since(self.starts[&node]);
+                        return Err(format!(
+                            "messages: n{node} has lost {id:?} without a fault, sent {age:?} after its start"
+                        ));
                     }
                 }
             }

@@ -33,6 +33,8 @@ struct Job {
     origin: usize,
     /// The life of each member at the submission, if it ran.
     lives: Vec<Option<usize>>,
+    /// The first life of each member in which it may have got a copy.
+    first_lives: Vec<usize>,
     /// The number of other members that the origin had met, and that had not left.
     peers: usize,
     /// The number of copies that the submitter was told.
@@ -97,7 +99,8 @@ impl Workload for Jobs {
                 .map(|id| (id, core.members().iter().filter(|it| it.status != Status::Left).count() - 1))
         });
         let Some(Ok((id, peers))) = submitted else { return false };
-        let lives = (0..cx.hosts.len()).map(|node| cx.hosts[node].identity().map(|_| cx.life(node))).collect();
+        let lives: Vec<_> = (0..cx.hosts.len()).map(|node| cx.hosts[node].identity().map(|_| cx.life(node))).collect();
+        let first_lives = lives.iter().enumerate().map(|(node, life)| life.unwrap_or(cx.life(node) + 1)).collect();
         let (at, work) = (cx.stage.now, work.clone());
         self.jobs.insert(
             id,
@@ -107,6 +110,7 @@ impl Workload for Jobs {
                 input,
                 origin: node,
                 lives,
+                first_lives,
                 peers,
                 kept: None,
                 runs: Vec::new(),
@@ -237,7 +241,8 @@ impl Job {
         self.kept = Some(copies.held);
         // A member that was killed meanwhile may have had a copy.
         let may_have = |node: &usize| {
-            let was_killed = self.lives[*node].is_some_and(|life| !cx.runs(*node, life));
+            let life = self.first_lives[*node];
+            let was_killed = cx.life(*node) >= life && !cx.runs(*node, life);
             *node != self.origin && (was_killed || state(cx, *node, id).is_some())
         };
         let real = (0..self.lives.len()).filter(may_have).count();
