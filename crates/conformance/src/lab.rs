@@ -4,6 +4,7 @@ use std::any::type_name;
 use std::future::Future;
 use std::process;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use async_io::Timer;
@@ -17,6 +18,9 @@ use crate::adapter::{Adapter, Start};
 pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 /// Interval for checking conditions that no event reports, such as counters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Tests of one process may share an executor with a single thread. A large cluster takes it alone.
+static EXECUTOR: RwLock<()> = RwLock::new(());
 
 /// One run of a behaviour.
 pub(crate) struct Lab<'a, A> {
@@ -34,6 +38,17 @@ pub(crate) struct Member<A: Adapter> {
 
 /// Runs a behaviour on an adapter's runtime.
 pub(crate) fn run<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl AsyncFnOnce(&mut Lab<'_, A>)) {
+    let _shared = EXECUTOR.read().unwrap_or_else(PoisonError::into_inner);
+    run_now(adapter, behaviour, body);
+}
+
+/// As [`run`], while no other behaviour runs in this process.
+pub(crate) fn run_alone<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl AsyncFnOnce(&mut Lab<'_, A>)) {
+    let _exclusive = EXECUTOR.write().unwrap_or_else(PoisonError::into_inner);
+    run_now(adapter, behaviour, body);
+}
+
+fn run_now<A: Adapter>(adapter: &A, behaviour: &'static str, body: impl AsyncFnOnce(&mut Lab<'_, A>)) {
     // A run may reuse the ports of earlier ones. A unique cluster name keeps their nodes apart.
     static RUNS: AtomicUsize = AtomicUsize::new(0);
     let cluster = format!("run {} of process {}", RUNS.fetch_add(1, Relaxed), process::id());

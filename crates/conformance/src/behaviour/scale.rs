@@ -4,12 +4,12 @@ use gossip_core::Event;
 use gossip_core::kv::Scope;
 
 use crate::adapter::Adapter;
-use crate::lab::run;
+use crate::lab::run_alone;
 
 /// 64 nodes in one process join through one and know each other. A message and a key reach each of them.
 /// [`Adapter::largest_cluster`] may name fewer.
 pub fn sixty_four_nodes_live_in_one_process<A: Adapter>(adapter: &A) {
-    run(adapter, "64 nodes run in one process", async |lab| {
+    run_alone(adapter, "64 nodes run in one process", async |lab| {
         let names: Vec<String> = (0..adapter.largest_cluster()).map(|number| format!("node-{number}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let members = lab.cluster(&names).await;
