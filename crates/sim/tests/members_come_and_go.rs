@@ -31,6 +31,12 @@ fn reached(member: &str, operation: &str, situation: &str) -> u64 {
     report.metrics[format!("reached.{situation}").as_str()].unwrap().as_f64() as u64
 }
 
+/// Runs a seed of `gossip sim random --members`, which has to keep all promises.
+fn metric_of_drawn_run(seed: u64, metric: &str) -> f64 {
+    let scenario = Scenario::parse(&draw_members(seed).to_string(), "t").unwrap();
+    run(&scenario, seed, &mut |_| ()).unwrap().metrics[metric].unwrap().as_f64()
+}
+
 #[test]
 fn the_first_host_is_found_again_after_its_restart() {
     let member = format!(r#"contacts = "same", {DISKLESS}"#);
@@ -87,9 +93,7 @@ fn each_operation_and_setup_is_drawn() {
 #[test]
 fn a_result_that_ends_with_the_members_without_disks_is_reported() {
     for seed in [2156, 2650] {
-        let scenario = Scenario::parse(&draw_members(seed).to_string(), "t").unwrap();
-        let report = run(&scenario, seed, &mut |_| ()).unwrap();
-        assert!(report.metrics["reached.owed_last_result"].unwrap().as_f64() > 0.0);
+        assert!(metric_of_drawn_run(seed, "reached.owed_last_result") > 0.0);
     }
 }
 
@@ -110,4 +114,11 @@ fn members_that_restart_together_find_the_keys_although_a_clock_is_wrong() {
     let scenario = Scenario::parse(text, "t").unwrap();
     let faults: Vec<_> = (1..=40).filter_map(|seed| run(&scenario, seed, &mut |_| ()).err()).collect();
     assert!(faults.is_empty(), "{faults:?}");
+}
+
+#[test]
+fn a_member_that_returns_with_its_disk_is_not_ready_with_a_deleted_value() {
+    for seed in [635, 765, 1171] {
+        assert!(metric_of_drawn_run(seed, "member.ready_s") < 15.0);
+    }
 }

@@ -2,6 +2,8 @@
 //!
 //! Equal fingerprints show that at once, but are rare under constant writes. Differing ones make the other member send
 //! the pages of its context. The writes that these pages list are then awaited.
+//!
+//! A node with older state may then still hold a value that one of these writes has replaced. So it also compares entries.
 
 use alloc::vec::Vec;
 
@@ -14,6 +16,8 @@ use crate::wire::kv::{ContextPage, Section};
 
 /// Maximum number of runs that are awaited for one writer. A writer that was killed may leave gaps between its writes.
 const MAX_RUNS: usize = 8;
+/// Number of round trips for the exchange of differing entries. One that fits no packet is announced, and then fetched.
+const EXCHANGE_ROUNDS: u8 = 3;
 
 /// The state of [`Node::catch_up`](crate::Node::catch_up).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +40,16 @@ enum Listed {
     All,
 }
 
+/// The progress of the comparison of entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Entries {
+    Unchecked,
+    Comparing,
+    /// The entries that differ are in flight, until this many more fingerprints have come.
+    Exchanging(u8),
+    Checked,
+}
+
 #[derive(Debug)]
 pub(in crate::kv) struct CatchingUp {
     source: Identity,
@@ -45,9 +59,14 @@ pub(in crate::kv) struct CatchingUp {
     listed: Listed,
     /// Listed writers, each with the first and the last counter of a run of writes that the source has.
     awaited: Vec<(Identity, (u64, u64))>,
+    entries: Entries,
 }
 
 impl CatchingUp {
+    fn has_seen_all(&self) -> bool {
+        self.listed == Listed::All && self.awaited.is_empty()
+    }
+
     fn note_page(&mut self, page: &ContextPage<'_>, max_writers: usize) {
         let listed = self.listed;
         if Listed::Through(page.after) > listed {
@@ -71,9 +90,10 @@ impl<P: Peer> KvState<P> {
             is_joining: None,
             listed: Listed::Through(None),
             awaited: Vec::new(),
+            entries: if self.context.writers() > 0 { Entries::Unchecked } else { Entries::Checked },
         });
         state.awaited.retain(|(writer, run)| !missing(&[*run], self.context.runs(*writer).iter().copied()).is_empty());
-        if state.listed == Listed::All && state.awaited.is_empty() {
+        if state.has_seen_all() && state.entries == Entries::Checked {
             return if state.is_joining == Some(true) { CatchUp::Joining } else { CatchUp::Done };
         }
         let has_answered = core::mem::take(&mut state.has_answered);
@@ -89,7 +109,7 @@ impl<P: Peer> KvState<P> {
 
     /// Reads the fingerprints and pages of the source.
     #[cold]
-    pub(in crate::kv) fn hear_source(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
+    pub(in crate::kv) fn hear_source(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
         let own_fingerprint = self.fingerprint();
         let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) else { return };
         let is_first_answer = !core::mem::replace(&mut state.has_answered, true);
@@ -100,10 +120,27 @@ impl<P: Peer> KvState<P> {
             Section::Summary(fingerprint) if *fingerprint == own_fingerprint => {
                 state.listed = Listed::All;
                 state.awaited.clear();
+                state.entries = Entries::Checked;
             }
+            Section::Summary(_) if is_first_answer && state.has_seen_all() => self.check_entries(cx, from),
             Section::Summary(_) if is_first_answer => self.pull_at_once(cx.now, from.addr),
             Section::Context(page) if state.is_joining.is_some() => state.note_page(page, max_writers(cx.config)),
             _ => (),
+        }
+    }
+
+    /// Takes the next step of the comparison with the source. Only one comparison runs at a time.
+    fn check_entries(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+        let Some(state) = &mut self.catching_up else { return };
+        match state.entries {
+            Entries::Unchecked | Entries::Comparing if self.comparison.running.is_some() => {}
+            Entries::Unchecked => {
+                state.entries = Entries::Comparing;
+                self.compare(cx, from);
+            }
+            Entries::Comparing => state.entries = Entries::Exchanging(EXCHANGE_ROUNDS),
+            Entries::Exchanging(rounds @ 2..) => state.entries = Entries::Exchanging(rounds - 1),
+            Entries::Exchanging(_) | Entries::Checked => state.entries = Entries::Checked,
         }
     }
 }
