@@ -61,7 +61,8 @@ impl<P: Peer> Node<P> {
     }
 
     /// Asks a member for the writes and the metadata that this node lacks, sooner than gossip would. Repeat the call
-    /// until it returns [`CatchUp::Done`], about once in a round trip or less often. Another `source` begins anew.
+    /// until it returns [`CatchUp::Done`] or [`CatchUp::Joining`], about once in a round trip or less often.
+    /// Another `source` begins anew.
     #[cfg(feature = "kv")]
     pub fn catch_up(&mut self, now: Instant, source: NodeId) -> CatchUp {
         let cx = &mut self.shared.cx(now);
