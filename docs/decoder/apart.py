@@ -8,7 +8,7 @@ from math import inf
 
 from .reader import Malformed, Reader, check, text
 
-TAGS = {44, 45, 46, 56, 57, 58, *range(67, 74), *range(80, 84)}
+TAGS = {44, 45, 46, 56, 57, 58, 59, *range(67, 74), *range(80, 84)}
 STATUSES = ["confirms", "supplies", "question", "confirmed", "doubtful"]
 
 
@@ -104,6 +104,9 @@ def fields(tag: int, r: Reader, transport: str) -> Iterator[str]:
             head, *rest = average(r)
             yield f"average_{'ask' if tag == 57 else 'answer'} {head}"
             yield from rest
+        case 59:
+            r.rest()
+            yield "kv_joining"
         case 67:
             yield f"cluster flags={r.number(1)} id=0x{r.take(8).hex()}"
         case 68:

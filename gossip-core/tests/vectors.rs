@@ -19,7 +19,7 @@ use gossip_core::wire::{ClusterKey, Packet, Section, Sender, Writer, section_siz
 use gossip_core::{Identity, NodeId, Peer};
 
 /// All tags of this version.
-const TAGS: [u8; 70] = [
+const TAGS: [u8; 71] = [
     tag::PING,
     tag::ACK,
     tag::PING_REQUEST,
@@ -62,6 +62,7 @@ const TAGS: [u8; 70] = [
     tag::KV_STATES,
     tag::KV_PART,
     tag::KV_FETCH,
+    tag::KV_JOINING,
     tag::BODY_WANT,
     tag::BODY_HAVE,
     tag::BODY_GET,

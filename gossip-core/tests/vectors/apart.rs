@@ -26,6 +26,7 @@ pub(super) fn of<P: Peer + Display>(tag: u8, body: &[u8], names: Names<'_>) -> V
             let head = format!("{word} period={period} name={} version={version}", bytes(name.as_bytes()));
             items(head, [extremes(&average, names), sums(&average)])
         }),
+        tag::KV_JOINING => Some(vec!["kv_joining".into()]),
         tag::BODY_STATUS..=tag::BODY_SPAN => streamed::Section::read(tag, body).ok().map(of_bodies),
         tag::CLUSTER => <&[u8; 9]>::try_from(body).ok().map(|body| {
             let [flags, id @ ..] = body;
