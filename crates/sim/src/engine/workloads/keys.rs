@@ -44,6 +44,8 @@ struct Write {
     ticket: u64,
     /// Whether the writer's disk has it. A write that it may lack can come back from others at any time.
     is_saved: bool,
+    /// The number of disks that the writer had lost before.
+    disk: usize,
 }
 
 fn name(cx: &Cx<'_>, (node, is_own, number): Key) -> (Scope, String) {
@@ -118,14 +120,15 @@ impl Workload for Keys {
             written.ok().map(|version| (version, services.save().unwrap_or(0)))
         });
         let Some((version, ticket)) = accepted.flatten() else { return false };
+        let disk = cx.facts.wiped[node];
         let writes = self
             .keys
             .entry(key)
-            .or_insert_with(|| vec![Write { value: None, version: None, life: 0, ticket: 0, is_saved: true }]);
+            .or_insert_with(|| vec![Write { value: None, version: None, life: 0, ticket: 0, is_saved: true, disk }]);
         let value = value.map(|(serial, _)| serial);
         self.joins.values_mut().filter_map(|join| join.values.get_mut(&key)).for_each(|values| values.push(value));
         self.handed_over.remove(&key);
-        writes.push(Write { value, version: Some(version), life: cx.life(node), ticket, is_saved: false });
+        writes.push(Write { value, version: Some(version), life: cx.life(node), ticket, is_saved: false, disk });
         true
     }
 
@@ -140,7 +143,9 @@ impl Workload for Keys {
             let Some(last) = writes.iter_mut().rfind(|it| it.life == life && it.ticket <= *through) else { continue };
             last.is_saved = true;
             let ticket = last.ticket;
-            writes.retain(|it| if it.life == life { it.ticket >= ticket } else { !it.is_saved });
+            // This write replaces only those that its writer knew. Those on a lost disk can come back from others.
+            let disk = last.disk;
+            writes.retain(|it| if it.life == life { it.ticket >= ticket } else { !it.is_saved || it.disk != disk });
         }
         Ok(())
     }
