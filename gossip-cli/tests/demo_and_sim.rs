@@ -88,3 +88,13 @@ fn a_network_is_drawn_from_each_seed() {
     let drawn = gossip(&["sim", "weather", "--seeds", "24", "--json"]).ok().json();
     assert_eq!((&drawn["runs"], drawn["outside"].as_array().unwrap().len()), (&1.into(), 0));
 }
+
+#[test]
+fn a_check_leaves_out_runs_above_a_size() {
+    let check =
+        |max| gossip(&["sim", "check", "--only", "membership/crash", "--seeds", "1", "--json", "--max-nodes", max]);
+    let floors = check("3").ok().json()["floors"].take();
+    let sizes = floors.as_array().unwrap().iter().map(|floor| floor["nodes"].as_u64().unwrap());
+    assert_eq!(sizes.max(), Some(3));
+    check("1").refused(2, &["more than 1 nodes"]);
+}

@@ -66,6 +66,9 @@ pub struct SimFloorsArgs {
     /// Run only the scenarios of this table, such as basic or membership, or those whose names start with this prefix
     #[arg(long, value_name = "TABLE|PREFIX")]
     pub(crate) only: Option<String>,
+    /// Leave out runs with more nodes than this. Those with thousands take many minutes and gigabytes each
+    #[arg(long, value_name = "N")]
+    pub(crate) max_nodes: Option<usize>,
     /// Change one value of all scenarios. Repeatable
     #[arg(long = "set", value_name = "PATH=VALUE")]
     pub(crate) settings: Vec<Setting>,

@@ -33,6 +33,9 @@ pub(crate) fn run(args: &SimFloorsArgs, json: bool) -> Result<(), Failure> {
     for mut row in rows {
         row.set.extend(args.settings.iter().map(|Setting { path, value }| (path.clone(), value.clone())));
         let scenario = row.scenario().map_err(|error| Failure::failed(&error))?;
+        if args.max_nodes.is_some_and(|max| scenario.nodes() > max) {
+            continue;
+        }
         let seeds = args.seeds.clone().unwrap_or(Seeds(1..=row.seeds));
         let begun = Instant::now();
         let report = report(&scenario, &seeds)?;
@@ -41,6 +44,9 @@ pub(crate) fn run(args: &SimFloorsArgs, json: bool) -> Result<(), Failure> {
             let (judgement, nodes) = (floor.judge(&report), scenario.nodes());
             judged.push(Judged { row: row.clone(), nodes, floor: floor.clone(), judgement, seconds });
         }
+    }
+    if let Some(max) = args.max_nodes.filter(|_| judged.is_empty()) {
+        return Err(Failure::input(format!("all of these runs have more than {max} nodes")).hint("raise --max-nodes"));
     }
     if json {
         output::json(&json!({ "floors": judged.iter().map(to_json).collect::<Vec<_>>() }))?;
