@@ -105,6 +105,67 @@ fn a_sender_keeps_the_payloads_that_a_slow_receiver_lacks() {
 }
 
 #[test]
+fn a_sender_keeps_its_payloads_for_a_member_that_has_no_neighbours_yet() {
+    let mut cluster = linked(3, 100_000, |_| ());
+    cluster.start(4, 1, cluster.nodes[&1].config().clone());
+    let now = cluster.now;
+    cluster.node(4).join(now, 1).unwrap();
+    cluster.until(5, "the join", |cluster| cluster.status(1, 4).is_some() && cluster.status(4, 1).is_some());
+    cluster.cut = |from, to| from == 4 || to == 4;
+    assert!(cluster.nodes.values().all(|node| node.neighbours().all(|neighbour| *neighbour != 4)));
+
+    let mut accepted = flood(&mut cluster, &[1], 5000, 2);
+    cluster.cut = |_, _| false;
+    accepted.extend(flood(&mut cluster, &[1], 5000, 5));
+    assert!(accepted.len() * 5000 > 2 * 100_000, "the sender gets room again: {}", accepted.len());
+    all_arrive(&mut cluster, &accepted, 30);
+}
+
+#[test]
+fn members_that_are_no_neighbours_of_a_sender_do_not_hold_it_up() {
+    let mut cluster = linked(14, 100_000, |_| ());
+    assert!(cluster.nodes[&1].neighbours().count() < 13);
+    let accepted = flood(&mut cluster, &[1], 20_000, 4);
+    assert!(accepted.len() * 20_000 > 3 * 100_000, "{}", accepted.len());
+    all_arrive(&mut cluster, &accepted, 30);
+}
+
+#[test]
+fn a_hand_over_waits_for_a_member_that_answers_and_lacks_a_payload() {
+    let mut cluster = linked(3, 1 << 20, |_| ());
+    cluster.cut = |_, to| to == 3;
+    let accepted = burst(&mut cluster, 1, 5000, 1);
+    cluster.until(2, "one receiver", |cluster| missing(cluster, 2, &accepted).0 == 0);
+    // Questions and answers pass, but no parts.
+    cluster.cut = |_, _| false;
+    cluster.mtu = 1000;
+    let now = cluster.now;
+    cluster.node(1).hand_over(now);
+    cluster.run(3);
+    assert!(cluster.nodes[&1].is_handing_over());
+    assert_eq!(cluster.nodes[&1].unconfirmed().messages, 1);
+
+    cluster.mtu = usize::MAX;
+    cluster.until(20, "the end of the hand-over", |cluster| !cluster.nodes[&1].is_handing_over());
+    assert_eq!(cluster.nodes[&1].unconfirmed().messages, 0);
+    assert_eq!(missing(&cluster, 3, &accepted), (0, 0));
+}
+
+#[test]
+fn a_hand_over_does_not_wait_for_a_member_that_does_not_want_a_payload() {
+    let mut cluster = linked(14, 1 << 20, |config| config.broadcast.topics = vec!["other".into()]);
+    let now = cluster.now;
+    cluster.node(2).broadcasts_mut(now).subscribe(b"t").unwrap();
+    cluster.run(2);
+    let accepted = burst(&mut cluster, 1, 50_000, 1);
+    let now = cluster.now;
+    cluster.node(1).hand_over(now);
+    cluster.until(1, "the end of the hand-over", |cluster| !cluster.nodes[&1].is_handing_over());
+    assert_eq!(cluster.nodes[&1].unconfirmed().messages, 0);
+    assert_eq!(missing(&cluster, 2, &accepted), (0, 0));
+}
+
+#[test]
 fn payloads_that_are_gone_are_a_gap_for_a_paused_member_and_none_for_a_new_one() {
     let mut cluster = linked(3, 100_000, |_| ());
     cluster.paused.insert(3);

@@ -76,6 +76,24 @@ fn senders_get_room_as_soon_as_all_have_their_payloads() {
 }
 
 #[test]
+fn neighbours_with_full_stores_do_not_wait_for_each_other() {
+    let senders = [1, 2, 3, 4, 5, 6, 7];
+    let mut cluster = linked(8, 100_000, with_frames);
+    // The senders keep their own payloads for the crashed member, so each has room for one more.
+    cluster.crash(8);
+    let accepted = flood(&mut cluster, &senders, 20_000, 1000);
+    let lacking = |cluster: &Cluster| senders.map(|at| missing(cluster, at, &accepted).0);
+    let mut each_second = vec![lacking(&cluster)];
+    while lacking(&cluster) != [0; 7] {
+        cluster.run(1);
+        each_second.push(lacking(&cluster));
+        // An order that is not refused ends after ten seconds.
+        let Some([before, .., after]) = each_second.last_chunk::<7>() else { continue };
+        assert!(before.iter().zip(after).all(|(before, after)| *after == 0 || after < before), "{each_second:?}");
+    }
+}
+
+#[test]
 fn a_sender_keeps_a_payload_until_its_neighbour_has_the_manifest() {
     let mut cluster = linked(2, 100_000, |config| config.broadcast.repair = false);
     let mut accepted = Vec::new();

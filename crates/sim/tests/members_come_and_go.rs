@@ -67,6 +67,27 @@ fn a_rollout_keeps_a_committee_without_disks() {
 }
 
 #[test]
+fn a_rollout_loses_no_message_of_a_burst_that_fills_the_memory() {
+    let text = r#"
+        name = "t"
+        nodes = 6
+        duration = "300s"
+        config = { "broadcast.history" = "80s", "broadcast.bulk_bytes" = 262144 }
+        network = { latency = { per_pair = ["123us", "986us"] }, loss = 0.011 }
+        member = { contacts = "same" }
+        event = [
+            { at = "7s", rollout = { renews = "address", down = "80ms" } },
+            { at = "7s", message = { times = 600, every = "10ms", bytes = 20000 } },
+        ]
+    "#;
+    let scenario = Scenario::parse(text, "t").unwrap();
+    for seed in crate::size(2..=2, 1..=30) {
+        let report = run(&scenario, seed, &mut |_| ()).unwrap();
+        assert!(report.metrics["member.messages_s"].is_some(), "{report:?}");
+    }
+}
+
+#[test]
 fn impossible_setups_are_refused() {
     for (member, operation, hint) in [
         ("", r#"rollout = { renews = "name" }"#, "member.contacts"),

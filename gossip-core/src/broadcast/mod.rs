@@ -38,7 +38,7 @@ pub use receipts::Delivery;
 pub use receipts::coverage::{Coverage, Survey};
 pub(crate) use receipts::hand_over::MessageHandOver;
 
-use self::bulk::Bulk;
+use self::bulk::{Bulk, MAX_WANTED};
 use self::log::Log;
 use self::message::MessagePlace;
 use self::modes::Gossip;
@@ -66,6 +66,7 @@ use crate::time::{Instant, earliest};
 pub use crate::wire::broadcast::Class;
 use crate::wire::broadcast::{Receipt, Section, ShortId, Wanted};
 use crate::wire::overlay::{Advert, LinkSection};
+use crate::wire::streamed::Status;
 use crate::wire::{Item as _, Writer, tag};
 
 const MAX_INTENTS: usize = 8192;
@@ -90,8 +91,9 @@ pub(crate) enum Intent {
         count: u8,
         has: u64,
     },
-    /// Asks which parts of these payloads a member has.
+    /// Asks whether a member still needs these payloads. `PayloadAnswer` names those that it does not.
     PayloadQuestion(SmallVec<[ShortId; 1]>),
+    PayloadAnswer(SmallVec<[ShortId; 1]>),
     /// The short ids of recent messages.
     Recent,
     /// The ranges of sequence numbers held, by origin.
@@ -367,8 +369,11 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::answer(token, count.into(), has, w));
             }
             Intent::PayloadQuestion(ids) => {
-                _ = packet.section(tag::BODY_WANT, |w| ids.iter().try_for_each(|id| id.write(w)));
+                // Members up to 0.1.2 answer the second section only if they are neighbours.
+                _ = packet.section(tag::BODY_WANT, |w| ids.iter().take(MAX_WANTED).try_for_each(|id| id.write(w)));
+                Status::Question.write(&ids, packet);
             }
+            Intent::PayloadAnswer(ids) => _ = Status::Doubtful.write(&ids, packet),
             Intent::Recent => self.write_recent(cx, packet),
             Intent::Digest { wants_answer } => {
                 let tag = if wants_answer { tag::MESSAGE_COMPARE } else { tag::MESSAGE_DIGEST };

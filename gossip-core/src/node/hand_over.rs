@@ -20,7 +20,7 @@ use crate::wire::{self, Section};
 pub struct Unconfirmed {
     /// Number of writes to the key-value store.
     pub writes: u64,
-    /// Number of broadcast messages.
+    /// Number of broadcast messages. One with a large payload also counts while an answering member lacks that.
     pub messages: usize,
 }
 
@@ -122,6 +122,8 @@ impl<P: Peer> Node<P> {
             }
             #[cfg(feature = "broadcast")]
             Section::Bulk(wire::bulk::Section::Have(have)) => hand_over.messages.handle_have(heir, have),
+            #[cfg(feature = "broadcast")]
+            Section::Unknown(wire::tag::BODY_STATUS, body) => hand_over.messages.handle_status(heir, body),
             _ => return,
         };
         hand_over.answered_at = cx.now;
@@ -139,7 +141,7 @@ impl<P: Peer> Node<P> {
         let config = &self.shared.config.membership;
 
         let is_done = if is_confirmed {
-            // An heir that is dead or slow does not hold the node up. It gets the rest from the others.
+            // An heir that is dead or slow does not hold the node up. It gets writes and short messages from the others.
             now >= hand_over.progress_at + config.probe_timeout
                 || hand_over.heirs.live(table).all(|(heir, _)| hand_over.is_held_by(heir))
         } else {

@@ -274,6 +274,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Passes new parts on, and delivers their payload if it is complete.
     pub(super) fn took(&mut self, cx: &mut Cx<'_, P>, short: ShortId, parts: Range<u32>, completion: Completion) {
+        self.received_at = cx.now;
         match completion {
             Completion::Missing => {
                 if self.is_busy() {

@@ -51,6 +51,10 @@ impl Bodies {
         self.own_bytes <= max - max / 8 && self.own.len() < MAX_OWN
     }
 
+    pub(super) fn is_half_full(&self, max: usize) -> bool {
+        self.bytes > max / 2 || self.own.len() > MAX_OWN / 2 || self.all.len() > MAX_BODIES / 2
+    }
+
     pub(super) fn has_only_own(&self) -> bool {
         self.own.len() == self.all.len()
     }

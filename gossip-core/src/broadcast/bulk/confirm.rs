@@ -9,6 +9,7 @@ use core::time::Duration;
 use gossip_collections::BTreeMap;
 
 use super::Bulk;
+use super::body::Body;
 use super::room::{IDLE, patience};
 use crate::broadcast::overlay::slots::{LinkSlot, Slots};
 use crate::peer::Peer;
@@ -140,11 +141,12 @@ impl<P: Peer> Bulk<P> {
 
     /// Whether a member may still need a payload from this node.
     pub(in crate::broadcast) fn is_in_demand(&self, now: Instant, short: ShortId) -> bool {
+        let is_open = |body: &Body| !body.is_confirmed || self.witnesses.lack(body.rank, short);
         self.confirmations.is_awaited(short)
-            || self.bodies.get(short).is_some_and(|body| !body.is_confirmed && now < body.touched + IDLE)
+            || self.bodies.get(short).is_some_and(|body| is_open(body) && now < body.touched + IDLE)
     }
 
-    fn lacks(&self, short: ShortId) -> bool {
+    pub(super) fn lacks(&self, short: ShortId) -> bool {
         self.bodies.get(short).map_or_else(|| self.backlog.contains(short), |body| !body.is_whole())
     }
 

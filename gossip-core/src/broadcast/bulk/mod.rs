@@ -7,7 +7,7 @@
 //! Payloads of a few parts are pushed along the tree instead (`pushed`). Between near neighbours with a stream lane all
 //! payloads follow the tree, in frames (`stream`).
 //!
-//! `confirm` finds out when all members have a payload, and `room` decides which are kept.
+//! `confirm` and `witnesses` find out when all members have a payload, and `room` decides which are kept.
 
 mod asking;
 mod backlog;
@@ -23,6 +23,7 @@ mod room;
 mod stream;
 mod telling;
 mod waits;
+mod witnesses;
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -38,7 +39,10 @@ use self::neighbours::Neighbours;
 use self::partners::{Partner, PartnerSlot, Partners};
 use self::pushed::{Early, is_pushed};
 use self::room::{IDLE, MAX_FETCHING};
+pub(super) use self::telling::MAX_WANTED;
 use self::waits::{Jitter, Lenience, Slack};
+pub(super) use self::witnesses::MAX_ASKED;
+use self::witnesses::Witnesses;
 use super::message::{Message, MessageId};
 use super::overlay::estimate::Path;
 use super::overlay::slots::LinkSlot;
@@ -77,6 +81,8 @@ pub(crate) enum Intent {
     Keep(ShortId),
     /// Confirmations for a neighbour. A frame also has orders and spans.
     Neighbour(LinkSlot),
+    /// A question about own payloads for a witness.
+    Witness(MemberIndex),
 }
 
 /// The circumstances in which a manifest came.
@@ -96,7 +102,7 @@ pub(super) struct Circumstances {
 impl Urgency for Intent {
     fn rank(&self) -> usize {
         match self {
-            Self::Talk(_) | Self::Keep(_) | Self::Neighbour(_) => 1,
+            Self::Talk(_) | Self::Keep(_) | Self::Neighbour(_) | Self::Witness(_) => 1,
             Self::Part(_) => 2,
         }
     }
@@ -110,8 +116,11 @@ pub(super) struct Bulk<P> {
     backlog: Backlog,
     /// Whether the last payload of another member found no room.
     is_cramped: bool,
+    /// When the last new part came.
+    received_at: Instant,
     neighbours: Neighbours<P>,
     confirmations: Confirmations,
+    witnesses: Witnesses,
     /// Payloads whose orders were given up, and that are to be fetched from partners.
     orphans: Vec<ShortId>,
     /// Messages for the application whose payloads are incomplete or in the backlog, and when their manifests came.
@@ -144,8 +153,10 @@ impl<P: Peer> Bulk<P> {
             bodies: Bodies::default(),
             backlog: Backlog::default(),
             is_cramped: false,
+            received_at: Instant::ZERO,
             neighbours: Neighbours::new(),
             confirmations: Confirmations::default(),
+            witnesses: Witnesses::default(),
             orphans: Vec::new(),
             awaited: BTreeMap::default(),
             review_at: Instant::ZERO,
@@ -201,6 +212,9 @@ impl<P: Peer> Bulk<P> {
         payload: Bytes,
     ) {
         self.bodies.insert(short, Body::own(cx.now, head, manifest, payload));
+        if let Some(body) = self.bodies.get(short) {
+            self.witnesses.watch(cx, body.rank, short);
+        }
         self.tick_soon(cx);
     }
 
@@ -291,6 +305,7 @@ impl<P: Peer> Bulk<P> {
 
     fn forget(&mut self, short: ShortId) -> Option<Body> {
         let body = self.bodies.remove(short)?;
+        self.witnesses.forget(body.rank, short);
         for (_, partner) in self.partners.iter_mut() {
             partner.asked.retain(|asked| asked.body != short);
             partner.to_get.retain(|(body, _)| *body != short);
@@ -326,9 +341,13 @@ impl<P: Peer> Bulk<P> {
         }
         self.open_stuck(cx);
         self.tell_news(cx);
+        self.ask_witnesses(cx);
         self.bodies.settle();
-        let busy =
-            !self.early.is_empty() || !self.backlog.is_empty() || self.bodies.unsettled_len() > 0 || self.is_busy();
+        let busy = !self.early.is_empty()
+            || !self.backlog.is_empty()
+            || self.bodies.unsettled_len() > 0
+            || self.is_busy()
+            || self.awaits_witnesses(cx);
         self.next_tick =
             if busy { Some(cx.now + Self::period(cx)) } else { (!self.bodies.is_empty()).then_some(self.forget_at) };
     }
@@ -429,6 +448,7 @@ impl<P: Peer> Protocol<P> for Bulk<P> {
             Intent::Part(slot) if is_partner(slot) => self.write_part(cx, slot, packet),
             Intent::Talk(_) | Intent::Part(_) => return,
             Intent::Neighbour(slot) => return self.write_to_neighbour(cx, to, slot, packet),
+            Intent::Witness(row) => return self.write_to_witness(row, packet),
             Intent::Keep(short) => _ = packet.section(tag::BODY_GET, |w| short.write(w)),
         }
         self.update_loss_deadline(cx);

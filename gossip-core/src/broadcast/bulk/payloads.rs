@@ -1,6 +1,8 @@
 //! Connects messages with payloads that are too long for one, which `bulk` sends in parts.
 
-use super::Circumstances;
+use gossip_collections::SmallVec;
+
+use super::{Circumstances, MAX_ASKED};
 use crate::broadcast::log::gaps::report_gap;
 use crate::broadcast::overlay::estimate::Path;
 use crate::broadcast::overlay::slots::LinkSlot;
@@ -9,9 +11,10 @@ use crate::lane::Lane;
 use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _, Source, Target};
-use crate::wire::Writer;
+use crate::wire::broadcast::ShortId;
 use crate::wire::bulk::Section;
 use crate::wire::streamed::{self, Status};
+use crate::wire::{List, Writer};
 
 impl<P: Peer> Broadcast<P> {
     /// Handles a section about payloads in parts.
@@ -33,15 +36,41 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a section with which a neighbour confirms, orders or streams payloads.
+    /// Handles a section with which a member confirms, orders or streams payloads.
     pub(crate) fn handle_streamed(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, tag: u8, body: &[u8]) {
         let row = from.row.filter(|row| from.is_known() && cx.table.is_live_at(*row, from.addr));
-        let slot = row.and_then(|row| self.links.find(row));
-        let link = slot.and_then(|slot| self.links.get_mut(slot));
-        let (Some(slot), Some(link), Ok(section)) = (slot, link, streamed::Section::read(tag, body)) else {
-            cx.stats.bulk_strangers += u64::from(row.is_none());
+        let Some(row) = row else {
+            cx.stats.bulk_strangers += 1;
             return;
         };
+        let Ok(section) = streamed::Section::read(tag, body) else { return };
+        if let streamed::Section::Status(Status::Confirmed | Status::Doubtful, ids) = section {
+            self.bulk.hear_witness(cx.now, row, ids.iter());
+        }
+        match (self.links.find(row), section) {
+            (Some(slot), _) => self.handle_streamed_by_link(cx, from, slot, section),
+            (None, streamed::Section::Status(Status::Question, ids)) => self.answer_origin(cx, from, ids),
+            (None, _) => (),
+        }
+    }
+
+    /// Tells a member that is no neighbour which of its payloads this node needs no more.
+    fn answer_origin(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, asked: List<'_, ShortId>) {
+        let is_settled = |short: &ShortId| self.has_message(*short) && !self.bulk.lacks(*short);
+        let settled: SmallVec<[ShortId; 1]> = asked.iter().take(MAX_ASKED).filter(is_settled).collect();
+        if !settled.is_empty() {
+            self.intents.push(cx.stats, Target::answer(from), Intent::PayloadAnswer(settled));
+        }
+    }
+
+    fn handle_streamed_by_link(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        slot: LinkSlot,
+        section: streamed::Section<'_>,
+    ) {
+        let Some(link) = self.links.get_mut(slot) else { return };
         link.heard = cx.now;
         let orders = &mut self.bulk.neighbours.meet(slot, link.row, &link.addr).orders;
         if from.lane == Lane::Stream {

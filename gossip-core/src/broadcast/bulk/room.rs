@@ -37,6 +37,7 @@ impl<P: Peer> Bulk<P> {
     /// Makes room for an own payload. If there is none, returns when to try again.
     pub(in crate::broadcast) fn make_own_room(&mut self, cx: &mut Cx<'_, P>, len: usize) -> Result<(), Duration> {
         let max = cx.config.broadcast.bulk_bytes;
+        self.ask_witnesses(cx);
         while !self.bodies.has_own_room(max) {
             let oldest = self.unused_own(cx).ok_or_else(|| self.own_retry_after())?;
             self.forget(oldest);
@@ -62,7 +63,8 @@ impl<P: Peer> Bulk<P> {
     /// their place in the tree.
     fn unused_own(&self, cx: &Cx<'_, P>) -> Option<ShortId> {
         let (short, body) = self.bodies.oldest_own()?;
-        let idle = if body.is_confirmed { patience(cx) } else { IDLE };
+        let is_confirmed = body.is_confirmed && !self.witnesses.lack(body.rank, short);
+        let idle = if is_confirmed { patience(cx) } else { IDLE };
         (cx.now >= body.touched + idle && !self.confirmations.is_awaited(short)).then_some(short)
     }
 

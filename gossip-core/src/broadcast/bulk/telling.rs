@@ -22,7 +22,7 @@ use crate::wire::{Item as _, List, NoSpace, Writer, tag};
 /// second.
 pub(super) const INTEREST: Duration = Duration::from_secs(4);
 /// Maximum number of payloads in a question that are answered.
-pub(super) const MAX_WANTED: usize = 16;
+pub(in crate::broadcast) const MAX_WANTED: usize = 16;
 /// Maximum number of parts of new payloads that are offered to a partner before it requests them.
 const MAX_OFFERED_AHEAD: u32 = 4 * BLOCK;
 /// Time without a request for a new part after which an own payload is opened, in typical waits for an answer.

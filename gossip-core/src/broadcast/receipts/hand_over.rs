@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use gossip_collections::{BTreeMap, SmallVec};
 
+use crate::broadcast::bulk::MAX_ASKED;
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::{Broadcast, Intent, timing};
 use crate::heirs::{HeirSet, Heirs};
@@ -11,13 +12,13 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::wire::broadcast::{MAX_RECEIPT, Receipt, ShortId};
 use crate::wire::bulk::Have;
+use crate::wire::streamed::{Section, Status};
+use crate::wire::tag;
 
 /// Maximum number of recent messages that the heirs are asked about although a neighbour has acknowledged them.
 const MAX_ACKNOWLEDGED: usize = 256;
 /// Maximum number of questions to one heir in a round.
 const QUESTIONS_PER_ROUND: usize = 4;
-/// Maximum number of payloads that one heir is asked about in a round. It would not answer for more.
-const PAYLOADS_PER_ROUND: usize = 16;
 /// Maximum number of messages that are sent again in a round.
 const RESENDS_PER_ROUND: usize = 256;
 
@@ -49,6 +50,8 @@ pub(crate) struct MessageHandOver {
     /// The token of the first question. The others have the following ones.
     first_token: u16,
     resends_left: usize,
+    /// The live heirs that have answered. Each of them has to get the payloads, because other members only cache these.
+    answering: HeirSet,
 }
 
 impl MessageHandOver {
@@ -83,8 +86,9 @@ impl MessageHandOver {
     }
 
     pub(crate) fn unconfirmed(&self) -> usize {
-        let lacks_payload =
-            |short| self.payloads.get(short).is_some_and(|payload| !payload.is_confirmed && payload.holders == 0);
+        let is_missing =
+            |payload: &Payload| !payload.is_confirmed && payload.holders == 0 || self.answering & !payload.holders != 0;
+        let lacks_payload = |short| self.payloads.get(short).is_some_and(is_missing);
         self.messages.iter().filter(|message| !message.is_acknowledged || lacks_payload(&message.short)).count()
     }
 
@@ -93,15 +97,21 @@ impl MessageHandOver {
             && self.payloads.values().all(|payload| payload.holders & heir != 0)
     }
 
+    fn lacks_payload(&self, heir: HeirSet, message: &Pending) -> bool {
+        self.payloads.get(&message.short).is_some_and(|payload| payload.holders & heir == 0)
+    }
+
     pub(crate) fn ask<P: Peer>(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, heirs: &Heirs) {
         self.review(broadcast);
+        self.answering &= heirs.live(cx.table).fold(0, |live, (heir, _)| live | heir);
         // More packets would only lengthen the queue of a full uplink.
         let has_room = broadcast.intents.is_empty();
         self.resends_left = if has_room { RESENDS_PER_ROUND } else { 0 };
 
         for (heir, to) in heirs.live(cx.table) {
             let questions = self.messages.chunks(MAX_RECEIPT).enumerate();
-            let open = questions.filter(|(_, chunk)| chunk.iter().any(|message| message.holders & heir == 0));
+            let is_open = |message: &Pending| message.holders & heir == 0 || self.lacks_payload(heir, message);
+            let open = questions.filter(|(_, chunk)| chunk.iter().any(is_open));
             for (number, chunk) in open.take(if has_room { QUESTIONS_PER_ROUND } else { 1 }) {
                 let token = self.first_token.wrapping_add(number as u16);
                 let ids = chunk.iter().map(|message| message.short).collect();
@@ -109,7 +119,7 @@ impl MessageHandOver {
             }
 
             let lacking = self.payloads.iter().filter(|(_, payload)| payload.holders & heir == 0);
-            let ids: SmallVec<[ShortId; 1]> = lacking.map(|(short, _)| *short).take(PAYLOADS_PER_ROUND).collect();
+            let ids: SmallVec<[ShortId; 1]> = lacking.map(|(short, _)| *short).take(MAX_ASKED).collect();
             if !ids.is_empty() {
                 broadcast.intents.push(cx.stats, to, Intent::PayloadQuestion(ids));
             }
@@ -141,6 +151,7 @@ impl MessageHandOver {
         let Receipt::Answer { token, bits } = receipt else { return false };
         let number = usize::from(token.wrapping_sub(self.first_token));
         let Some(chunk) = self.messages.chunks_mut(MAX_RECEIPT).nth(number) else { return false };
+        self.answering |= heir;
 
         let mut is_progress = false;
         let mut lacking = SmallVec::new();
@@ -162,12 +173,23 @@ impl MessageHandOver {
 
     /// Returns whether the heir has a whole payload that it had not confirmed.
     pub(crate) fn handle_have(&mut self, heir: HeirSet, have: &Have<'_>) -> bool {
-        let Some(payload) = self.payloads.get_mut(&have.body) else { return false };
-        let is_progress = payload.holders & heir == 0 && have.ranges().next() == Some(0..payload.parts);
-        if is_progress {
-            payload.holders |= heir;
-        }
-        is_progress
+        let is_whole = |payload: &Payload| have.ranges().next() == Some(0..payload.parts);
+        self.payloads.get(&have.body).is_some_and(is_whole) && self.note_holder(heir, have.body)
+    }
+
+    /// The same for a `BODY_STATUS` section. It also names payloads that the heir has dropped again, or does not want.
+    pub(crate) fn handle_status(&mut self, heir: HeirSet, body: &[u8]) -> bool {
+        let Ok(Section::Status(Status::Confirmed | Status::Doubtful, ids)) = Section::read(tag::BODY_STATUS, body)
+        else {
+            return false;
+        };
+        ids.iter().filter(|short| self.note_holder(heir, *short)).count() > 0
+    }
+
+    /// Returns whether that is new.
+    fn note_holder(&mut self, heir: HeirSet, short: ShortId) -> bool {
+        let payload = self.payloads.get_mut(&short).filter(|payload| payload.holders & heir == 0);
+        payload.map(|payload| payload.holders |= heir).is_some()
     }
 }
 

@@ -208,15 +208,19 @@ impl<P: Peer> Broadcast<P> {
         }
         match receipt {
             Receipt::Question { token, ids } => {
-                // Content that was left out is missing only if this node wants the topic.
-                let wants = |place| self.log.history.left_out(place).is_some_and(|topic| self.topics.may_want(topic));
-                let has = |id| self.log.history.find_short(id).is_some_and(|place| !wants(place));
-                let bits = ids.iter().enumerate().fold(0, |bits, (at, id)| bits | u64::from(has(id)) << at);
+                let bits =
+                    ids.iter().enumerate().fold(0, |bits, (at, id)| bits | u64::from(self.has_message(id)) << at);
                 let answer = Intent::Receipt { token, count: ids.iter().count() as u8, has: bits };
                 self.intents.push(cx.stats, Target::answer(from), answer);
             }
             Receipt::Answer { token, bits } => self.handle_receipts(cx, from, token, bits),
         }
+    }
+
+    /// Whether this node has a message. Content that was left out is missing only if this node wants the topic.
+    pub(super) fn has_message(&self, id: ShortId) -> bool {
+        let wants = |place| self.log.history.left_out(place).is_some_and(|topic| self.topics.may_want(topic));
+        self.log.history.find_short(id).is_some_and(|place| !wants(place))
     }
 
     fn handle_receipts(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, token: u16, bits: &[u8]) {

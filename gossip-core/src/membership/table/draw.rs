@@ -36,6 +36,18 @@ impl<P: Peer> Table<P> {
         drawn
     }
 
+    /// Returns the other live members. If they are more than `most`, returns only those that changed last.
+    #[cfg(feature = "broadcast")]
+    pub(crate) fn all_or_newest(&self, most: usize) -> Sample {
+        let mut members: Sample = if self.live().len() <= most + 1 {
+            self.live().iter().map(|at| MemberIndex(*at)).collect()
+        } else {
+            self.newest().into_iter().collect()
+        };
+        members.retain(|index| *index != ME);
+        members
+    }
+
     pub(in crate::membership) fn random_down(&self, rng: &mut Rng) -> Option<MemberIndex> {
         (!self.down().is_empty()).then(|| MemberIndex(self.down()[rng.below(self.down().len())]))
     }

@@ -2,18 +2,15 @@
 //! An orderly stop of its sender does not end that promise, unless the sender reports it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use gossip_core::broadcast::MessageId;
 use gossip_core::{Event, Instant, Status};
 use gossip_member::Output;
 
-use super::{Check, Cx, Phase, Reached, Workload, serial_of};
+use super::{Check, Cx, Reached, Workload, serial_of};
 use crate::scenario::spec::Work;
 
 const TOPIC: &[u8] = b"t";
-/// Time in which a new member takes its place in the tree. Senders do not wait for its confirmations before that.
-const NEWCOMER_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct Messages {
@@ -35,8 +32,8 @@ struct Sent {
     sender: (usize, usize),
     due: BTreeSet<(usize, usize)>,
     delivered: BTreeSet<(usize, usize)>,
-    /// The members that were joining or new amid operations. The others may have made room before these ask for the payload.
-    joining: Vec<usize>,
+    /// The members that the sender did not know yet. It may make room before these ask for the payload.
+    strangers: Vec<usize>,
 }
 
 impl Workload for Messages {
@@ -53,11 +50,9 @@ impl Workload for Messages {
         due.retain(|other| *other != node && cx.status(*other, node).is_some_and(Status::is_live));
         let (sender, due) = ((node, cx.life(node)), due.into_iter().map(|other| (other, cx.life(other))).collect());
         let (at, offset) = (cx.stage.now, self.bytes);
-        let mut joining = cx.live();
-        let is_new =
-            |other| at < self.starts[&other] + NEWCOMER_TIME || cx.facts.presence[other].phase == Phase::Joining;
-        joining.retain(|other| cx.facts.operated.is_some() && is_new(*other));
-        self.sent.insert(id, Sent { serial, at, offset, sender, due, delivered: BTreeSet::new(), joining });
+        let mut strangers = cx.live();
+        strangers.retain(|other| !cx.status(node, *other).is_some_and(Status::is_live));
+        self.sent.insert(id, Sent { serial, at, offset, sender, due, delivered: BTreeSet::new(), strangers });
         self.bytes += payload.len();
         true
     }
@@ -83,11 +78,8 @@ impl Workload for Messages {
                 let lacks_room = self.bytes > cx.spec.config.broadcast.bulk_bytes / 2;
                 for (id, sent) in self.sent.range_mut(id(first)..=id(last.max(first))) {
                     let is_reported = self.stops.get(&sent.sender) == Some(&true);
-                    if sent.due.remove(&me)
-                        && !is_reported
-                        && !(lacks_room && sent.joining.contains(&node))
-                        && cx.is_quiet(sent.at, true)
-                    {
+                    let is_stranger = lacks_room && sent.strangers.contains(&node);
+                    if sent.due.remove(&me) && !is_reported && !is_stranger && cx.is_quiet(sent.at, true) {
                         let age = sent.at.since(self.starts[&node]);
                         return Err(format!(
                             "messages: n{node} has lost {id:?} without a fault, sent {age:?} after its start"

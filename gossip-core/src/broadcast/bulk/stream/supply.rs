@@ -21,6 +21,9 @@ use crate::wire::{List, Writer};
 const REMEMBERED: Duration = Duration::from_secs(30);
 /// Time after which a neighbour whose orders wait gets an empty frame, in units of [`patience`].
 const KEEP_ALIVE_WAITS: u32 = 2;
+/// Time without any received part after which orders for the backlog are refused, in units of [`patience`]. Neighbours
+/// with full stores could otherwise wait for each other.
+const BACKLOG_WAITS: u32 = 5;
 /// Maximum number of copies of a payload that are streamed, so that nobody can make this node send for ever.
 const MAX_COPIES: u32 = 2 * MAX_LINKS as u32;
 
@@ -116,11 +119,12 @@ impl<P: Peer> Bulk<P> {
     ) -> bool {
         let Some(supply) = self.neighbours.get_mut(slot).map(|neighbour| &mut neighbour.supply) else { return false };
         let mut at = 0;
-        while let Some((order, _)) = supply.open.get_mut(at) {
+        while let Some((order, ordered_at)) = supply.open.get_mut(at) {
+            let is_moving = cx.now < self.received_at.max(*ordered_at) + patience(cx) * BACKLOG_WAITS;
             let (short, body) = (order.body, self.bodies.get_mut(order.body));
             let next = match &body {
                 Some(body) => step(body, order, packet.room().saturating_sub(Span::OVERHEAD)),
-                None if self.backlog.contains(short) => Step::Wait,
+                None if is_moving && self.backlog.contains(short) => Step::Wait,
                 None => Step::Refuse,
             };
             let (bytes, count) = match next {

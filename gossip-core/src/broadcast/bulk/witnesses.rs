@@ -1,0 +1,127 @@
+//! Confirmations along the tree miss members that have no place in it: new ones, and those whose neighbours have just
+//! gone. So for a while after each change of the members, the origin also asks some members itself: its *witnesses*.
+//! These are all members of a small cluster, and those that changed last in a large one.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::{BTreeSet, SmallVec};
+
+use super::room::{IDLE, patience};
+use super::{Bulk, Intent};
+use crate::identity::Identity;
+use crate::membership::{MemberIndex, Table};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::time::Instant;
+use crate::wire::Writer;
+use crate::wire::broadcast::ShortId;
+use crate::wire::streamed::Status;
+
+const MAX_WITNESSES: usize = 16;
+/// Maximum number of payloads in one question.
+pub(in crate::broadcast) const MAX_ASKED: usize = 256;
+/// Time in which the tree spans all members again after a change.
+const SETTLING_TIME: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+struct Witness {
+    row: MemberIndex,
+    member: Identity,
+    /// Own payloads that the member has not confirmed, in the order of their ranks.
+    awaited: BTreeSet<(u64, ShortId)>,
+    ask_at: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Witnesses {
+    /// The longest known comes first.
+    all: Vec<Witness>,
+    /// The fingerprint of the member table at the last own payload.
+    fingerprint: Option<u32>,
+    settled_at: Instant,
+}
+
+impl Witnesses {
+    /// Notes a new own payload.
+    pub(super) fn watch<P: Peer>(&mut self, cx: &Cx<'_, P>, rank: u64, short: ShortId) {
+        let fingerprint = Some(cx.table.fingerprint());
+        if self.fingerprint != fingerprint {
+            self.fingerprint = fingerprint;
+            self.settled_at = cx.now + SETTLING_TIME;
+            self.choose(cx.table, cx.now);
+        }
+        if cx.now < self.settled_at {
+            self.all.iter_mut().for_each(|witness| _ = witness.awaited.insert((rank, short)));
+        } else {
+            self.all.retain(|witness| !witness.awaited.is_empty());
+        }
+    }
+
+    pub(super) fn lack(&self, rank: u64, short: ShortId) -> bool {
+        self.all.iter().any(|witness| witness.awaited.contains(&(rank, short)))
+    }
+
+    pub(super) fn forget(&mut self, rank: u64, short: ShortId) {
+        self.all.iter_mut().for_each(|witness| _ = witness.awaited.remove(&(rank, short)));
+    }
+
+    fn choose<P: Peer>(&mut self, table: &Table<P>, now: Instant) {
+        self.all.retain(|witness| table.is_member(witness.row, witness.member));
+        for row in table.all_or_newest(MAX_WITNESSES) {
+            if self.find(row).is_some() {
+                continue;
+            }
+            if self.all.len() == MAX_WITNESSES {
+                self.all.remove(0);
+            }
+            self.all.push(Witness { row, member: table.row(row).member, awaited: BTreeSet::new(), ask_at: now });
+        }
+    }
+
+    fn find(&mut self, row: MemberIndex) -> Option<&mut Witness> {
+        self.all.iter_mut().find(|witness| witness.row == row)
+    }
+}
+
+impl<P: Peer> Bulk<P> {
+    /// Whether the witnesses have to be asked. Their answers matter only when payloads are about to be dropped.
+    pub(super) fn awaits_witnesses(&self, cx: &Cx<'_, P>) -> bool {
+        self.bodies.is_half_full(cx.config.broadcast.bulk_bytes)
+            && self.witnesses.all.iter().any(|witness| !witness.awaited.is_empty())
+    }
+
+    /// Queues the questions that are due. A member that lacks a payload for longer than [`IDLE`] sends reminders itself.
+    pub(super) fn ask_witnesses(&mut self, cx: &mut Cx<'_, P>) {
+        self.witnesses.all.retain(|witness| cx.table.is_member(witness.row, witness.member));
+        if !self.awaits_witnesses(cx) {
+            return;
+        }
+        for witness in &mut self.witnesses.all {
+            let is_old = |short| self.bodies.get(short).is_none_or(|body| cx.now >= body.progress + IDLE);
+            while let Some(old) = witness.awaited.first().copied().filter(|(_, short)| is_old(*short)) {
+                witness.awaited.remove(&old);
+            }
+            if !witness.awaited.is_empty() && cx.now >= witness.ask_at {
+                witness.ask_at = cx.now + patience(cx);
+                self.intents.push(cx.stats, Target::member(cx.table, witness.row), Intent::Witness(witness.row));
+            }
+        }
+    }
+
+    pub(super) fn write_to_witness(&mut self, row: MemberIndex, packet: &mut Writer<'_>) {
+        let Some(witness) = self.witnesses.find(row).filter(|witness| !witness.awaited.is_empty()) else { return };
+        let oldest: SmallVec<[ShortId; 1]> = witness.awaited.iter().take(MAX_ASKED).map(|(_, short)| *short).collect();
+        Status::Question.write(&oldest, packet);
+    }
+
+    /// Notes that a member needs these payloads no more.
+    pub(super) fn hear_witness(&mut self, now: Instant, row: MemberIndex, payloads: impl Iterator<Item = ShortId>) {
+        let Some(witness) = self.witnesses.find(row).filter(|witness| !witness.awaited.is_empty()) else { return };
+        for short in payloads {
+            if self.bodies.get(short).is_some_and(|body| witness.awaited.remove(&(body.rank, short))) {
+                witness.ask_at = now;
+            }
+        }
+    }
+}
