@@ -3,15 +3,18 @@
 
 # Prefixes of all scenarios that have thresholds, but for those of the table `basic`.
 scenario_groups=(
-    membership/{join,crash,group-crash,mass-crash,plane,stale,steady,loss,late,pause}
+    membership/{join,crash,group-crash,plane,stale,steady,loss,late,pause}
     membership/{link,flip-flop,partition,split-three,restart,forge,churn}
-    broadcast/{normal,one-sender,fixed,plane,urgent,large,loss,partition,crash,all-at-once,rapid,bulk,topics}
+    broadcast/{normal,one-sender,fixed,plane,urgent,loss,partition,crash,all-at-once,rapid,bulk,topics}
     kv/{write,join,idle,return,storm}
     cliffs/{broadcast,rapid,idle,uplinks,crash,after-lag,loss-jitter,large,values,map,full-table,burst}
     congestion
+    broadcast/textbook-{pull,eager,push,median,rumour}
 )
-# These have rows of 10 000 members, which take 15 GB. Only --long runs them.
-huge_scenario_groups=(broadcast/textbook-{pull,eager,push,median,rumour})
+# A run with more members takes many minutes, and up to 15 GB. Only --long has such runs.
+max_members=1000
+# These groups have no smaller runs.
+huge_scenario_groups=(membership/mass-crash broadcast/large)
 # The short forms run one of this many scenario groups, and one of this many long tests.
 share=8
 
@@ -53,15 +56,17 @@ thresholds_scale() {
 }
 
 thresholds_basic() {
+    local options=()
+    $long || options=(--seeds 1..2)
     build_binary
-    "$gossip" sim check --only basic
+    "$gossip" sim check --only basic "${options[@]}"
 }
 
 # Runs a command for scenario groups. A missed threshold does not keep the later ones from being measured.
 each_scenario_group() {
     local prefix code=0 groups=("${scenario_groups[@]}") options=()
     # Thresholds are set for the first seeds of a scenario, and some have only one. So the groups take turns instead.
-    if $long; then groups+=("${huge_scenario_groups[@]}"); else options=(--seeds 1); fi
+    if $long; then groups+=("${huge_scenario_groups[@]}"); else options=(--seeds 1 --max-nodes "$max_members"); fi
     build_binary
     for prefix in $(printf '%s\n' "${groups[@]}" | share_of_lines); do
         "$@" --only "$prefix" "${options[@]}" || code=1
