@@ -98,7 +98,7 @@ impl<P: Address> Mesh<P> {
         Ok(Submitted { mesh: self.clone(), id: found.ok_or_else(|| unknown(id))? })
     }
 
-    /// Replaces the weights by which this member chooses among workers: see [`TasksConfig::with_weights`].
+    /// Replaces the weights by which this member chooses among workers: see [`TasksConfig::weights`].
     pub fn set_task_weights(&self, weights: [u16; 4]) {
         self.task_queue().with(|tasks, _, _| tasks.set_weights(weights));
     }
