@@ -6,10 +6,11 @@ import contextlib
 import io
 import os
 from collections.abc import AsyncIterator, Iterator
+from unittest import mock
 
 from gossip_mesh import AgentUnreachable, InvalidInput, TaskFailed
 
-from .support import LONG, Case, eventually, soon, take
+from .support import LONG, PATIENCE, Case, eventually, soon, take
 
 
 def power(base: int, exponent: int = 2) -> int:
@@ -90,6 +91,47 @@ class TaskTest(Case):
         await a.close()
         with self.assertRaises(AgentUnreachable):
             await soon(task.result())
+
+    async def test_closing_lets_running_work_end_and_takes_no_more(self) -> None:
+        a, b = await self.pair()
+        started: asyncio.Queue[str] = asyncio.Queue()
+        go_on = asyncio.Event()
+
+        @b.handler("slow")
+        @b.worker("slow", slots=2)
+        async def slow(text: str) -> str:
+            started.put_nowait(text)
+            await go_on.wait()
+            return text
+
+        async def has_no_slots() -> bool:
+            return all(it["slots"] == 0 for it in (await a.api.call("GET /v1/tasks/workers"))["workers"])
+
+        task = await a.submit("slow", "task", retries=0)
+        await soon(started.get())
+        query = asyncio.create_task(a.query("slow", "query", tags={"role": "b"}, timeout=PATIENCE))
+        await soon(started.get())
+        closing = asyncio.create_task(b.close())
+        await eventually(has_no_slots)
+        go_on.set()
+        await soon(closing)
+        self.assertEqual(await soon(task.result()), "task")
+        self.assertEqual([(it.value, it.error) for it in await soon(query)], [("query", None)])
+
+    async def test_closing_stops_a_task_that_does_not_end_and_says_so(self) -> None:
+        mesh = await self.member("a")
+        started = asyncio.Event()
+
+        @mesh.worker("hang")
+        async def hang(_: str) -> None:
+            started.set()
+            await asyncio.Event().wait()
+
+        await mesh.submit("hang")
+        await soon(started.wait())
+        with mock.patch("gossip_mesh.mesh._FINISH_SECONDS", 0.1), self.assertLogs("gossip_mesh") as logged:
+            await soon(mesh.close())
+        self.assertIn("stops 1 running tasks", logged.output[0])
 
     async def test_parts_of_a_result_arrive_before_its_end(self) -> None:
         a, b = await self.pair()

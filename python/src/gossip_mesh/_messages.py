@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from ._feed import Feed
-from ._http import log
+from ._http import Client, log
 from ._session import Session, batches
 from ._values import Json, Kind, decode, encode, from_field, kinds_of, millis, to_field
 from .errors import AgentUnreachable, Error, NotFound
@@ -40,6 +40,10 @@ def tag_list(tags: Mapping[str, str] | None) -> list[str]:
 
 
 class Messages(Session):
+    def __init__(self, client: Client) -> None:
+        super().__init__(client)
+        self._answering: set[asyncio.Task[None]] = set()
+
     async def publish(self, topic: str, value: object) -> None:
         """Sends a message to all members, this one included. Waits while the cluster carries no more."""
         await self.api.call("POST /v1/publish", topic=topic, **to_field("payload", encode(value)))
@@ -115,7 +119,9 @@ class Messages(Session):
         async with contextlib.aclosing(self.api.follow("POST /v1/query/serve", name=name)) as lines:
             async for line in lines:
                 if line["event"] == "question":
-                    self._spawn(self._answer(line, function, kind))
+                    answer = self._spawn(self._answer(line, function, kind))
+                    self._answering.add(answer)
+                    answer.add_done_callback(self._answering.discard)
 
     async def _answer(self, line: Json, function: Callable[..., Any], kind: Kind) -> None:
         try:

@@ -16,6 +16,8 @@ from .errors import AgentUnreachable, Error
 
 # The end of a traceback that is longer than this tells the most.
 _MAX_TRACEBACK = 8000
+# Time for tasks to arrive that the agent has handed out just before the slots were closed.
+_IN_FLIGHT_SECONDS = 0.05
 
 
 def _describe(error: BaseException) -> str:
@@ -30,12 +32,15 @@ class Worker:
 
     def __init__(self, client: Client, function: Callable[..., Any], seat: Json) -> None:
         self._client, self._function, self._seat = client, function, seat
+        # The agent's number for this worker, while the two are connected.
+        self._number: int | None = None
+        self._is_retired = False
         self._kind = kinds_of(function)[0]
         self._is_async = inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function)
         self._threads = ThreadPoolExecutor(max(1, seat["slots"]), "gossip-worker")
         self._running: dict[str, asyncio.Task[None]] = {}
         self._ends: deque[tuple[Json, int]] = deque()
-        self.reporting: asyncio.Task[None] | None = None
+        self._reporting: asyncio.Task[None] | None = None
 
     async def serve(self) -> None:
         async with contextlib.aclosing(self._client.follow("POST /v1/tasks/work", **self._seat)) as orders:
@@ -44,14 +49,39 @@ class Worker:
                     if order["event"] == "start":
                         # The tasks of an earlier connection start elsewhere.
                         self._stop(*self._running)
+                        self._number = order["seat"]
+                        if self._is_retired:
+                            await self._close_slots()
                     elif order["event"] == "run":
                         self._stop(order["task"])
                         self._running[order["task"]] = asyncio.create_task(self._run(order))
                     elif order["event"] == "stop":
                         self._stop(order["task"])
             finally:
+                self._number = None
                 self._stop(*self._running)
                 self._threads.shutdown(wait=False, cancel_futures=True)
+
+    @property
+    def running(self) -> set["asyncio.Task[None]"]:
+        return set(self._running.values())
+
+    @property
+    def reporting(self) -> "asyncio.Task[None] | None":
+        """The request that takes results to the agent, if one is under way."""
+        return self._reporting if self._reporting and not self._reporting.done() else None
+
+    async def retire(self) -> None:
+        """Asks the agent for no more tasks."""
+        self._is_retired = True
+        if self._number is not None:
+            await self._close_slots()
+            await asyncio.sleep(_IN_FLIGHT_SECONDS)
+
+    async def _close_slots(self) -> None:
+        # An agent that has stopped gives no more tasks either.
+        with contextlib.suppress(Error):
+            await self._client.call("PUT /v1/tasks/work", seat=self._number, slots=0)
 
     def _stop(self, *tasks: str) -> None:
         for task in tasks:
@@ -68,8 +98,8 @@ class Worker:
         if self._running.get(task) is asyncio.current_task():
             del self._running[task]
             self._ends.append((end | {"task": task}, size))
-            if not self.reporting or self.reporting.done():
-                self.reporting = asyncio.create_task(self._report())
+            if not self.reporting:
+                self._reporting = asyncio.create_task(self._report())
 
     async def _call(self, order: Json) -> bytes:
         args, kwargs = decode_call(from_field("data", order), self._kind)

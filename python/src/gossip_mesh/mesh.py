@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from ._agent import Agent, default_socket, find_binary
 from ._committee import Committee
 from ._feed import Feed
-from ._http import Client
+from ._http import Client, log
 from ._invite import contacts_of, found
 from ._keys import Keys
 from ._messages import Messages, tag_list
@@ -21,6 +21,9 @@ from .executor import Executor
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+# Time for running tasks and handlers to end when the mesh is closed. A draining agent gives them as much.
+_FINISH_SECONDS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +133,8 @@ class Mesh(Keys, Messages, Tasks, Committee):
             # Agents up to 0.1.2 say that in their text only.
             is_own = error.kind == "own_address" if error.kind else "this agent itself" in error.message
             if not is_own:
-                raise Unconfirmed(f"cannot join: {error.message}", error.hint) from None
+                hint = "check that the invite's contact runs, and that no firewall blocks UDP; wait=False keeps trying"
+                raise Unconfirmed(f"cannot join: {error.message}", hint) from None
         await self.ready()
         # A ready member has the names of the others. Agents up to 0.1.2 have no phases, and may still show their ids.
         for _ in range(200):
@@ -155,10 +159,14 @@ class Mesh(Keys, Messages, Tasks, Committee):
         return next((problem["problem"] for problem in status["problems"] if problem.get("kind") in kinds), None)
 
     async def close(self) -> None:
-        """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing."""
+        """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing.
+
+        Running tasks and handlers get 5 s to end.
+        """
         if self.api.is_closed or self.api.pid != os.getpid():
             return
         try:
+            await self._finish_work()
             # The last results and cancellations get a moment to reach the agent.
             if last := {*self._submitter.cancelling, *(it.reporting for it in self._workers if it.reporting)}:
                 await asyncio.wait(last, timeout=5)
@@ -172,6 +180,23 @@ class Mesh(Keys, Messages, Tasks, Committee):
             await asyncio.gather(*self._background, return_exceptions=True)
             if self._agent:
                 await self._agent.stop()
+
+    async def _finish_work(self) -> None:
+        # The caller may be a task or a handler itself.
+        caller = asyncio.current_task()
+
+        def running() -> set["asyncio.Task[None]"]:
+            work = self._answering.union(*(worker.running for worker in self._workers))
+            return {it for it in work if it is not caller and not it.done()}
+
+        deadline = self._loop.time() + _FINISH_SECONDS
+        # An agent that is away has no work to wait for, so the time for its answer is short.
+        if self._workers:
+            await asyncio.wait([self._spawn(worker.retire()) for worker in self._workers], timeout=1)
+        while running() and self._loop.time() < deadline:
+            await asyncio.wait(running(), timeout=deadline - self._loop.time())
+        if late := running():
+            log.warning("the mesh is closed, which stops %d running tasks or handlers", len(late))
 
     async def serve(self) -> None:
         """Lets workers and handlers run until the mesh is closed. Raises the error if one of them cannot go on."""
