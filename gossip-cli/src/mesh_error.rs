@@ -6,6 +6,7 @@ use crate::exit::{Failure, Kind};
 
 pub(crate) fn failure(error: Error) -> Failure {
     let failure = match error.kind {
+        _ if error.cause == Some(Cause::Unconfirmed) => Failure::unacknowledged(error.message),
         ErrorKind::Invalid => Failure::input(error.message),
         ErrorKind::Busy => Failure::busy(error.message),
         ErrorKind::Timeout => Failure::unacknowledged(error.message),
@@ -21,4 +22,20 @@ pub(crate) fn failure(error: Error) -> Failure {
 pub(crate) fn parse_address(text: &str, flag: &str, default_port: u16) -> Result<std::net::SocketAddr, Failure> {
     gossip_mesh::transport::parse_address(text, default_port)
         .map_err(|error| failure(error).prefixed(&format!("{flag} ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exit::Code;
+
+    #[test]
+    fn a_call_whose_outcome_is_lost_is_unconfirmed() {
+        let mut error = Error::new(ErrorKind::Stopped, "stopped");
+        assert_eq!(failure(error.clone()).code, Code::Failed);
+
+        error.cause = Some(Cause::Unconfirmed);
+        let failure = failure(error);
+        assert_eq!((failure.code, failure.kind), (Code::Unacknowledged, Kind::Unconfirmed));
+    }
 }

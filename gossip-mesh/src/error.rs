@@ -34,6 +34,8 @@ pub enum Cause {
     StreamLane,
     /// The contact is this member itself.
     OwnAddress,
+    /// The call was under way, and its outcome is lost. It may have taken effect.
+    Unconfirmed,
 }
 
 /// The kind of an [`Error`].
@@ -92,6 +94,13 @@ impl Error {
 
     pub(crate) fn stopped() -> Self {
         Self::new(ErrorKind::Stopped, "the member has left or was stopped")
+    }
+
+    /// The error of a call that was under way when the member stopped.
+    pub(crate) fn interrupted() -> Self {
+        Self::new(ErrorKind::Stopped, "the member stopped before it knew the outcome")
+            .hint("it may have taken effect: check that at another member before you try again")
+            .caused_by(Cause::Unconfirmed)
     }
 
     pub(crate) fn prefixed(mut self, prefix: &str) -> Self {

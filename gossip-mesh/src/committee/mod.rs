@@ -19,7 +19,7 @@ use gossip_committee_handle::{Claim, CommitteeHandle, Error as Refusal};
 use gossip_core::{Members, Node};
 pub use gossip_member::{Declared, Growth, TIME_TO_STOP};
 
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Cause, Error, ErrorKind, Result};
 use crate::mesh::{Mesh, Shared};
 use crate::transport::Address;
 pub use agreed::{Agreed, AgreedKeys};
@@ -130,6 +130,9 @@ impl<P: Address> Committee<P> {
 
     async fn within<T>(&self, timeout: Duration, call: impl Future<Output = Result<T, Refusal>>) -> Result<T> {
         let has_news = self.is_known() || self.await_news(timeout).await;
+        if self.0.handle.is_closed() {
+            return Err(Error::stopped());
+        }
         match self.0.runtime.timeout(timeout, call).await.ok_or_else(|| self.late())? {
             Err(Refusal::Refused(Refused::NoCommittee)) if !has_news => {
                 Err(Error::new(ErrorKind::NotFound, "this member is still joining, and knows no committee yet")
@@ -178,8 +181,10 @@ fn failure(error: Refusal) -> Error {
         Refusal::Denied(Reply::Unknown) => {
             Error::new(ErrorKind::Other, "the committee knows a later start of this member")
         }
-        Refusal::Lost => of(ErrorKind::Other).hint("look whether it is done before you try again"),
-        Refusal::Stopped => of(ErrorKind::Stopped),
+        Refusal::Lost => {
+            of(ErrorKind::Other).hint("look whether it is done before you try again").caused_by(Cause::Unconfirmed)
+        }
+        Refusal::Stopped => Error::interrupted(),
         _ => of(ErrorKind::Other),
     }
 }

@@ -102,7 +102,7 @@ impl Written {
     /// If the disk refuses it. The write is in the cluster all the same.
     pub async fn saved(self) -> Result<Version> {
         let Some(saved) = self.saved else { return Ok(self.version) };
-        saved.await.map_err(|_| Error::stopped())?.map(|()| self.version).map_err(|reason| {
+        saved.await.map_err(|_| Error::interrupted())?.map(|()| self.version).map_err(|reason| {
             Error::new(ErrorKind::Disk, format!("the write is in the cluster but not on this disk: {reason}")).hint(
                 "make room or repair the data directory: the member keeps trying to write it, and refuses further writes \
                  until it succeeds",

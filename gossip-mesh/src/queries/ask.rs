@@ -91,7 +91,7 @@ impl<P: Address> Mesh<P> {
         let unknown = || Error::new(ErrorKind::NotFound, format!("no live member has the name {member}"));
         let to = found.ok_or_else(unknown)??.id;
         query.timeout = time.saturating_sub(self.shared.now().since(began)).max(time.min(Duration::from_millis(1)));
-        match self.ask(Some(to), query)?.news().await.ok_or_else(Error::stopped)? {
+        match self.ask(Some(to), query)?.news().await.ok_or_else(Error::interrupted)? {
             News::Reply { reply: Reply::Answer(output), .. } => Ok(output.into()),
             News::Reply { reply: Reply::Failed(why), .. } => Err(failed(member, &why)),
             News::Reply { .. } => Err(Error::new(ErrorKind::NotFound, format!("{member} has no handler for {name}"))),

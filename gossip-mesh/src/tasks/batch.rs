@@ -138,8 +138,10 @@ impl<P: Address> Batch<P> {
         {
             outcomes.extend(updates.into_iter().filter_map(|(id, update)| Some((id, update.safe?))));
         }
-        let stopped =
-            |id| Error::new(ErrorKind::Stopped, format!("the member stopped before the task {id} had all copies"));
+        let stopped = |id| Error {
+            message: format!("the member stopped before the task {id} had all copies"),
+            ..Error::interrupted()
+        };
         self.ids.iter().map(|id| outcomes.get(id).cloned().unwrap_or_else(|| Err(stopped(id))).map(|()| *id)).collect()
     }
 }

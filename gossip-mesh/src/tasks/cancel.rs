@@ -26,7 +26,7 @@ impl<P: Address> Queue<P> {
             cancellers.push(to);
             self.0.services.with(|services, node, now| services.cancel_task(node, now, id));
         }
-        outcome.await.map_err(|_| Error::stopped())?.map_err(|error| match error {
+        outcome.await.map_err(|_| Error::interrupted())?.map_err(|error| match error {
             CancelError::NotSaved(reason) => {
                 Error::new(ErrorKind::Disk, format!("the end of the task {id} is not on this disk: {reason}"))
                     .hint("make room or repair the data directory: until then a restart may bring the task back")
