@@ -6,7 +6,7 @@ use std::time::Duration;
 use gossip_member::{Kind, Owed, Profile};
 use gossip_mesh::committee::{Declared, Faults, Growth};
 use gossip_mesh::testing::{Network, Simulated};
-use gossip_mesh::{Builder, Mesh, Result};
+use gossip_mesh::{Builder, Cause, ErrorKind, Mesh, Result};
 use tokio::time::timeout;
 
 use crate::S;
@@ -213,6 +213,42 @@ fn a_lost_committee_blocks_neither_a_start_nor_a_stop() {
         let b = timeout(15 * S, ready(net.member("b"))).await??;
         assert!(!votes(&b) && !b.problems().is_empty());
         assert!(a.drain().await.contains(&Owed::Seat));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_write_that_a_stop_interrupts_is_unconfirmed_and_a_later_one_is_refused() {
+    Network::run(7, async |net| {
+        let [a, _b, _c, user] = net.start(["a", "b", "c", "user"]).await?;
+        a.found_committee(NAMES).await?;
+        user.agreed().set("k", "first").await?;
+        net.partition(&["user"]);
+
+        let keys = user.agreed();
+        let (interrupted, _) = tokio::join!(keys.set("k", "second"), user.drain());
+        let interrupted = interrupted.unwrap_err();
+        assert_eq!((interrupted.kind, interrupted.cause), (ErrorKind::Stopped, Some(Cause::Unconfirmed)));
+
+        let refused = keys.set("k", "third").await.unwrap_err();
+        assert_eq!((refused.kind, refused.cause), (ErrorKind::Stopped, None));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_seat_with_a_disk_is_reported_if_its_stop_ends_the_majority() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(7, async |net| {
+        let start = |name| ready(net.member(name).data_dir(folder.path().join(name)));
+        let a = start("a").await?;
+        let b = start("b").await?;
+        let c = start("c").await?;
+        resize(&a, 3).await?;
+
+        assert_eq!(c.drain().await, []);
+        net.sleep(7 * S).await;
+        assert_eq!(b.drain().await, [Owed::Seat]);
         Ok(())
     });
 }

@@ -27,6 +27,8 @@ pub(super) struct Departure {
     is_settled: bool,
     /// Whether the hand-over has found no majority. A seat with a disk has to come back then.
     has_failed: bool,
+    /// Whether another seat is absent, and the rest are no majority without this one.
+    ends_majority: bool,
     /// Whether the other members lose a vote that they may need.
     pub(super) owes_seat: bool,
     /// When the claims that wait for locks were given up. Each would block its lock for a lease.
@@ -48,6 +50,7 @@ impl Departure {
             began: cx.now,
             is_settled,
             has_failed: false,
+            ends_majority: false,
             owes_seat: false,
             withdrawn_at: None,
             is_over: false,
@@ -70,7 +73,8 @@ impl Departure {
         }
         let is_quiet = self.withdrawn_at.is_some_and(|at| !cx.client.has_commands() || cx.now >= at + COMMAND_TIMEOUT);
         self.is_over = self.is_settled && (is_quiet || cx.committee().mode(cx.node) != Mode::Normal);
-        self.owes_seat = has_seat(cx.client) && (!cx.has_disk || self.has_failed) && cx.node.members().len() > 1;
+        let is_missed = !cx.has_disk || self.has_failed || self.ends_majority;
+        self.owes_seat = has_seat(cx.client) && is_missed && cx.node.members().len() > 1;
     }
 
     /// Takes the next step. Returns whether the seat needs nothing more.
@@ -89,7 +93,9 @@ impl Departure {
         let committee = cx.committee();
         let seats = committee.seats();
         let voting = seats.iter().filter(|id| committee.presence(**id) == Presence::Voting).count();
-        if cx.has_disk && voting >= committee.faults().quorum(seats.len()) {
+        let keeps_majority = voting >= committee.faults().quorum(seats.len());
+        self.ends_majority = !keeps_majority && seats.iter().any(|id| committee.presence(*id) == Presence::Absent);
+        if cx.has_disk && keeps_majority {
             return true;
         }
         let list = |goal| Plan::new(cx, goal).after_roll_call(&self.retiring).list();
