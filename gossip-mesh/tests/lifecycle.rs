@@ -220,6 +220,37 @@ fn the_last_member_without_a_disk_reports_its_seat_and_the_writes_that_no_disk_h
 }
 
 #[test]
+fn a_first_member_that_returns_alone_warns_until_it_meets_another() {
+    let folder = tempfile::tempdir().unwrap();
+    Network::run(1, async |net| {
+        // No other member exists yet, so these have no contact.
+        let [first, second, third] = [(); 3].map(|()| net.member("a").data_dir(folder.path()));
+        let a = first.start().await?;
+        let [b] = net.start(["b"]).await?;
+        net.sleep(S).await;
+        a.drain().await;
+        b.drain().await;
+
+        let a = second.start().await?;
+        a.ready().await?;
+        assert_eq!(problems(&a), [(Kind::Isolated, false)]);
+
+        let [b] = net.start(["b"]).await?;
+        net.sleep(S).await;
+        assert_eq!(problems(&a), []);
+
+        // It was the last member this time, so nobody has newer keys.
+        b.drain().await;
+        net.sleep(S).await;
+        a.drain().await;
+        let a = third.start().await?;
+        a.ready().await?;
+        assert_eq!(problems(&a), []);
+        Ok(())
+    });
+}
+
+#[test]
 fn an_encrypted_member_is_ready_at_once_after_a_restart_at_its_address() {
     Network::run(1, async |net| {
         let member = |name| net.member(name).keyring(Keyring::parse(&Keyring::line(&[7; 32])).unwrap());

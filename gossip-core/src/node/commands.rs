@@ -114,6 +114,12 @@ impl<P: Peer> Node<P> {
         self.membership.resume_cluster(id);
     }
 
+    /// The number of members of a restored snapshot that this node has not met again, and still asks. It keeps 128 of
+    /// them at most, for `membership.forget_after`.
+    pub fn absent_members(&self) -> usize {
+        self.membership.absent_members()
+    }
+
     /// Replaces this node's metadata: bytes of the application that every member can read.
     ///
     /// # Errors

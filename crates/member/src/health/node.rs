@@ -46,6 +46,18 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
     }
 }
 
+/// Warns of a member that has returned with its disk, and is ready because it has no contact to wait for.
+pub(crate) fn alone_after_restart<P: Peer>(node: &Node<P>) -> Option<Problem> {
+    (node.members().len() == 1 && node.absent_members() > 0).then(|| {
+        Problem::warning(
+            Kind::Isolated,
+            None,
+            "this agent has met none of the members that it knew before its restart, so its keys may be out of date",
+            "start them; if they have other addresses now, run `gossip join ADDR`",
+        )
+    })
+}
+
 fn own_lag<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
     let lag = node.monitor().lag(node.identity().id)?;
     Some(Problem::warning(

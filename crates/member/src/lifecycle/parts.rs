@@ -43,6 +43,9 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
         let has_failed = self.arrival.has_failed(node, now);
         let mut problems = health::node::problems(node, now);
+        if self.arrival.awaited().is_none() {
+            problems.extend(health::node::alone_after_restart(node));
+        }
         problems.extend(self.symptoms.problems(now));
         for mut trouble in self.contacts.troubles(node, now) {
             trouble.alone |= self.contact_check.is_stranded();

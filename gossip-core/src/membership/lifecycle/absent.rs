@@ -41,6 +41,10 @@ impl<P: Peer> Absent<P> {
 }
 
 impl<P: Peer> Membership<P> {
+    pub(crate) fn absent_members(&self) -> usize {
+        self.absent.addrs.len()
+    }
+
     /// Returns the addresses for a snapshot: live members, then those that failed last, then absent ones.
     pub(crate) fn to_remember<'a>(&'a self, table: &'a Table<P>) -> impl Iterator<Item = &'a P> {
         let me = table.row(ME).member.id;
