@@ -52,7 +52,8 @@ pub(super) async fn reload(client: &Client, json: bool) -> Result<(), Failure> {
             output::warn(&format!("these changes need a restart: {}", reloaded.needs_restart.join(", ")));
         }
         match reloaded.changed.as_slice() {
-            [] => output::line("reloaded; no setting has changed"),
+            [] if reloaded.needs_restart.is_empty() => output::line("reloaded; no setting has changed"),
+            [] => output::line("reloaded; no other setting has changed"),
             changed => output::line(&output::printable(&format!("reloaded; changed: {}", changed.join(", ")))),
         }
     })

@@ -85,6 +85,12 @@ fn launch(mut start: Start) -> Work<Result<Mesh>> {
         start.has_fixed_address = bind.port() != 0;
         let (node, layers) = start.open(bound.advertised(), None, options.seed, bound.now())?;
         let (udp, ready) = bound.start(node, |handle| layers.attach(handle));
+        if bind.port() != 0 && udp.local_addr().port() != bind.port() {
+            tracing::info!(
+                "{bind} is in use, so this member takes a free port; if it is meant to be the invite's contact, start it \
+                 again when that port is free"
+            );
+        }
         let sockets = Arc::new(Sockets {
             bound: udp.local_addr(),
             is_guessed: AtomicBool::new(advertised.is_guessed),
