@@ -38,7 +38,7 @@ pub struct DataDir {
     generation: AtomicU64,
     /// The cluster's identity in its file, or 0 if there is no such file.
     cluster: AtomicU64,
-    _lock: File,
+    _lock: Lock,
 }
 
 /// The content of the folder, for the generation that begins now.
@@ -260,7 +260,24 @@ fn close_to_others(folder: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-fn lock(folder: &Path) -> Result<File, Error> {
+/// The lock of a folder.
+#[derive(Debug)]
+struct Lock {
+    file: File,
+    process: u32,
+}
+
+impl Drop for Lock {
+    /// Closing the file is not enough: a child that another thread is starting has a copy of it until its `exec`.
+    fn drop(&mut self) {
+        // A fork must not free the folder of its parent.
+        if self.process == std::process::id() {
+            _ = flock(&self.file, FlockOperation::Unlock);
+        }
+    }
+}
+
+fn lock(folder: &Path) -> Result<Lock, Error> {
     let path = folder.join(LOCK);
     let mut file = OpenOptions::new()
         .read(true)
@@ -283,11 +300,11 @@ fn lock(folder: &Path) -> Result<File, Error> {
         return Err(Error::new(ErrorKind::InUse, folder, message)
             .hint("stop it, or give each agent its own folder with --data-dir"));
     }
-    let id = std::process::id().to_string();
+    let process = std::process::id();
     file.set_len(0)
-        .and_then(|()| file.write_all(id.as_bytes()))
+        .and_then(|()| file.write_all(process.to_string().as_bytes()))
         .map_err(|error| Error::cannot("write", &path, &error))?;
-    Ok(file)
+    Ok(Lock { file, process })
 }
 
 #[cfg(test)]
@@ -297,6 +314,17 @@ mod tests {
 
     fn open(folder: &Path, name: Option<&str>) -> Result<(DataDir, Start), Error> {
         DataDir::open(folder, name, || "generated".into(), 1000)
+    }
+
+    #[test]
+    fn a_folder_is_free_though_a_child_has_a_copy_of_its_lock() {
+        let folder = tempfile::tempdir().unwrap();
+        let held = lock(folder.path()).unwrap();
+        let _of_child = held.file.try_clone().unwrap();
+        assert_eq!(lock(folder.path()).unwrap_err().kind, ErrorKind::InUse);
+
+        drop(held);
+        lock(folder.path()).unwrap();
     }
 
     #[test]
