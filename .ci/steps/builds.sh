@@ -14,22 +14,22 @@ build_demo() {
     cargo run --locked --profile "$(size dev release)" -p gossip-demo
 }
 
+# Prints the options of clippy for each set of features.
+feature_sets() {
+    printf -- '-p gossip-core --all-targets --features=%s\n' "" std serde fast broadcast coordinates direct kv values \
+        reports broadcast,kv broadcast,direct,kv,std,serde sealed identities
+    printf -- '-p gossip-crdt --all-targets --features=%s\n' "" fast values
+    printf -- '-p gossip-mesh --features=%s\n' "" tokio smol libp2p tokio,{committee,data-dir,encryption,serde,tasks,testing}
+    printf -- '-p gossip-cli --features=%s\n' "" mcp sim top
+    printf -- '-p gossip-collections -p gossip-reconcile --all-targets\n'
+}
+
 features_sets() {
-    local set lint=(cargo clippy --locked -q --all-targets --no-default-features)
-    for set in "" std serde fast broadcast coordinates direct kv values reports broadcast,kv \
-        broadcast,direct,kv,std,serde sealed identities; do
-        "${lint[@]}" -p gossip-core --features "$set" -- -D warnings
-    done
-    for set in "" fast values; do
-        "${lint[@]}" -p gossip-crdt --features "$set" -- -D warnings
-    done
-    for set in "" tokio smol libp2p tokio,{committee,data-dir,encryption,serde,tasks,testing}; do
-        cargo clippy --locked -q -p gossip-mesh --no-default-features --features "$set" -- -D warnings
-    done
-    for set in "" mcp sim top; do
-        cargo clippy --locked -q -p gossip-cli --no-default-features --features "$set" -- -D warnings
-    done
-    "${lint[@]}" -p gossip-collections -p gossip-reconcile -- -D warnings
+    local options
+    while read -ra options; do
+        printf '%s\n' "${options[*]}"
+        cargo clippy --locked -q --no-default-features "${options[@]}" -- -D warnings
+    done < <(feature_sets | one_line_in 4)
     # Tests the map of a node without the optional features, as a small device runs it.
     cargo test --locked -q -p gossip-core --no-default-features --features kv --test node -- kv:: membership::
 }
@@ -107,9 +107,11 @@ semver_libraries() {
 }
 
 released_rust() {
-    local version
+    local version groups=(libraries sim agent)
+    # The next group has its turn when each release has had one.
+    $long || groups=("${groups[seed / ${#releases[@]} % ${#groups[@]}]}")
     for version in $(in_rotation "${releases[@]}"); do
-        .ci/released run "$version" libraries sim agent
+        .ci/released run "$version" "${groups[@]}"
     done
 }
 

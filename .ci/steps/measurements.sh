@@ -47,7 +47,7 @@ benchmarks_reconcile() {
 
 # COMPARE='--rows lock --rounds 1' measures less. GOSSIP_BIN names a binary that is built already.
 compare_servers() {
-    local tools=$target/compare program options
+    local tools=$target/compare program rows options
     for program in etcd nats-server redis-server strace; do
         need "$program" "Debian has etcd-server, nats-server, redis-server and strace"
     done
@@ -56,7 +56,8 @@ compare_servers() {
     MYPYPATH=python/src "$tools/bin/mypy" --strict --config-file benches/compare/mypy.ini --cache-dir "$tools/mypy" \
         benches/compare
     [ -n "${GOSSIP_BIN:-}" ] || build_binary
-    read -ra options <<< "${COMPARE:---rounds $(size 1 5) --seconds $(size 0.3 1)}"
+    rows=$(in_rotation messages 'agreed|linearizable|lock' 'tasks|Python' 'writes|keys' | paste -sd '|')
+    read -ra options <<< "${COMPARE:---rows $rows --rounds $(size 1 5) --seconds $(size 0.3 1)}"
     # An installed package has its bytecode, so the time of an import must not include the compiler's.
     PYTHONPATH=benches:python/src PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
         "$tools/bin/python" -m compare "${GOSSIP_BIN:-$gossip}" "${options[@]}"

@@ -15,8 +15,6 @@ scenario_groups=(
 max_members=1000
 # These groups have no smaller runs.
 huge_scenario_groups=(membership/mass-crash broadcast/large)
-# The short forms run one of this many scenario groups, and one of this many long tests.
-share=8
 
 check_scenario_groups() {
     local scenario prefix
@@ -28,17 +26,12 @@ check_scenario_groups() {
     done < <(grep -h --exclude=basic.toml '^scenario = ' crates/sim/floors/*.toml | cut -d '"' -f 2)
 }
 
-# Passes on the lines whose turn it is, or with --long all of them.
-share_of_lines() {
-    awk -v share="$(size $share 1)" -v seed="$seed" '(NR + seed) % share == 0'
-}
-
 # Tests that are marked `#[ignore]` run too. Some of these belong to other steps, and one writes a fixture.
 long_tests_share() {
     local test=(cargo test --locked --workspace --no-fail-fast --tests -- --include-ignored) listed names
     listed=$("${test[@]}" --list --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
         --skip={size::a_member_among,mixed_versions::,upgrade::write})
-    mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | share_of_lines)
+    mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | one_line_in 8)
     # Its 500 seeds take six minutes.
     $long || test+=(--skip every_member_is_reached::random::every_member_is_reached_again_after_restarts_moves_and_outages)
     GOSSIP_LONG=1 "${test[@]}" --exact "${names[@]}"
@@ -68,7 +61,7 @@ each_scenario_group() {
     # Thresholds are set for the first seeds of a scenario, and some have only one. So the groups take turns instead.
     if $long; then groups+=("${huge_scenario_groups[@]}"); else options=(--seeds 1 --max-nodes "$max_members"); fi
     build_binary
-    for prefix in $(printf '%s\n' "${groups[@]}" | share_of_lines); do
+    for prefix in $(printf '%s\n' "${groups[@]}" | one_line_in 16); do
         "$@" --only "$prefix" "${options[@]}" || code=1
     done
     return $code
