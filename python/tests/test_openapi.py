@@ -93,7 +93,10 @@ class OpenApiTest(Case):
     async def test_every_route_of_the_package_is_used_as_the_document_says(self) -> None:
         with mock.patch.object(Connection, "send", autospec=True, side_effect=Connection.send) as send:
             a = await self.member("a", tags={"x": "y"})
-            await (await self.member("b")).close()
+            b = await self.member("b")
+            b.worker("w")(str)
+            await soon(a.run("w"))
+            await b.close()
             with self.assertRaisesRegex(TaskFailed, "was lost"):
                 await soon(use_everything(a))
         document, requests = await a.api.call("GET /openapi.json"), [call.args[1] for call in send.call_args_list]
