@@ -15,6 +15,7 @@ use gossip_core::{Instant, NodeId};
 use siphasher::sip::SipHasher13;
 
 use super::needs::{FILTER, KEY, Needs};
+use super::tags::Tags;
 use crate::drain::claims_permit;
 use crate::queue::{Place, place};
 use crate::task::{Record, Skill, TaskId};
@@ -57,7 +58,7 @@ struct Group {
 
 #[derive(Debug, Default)]
 pub(crate) struct Routing {
-    tags: BTreeMap<NodeId, BTreeMap<String, String>>,
+    tags: BTreeMap<NodeId, Tags>,
     groups: BTreeMap<GroupId, Group>,
     /// The waiting tasks with needs, and their places in the queues.
     filed: BTreeMap<TaskId, (GroupId, Place, Matches)>,
@@ -72,7 +73,11 @@ impl Tasks {
     /// Notes the tags of a member, which [`Needs::tags`] refers to. Waiting tasks follow with the next round of offers.
     pub fn set_tags(&mut self, member: NodeId, tags: BTreeMap<String, String>) {
         self.cluster.revision += 1;
-        _ = if tags.is_empty() { self.routing.tags.remove(&member) } else { self.routing.tags.insert(member, tags) };
+        if tags.is_empty() {
+            self.routing.tags.remove(&member);
+        } else {
+            self.routing.tags.insert(member, Tags::new(tags));
+        }
     }
 
     /// The live workers that may get a task. With a key, these are the best matches in the order in which they own it.
@@ -178,7 +183,8 @@ impl Tasks {
         let mut found: BTreeMap<(Reverse<usize>, Skill), Vec<NodeId>> = BTreeMap::new();
         let mut pool = Vec::new();
         for (worker, _) in self.cluster.workers() {
-            let has = |(key, value)| self.routing.tags.get(&worker).and_then(|tags| tags.get(key)) == Some(value);
+            let tags = self.routing.tags.get(&worker);
+            let has = |(key, value): (&String, &String)| tags.is_some_and(|tags| tags.has(key, value));
             let skills = self.cluster.best_seat(worker, &wanted);
             let is_enough =
                 skills.len() == wanted.len() || skills.len() * 100 > wanted.len() * usize::from(needs.share);

@@ -4,6 +4,7 @@ mod load;
 mod matching;
 mod needs;
 mod offers;
+mod tags;
 
 pub use load::Load;
 pub use matching::rank_for_key;

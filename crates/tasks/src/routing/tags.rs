@@ -1,0 +1,41 @@
+//! The tags of a member, as the choice of workers keeps them.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+
+/// Ends each key and each value. UTF-8 never has this byte.
+const END: u8 = 0xff;
+
+/// Keys and values in one allocation. They are kept for each member, and a map takes 544 bytes for its first tag.
+#[derive(Debug)]
+pub(super) struct Tags(Box<[u8]>);
+
+impl Tags {
+    pub(super) fn new(tags: BTreeMap<String, String>) -> Self {
+        let texts = tags.into_iter().flat_map(<[String; 2]>::from);
+        Self(texts.flat_map(|text| text.into_bytes().into_iter().chain([END])).collect())
+    }
+
+    pub(super) fn has(&self, key: &str, value: &str) -> bool {
+        let mut texts = self.0.split(|byte| *byte == END);
+        core::iter::from_fn(|| texts.next().zip(texts.next())).any(|tag| tag == (key.as_bytes(), value.as_bytes()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tag_matches_only_as_a_whole() {
+        let given = [("empty", ""), ("role", "web"), ("zone", "süd")];
+        let tags = Tags::new(given.map(|(key, value)| (key.into(), value.into())).into());
+        for (key, value) in given {
+            assert!(tags.has(key, value), "{key}");
+        }
+        for (key, value) in [("role", "we"), ("role", ""), ("web", "zone"), ("", "role"), ("role", "süd"), ("", "")] {
+            assert!(!tags.has(key, value), "{key}={value}");
+        }
+    }
+}
