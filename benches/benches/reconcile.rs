@@ -13,9 +13,19 @@ const STREAM: usize = 65_536;
 /// Number of seeds for each figure. Sets of a million keys use three.
 const SEEDS: u64 = 9;
 
+/// Whether `cargo bench` runs this program. `cargo test` has no optimiser, so it only checks that small sets work.
+fn is_measuring() -> bool {
+    std::env::args().any(|arg| arg == "--bench")
+}
+
+/// Returns the number of keys for a set that is measured with `n`.
+fn keys(n: usize) -> usize {
+    if is_measuring() { n } else { n.min(10_000) }
+}
+
 /// Returns the costs for all seeds, cheapest first.
 fn costs(n: usize, differ: usize, layout: Layout, cost: impl Fn(u64, &[Set; 2]) -> Cost) -> Vec<Cost> {
-    let seeds = if n < 1_000_000 { SEEDS } else { 3 };
+    let seeds = if is_measuring() && n < 1_000_000 { SEEDS } else { 3 };
     let mut costs: Vec<Cost> = (0..seeds).map(|seed| cost(seed, &pair(seed, n, differ, layout))).collect();
     costs.sort_by_key(Cost::total);
     costs
@@ -117,20 +127,26 @@ fn bytes(_: &mut Criterion) {
         (1_000_000, 1, Scattered),
         (1_000_000, 1000, Scattered),
     ] {
-        table(n, differ, layout);
+        if keys(n) == n {
+            table(n, differ, layout);
+        }
     }
     println!("\nAny number of differences, in datagrams of {DATAGRAM} B");
     println!("| keys | layout | worst, of a hash list | worst, of one stream |\n|---|---|---|---|");
     for n in [5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000] {
+        if n > 200 && !is_measuring() {
+            break;
+        }
         any_difference(n, Scattered);
         any_difference(n, Clustered);
     }
 }
 
 fn upkeep(criterion: &mut Criterion) {
-    for n in [100_000, 1_000_000] {
+    for size in [100_000, 1_000_000] {
+        let n = keys(size);
         let [set, changed] = pair(1, n, n, Layout::Scattered);
-        let mut group = criterion.benchmark_group(format!("reconcile/{n} keys"));
+        let mut group = criterion.benchmark_group(format!("reconcile/{size} keys"));
         let mut index = ours::index(&set);
         let slots: Vec<_> = changed.keys().filter_map(|key| index.slot(key)).collect();
         let mut at = 0;
@@ -158,7 +174,7 @@ fn find(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("reconcile/find, both sides");
     group.sample_size(10).measurement_time(Duration::from_secs(2));
     for (n, differ) in [(100_000, 0), (100_000, 1), (100_000, 100), (1_000_000, 100), (1_000_000, 1000)] {
-        let [a, b] = pair(1, n, differ, Layout::Scattered);
+        let [a, b] = pair(1, keys(n), differ, Layout::Scattered);
         let (a, b) = (ours::index(&a), ours::index(&b));
         let mut seed = 0;
         group.bench_function(BenchmarkId::from_parameter(format!("{differ} of {n}")), |bench| {
@@ -173,7 +189,8 @@ fn find(criterion: &mut Criterion) {
 
 /// Measures the heap for each key, in the index and in a map from keys to versions of eight bytes.
 fn memory(_: &mut Criterion) {
-    let [set, _] = pair(1, 1_000_000, 0, Layout::Scattered);
+    let n = keys(1_000_000);
+    let [set, _] = pair(1, n, 0, Layout::Scattered);
     let mut held = [0, 0];
     for (at, held) in held.iter_mut().enumerate() {
         let counted = allocation_counter::measure(|| {
@@ -184,12 +201,9 @@ fn memory(_: &mut Criterion) {
                 std::mem::forget(set.iter().map(|(key, version)| (*key, *version)).collect::<BTreeMap<_, _>>());
             }
         });
-        *held = counted.bytes_current / 1_000_000;
+        *held = counted.bytes_current / n as i64;
     }
-    println!(
-        "\n1 000 000 keys of 16 bytes: {} bytes each in the index, {} in a BTreeMap with versions",
-        held[0], held[1]
-    );
+    println!("\n{n} keys of 16 bytes: {} bytes each in the index, {} in a BTreeMap with versions", held[0], held[1]);
 }
 
 criterion_group!(benches, bytes, memory, upkeep, find);
