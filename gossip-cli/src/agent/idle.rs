@@ -1,6 +1,7 @@
 //! Measures the processor time and memory of idle agents, several in one process.
 //!
-//! The long form also checks the limits below. Nothing else may run in the process then:
+//! `GOSSIP_IDLE_AGENTS` also checks the limits below, those of time and memory in an optimised build only.
+//! Nothing else may run in the process then:
 //! `GOSSIP_IDLE_AGENTS=64 GOSSIP_IDLE_SECONDS=60 cargo test --release -p gossip-cli --lib idle -- --nocapture`.
 //! With `GOSSIP_IDLE_DATA=1` each agent has a data directory.
 
@@ -23,6 +24,8 @@ use crate::exit::Failure;
 const CPU: f64 = 10.0;
 /// Memory that each agent may take, in KiB.
 const MEMORY: u64 = 1024;
+/// Number of times a second that each agent may wake a thread.
+const WAKEUPS: u64 = 20;
 /// Time limit of each step of the test.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -124,7 +127,8 @@ async fn idle_agents_in_one_process_cost_little() {
         woken / seconds
     );
     if std::env::var_os("GOSSIP_IDLE_AGENTS").is_some() {
-        assert!(permille <= CPU && each <= MEMORY);
+        assert!(woken <= WAKEUPS * agents * seconds);
+        assert!(cfg!(debug_assertions) || permille <= CPU && each <= MEMORY);
     }
     for (socket, running) in sockets.iter().zip(running) {
         ask(socket, "POST /v1/leave").await;
