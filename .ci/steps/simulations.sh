@@ -9,12 +9,11 @@ scenario_groups=(
     kv/{write,join,idle,return,storm}
     cliffs/{broadcast,rapid,idle,uplinks,crash,after-lag,loss-jitter,large,values,map,full-table,burst}
     congestion
-    broadcast/textbook-{pull,eager,push,median,rumour}
 )
 # A run with more members takes many minutes, and up to 15 GB. Only --long has such runs.
 max_members=1000
-# These groups have no smaller runs.
-huge_scenario_groups=(membership/mass-crash broadcast/large)
+# These groups have no smaller runs, or take minutes with them. Only --long runs them.
+huge_scenario_groups=(membership/mass-crash broadcast/large broadcast/textbook-{pull,eager,push,median,rumour})
 
 check_scenario_groups() {
     local scenario prefix
