@@ -150,6 +150,13 @@ fn values_and_messages_that_nodes_refuse_are_counted_and_the_run_goes_on() {
 }
 
 #[test]
+fn churn_gives_no_newcomer_a_contact_behind_nat() {
+    let events = event("0s", "nat = { count = 4, kind = \"one-to-one\" }")
+        + &event("10s", "churn = { per_minute = 0.9, lasts = \"30s\" }");
+    assert_eq!(figure(&report(&events, &[("keyring", "[1]")]), "accuracy.pairs_up_end"), Some(1.0));
+}
+
+#[test]
 fn nodes_that_churn_has_added_restart_like_others() {
     let events = event("10s", "churn = { per_minute = 0.9, lasts = \"60s\" }")
         + &event("75s", "restart = { fraction = 1.0, down = \"1s\", spread = \"5s\", state = \"lost\" }");

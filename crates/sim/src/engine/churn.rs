@@ -10,7 +10,7 @@ impl World<'_> {
         if churn.steps(self.spec.nodes) > 0 { self.round(event, 0) } else { Ok(()) }
     }
 
-    /// Removes one live node, and starts a new one that joins through a random live node.
+    /// Removes one live node, and starts a new one that joins through a random live node that it can reach.
     pub(super) fn churn(&mut self, event: usize, round: usize) -> Result<(), String> {
         let live = self.live();
         if let [node] = self.randoms[event].choose(live, 1)[..] {
@@ -22,8 +22,9 @@ impl World<'_> {
             }
         }
         let newcomer = self.first_newcomer(event) + round;
-        let live = self.live();
-        self.start(newcomer, Memory::Lost, None, Meets::Contacts(&live))
+        let mut contacts = self.live();
+        contacts.retain(|node| !self.stage.network.obstacles.is_hidden(*node));
+        self.start(newcomer, Memory::Lost, None, Meets::Contacts(&contacts))
     }
 
     /// Number of the first node that the event adds.

@@ -161,7 +161,7 @@ impl Obstacles {
         self.orphaned.retain(|(from, to)| *from != node && *to != node);
     }
 
-    fn is_hidden(&self, node: usize) -> bool {
+    pub(super) fn is_hidden(&self, node: usize) -> bool {
         self.routers.contains_key(&node) || self.is_tcp_only(node)
     }
 
