@@ -91,7 +91,9 @@ class JetStreamQueue:
         return submit
 
     async def is_empty(self) -> bool:
-        return (await self._streams.stream_info("q")).state.messages == 0
+        """Asks the consumer. In about one round of twenty, the stream of NATS 2.9 never becomes empty."""
+        consumer = await self._streams.consumer_info("q", "w")
+        return not consumer.num_pending and not consumer.num_ack_pending
 
 
 async def _tasks(batch: int, slots: int, backlog: int, cluster: Gossip | JetStream, seconds: float) -> Figure:
