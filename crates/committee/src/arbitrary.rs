@@ -6,12 +6,12 @@ use gossip_core::direct::Direct;
 use gossip_core::{Config, Event, Identity, Instant, KeyPair, Layer, Node, NodeId};
 use proptest::prelude::*;
 
-use crate::bytes::Put;
 use crate::committee::{Committee, PORT};
-use crate::message::Message;
-use crate::message::tests::message;
 use crate::registry::{Command, Registry};
 use crate::signing::Faults;
+use crate::wire::bytes::Put;
+use crate::wire::message::Message;
+use crate::wire::message::tests::message;
 
 #[derive(Clone, Debug)]
 enum Step {

@@ -5,59 +5,42 @@ extern crate self as gossip_committee;
 
 #[cfg(test)]
 mod arbitrary;
-mod batch;
-mod bytes;
-mod catching_up;
+mod catch_up;
+mod clock;
 #[cfg(test)]
 #[allow(dead_code, reason = "the storms of the integration tests use the rest")]
 #[path = "../tests/faults/cluster.rs"]
 mod cluster;
 mod committee;
-mod consensus;
-mod context;
 mod deciding;
-mod decision;
-mod finding;
-mod founding;
-#[cfg(test)]
-mod golden;
-mod history;
-mod journal;
+mod discovery;
+mod follower;
+mod heartbeat;
 mod layer;
-#[cfg(test)]
-mod liars;
+mod links;
+mod log;
 mod machine;
-mod message;
-mod mode;
-mod note;
-mod notice;
-mod own;
-mod pieces;
-mod pool;
 mod proof;
-mod reading;
-mod record;
 mod refused;
 pub mod registry;
-mod roll_call;
+mod requests;
 mod signing;
 mod state;
-mod stats;
-mod transfer;
 mod trouble;
-mod versions;
+mod voter;
+mod wire;
 
-pub use bytes::{Put, Reader};
 pub use committee::{Committee, MAX_COMMAND, News, PORT};
-pub use journal::Write;
+pub use discovery::notice::KEY;
+pub use links::Mode;
+pub use log::journal::Write;
 pub use machine::{Machine, Moment};
-pub use mode::Mode;
-pub use notice::KEY;
-pub use own::Ticket;
 pub use proof::Proof;
 pub use refused::Refused;
-pub use roll_call::Presence;
+pub use requests::own::Ticket;
 pub use signing::Faults;
 pub use state::{Answer, MAX_SEATS, Seat};
-pub use stats::Stats;
 pub use trouble::Trouble;
+pub use voter::roll_call::Presence;
+pub use voter::stats::Stats;
+pub use wire::bytes::{Put, Reader};

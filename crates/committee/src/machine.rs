@@ -2,7 +2,7 @@
 
 use gossip_core::NodeId;
 
-use crate::bytes::Reader;
+use crate::wire::bytes::Reader;
 
 /// The moment of a decision, the same on all members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

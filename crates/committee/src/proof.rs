@@ -2,10 +2,10 @@
 
 use gossip_core::NodeId;
 
-use crate::bytes::{Put, Reader};
-use crate::context::SignedVote;
-use crate::message::{read_vote, vote_bytes, write_vote};
 use crate::signing::{Faults, Signing};
+use crate::wire::bytes::{Put, Reader};
+use crate::wire::context::SignedVote;
+use crate::wire::message::{read_vote, vote_bytes, write_vote};
 
 /// Two votes of one member that exclude each other. Nobody else can have signed them.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use arc_malachitebft_core_driver::ThresholdParams;
 use arc_malachitebft_core_types::ThresholdParam;
 use gossip_core::{KeyPair, NodeId};
 
-use crate::batch::Commands;
-use crate::bytes::{Put, Reader};
+use crate::wire::batch::Commands;
+use crate::wire::bytes::{Put, Reader};
 
 /// The protocol that signatures are for.
 const PROTOCOL: &str = "gossip-committee";

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use gossip_core::NodeId;
 
-use crate::batch::Batch;
-use crate::bytes::{Put, Reader};
-use crate::context::Place;
 use crate::machine::{Machine, Moment};
 use crate::proof::Proof;
 use crate::signing::{Faults, Signing, unsealed};
+use crate::wire::batch::Batch;
+use crate::wire::bytes::{Put, Reader};
+use crate::wire::context::Place;
 
 /// Maximum number of seats that a committee is meant to have.
 pub const MAX_SEATS: usize = 13;

@@ -6,7 +6,7 @@ use gossip_core::{Instant, Node, Peer};
 
 use super::{Client, Command, Registry};
 use crate::committee::Committee;
-use crate::own::Ticket;
+use crate::requests::own::Ticket;
 
 /// Time after which callers stop waiting for the read.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -74,13 +74,13 @@ impl Client {
     /// worth waiting for. False after two seconds without an answer, until the answer comes.
     pub fn is_current(&self, check: Check) -> Option<bool> {
         let is_confirmed = check <= self.checks.confirmed;
-        let is_hopeless = self.checks.deadline.is_none() || self.committee().read_only_since.is_some();
+        let is_hopeless = self.checks.deadline.is_none() || self.committee().links.read_only_since().is_some();
         (is_confirmed || is_hopeless).then_some(is_confirmed)
     }
 
     /// Follows the committee from now on. A member without a vote catches up first.
     pub fn follow<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        let is_following = self.committee().follows || self.committee().has_vote();
+        let is_following = self.committee().follower.follows() || self.committee().has_vote();
         self.committee_mut().follow(now, true);
         if !is_following {
             self.checks.first = Some(self.check(node, now));
@@ -90,6 +90,6 @@ impl Client {
     /// Whether this member gets each decision, and is no longer catching up after [`Self::follow`].
     pub fn is_following(&self) -> bool {
         let has_caught_up = self.checks.first.is_none_or(|check| self.is_current(check).is_some());
-        self.committee().has_vote() || self.committee().follows && has_caught_up
+        self.committee().has_vote() || self.committee().follower.follows() && has_caught_up
     }
 }

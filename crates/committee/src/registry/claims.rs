@@ -6,7 +6,7 @@ use std::time::Duration;
 use gossip_core::{Identity, Instant};
 
 use super::{Change, ClaimId, Command, LEASE_MS, Locks, Name};
-use crate::own::Ticket;
+use crate::requests::own::Ticket;
 
 /// Time for which the committee keeps the claims of a silent member.
 const LEASE: Duration = Duration::from_millis(LEASE_MS);

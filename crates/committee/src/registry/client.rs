@@ -11,11 +11,11 @@ use super::claims::{Claims, Held, Renewal};
 use super::health::Health;
 use super::{Change, ClaimId, Command, Name, Registry, Reply};
 use crate::committee::{Committee, News, PORT};
-use crate::journal::Write;
+use crate::discovery::notice::KEY;
+use crate::log::journal::Write;
 use crate::machine::Moment;
-use crate::notice::KEY;
-use crate::own::{MAX_WAITING, Ticket};
 use crate::refused::Refused;
+use crate::requests::own::{MAX_WAITING, Ticket};
 use crate::signing::Faults;
 use crate::state::Answer;
 

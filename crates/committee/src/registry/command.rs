@@ -3,7 +3,7 @@
 use gossip_core::NodeId;
 
 use super::locks::Name;
-use crate::bytes::{Put, Reader};
+use crate::wire::bytes::{Put, Reader};
 
 /// A command for the [`super::Registry`].
 #[derive(Clone, Debug, PartialEq, Eq)]

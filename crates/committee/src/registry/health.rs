@@ -7,7 +7,7 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 
 use super::{Client, Registry};
 use crate::committee::Committee;
-use crate::mode::Mode;
+use crate::links::Mode;
 use crate::trouble::Trouble;
 
 /// Time after which a wait counts as a trouble.
@@ -42,21 +42,21 @@ impl Client {
         let is_long = |since: &Instant| now.since(*since) >= PATIENCE;
         let mut troubles = Vec::new();
         if committee.mode(node) == Mode::ReadOnly {
-            troubles.push(Trouble::NoMajority { since: committee.read_only_since.unwrap_or(now) });
+            troubles.push(Trouble::NoMajority { since: committee.links.read_only_since().unwrap_or(now) });
         } else if health.refused.is_none() {
-            troubles.extend(committee.waiting_since.filter(is_long).map(|since| Trouble::Stalled { since }));
+            troubles.extend(committee.requests.waiting_since().filter(is_long).map(|since| Trouble::Stalled { since }));
         }
         troubles.extend(match health.damage {
             Some((since, offset)) => Some(Trouble::LogDamaged { since, offset }),
             None => health.voteless.filter(is_long).map(|since| Trouble::NoVote { since }),
         });
         troubles.extend(health.refused.map(|since| Trouble::LogRefused { since }));
-        let rival = committee.rival.iter();
-        troubles.extend(rival.map(|it| Trouble::SecondCommittee { since: it.since, members: it.members.clone() }));
-        let founding = committee.founding.waits().filter(|(since, _)| is_long(since));
+        let rival = committee.discovery.rival();
+        troubles.extend(rival.map(|(since, members)| Trouble::SecondCommittee { since, members }));
+        let founding = committee.discovery.founding_waits().filter(|(since, _)| is_long(since));
         troubles.extend(founding.map(|(since, waits_for)| Trouble::Founding { since, waits_for }));
         troubles.extend(health.liars.iter().map(|(&member, &since)| Trouble::Liar { since, member }));
-        troubles.extend(committee.versions.refused.map(|(member, since, _)| Trouble::Outdated { since, member }));
+        troubles.extend(committee.versions.refused().map(|(member, since)| Trouble::Outdated { since, member }));
         troubles
     }
 }

@@ -7,7 +7,7 @@ use gossip_core::NodeId;
 
 use super::command::Condition;
 use super::{Change, Reply, Tokens};
-use crate::bytes::{Put, Reader};
+use crate::wire::bytes::{Put, Reader};
 
 /// Maximum length of a key.
 const MAX_KEY: usize = 256;

@@ -6,7 +6,7 @@ use std::fmt;
 use gossip_core::NodeId;
 
 use super::{Change, Reply, Tokens};
-use crate::bytes::{Put, Reader};
+use crate::wire::bytes::{Put, Reader};
 
 /// Milliseconds for which a member may be silent before its claims end. They are counted from the moment when it asked for
 /// its last [`super::Command::Renew`]: once they are over, it must act as if it had lost its claims.

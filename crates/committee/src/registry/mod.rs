@@ -19,8 +19,8 @@ pub use keys::{Agreed, Keys};
 pub use locks::{Claim, ClaimId, Kind, LEASE_MS, Lock, Locks, Name};
 pub use polls::{Ballot, MAX_VOTERS, Outcome, Poll, Polls};
 
-use crate::bytes::{Put, Reader};
 use crate::machine::{Machine, Moment};
+use crate::wire::bytes::{Put, Reader};
 
 /// The state that the committee's decisions change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

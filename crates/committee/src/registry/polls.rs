@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use gossip_core::NodeId;
 
 use super::{Change, Reply};
-use crate::bytes::{Put, Reader};
+use crate::wire::bytes::{Put, Reader};
 
 /// Maximum length of a text.
 const MAX_TEXT: usize = 8192;

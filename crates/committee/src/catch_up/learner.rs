@@ -1,0 +1,230 @@
+//! The learner: a member that lacks decisions, with or without a seat.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use crate::committee::{Committee, Item, News};
+use crate::machine::Machine;
+use crate::signing::Faults;
+use crate::state::State;
+use crate::wire::context::Id;
+use crate::wire::message::Message;
+
+use super::helper::BURST;
+use super::transfer::{self, Incoming};
+
+/// Maximum number of messages that are kept for heights to come.
+const EARLY: usize = 128;
+/// Maximum number of them from one member.
+const EARLY_EACH: usize = 32;
+/// Shortest time between two requests for what is missing.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(crate) struct Learner {
+    /// Messages about heights to come.
+    early: Vec<(NodeId, Message)>,
+    gap: Option<Gap>,
+    /// When this member last asked for decisions that it lacks.
+    needed_at: Instant,
+    /// The first of those decisions.
+    needed_from: u64,
+    /// The last member that said it was ahead of this one, and the height that it needs next.
+    ahead: Option<(NodeId, u64)>,
+    incoming: Option<Incoming>,
+    unproven: Option<Unproven>,
+}
+
+/// A state that this member has received, and the seats that vouch for it.
+struct Unproven {
+    height: u64,
+    state: Vec<u8>,
+    sum: Id,
+    vouchers: BTreeSet<NodeId>,
+}
+
+/// Decisions that another member has. They are usually on their way, and are asked for if they do not come.
+struct Gap {
+    known_by: NodeId,
+    /// The height after them.
+    end: u64,
+    ask_at: Instant,
+}
+
+impl Learner {
+    /// Whether a state is on its way to this member.
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.incoming.is_some()
+    }
+
+    pub(crate) fn drop_transfer(&mut self) {
+        self.incoming = None;
+    }
+
+    /// Drops all that came from a committee that is gone.
+    pub(crate) fn abandon(&mut self) {
+        *self = Self { needed_at: self.needed_at, needed_from: self.needed_from, ..Self::default() };
+    }
+
+    /// Takes an early message whose height has come.
+    pub(crate) fn take_due(&mut self, next: u64) -> Option<(NodeId, Message)> {
+        let is_due = |(_, message): &(NodeId, Message)| message.height().is_none_or(|height| height <= next);
+        let due = self.early.iter().position(is_due).filter(|_| next > 0)?;
+        Some(self.early.remove(due))
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.gap.as_ref().map(|gap| gap.ask_at)
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// The number of parts that have come of a state that is on its way to this member.
+    pub fn parts_received(&self) -> u64 {
+        self.learner.incoming.as_ref().map_or(0, |incoming| incoming.missing)
+    }
+
+    /// Keeps a message about a later height, and asks for the decisions before it.
+    pub(crate) fn keep_early(&mut self, now: Instant, from: NodeId, height: u64, message: Message) {
+        let next = self.next();
+        self.note_gap(now, from, height);
+        if height > next + 1 || self.state.is_none() {
+            self.need(now, from);
+        }
+        let early = &mut self.learner.early;
+        let count = early.iter().filter(|(other, _)| *other == from).count();
+        if early.len() < EARLY && count < EARLY_EACH && height <= next + EARLY as u64 {
+            early.push((from, message));
+        }
+    }
+
+    /// Notes that another member is at a later height. The next decision may need this member's vote.
+    fn note_gap(&mut self, now: Instant, known_by: NodeId, end: u64) {
+        self.learner.gap.get_or_insert(Gap { known_by, end, ask_at: now + ASK_AGAIN });
+    }
+
+    /// The request for what this member needs next.
+    pub(crate) fn missing(&self) -> Message {
+        match &self.learner.incoming {
+            Some(incoming) => Message::NeedPart { height: incoming.height, part: incoming.missing },
+            None => Message::Need(self.next()),
+        }
+    }
+
+    /// Asks a member for decisions that it seems to know.
+    pub(crate) fn need(&mut self, now: Instant, from: NodeId) {
+        if self.learner.incoming.is_none() && now >= self.learner.needed_at + ASK_AGAIN {
+            self.ask_for_decisions(now, from);
+        }
+    }
+
+    fn ask_for_decisions(&mut self, now: Instant, from: NodeId) {
+        self.learner.needed_at = now;
+        self.learner.needed_from = self.next();
+        self.send([from], &Message::Need(self.next()));
+    }
+
+    /// Asks for more decisions as soon as the last ones have come, so that it gains on a busy committee.
+    pub(crate) fn catch_up(&mut self, now: Instant) {
+        let next = self.next();
+        self.learner.gap.take_if(|gap| gap.end <= next);
+        if let Some(gap) = self.learner.gap.take_if(|gap| gap.ask_at <= now) {
+            self.need(now, gap.known_by);
+        }
+        self.learner.ahead.take_if(|(_, height)| *height <= next);
+        if let Some((from, _)) = self
+            .learner
+            .ahead
+            .filter(|_| self.learner.incoming.is_none() && next >= self.learner.needed_from + BURST as u64)
+        {
+            self.ask_for_decisions(now, from);
+        }
+    }
+
+    /// Another member is at this height.
+    pub(crate) fn at(&mut self, now: Instant, from: NodeId, height: u64) {
+        self.follower.hear(now);
+        if self.follower.wake() && !self.requests.is_empty() {
+            self.ask(now);
+        }
+        if self.learner.incoming.as_ref().is_some_and(|incoming| incoming.height >= height) {
+            // The member that is to send the state lacks it itself.
+            self.learner.incoming = None;
+            self.heartbeat.rotate();
+        } else if height > self.next() {
+            self.learner.ahead = Some((from, height));
+            self.note_gap(now, from, height);
+            self.need(now, from);
+        } else if height < self.next() {
+            self.help(now, from, height);
+        }
+    }
+
+    /// Receives a part of the state.
+    pub(crate) fn part(&mut self, now: Instant, from: NodeId, height: u64, len: u64, part: u64, bytes: Vec<u8>) {
+        if height < self.next() {
+            return;
+        }
+        if self.learner.incoming.as_ref().is_none_or(|incoming| incoming.height < height) {
+            self.learner.incoming = Incoming::new(height, len);
+        }
+        self.follower.hear(now);
+        let Some(incoming) = self.learner.incoming.as_mut().filter(|incoming| incoming.height == height) else {
+            return;
+        };
+        if incoming.add(len, part, bytes) {
+            let part = incoming.missing;
+            self.send([from], &Message::NeedPart { height, part });
+        } else if incoming.is_complete() {
+            let state = self.learner.incoming.take().map(|incoming| incoming.bytes).unwrap_or_default();
+            let sum = transfer::sum(&state, self.faults());
+            self.learner.unproven = Some(Unproven { height, state, sum, vouchers: BTreeSet::new() });
+            self.vouched(now, from, height, sum);
+            if self.learner.unproven.is_some() {
+                self.send(self.others(), &Message::Sum { height, sum, asks: true });
+            }
+        }
+    }
+
+    /// Takes over the state that was received, once so many seats vouch for it that one of them does not lie.
+    pub(crate) fn vouched(&mut self, now: Instant, from: NodeId, height: u64, sum: Id) {
+        let (seats, faults) = (self.seats(), self.faults());
+        let Some(unproven) = &mut self.learner.unproven else { return };
+        let is_believed = faults == Faults::Crashes || seats.contains(&from);
+        if (unproven.height, unproven.sum) != (height, sum) || !is_believed {
+            return;
+        }
+        unproven.vouchers.insert(from);
+        if unproven.vouchers.len() >= faults.believable(seats.len()) {
+            let state = self.learner.unproven.take().and_then(|unproven| State::read(&unproven.state));
+            let least = self.discovery.dropped_height(self.name()).max(self.next());
+            if let Some(state) = state.filter(|state| state.now.height >= least) {
+                self.restore(now, state);
+                // The copy may be old, and the seats that it names may be gone.
+                self.note_gap(now, from, self.next() + 1);
+            }
+        }
+    }
+
+    /// Takes over a state that others have decided.
+    fn restore(&mut self, now: Instant, state: State<M>) {
+        let decided = state.next(self.me, self.requests.generation()).map_or(0, |next| next - 1);
+        self.clock.reset(now, state.now.clock);
+        self.state = Some(state);
+        self.revision += 1;
+        self.follower.wake();
+        self.reads.hurry(now);
+        self.helper.forget_history();
+        self.voter.end_height();
+        if self.born.is_some() {
+            self.begin_log(now);
+        }
+
+        self.journal.hold(Item::News(News::Restored));
+        self.skip_commands(now, decided);
+        self.claim_seat(now);
+        self.heartbeat.schedule(now);
+    }
+}

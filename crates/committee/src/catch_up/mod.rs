@@ -1,0 +1,5 @@
+//! Catching up: a member that is late gets decisions or the whole state from one that is not.
+
+pub(crate) mod helper;
+pub(crate) mod learner;
+mod transfer;

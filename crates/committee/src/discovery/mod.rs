@@ -1,0 +1,217 @@
+//! Which committee a member belongs to: the one that it founds, finds in the key-value store, or has in its log.
+
+mod founding;
+pub(crate) mod notice;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use crate::committee::{Committee, Item, News};
+use crate::heartbeat::BEAT;
+use crate::machine::Machine;
+use crate::signing::Faults;
+use crate::state::MAX_SEATS;
+use crate::wire::note::Note;
+
+use self::founding::Founding;
+use self::notice::Notice;
+
+/// Number of unanswered questions to all seats after which a member drops an outdated state.
+const DOUBTS: u8 = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct Discovery {
+    notice: Option<Notice>,
+    /// Whether the cluster has to hear of the seats.
+    must_announce: bool,
+    founding: Founding,
+    rival: Option<Rival>,
+    /// Number of beats without an answer from a seat, while the key-value store contradicts the state.
+    unanswered: u8,
+    /// The committee and the height of a state that was dropped. An older state could give back a vote of the past.
+    dropped: Option<(u64, u64)>,
+}
+
+/// A second committee in the cluster.
+#[derive(Debug)]
+struct Rival {
+    since: Instant,
+    seen: Instant,
+    members: Vec<NodeId>,
+}
+
+impl Discovery {
+    pub(crate) fn new<P: Peer>(node: &Node<P>) -> Self {
+        Self { notice: Notice::find(node), ..Self::default() }
+    }
+
+    pub(crate) fn notice(&self) -> Option<&Notice> {
+        self.notice.as_ref()
+    }
+
+    /// Notes that the cluster has to hear of the seats.
+    pub(crate) fn announce(&mut self) {
+        self.must_announce = true;
+    }
+
+    /// The height at which this member dropped its state of a committee, or 0.
+    pub(crate) fn dropped_height(&self, committee: u64) -> u64 {
+        self.dropped.filter(|(dropped, _)| *dropped == committee).map_or(0, |(_, height)| height)
+    }
+
+    /// Since when there is a second committee, and its members.
+    pub(crate) fn rival(&self) -> Option<(Instant, Vec<NodeId>)> {
+        self.rival.as_ref().map(|rival| (rival.since, rival.members.clone()))
+    }
+
+    /// Since when a founding waits, and for whom.
+    pub(crate) fn founding_waits(&self) -> Option<(Instant, Vec<NodeId>)> {
+        self.founding.waits()
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.founding.due
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// Looks for news of the committee in the key-value store.
+    pub(crate) fn look<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+        let notice = Notice::find(node);
+        if notice == self.discovery.notice {
+            return;
+        }
+        let before = self.id();
+        self.discovery.notice = notice;
+        self.revision += 1;
+        if before.is_some() && before != self.id() {
+            self.leave();
+        }
+        let mut is_ours = self.follower.follows() || self.state.is_some();
+        if let Some(notice) = &self.discovery.notice {
+            is_ours |= notice.wanted.contains(&self.me) || notice.seats.contains(&self.me);
+            self.discovery.must_announce |= self.state.as_ref().is_some_and(|state| state.changed > notice.height);
+            self.end_founding();
+        }
+        if is_ours && !self.has_vote() {
+            self.heartbeat.schedule(now);
+        }
+    }
+
+    /// The notice, if it names later seats of this member's committee than its state does.
+    pub(crate) fn later_notice(&self) -> Option<&Notice> {
+        let state = self.state.as_ref()?;
+        self.discovery
+            .notice
+            .as_ref()
+            .filter(|notice| notice.committee == state.committee && notice.height > state.now.height)
+    }
+
+    /// The other members that may know decisions: the seats of the state, and those that came later.
+    pub(crate) fn sources(&self) -> Vec<NodeId> {
+        let mut sources = self.others();
+        for id in self.later_notice().into_iter().flat_map(|notice| &notice.seats) {
+            if *id != self.me && !sources.contains(id) {
+                sources.push(*id);
+            }
+        }
+        sources
+    }
+
+    /// Whether the key-value store contradicts the state of a member without a seat. The committee may be gone, or
+    /// founded anew. If members may lie, all the seats may be gone that could vouch for a later state.
+    pub(crate) fn is_outdated(&self) -> bool {
+        let Some(state) = self.state.as_ref().filter(|_| !self.is_bound()) else { return false };
+        self.discovery.notice.as_ref().is_none_or(|notice| notice.committee != state.committee)
+            || state.faults == Faults::Lies && self.later_notice().is_some()
+    }
+
+    /// Drops an outdated state once none of its seats answers. Anybody can write to the key-value store, so that alone
+    /// is no reason.
+    pub(crate) fn drop_outdated(&mut self) {
+        if !self.is_outdated() {
+            self.discovery.unanswered = 0;
+            return;
+        }
+        self.discovery.unanswered = self.discovery.unanswered.saturating_add(1);
+        // Messages that wait for the log must not leave under another committee's number.
+        if self.discovery.unanswered <= DOUBTS || !self.journal.is_idle() {
+            return;
+        }
+        let before = self.name();
+        self.discovery.dropped = Some((before, self.moment().height));
+        self.state = None;
+        self.born = None;
+        self.revision += 1;
+        self.helper.abandon();
+        self.voter.abandon();
+        if self.id() != Some(before) {
+            self.leave();
+        }
+    }
+
+    /// Gives up everything that was in flight with a committee that is gone.
+    fn leave(&mut self) {
+        self.learner.abandon();
+        self.outbox.abandon();
+        self.clock.forget_proposals();
+        self.voter.forget_accused();
+        self.journal.hold(Item::News(News::Replaced));
+        self.abandon_requests();
+    }
+
+    /// Notes a message from a member of this committee.
+    pub(crate) fn note_answer(&mut self, from: NodeId) {
+        if self.discovery.unanswered > 0 && self.seats().contains(&from) {
+            self.discovery.unanswered = 0;
+        }
+    }
+
+    /// Brings the cluster's notice up to date, once the log has the state.
+    pub(crate) fn publish(&mut self) {
+        if let Some(state) = self.state.as_ref().filter(|_| self.discovery.must_announce) {
+            self.discovery.must_announce = false;
+            // A founder that crashes before its log is on disk must leave no notice behind.
+            self.journal.hold(Item::Notice(Notice::of(state)));
+        }
+    }
+
+    /// Whether this member has a log, and a seat or the prospect of one. It never leaves such a committee by itself.
+    fn is_bound(&self) -> bool {
+        self.born.is_some() && (self.wanted().contains(&self.me) || self.seats().contains(&self.me))
+    }
+
+    /// Whether the cluster has a committee, as far as this member knows. The state of a former one does not count.
+    pub fn exists(&self) -> bool {
+        self.roster().is_some()
+    }
+
+    /// The members and the faults of the cluster's committee, if it has one.
+    pub(crate) fn roster(&self) -> Option<(&[NodeId], Faults)> {
+        let own = self.is_bound().then(|| (self.wanted(), self.faults()));
+        own.or_else(|| self.discovery.notice.as_ref().map(|notice| (&notice.wanted[..], notice.faults)))
+    }
+
+    /// Notices a second committee in the key-value store, and tells its seats: their map shows nothing wrong.
+    pub(crate) fn watch_rival(&mut self, now: Instant) {
+        if self.discovery.rival.take_if(|rival| now.since(rival.seen) > 3 * BEAT).is_some() {
+            self.revision += 1;
+        }
+        let name = self.name();
+        let Some(other) = self.discovery.notice.as_ref().filter(|notice| notice.committee != name) else { return };
+        if self.is_bound() {
+            for seat in other.seats.clone() {
+                self.meet_rival(now, seat);
+                self.tell(seat, Note::Rival(name));
+            }
+        }
+    }
+
+    pub(crate) fn meet_rival(&mut self, now: Instant, member: NodeId) {
+        let rival = self.discovery.rival.get_or_insert(Rival { since: now, seen: now, members: Vec::new() });
+        rival.seen = now;
+        if !rival.members.contains(&member) && rival.members.len() < 2 * MAX_SEATS {
+            rival.members.push(member);
+            self.revision += 1;
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The links to the seats, and whether enough of them work for a decision.
+
+pub(crate) mod outbox;
+pub(crate) mod pieces;
+pub(crate) mod versions;
+
+use std::collections::BTreeMap;
+
+use gossip_core::direct::Undelivered;
+use gossip_core::{Instant, Node, NodeId, Peer, Status};
+
+use crate::committee::{Committee, Item, News};
+use crate::heartbeat::BEAT;
+use crate::machine::Machine;
+use crate::wire::bytes::Put;
+
+/// Whether the committee can decide, as far as a member knows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// There is no committee.
+    #[default]
+    None,
+    /// Enough seats seem to be alive for a decision.
+    Normal,
+    /// Too few seats seem to be alive, as on the smaller side of a split network. Nothing can be decided.
+    ReadOnly,
+}
+
+/// Which seats acknowledge this member's messages. The member table cannot tell: a node that hears nobody doubts itself,
+/// and keeps the others as alive.
+#[derive(Debug, Default)]
+pub(crate) struct Links {
+    /// When each seat was heard last, or `None` if a message to it has timed out since.
+    heard: BTreeMap<NodeId, Option<Instant>>,
+    /// When all seats get a message that only asks for an acknowledgement.
+    probe_at: Option<Instant>,
+    /// Seats that do not answer, as the node sees it.
+    down: Vec<NodeId>,
+    /// The mode that the application knows.
+    reported: Mode,
+    read_only_since: Option<Instant>,
+}
+
+impl Links {
+    pub(crate) fn is_down(&self, seat: NodeId) -> bool {
+        self.down.contains(&seat)
+    }
+
+    pub(crate) fn read_only_since(&self) -> Option<Instant> {
+        self.read_only_since
+    }
+
+    pub(crate) fn probe_now(&mut self, now: Instant) {
+        self.probe_at = Some(now);
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.probe_at
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// Whether a member is live and, if it has a seat, has not left this member's messages unanswered.
+    pub fn reaches<P: Peer>(&self, node: &Node<P>, id: NodeId) -> bool {
+        is_live(node, id) && self.links.heard.get(&id).is_none_or(Option::is_some)
+    }
+
+    /// Notes a message from another member, or the outcome of one to it.
+    pub(crate) fn note_link<P: Peer>(
+        &mut self,
+        node: &Node<P>,
+        now: Instant,
+        id: NodeId,
+        result: Result<(), Undelivered>,
+    ) {
+        if !self.links.heard.contains_key(&id) && !self.seats().contains(&id) {
+            return;
+        }
+        let heard = self.links.heard.get(&id).copied().flatten();
+        if result.is_ok() {
+            self.links.heard.insert(id, Some(now));
+        } else if result == Err(Undelivered::NoAnswer)
+            && heard.is_none_or(|heard| now.since(heard) >= node.config().direct.timeout)
+        {
+            self.links.heard.insert(id, None);
+            self.links.probe_at.get_or_insert(now);
+        }
+    }
+
+    /// Probes all seats, again and again while one that the cluster holds live is silent.
+    pub(crate) fn probe<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+        let mut seats = self.others();
+        seats.retain(|id| is_live(node, *id));
+        self.links.heard.retain(|id, _| seats.contains(id));
+        self.links.probe_at = self.links.heard.values().any(Option::is_none).then_some(now + BEAT / 2);
+        let mut bytes = Vec::new();
+        bytes.put_fixed(self.name());
+        seats.into_iter().for_each(|id| self.journal.hold(Item::Datagram(id, bytes.clone())));
+    }
+
+    /// Whether enough seats seem to be alive for a decision. Seats that the cluster considers down still count as
+    /// seats.
+    pub fn mode<P: Peer>(&self, node: &Node<P>) -> Mode {
+        match self.spare(node) {
+            Some(_) => Mode::Normal,
+            None if self.seats().is_empty() => Mode::None,
+            None => Mode::ReadOnly,
+        }
+    }
+
+    /// Notes which seats the node holds to be down.
+    pub(crate) fn find_down_seats<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+        let is_up = |id: &NodeId| node.members().get(*id).is_some_and(|member| member.status == Status::Alive);
+        let down: Vec<NodeId> = self.sources().into_iter().filter(|id| !is_up(id)).collect();
+        if down != self.links.down {
+            self.doubt_source(now);
+        }
+        self.links.down = down;
+        self.note_down();
+    }
+
+    /// Reports a change of the mode. A member that has just started knows few others, so it waits for a majority first.
+    pub(crate) fn note_mode<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+        let mode = self.mode(node);
+        self.revision += u64::from(self.links.read_only_since.is_some() != (mode == Mode::ReadOnly));
+        self.links.read_only_since = (mode == Mode::ReadOnly).then(|| self.links.read_only_since.unwrap_or(now));
+        let is_first = self.links.reported == Mode::None;
+        if mode != self.links.reported && !(is_first && mode == Mode::ReadOnly) {
+            self.links.reported = mode;
+            if !is_first {
+                self.news.push_back(News::Mode(mode));
+            }
+        }
+    }
+}
+
+fn is_live<P: Peer>(node: &Node<P>, id: NodeId) -> bool {
+    node.members().get(id).is_some_and(|member| member.status.is_live())
+}

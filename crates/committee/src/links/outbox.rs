@@ -1,0 +1,186 @@
+//! Messages in datagrams and frames: packing, sending and unpacking.
+
+use std::collections::BTreeMap;
+
+use gossip_core::direct::{DirectId, Undelivered};
+use gossip_core::{CommandError, Instant, Node, NodeId, Peer};
+
+use crate::committee::{Committee, Item, PORT};
+use crate::links::versions::{LARGE_BATCH, Version};
+use crate::log::record::sum;
+use crate::machine::Machine;
+use crate::wire::bytes::{Put, Reader};
+use crate::wire::message::Message;
+
+use super::pieces::{self, Lanes, Pieces};
+
+/// Length of a message from which on nothing more is added.
+const FULL: usize = 1000;
+/// Maximum number of equal datagrams that are in flight to one member.
+const COPIES: usize = 3;
+/// Maximum length of a vote, which may join a long proposal.
+const VOTE: usize = 160;
+/// Room that [`Message::Version`] takes.
+const VERSION: usize = 2;
+
+#[derive(Debug, Default)]
+pub(crate) struct Outbox {
+    /// Messages that do not wait for the log. Each gets a datagram of its own.
+    prompt: Vec<(NodeId, Message)>,
+    /// Messages in flight, with the checksums of their content.
+    sent: BTreeMap<DirectId, u64>,
+    lanes: Lanes,
+    pieces: Pieces,
+}
+
+impl Outbox {
+    /// Queues a message that does not wait for the log.
+    pub(crate) fn hurry(&mut self, to: NodeId, message: Message) {
+        self.prompt.push((to, message));
+    }
+
+    /// Notes the outcome of a message. Returns false if another protocol sent it.
+    pub(crate) fn settle(&mut self, now: Instant, id: DirectId, result: Result<(), Undelivered>) -> bool {
+        let is_ours = self.sent.remove(&id).is_some();
+        if is_ours {
+            self.lanes.settled(now, id, result);
+        }
+        is_ours
+    }
+
+    /// Stops waiting for outcomes, which may be among events that are lost.
+    pub(crate) fn forget_sent(&mut self) {
+        self.sent.clear();
+        self.lanes = Lanes::default();
+    }
+
+    /// Drops the messages to a committee that is gone.
+    pub(crate) fn abandon(&mut self) {
+        self.prompt.clear();
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    pub(crate) fn send(&mut self, to: impl IntoIterator<Item = NodeId>, message: &Message) {
+        let mut bytes = Vec::new();
+        message.write(&mut bytes);
+        let bytes = std::sync::Arc::<[u8]>::from(bytes);
+        for to in to {
+            #[cfg(test)]
+            if let Some(lie) = crate::voter::liars::lie(self, to, message) {
+                self.journal.hold(Item::Send(to, lie));
+                continue;
+            }
+            self.journal.hold(Item::Send(to, bytes.clone()));
+        }
+    }
+
+    /// Handles the messages of a datagram or a frame.
+    pub(crate) fn receive(&mut self, now: Instant, from: NodeId, mut reader: Reader<'_>) {
+        let mut messages: Vec<Message> = std::iter::from_fn(|| Message::read(&mut reader)).collect();
+        if let [Message::Piece { sum, len, index, bytes }] = &mut messages[..] {
+            let Some(whole) = self.outbox.pieces.add(from, *sum, *len, *index, std::mem::take(bytes)) else { return };
+            let mut reader = Reader::new(&whole);
+            let is_ours = reader.fixed() == self.id();
+            messages = std::iter::from_fn(|| Message::read(&mut reader).filter(|_| is_ours)).collect();
+        }
+        let version = match messages.last() {
+            Some(Message::Version { has_old_follower: true }) => Version::Followed,
+            Some(Message::Version { has_old_follower: false }) => Version::Current,
+            Some(_) => Version::Old,
+            None => return,
+        };
+        self.note_version(from, version);
+        if self.refuses(now, from) {
+            return;
+        }
+        self.note_answer(from);
+        messages.into_iter().for_each(|message| self.handle(now, from, message));
+    }
+
+    /// Sends and reports what does not wait for the log any longer.
+    pub(crate) fn release<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        let mut open: Vec<(NodeId, Vec<u8>)> = Vec::new();
+        let (committee, datagram) = (self.name(), node.directs().max_len().saturating_sub(VERSION));
+        for (to, message) in std::mem::take(&mut self.outbox.prompt) {
+            let mut bytes = Vec::new();
+            bytes.put_fixed(committee);
+            message.write(&mut bytes);
+            self.send_messages(node, now, to, bytes);
+        }
+        while let Some(item) = self.journal.release() {
+            let (to, message) = match item {
+                Item::News(news) => {
+                    self.news.push_back(news);
+                    continue;
+                }
+                Item::Notice(notice) => {
+                    notice.publish(node, now);
+                    continue;
+                }
+                Item::Datagram(to, bytes) => {
+                    self.transmit(node, now, to, &bytes);
+                    continue;
+                }
+                Item::Send(to, message) => (to, message),
+            };
+            let index = open.iter().position(|(other, _)| *other == to).unwrap_or_else(|| {
+                open.push((to, Vec::new()));
+                open.len() - 1
+            });
+            let bytes = &mut open[index].1;
+            let len = bytes.len() + message.len();
+            // A seat that gets a proposal with its proposer's vote needs one write for both of its own votes.
+            let joins = message.len() <= VOTE
+                && (len <= datagram || bytes.len() > datagram && len <= LARGE_BATCH + FULL && self.versions.is_new(to));
+            if !bytes.is_empty() && len > FULL.min(datagram) && !joins {
+                self.send_messages(node, now, to, std::mem::take(bytes));
+            }
+            if bytes.is_empty() {
+                bytes.put_fixed(committee);
+            }
+            bytes.extend_from_slice(&message);
+        }
+        open.into_iter().for_each(|(to, bytes)| self.send_messages(node, now, to, bytes));
+    }
+
+    /// Sends messages with this member's version, in pieces if no stream lane takes them.
+    fn send_messages<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, mut bytes: Vec<u8>) {
+        Message::Version { has_old_follower: self.versions.has_old_follower() }.write(&mut bytes);
+        let is_blocked = bytes.len() > node.directs().max_len() && self.outbox.lanes.is_blocked(now, to);
+        // A member that may be of version 0.1.1 takes no pieces, so a frame is its only chance.
+        let tries_whole = !is_blocked || !self.versions.is_new(to);
+        if tries_whole && self.transmit(node, now, to, &bytes) {
+            return;
+        }
+        if self.versions.is_old(to) {
+            return self.note_version(to, Version::OldWithoutLane);
+        }
+        for piece in pieces::cut(&bytes, node.directs().max_len()) {
+            let mut bytes = Vec::new();
+            bytes.put_fixed(self.name());
+            piece.write(&mut bytes);
+            self.transmit(node, now, to, &bytes);
+        }
+    }
+
+    /// Sends a datagram, unless enough copies of it are in flight. The node repeats those by itself, and more of them
+    /// would only make a slow receiver slower. Returns false if it is too long.
+    fn transmit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, bytes: &[u8]) -> bool {
+        let content = sum(bytes);
+        let earlier = self.outbox.sent.range(DirectId { to, sequence: 0 }..=DirectId { to, sequence: u64::MAX });
+        let copies = earlier.filter(|(id, other)| **other == content && node.directs().is_pending(**id)).count();
+        if copies >= COPIES {
+            return true;
+        }
+        // A receiver that is not live gets everything again once it is back.
+        let sent = node.send_to(now, to, PORT, bytes);
+        if let Ok(id) = sent {
+            self.outbox.sent.insert(id, content);
+            if bytes.len() > node.directs().max_len() {
+                self.outbox.lanes.sent(now, id);
+            }
+        }
+        !matches!(sent, Err(CommandError::TooLarge { .. }))
+    }
+}

@@ -1,0 +1,170 @@
+//! Records of the log on disk. Each has a checksum, so that damage and a torn end are recognised.
+
+use std::hash::Hasher as _;
+
+use arc_malachitebft_core_driver::Input;
+use arc_malachitebft_core_types::{PolkaCertificate, PolkaSignature, Round, Timeout, TimeoutKind, Validity};
+use siphasher::sip::SipHasher13;
+
+use crate::wire::bytes::{Put, Reader};
+use crate::wire::context::{Cx, Height, Id, Place, Value};
+use crate::wire::decision::{Decision, Votes, read_votes, write_votes};
+use crate::wire::message::{self, read_id, read_round, write_round};
+use crate::wire::note::Attempt;
+
+/// Length above which the search for whole records after a bad one skips a record. It bounds the time of the search.
+const MAX_APPENDED: usize = 2 * crate::MAX_COMMAND;
+
+/// A record in the log, which a member reads again after a restart.
+#[derive(Clone, Debug)]
+pub(crate) enum Record {
+    /// The whole state, and the generation in which the log began.
+    Checkpoint { born: u64, state: Vec<u8> },
+    /// A decision.
+    Decided(Decision),
+    /// Something that the consensus driver was told about the height in flight. Told again in the same order, it is
+    /// where it was.
+    Told(Input<Cx>),
+    /// The founding that has the consent of a member without a committee. It is the only record of its log.
+    Consent(Option<Attempt>),
+}
+
+impl Record {
+    /// Adds the record to the bytes of a log: length, checksum, content.
+    pub(crate) fn write(&self, log: &mut Vec<u8>) {
+        // A state is long, so it is copied only once.
+        let (mut body, mut rest) = (Vec::new(), &[][..]);
+        match self {
+            Self::Checkpoint { born, state } => {
+                body.push(0);
+                body.put_integer(*born);
+                body.put_integer(state.len() as u64);
+                rest = &state[..];
+            }
+            Self::Decided(decision) => {
+                body.push(1);
+                decision.write(&mut body);
+            }
+            Self::Told(input) => write_input(input, &mut body),
+            Self::Consent(consent) => {
+                body.push(8);
+                consent.iter().for_each(|attempt| attempt.write(&mut body));
+            }
+        }
+        let mut hasher = SipHasher13::new();
+        hasher.write(&body);
+        hasher.write(rest);
+        log.put_integer((body.len() + rest.len()) as u64);
+        log.put_fixed(hasher.finish());
+        log.extend_from_slice(&body);
+        log.extend_from_slice(rest);
+    }
+
+    /// Reads a log of which at least `synced` bytes were synced. A torn last write is dropped.
+    ///
+    /// # Errors
+    /// The offset of any other damage: a bad record in the synced part, or one that a whole record follows.
+    pub(crate) fn read_all(log: &[u8], synced: usize) -> Result<Vec<Self>, usize> {
+        let (mut records, mut end) = (Vec::new(), 0);
+        while let Some((body, len)) = body(&log[end..], usize::MAX) {
+            records.push(Self::read(&mut Reader::new(body)).ok_or(end)?);
+            end += len;
+        }
+        // The length of the bad record may be wrong too, so the next one may begin anywhere.
+        let is_followed = || (end + 1..log.len()).any(|at| body(&log[at..], MAX_APPENDED).is_some());
+        if records.is_empty() || end < synced || is_followed() { Err(end) } else { Ok(records) }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(match reader.byte()? {
+            0 => Self::Checkpoint { born: reader.integer()?, state: reader.block()?.to_vec() },
+            1 => Self::Decided(Decision::read(reader)?),
+            8 => Self::Consent(Attempt::read(reader)),
+            kind => Self::Told(read_input(kind, reader)?),
+        })
+    }
+}
+
+/// The content of the record at the start of `bytes` and the record's length, if it is whole and at most `max` long.
+fn body(bytes: &[u8], max: usize) -> Option<(&[u8], usize)> {
+    let mut reader = Reader::new(bytes);
+    let len = reader.count(1).filter(|len| *len <= max)?;
+    let (expected, body) = (reader.fixed()?, reader.bytes(len)?);
+    (sum(body) == expected).then(|| (body, bytes.len() - reader.len()))
+}
+
+pub(crate) fn sum(bytes: &[u8]) -> u64 {
+    let mut hasher = SipHasher13::new();
+    hasher.write(bytes);
+    hasher.finish()
+}
+
+fn write_input(input: &Input<Cx>, out: &mut Vec<u8>) {
+    match input {
+        Input::NewRound(height, round, proposer) => {
+            out.push(2);
+            out.put_integer(height.0);
+            write_round(*round, out);
+            out.push(proposer.0);
+        }
+        Input::ProposeValue(round, value) => {
+            out.push(3);
+            write_round(*round, out);
+            out.put_block(value.bytes());
+        }
+        Input::Proposal(proposal, _) => {
+            out.push(4);
+            message::write_proposal(proposal, out);
+        }
+        Input::Vote(vote) => {
+            out.push(5);
+            message::write_vote(vote, out);
+        }
+        Input::PolkaCertificate(polka) => {
+            out.push(6);
+            out.put_integer(polka.height.0);
+            write_round(polka.round, out);
+            out.extend_from_slice(&polka.value_id.0);
+            write_votes(&votes_of(polka), out);
+        }
+        Input::TimeoutElapsed(timeout) => {
+            out.push(7);
+            out.push(match timeout.kind {
+                TimeoutKind::Propose => 0,
+                TimeoutKind::Prevote => 1,
+                _ => 2,
+            });
+            write_round(timeout.round, out);
+        }
+        // Decisions of others are not told to the driver: they end the height.
+        Input::CommitCertificate(_) | Input::SyncDecision(_) => {}
+    }
+}
+
+fn read_input(kind: u8, reader: &mut Reader<'_>) -> Option<Input<Cx>> {
+    Some(match kind {
+        2 => Input::NewRound(Height(reader.integer()?), read_round(reader)?, Place(reader.byte()?)),
+        3 => Input::ProposeValue(read_round(reader)?, Value::new(reader.block()?)),
+        4 => Input::Proposal(message::read_proposal(reader)?, Validity::Valid),
+        5 => Input::Vote(message::read_vote(reader)?),
+        6 => {
+            let (height, round, id) = (Height(reader.integer()?), read_round(reader)?, read_id(reader)?);
+            Input::PolkaCertificate(polka(height, round, id, read_votes(reader)?))
+        }
+        7 => {
+            let kind = [TimeoutKind::Propose, TimeoutKind::Prevote, TimeoutKind::Precommit];
+            Input::TimeoutElapsed(Timeout { kind: *kind.get(usize::from(reader.byte()?))?, round: read_round(reader)? })
+        }
+        _ => return None,
+    })
+}
+
+/// The votes of a quorum for a value.
+pub(crate) fn polka(height: Height, round: Round, value_id: Id, votes: Votes) -> PolkaCertificate<Cx> {
+    let polka_signatures = votes.into_iter().map(|(place, signature)| PolkaSignature::new(place, signature)).collect();
+    PolkaCertificate { height, round, value_id, polka_signatures }
+}
+
+pub(crate) fn votes_of(polka: &PolkaCertificate<Cx>) -> Votes {
+    polka.polka_signatures.iter().map(|vote| (vote.address, vote.signature.clone())).collect()
+}

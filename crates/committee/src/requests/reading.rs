@@ -1,0 +1,230 @@
+//! Linearizable reads without a decision.
+//!
+//! The reader asks seats for their *bound*: the highest height at which they may have voted. It reads its own state once a
+//! quorum of that state's seats has named bounds up to the state's height. The next height cannot have been decided
+//! before the question then, because any two quorums of its seats share an honest one. Only the seats of the reader's
+//! present state count, so this also holds while the seats change. A liar's high bound is never needed.
+//!
+//! A read that gets too few bounds becomes a command, which needs only one link to the committee.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use crate::committee::{Committee, Item, News};
+use crate::machine::Machine;
+use crate::refused::Refused;
+use crate::requests::own::{MAX_WAITING, Ticket};
+use crate::signing::Signature;
+use crate::state::{self, Answer, Seat};
+use crate::voter::roll_call::{RETIRING, is_roll_call};
+use crate::wire::bytes::Put;
+use crate::wire::message::Message;
+
+/// Time after which all seats are asked, and asked again.
+const ASK_ALL: Duration = Duration::from_millis(100);
+/// Time after which a read becomes a command.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Number of items that wait for the log from which on a read becomes a command. Commands have a limit.
+const MAX_HELD: usize = 4096;
+
+/// Names a question for bounds: the reader's generation, and a counter.
+pub(crate) type Question = (u64, u64);
+
+#[derive(Debug, Default)]
+pub(crate) struct Reads {
+    /// Reads that wait for the next question. The answers to an earlier one may be older than they are.
+    queued: Vec<(Ticket, Vec<u8>)>,
+    open: Option<Open>,
+    questions: u64,
+}
+
+/// A question in flight, and the reads that share it.
+#[derive(Debug)]
+struct Open {
+    question: Question,
+    reads: Vec<(Ticket, Vec<u8>)>,
+    /// By member: the generation in which its log began, and its bound.
+    bounds: BTreeMap<NodeId, (u64, u64)>,
+    began: Instant,
+    ask_at: Instant,
+}
+
+impl Reads {
+    pub(crate) fn len(&self) -> usize {
+        self.queued.len() + self.open.as_ref().map_or(0, |open| open.reads.len())
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.open.as_ref().map(|open| open.ask_at)
+    }
+
+    /// Asks the seats at once, because the member has a state now.
+    pub(crate) fn hurry(&mut self, now: Instant) {
+        if let Some(open) = &mut self.open {
+            open.ask_at = now;
+        }
+    }
+
+    /// Gives up all reads, and returns them.
+    pub(crate) fn abandon(&mut self) -> Vec<(Ticket, Vec<u8>)> {
+        self.open.take().into_iter().flat_map(|open| open.reads).chain(self.queued.drain(..)).collect()
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// Asks for the answer to a command that changes nothing: see [`Machine::query`]. [`News::Answer`] has it. It reflects
+    /// every command that had its answer anywhere before this call. It usually takes no decision and no write.
+    ///
+    /// # Errors
+    /// As [`Self::ask_for`].
+    pub fn read<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: &[u8]) -> Result<Ticket, Refused> {
+        let ticket = self.read_once(node, now, command)?;
+        self.follow(now, true);
+        Ok(ticket)
+    }
+
+    /// As [`Self::read`], but this member follows the committee only until it has the answer.
+    pub(crate) fn read_once<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        command: &[u8],
+    ) -> Result<Ticket, Refused> {
+        if self.journal.held() >= MAX_HELD {
+            return self.ask_for(node, now, command);
+        }
+        self.start_clock(now);
+        self.admit(node, now, command.len() + 1)?;
+        if self.reads.len() >= MAX_WAITING {
+            return Err(Refused::Busy);
+        }
+        if !self.follower.follows() && !self.has_vote() {
+            self.heartbeat.schedule(now);
+        }
+        let ticket = self.requests.own.ticket();
+        self.reads.queued.push((ticket, command.to_vec()));
+        self.finish(node, now);
+        Ok(ticket)
+    }
+
+    /// The generation in which this member's log began, and its bound.
+    fn bound(&self) -> Option<(u64, u64)> {
+        let may_have_voted = self.voter.may_have_voted();
+        Some((self.born?, self.state.as_ref()?.now.height + u64::from(may_have_voted)))
+    }
+
+    /// Answers a reader. Every vote that has left is in the log, so the answer need not wait for it.
+    pub(crate) fn tell_bound(&mut self, to: NodeId, question: Question) {
+        let bound =
+            if self.voter.is_retiring() && is_roll_call(question) { Some((RETIRING, u64::MAX)) } else { self.bound() };
+        let Some((born, height)) = bound.filter(|_| self.can_sign()) else { return };
+        #[cfg(test)]
+        let height = crate::voter::liars::bound(self, to, height);
+        let signature = self.signing().sign(&bound_bytes(to, question, born, height));
+        self.outbox.hurry(to, Message::Bound { question, born, height, signature });
+    }
+
+    pub(crate) fn hear_bound(&mut self, now: Instant, by: Seat, question: Question, height: u64, signed: &Signature) {
+        if is_roll_call(question) {
+            return self.hear_presence(by, question);
+        }
+        let is_awaited = self.reads.open.as_ref().is_some_and(|open| open.question == question)
+            && self.sources().contains(&by.id)
+            && self.signing().is_signed(by.id, &bound_bytes(self.me, question, by.born, height), signed);
+        let next = self.next();
+        let Some(open) = self.reads.open.as_mut().filter(|_| is_awaited) else { return };
+        // Every answer came after the question, so the lowest one of a log holds.
+        let known = open.bounds.entry(by.id).or_insert((by.born, height));
+        *known = (by.born, if known.0 == by.born { known.1.min(height) } else { height });
+        // The next decision is usually on its way.
+        if height > next || height == next && now.since(open.began) >= ASK_ALL {
+            self.need(now, by.id);
+        }
+    }
+
+    /// Answers the reads that have their quorum, and asks the questions that are due. Returns whether reads have become
+    /// commands.
+    pub(crate) fn advance_reads(&mut self, now: Instant) -> bool {
+        let commands = self.requests.own.len();
+        while self.reads.len() > 0 {
+            let reads = &mut self.reads;
+            let mut open = reads.open.take().unwrap_or_else(|| {
+                reads.questions += 1;
+                let (question, reads) =
+                    ((self.requests.own.generation, reads.questions), std::mem::take(&mut reads.queued));
+                Open { question, reads, bounds: BTreeMap::new(), began: now, ask_at: now }
+            });
+            if let Some(bound) = self.bound() {
+                open.bounds.entry(self.me).or_insert(bound);
+            }
+            let (missing, candidates) = self.missing_bounds(&open);
+            if missing == 0 {
+                open.reads.into_iter().for_each(|(ticket, command)| self.answer_read(now, ticket, &command));
+            } else if now.since(open.began) >= PATIENCE || self.state.is_some() && candidates.len() < missing {
+                // A seat that was upgraded meanwhile shows that by its answer.
+                let old: Vec<NodeId> = self.others().into_iter().filter(|id| self.versions.is_old(*id)).collect();
+                self.ask_for_bounds(open.question, old.into_iter());
+                let reads = open.reads.into_iter().chain(std::mem::take(&mut self.reads.queued));
+                reads.for_each(|(ticket, command)| self.log_read(now, ticket, &command));
+            } else {
+                if open.ask_at <= now {
+                    let count = if open.began == now { missing } else { candidates.len() };
+                    self.ask_for_bounds(open.question, candidates.into_iter().take(count));
+                    open.ask_at = now + ASK_ALL;
+                }
+                self.reads.open = Some(open);
+                break;
+            }
+        }
+        self.requests.own.len() > commands
+    }
+
+    /// Number of bounds that a quorum lacks, and the seats that may give them, the most promising first.
+    fn missing_bounds(&self, open: &Open) -> (usize, Vec<NodeId>) {
+        let Some(state) = &self.state else { return (1, Vec::new()) };
+        let counts = |seat: &Seat| {
+            open.bounds.get(&seat.id).is_some_and(|(born, height)| *born == seat.born && *height <= state.now.height)
+        };
+        let mut rest: Vec<NodeId> = state.seats.iter().filter(|seat| !counts(seat)).map(|seat| seat.id).collect();
+        let missing = state.faults.quorum(state.seats.len()).saturating_sub(state.seats.len() - rest.len());
+        rest.retain(|id| !self.versions.is_old(*id));
+        rest.sort_by_key(|id| (*id != self.me || !self.has_vote(), self.links.is_down(*id), *id != state.leader));
+        (missing, rest)
+    }
+
+    fn ask_for_bounds(&mut self, question: Question, seats: impl Iterator<Item = NodeId>) {
+        let me = self.me;
+        for seat in seats.filter(|seat| *seat != me) {
+            if self.versions.get(seat).is_none() {
+                // Version 0.1.1 ignores the question. Its answer to this shows that there will be no bound.
+                self.send([seat], &Message::Need(self.next()));
+            }
+            self.outbox.hurry(seat, Message::NeedBound(question));
+        }
+    }
+
+    /// The state may rest on a vote of this member that is not on disk yet, so the answer waits for that.
+    fn answer_read(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
+        match self.machine().and_then(|machine| machine.query(command)) {
+            Some(answer) => {
+                self.journal.hold(Item::News(News::Answer { ticket, answer: Some(Answer::Machine(answer)) }));
+            }
+            None => self.log_read(now, ticket, command),
+        }
+    }
+
+    fn log_read(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
+        self.requests.own.push_as(ticket, state::for_machine(command));
+        self.ask(now);
+    }
+}
+
+/// The bytes of a bound that are signed.
+fn bound_bytes(reader: NodeId, question: Question, born: u64, height: u64) -> Vec<u8> {
+    let mut bytes = b"bound".to_vec();
+    bytes.put_node(reader);
+    [question.0, question.1, born, height].into_iter().for_each(|field| bytes.put_integer(field));
+    bytes
+}

@@ -1,0 +1,133 @@
+//! Commands that wait for a decision.
+
+use std::collections::BTreeMap;
+
+use gossip_core::NodeId;
+
+use crate::signing::Signing;
+use crate::wire::batch::Commands;
+
+/// Maximum number of commands of one member that wait.
+const MAX_COMMANDS: u64 = 256;
+/// Maximum length of all commands of one member that wait.
+const MAX_BYTES: usize = 1 << 18;
+/// Maximum number of members whose commands wait.
+const MAX_MEMBERS: usize = 1024;
+/// Length of the fields before the commands of a member, at most.
+const HEADER: usize = 40;
+
+#[derive(Debug, Default)]
+pub(crate) struct Pool {
+    members: BTreeMap<NodeId, Waiting>,
+    /// The member whose commands were the last in a batch. The next batch begins after it, so that nobody is forgotten.
+    last: Option<NodeId>,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    generation: u64,
+    commands: BTreeMap<u64, Vec<u8>>,
+    bytes: usize,
+}
+
+impl Pool {
+    /// Adds commands that their member has sealed. `next` is the number of the next one that the committee accepts under
+    /// this generation.
+    pub(crate) fn add(&mut self, commands: Commands, next: u64, signing: &Signing) {
+        // The first one stands for all: a new member, or a new generation, may replace others here.
+        if !commands
+            .list
+            .first()
+            .is_some_and(|it| signing.is_sealed(commands.from, commands.generation, commands.first, it))
+        {
+            return;
+        }
+        if !self.members.contains_key(&commands.from) && self.members.len() >= MAX_MEMBERS {
+            // Its commands are asked for again.
+            self.members.pop_first();
+        }
+        let from = commands.from;
+        let waiting = self.members.entry(from).or_default();
+        if commands.generation < waiting.generation {
+            return;
+        }
+        if commands.generation > waiting.generation {
+            *waiting = Waiting { generation: commands.generation, ..Waiting::default() };
+        }
+        for (number, command) in (commands.first..).zip(commands.list) {
+            let has_room = waiting.bytes + command.len() <= MAX_BYTES;
+            if has_room
+                && (next..next + MAX_COMMANDS).contains(&number)
+                && !waiting.commands.contains_key(&number)
+                && signing.is_sealed(from, commands.generation, number, &command)
+            {
+                waiting.bytes += command.len();
+                waiting.commands.insert(number, command);
+            }
+        }
+        if waiting.commands.is_empty() {
+            self.members.remove(&from);
+        }
+    }
+
+    /// Drops the commands of a member that are decided: those below `next`, and all of earlier generations.
+    pub(crate) fn decided(&mut self, from: NodeId, generation: u64, next: u64) {
+        let Some(waiting) = self.members.get_mut(&from) else { return };
+        if waiting.generation == generation {
+            while let Some(first) = waiting.commands.first_entry().filter(|first| *first.key() < next) {
+                waiting.bytes -= first.remove().len();
+            }
+        }
+        if waiting.generation < generation || waiting.commands.is_empty() {
+            self.members.remove(&from);
+        }
+    }
+
+    /// Whether a command can be decided. `next` is as in [`Self::add`].
+    pub(crate) fn has_work(&self, next: impl Fn(NodeId, u64) -> Option<u64>) -> bool {
+        self.members.iter().any(|(from, waiting)| {
+            next(*from, waiting.generation).is_some_and(|next| waiting.commands.contains_key(&next))
+        })
+    }
+
+    /// Whether several commands wait, and are longer than this.
+    pub(crate) fn exceeds(&self, len: usize) -> bool {
+        self.members.values().map(|waiting| waiting.commands.len()).sum::<usize>() > 1
+            && self.members.values().map(|waiting| waiting.bytes + HEADER).sum::<usize>() > len
+    }
+
+    /// Collects commands for a batch of about `full` bytes: of each member the next ones without a gap. A long command gets a
+    /// batch of its own.
+    pub(crate) fn batch(&self, full: usize, next: impl Fn(NodeId, u64) -> Option<u64>) -> Vec<Commands> {
+        let after = self.members.range(self.last.unwrap_or(NodeId::from_bytes([0; 16]))..);
+        let (after, before) = (after.filter(|(from, _)| Some(**from) != self.last), self.members.iter());
+        let before = before.take_while(|(from, _)| self.last.is_some_and(|last| **from <= last));
+        let mut batch = Vec::new();
+        let mut len = 0;
+        for (from, waiting) in after.chain(before) {
+            let Some(first) = next(*from, waiting.generation) else { continue };
+            let mut list = Vec::new();
+            len += HEADER;
+            for number in first.. {
+                let Some(command) = waiting.commands.get(&number) else { break };
+                if len + command.len() > full && !(batch.is_empty() && list.is_empty()) {
+                    break;
+                }
+                len += command.len() + 2;
+                list.push(command.clone());
+            }
+            if !list.is_empty() {
+                batch.push(Commands { from: *from, generation: waiting.generation, first, list });
+            }
+            if len >= full {
+                break;
+            }
+        }
+        batch
+    }
+
+    /// Notes the member whose commands were the last of a decided batch.
+    pub(crate) fn rotate(&mut self, last: Option<NodeId>) {
+        self.last = last.or(self.last);
+    }
+}

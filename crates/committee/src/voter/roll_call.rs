@@ -1,0 +1,107 @@
+//! Finds out which seats will go on voting. The member table cannot tell: a live member may have lost its log, and the
+//! news of a stop takes time.
+//!
+//! A roll call is a question for bounds with a marked counter, so version 0.1.2 answers it too. It only guides the choice
+//! of seats. No decision and no read rests on it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use crate::committee::Committee;
+use crate::machine::Machine;
+use crate::requests::reading::Question;
+use crate::state::Seat;
+use crate::wire::message::Message;
+
+/// Shortest time between two questions to a member.
+const REPEAT: Duration = Duration::from_millis(50);
+/// The bit of a question's counter that marks a roll call.
+const MARK: u64 = 1 << 48;
+/// The generation of the log that a retiring member names.
+pub(crate) const RETIRING: u64 = u64::MAX;
+
+/// The answer of a member to [`Committee::call_roll`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Presence {
+    /// It has a seat, and the log of that seat.
+    Voting,
+    /// It is about to stop.
+    Retiring,
+    /// It has not answered, or has no vote.
+    Absent,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct RollCall {
+    number: u64,
+    repeat_at: Instant,
+    /// By member: the generation in which its log began.
+    answers: BTreeMap<NodeId, u64>,
+}
+
+pub(crate) fn is_roll_call((_, counter): Question) -> bool {
+    counter & MARK != 0
+}
+
+impl<M: Machine> Committee<M> {
+    /// Asks the seats and the wanted members for their [`Self::presence`], and forgets their earlier answers.
+    pub fn call_roll<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.voter.roll_call.number += 1;
+        self.voter.roll_call.answers.clear();
+        self.voter.roll_call.repeat_at = now;
+        self.repeat_roll_call(node, now);
+    }
+
+    /// Asks those again that have not answered, if that is due. They may not have known this member yet.
+    pub fn repeat_roll_call<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        if now < self.voter.roll_call.repeat_at {
+            return;
+        }
+        self.start_clock(now);
+        self.voter.roll_call.repeat_at = now + REPEAT;
+        for id in self.others_and_wanted() {
+            if !self.voter.roll_call.answers.contains_key(&id) {
+                self.outbox.hurry(id, Message::NeedBound(self.roll_question()));
+            }
+        }
+        self.finish(node, now);
+    }
+
+    /// The answer of a member to the last roll call. Version 0.1.1 cannot answer, and votes unless it seems to be down.
+    pub fn presence(&self, id: NodeId) -> Presence {
+        let born = match (id == self.me, self.voter.is_retiring) {
+            (true, true) => Some(RETIRING),
+            (true, false) => self.born,
+            (false, _) => self.voter.roll_call.answers.get(&id).copied(),
+        };
+        let has_seat = |born| self.state.as_ref().is_some_and(|state| state.place(Seat { id, born }).is_some());
+        match born {
+            Some(RETIRING) => Presence::Retiring,
+            Some(born) if has_seat(born) => Presence::Voting,
+            None if self.versions.is_old(id) && !self.links.is_down(id) => Presence::Voting,
+            _ => Presence::Absent,
+        }
+    }
+
+    pub(crate) fn hear_presence(&mut self, by: Seat, question: Question) {
+        if question == self.roll_question() && self.others_and_wanted().contains(&by.id) {
+            self.voter.roll_call.answers.insert(by.id, by.born);
+        }
+    }
+
+    fn roll_question(&self) -> Question {
+        (self.requests.generation(), MARK | self.voter.roll_call.number)
+    }
+
+    /// The seats and the wanted members, without this one.
+    pub(crate) fn others_and_wanted(&self) -> Vec<NodeId> {
+        let mut ids = self.others();
+        ids.extend(self.wanted().iter().filter(|id| **id != self.me));
+        ids.sort_unstable();
+        ids.dedup();
+        ids
+    }
+}

@@ -1,0 +1,85 @@
+//! Counters of the decisions that a seat has taken part in.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use crate::committee::Committee;
+use crate::machine::Machine;
+use crate::wire::context::Place;
+use crate::wire::decision::Decision;
+
+/// Counters since the start of this member, from [`Committee::stats`]. They stand still while it has no seat.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stats {
+    /// Number of decisions.
+    pub decisions: u64,
+    /// Number of their rounds. A decision takes one, unless a proposer or a link fails.
+    pub rounds: u64,
+    /// The sum of their times, from this seat's first news of a height to its decision.
+    pub time: Duration,
+    /// Number of decisions that took at most each of [`Self::LIMITS`].
+    pub within: [u64; 6],
+}
+
+impl Stats {
+    /// The limits of [`Self::within`], in milliseconds.
+    pub const LIMITS: [u64; 6] = [2, 10, 50, 250, 1000, 5000];
+}
+
+/// For each seat, the last heights at which its vote was due, and those at which it came. Bit 0 is the next height.
+#[derive(Debug, Default)]
+pub(crate) struct Turnout(BTreeMap<NodeId, (u64, u64)>);
+
+impl Turnout {
+    /// Notes a vote for the height that is this far before the next one.
+    pub(crate) fn voted(&mut self, seat: NodeId, age: u64) {
+        if let Some((_, came)) = self.0.get_mut(&seat).filter(|_| age < 64) {
+            *came |= 1 << age;
+        }
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// The counters of decisions.
+    pub fn stats(&self) -> &Stats {
+        &self.voter.stats
+    }
+
+    /// The share of the last 63 decisions for which a seat's vote has arrived here. Decisions that did not need its vote
+    /// do not count. `None` if there are no others, or if this member has no seat.
+    pub fn participation(&self, seat: NodeId) -> Option<f64> {
+        let (due, came) = self.voter.turnout.0.get(&seat).filter(|_| self.has_vote())?;
+        let (due, came) = (((due | came) >> 1).count_ones(), (came >> 1).count_ones());
+        (due > 0).then(|| f64::from(came) / f64::from(due))
+    }
+
+    /// Number of seats that may still fail before the committee is read-only. `None` if it is, or if there is none.
+    pub fn spare<P: Peer>(&self, node: &Node<P>) -> Option<usize> {
+        let seats = self.seats();
+        let counts = |id: NodeId| if id == self.me { self.has_vote() } else { self.reaches(node, id) };
+        seats.iter().filter(|id| counts(**id)).count().checked_sub(self.faults().quorum(seats.len()).max(1))
+    }
+
+    /// Counts a decision, before it is applied.
+    pub(crate) fn count(&mut self, now: Instant, decision: &Decision) {
+        let (Some(state), Some(consensus)) = (&self.state, &self.voter.consensus) else { return };
+        let Some(began) = consensus.began else { return };
+        let (stats, time) = (&mut self.voter.stats, now.since(began));
+        stats.decisions += 1;
+        stats.rounds += u64::from(decision.round.as_u32().unwrap_or(0)) + 1;
+        stats.time += time;
+        for (count, limit) in stats.within.iter_mut().zip(Stats::LIMITS) {
+            *count += u64::from(time <= Duration::from_millis(limit));
+        }
+        self.voter.turnout.0.retain(|id, _| state.seats.iter().any(|seat| seat.id == *id));
+        for (seat, place) in state.seats.iter().zip(0..) {
+            let is_known = self.voter.turnout.0.contains_key(&seat.id);
+            let (due, came) = self.voter.turnout.0.entry(seat.id).or_default();
+            *due = (*due | u64::from(is_known && consensus.is_expected(Place(place)))) << 1;
+            *came <<= 1;
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! A decided value, and the votes that prove it to members that were not there.
+
+use arc_malachitebft_core_types::{NilOrVal, Round, VoteType};
+use gossip_core::NodeId;
+
+use crate::signing::{Faults, Signature, Signing};
+use crate::wire::bytes::{Put, Reader};
+use crate::wire::context::{Height, Id, Place, Value, Vote};
+use crate::wire::message::{read_round, vote_bytes, write_round};
+
+/// The signatures of seats that have voted for the same value.
+pub(crate) type Votes = Vec<(Place, Signature)>;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Decision {
+    pub(crate) value: Value,
+    /// The round of the votes.
+    pub(crate) round: Round,
+    /// The precommits of a quorum. Empty if members do not lie.
+    pub(crate) votes: Votes,
+}
+
+impl Decision {
+    /// Whether the seats have decided this.
+    pub(crate) fn is_proven(&self, height: u64, seats: &[NodeId], signing: &Signing) -> bool {
+        signing.faults == Faults::Crashes
+            || is_quorum(VoteType::Precommit, Height(height), self.round, self.value.id, &self.votes, seats, signing)
+    }
+
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        out.put_block(self.value.bytes());
+        write_round(self.round, out);
+        write_votes(&self.votes, out);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self { value: Value::new(reader.block()?), round: read_round(reader)?, votes: read_votes(reader)? })
+    }
+}
+
+/// Whether these are the votes of enough different seats.
+pub(crate) fn is_quorum(
+    kind: VoteType,
+    height: Height,
+    round: Round,
+    id: Id,
+    votes: &Votes,
+    seats: &[NodeId],
+    signing: &Signing,
+) -> bool {
+    let is_right = |(place, signature): &(Place, Signature)| {
+        let message = vote_bytes(&Vote { kind, height, round, value: NilOrVal::Val(id), by: *place });
+        seats.get(usize::from(place.0)).is_some_and(|seat| signing.is_signed(*seat, &message, signature))
+    };
+    let is_distinct =
+        votes.iter().enumerate().all(|(at, (place, _))| votes[..at].iter().all(|(other, _)| other != place));
+    is_distinct && votes.len() >= signing.faults.quorum(seats.len()) && votes.iter().all(is_right)
+}
+
+pub(crate) fn write_votes(votes: &Votes, out: &mut Vec<u8>) {
+    out.put_integer(votes.len() as u64);
+    for (place, signature) in votes {
+        out.push(place.0);
+        signature.write(out);
+    }
+}
+
+pub(crate) fn read_votes(reader: &mut Reader<'_>) -> Option<Votes> {
+    let count = reader.count(2)?;
+    (0..count).map(|_| Some((Place(reader.byte()?), Signature::read(reader)?))).collect()
+}

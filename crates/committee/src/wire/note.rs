@@ -1,0 +1,97 @@
+//! Messages between members that share no committee. Their datagrams begin with 0 instead of a committee's number.
+
+use gossip_core::NodeId;
+
+use crate::committee::{Committee, Item};
+use crate::machine::Machine;
+use crate::wire::bytes::{Put, Reader};
+use crate::wire::message::Message;
+
+/// One try to found a committee.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Attempt {
+    pub(crate) founder: NodeId,
+    pub(crate) generation: u64,
+    /// Counts the founder's attempts in this generation.
+    pub(crate) number: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Note {
+    /// The founder asks for consent.
+    Invite(Attempt),
+    /// The sender has stored its consent. Another founder may be waiting for it.
+    Consent(Attempt, Option<NodeId>),
+    /// The attempt will never succeed.
+    Release(Attempt),
+    /// The answer of version 0.1.1 to an invitation, if it knows no committee.
+    Unable,
+    /// The sender has a seat in another committee than the one in the key-value store.
+    Rival(u64),
+}
+
+impl Attempt {
+    pub(crate) fn write(self, out: &mut Vec<u8>) {
+        out.put_node(self.founder);
+        out.put_integer(self.generation);
+        out.put_integer(self.number);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self { founder: reader.node()?, generation: reader.integer()?, number: reader.integer()? })
+    }
+}
+
+impl Note {
+    /// The kinds from 16 on are unknown to [`Message`], so version 0.1.1 stops reading there.
+    pub(crate) fn write(self, out: &mut Vec<u8>) {
+        match self {
+            Self::Invite(attempt) => {
+                // Version 0.1.1 answers this with `Need(0)`, which tells it apart from a member that is just slow.
+                Message::At(1).write(out);
+                out.push(16);
+                attempt.write(out);
+            }
+            Self::Consent(attempt, rival) => {
+                out.push(17);
+                attempt.write(out);
+                rival.into_iter().for_each(|rival| out.put_node(rival));
+            }
+            Self::Release(attempt) => {
+                out.push(18);
+                attempt.write(out);
+            }
+            Self::Unable => Message::Need(0).write(out),
+            Self::Rival(committee) => {
+                out.push(19);
+                out.put_fixed(committee);
+            }
+        }
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let mut rest = *reader;
+        match Message::read(&mut rest) {
+            Some(Message::Need(0)) => return Some(Self::Unable),
+            Some(_) => *reader = rest,
+            None => {}
+        }
+        Some(match reader.byte()? {
+            16 => Self::Invite(Attempt::read(reader)?),
+            17 => Self::Consent(Attempt::read(reader)?, reader.node()),
+            18 => Self::Release(Attempt::read(reader)?),
+            19 => Self::Rival(reader.fixed()?),
+            _ => return None,
+        })
+    }
+}
+
+impl<M: Machine> Committee<M> {
+    /// Sends a note once the log is on disk.
+    pub(crate) fn tell(&mut self, to: NodeId, note: Note) {
+        let mut bytes = Vec::new();
+        bytes.put_fixed(0);
+        note.write(&mut bytes);
+        self.journal.hold(Item::Datagram(to, bytes));
+    }
+}
