@@ -8,9 +8,9 @@ use alloc::vec::Vec;
 
 use gossip_core::{Identity, NodeId};
 
-use crate::local_workers::Seat;
-use crate::replicas::{Candidate, Choice, Site, choose};
+use crate::replica::placement::{Candidate, Choice, Site, choose};
 use crate::task::Skill;
+use crate::worker::slots::Seat;
 
 /// Maximum number of skills in an advert.
 pub(crate) const MAX_SKILLS: usize = 16;
@@ -323,7 +323,7 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::replicas::KEEPERS;
+    use crate::replica::placement::KEEPERS;
 
     fn member(number: u64) -> Identity {
         Identity::new(NodeId::from_name(&format!("{number}")), 1)
@@ -332,7 +332,7 @@ mod tests {
     #[test]
     fn an_advert_is_text_that_a_person_can_read() {
         let advert = Advert { slots: 4, skills: vec!["ocr".parse().unwrap(), "translate".parse().unwrap()] };
-        let mut workers = crate::local_workers::LocalWorkers::default();
+        let mut workers = crate::worker::slots::Slots::default();
         advert.skills.iter().for_each(|skill| _ = workers.add_seat(vec![skill.clone()], 2));
         assert_eq!(workers.advert().unwrap(), "slots=4 can=ocr,translate");
         assert_eq!(Advert::decode(b"slots=4 new=1 can=translate,ocr,ocr"), Some(advert));

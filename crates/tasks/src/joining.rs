@@ -2,7 +2,7 @@
 
 use gossip_core::{Instant, Node, Peer};
 
-use crate::recovery::JOIN_TIME;
+use crate::owner::recovery::JOIN_TIME;
 use crate::tasks::Tasks;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,9 +8,8 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
-use crate::queue::Queue;
 use crate::store::OriginLog;
-use crate::task::{Outcome, State};
+use crate::task::State;
 use crate::tasks::{ADVERT, PORT, Tasks};
 use crate::wire::Message;
 
@@ -52,7 +51,7 @@ impl<P: Peer> Layer<P> for Tasks {
                 } else {
                     self.read_advert(node, id);
                     // Workers of earlier versions drop an offer that comes before their seat.
-                    self.queues.values_mut().for_each(|queue| queue.forget(id));
+                    self.owner.forget_offers(id);
                 }
             }
             Event::Lagged(_) => {
@@ -80,21 +79,12 @@ impl<P: Peer> Layer<P> for Tasks {
         if self.lookups.deadline.is_some_and(|at| at <= now) {
             self.continue_lookups();
         }
-        while let Some(id) = self.store.take_expired(now) {
-            // Only the owner knows whether the task has started. A later owner checks the expiry when it adopts the task.
-            if self.store.owns(id.origin) && !self.is_held(id) {
-                self.finish(id, Outcome::Expired, self.me.id, [][..].into());
-            }
-        }
+        self.expire_tasks();
         self.store.forget(now);
-        self.local_workers.forget_silent(now);
-        self.handle_retries();
-        self.award();
-        self.check_runs();
-        self.probe_workers();
+        self.worker.handle_timeout(now);
+        self.handle_owner_timeouts();
         self.repeat_copies();
-        let due = self.queues.iter().filter(|(_, queue)| queue.round().is_some_and(|at| at <= now));
-        self.dirty_queues.extend(due.map(|(skill, _)| skill.clone()));
+        self.owner.plan_rounds(now);
         self.flush(node);
     }
 
@@ -110,28 +100,23 @@ impl<P: Peer> Layer<P> for Tasks {
 impl Tasks {
     /// Finds the next deadline. Deadlines change only in calls that flush afterwards.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        let rounds = self.queues.values().filter_map(Queue::round);
         let others = [
             self.store.poll_timeout(),
-            self.local_workers.poll_timeout(self.now),
+            self.worker.poll_timeout(self.now),
             self.outbox.poll_timeout(),
-            self.checks.poll_timeout(),
-            self.retries.poll_timeout(),
-            self.probe,
+            self.owner.poll_timeout(),
             self.lookups.deadline,
             self.joining.waits_until(),
-            self.recovery.deadline,
             self.greetings.poll_timeout(),
             self.transfers.poll_timeout(self.now),
         ];
         let logs = self.store.logs.values().filter_map(OriginLog::poll_timeout);
-        let auctions = self.auctions.values().map(|auction| auction.ends);
-        rounds.chain(logs).chain(auctions).chain(others.into_iter().flatten()).min()
+        logs.chain(others.into_iter().flatten()).min()
     }
 
     pub(crate) fn handle_message(&mut self, from: Identity, message: Message) {
         match message {
-            Message::Offer { skill, waits } => self.local_workers.offered(from.id, &skill, waits),
+            Message::Offer { skill, waits } => self.worker.offered(from.id, &skill, waits),
             Message::Take { skill, slots } if self.wants_best(from.id, &skill) => self.bid(from, &skill, slots),
             Message::Take { skill, slots } => self.give(from, skill, slots),
             Message::Give { skill, more, tasks } => self.handle_tasks(from, &skill, more, tasks),
@@ -154,7 +139,7 @@ impl Tasks {
                 for id in ids {
                     self.acknowledge(from.id, id, false);
                     // A keeper also refuses a question about a task whose copy is still on its way.
-                    if self.recovery.has_asked(from.id, id) {
+                    if self.owner.recovery().has_asked(from.id, id) {
                         self.share(id);
                     }
                     self.note_answer(from.id, id);
@@ -200,15 +185,13 @@ impl Tasks {
         }
         // Whether it is gone or another generation of it began: it has neither offers nor tasks.
         for id in changed {
-            self.local_workers.forget(id);
+            self.worker.forget(id);
             self.outbox.forget(id);
             self.greetings.forget(id);
-            self.drain.forget(id);
+            self.replica.forget(id);
             self.lanes.forget(id);
             self.forget_transfers(id);
-            self.recovery.forget(id);
-            self.unreachable.remove(&id);
-            self.queues.values_mut().for_each(|queue| queue.forget(id));
+            self.owner.forget(id);
             // The key may be older than the member's arrival, as in a restored store. No event reports it then.
             self.read_advert(node, id);
             self.lose_runs(id);
@@ -261,7 +244,7 @@ impl Tasks {
 
     fn read_advert<P: Peer>(&mut self, node: &Node<P>, id: NodeId) {
         let stored = || node.kv().get(Scope::Own(id), ADVERT).map(|entry| entry.value);
-        let own = (id == self.me.id).then(|| self.local_workers.advert());
+        let own = (id == self.me.id).then(|| self.worker.advert());
         self.cluster.advertise(id, own.as_ref().map_or_else(stored, |own| own.as_deref().map(str::as_bytes)));
     }
 }
@@ -274,7 +257,7 @@ mod tests {
 
     use super::*;
     use crate::config::TasksConfig;
-    use crate::task::{Record, Task, TaskId};
+    use crate::task::{Outcome, Record, Task, TaskId};
 
     const NOW: Instant = Instant::from_micros(1_000_000);
 

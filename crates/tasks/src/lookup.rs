@@ -10,8 +10,8 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
+use crate::links::outbox::Sent;
 use crate::news::News;
-use crate::outbox::Sent;
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -71,8 +71,9 @@ impl Tasks {
     fn complete<P: Peer>(&self, node: &Node<P>, partial: TaskId) -> Option<TaskId> {
         let generation = partial.origin.generation;
         // A worker may have joined after the origin of its task has left.
-        let runs = self.local_workers.running.keys().map(|id| &id.origin);
-        let origins = self.store.logs.keys().chain(runs).filter(|it| it.generation == generation).map(|it| it.id);
+        let runs = self.worker.runs().map(|id| id.origin);
+        let origins =
+            self.store.logs.keys().copied().chain(runs).filter(|it| it.generation == generation).map(|it| it.id);
         let members = node.members().iter().map(|member| member.id);
         let origin = origins.chain(members).chain(self.lookups.origins.iter().copied()).find(|it| partial.fits(*it))?;
         Some(TaskId { origin: Identity::new(origin, generation), ..partial })

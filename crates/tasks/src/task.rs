@@ -13,10 +13,10 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use crate::cluster::MAX_SKILLS;
-use crate::copies::Missing;
 use crate::extras::Extras;
-use crate::holders::Holders;
-use crate::memory::{LARGE, charge};
+use crate::replica::copies::Missing;
+use crate::replica::holders::Holders;
+use crate::store::memory::{LARGE, charge};
 use crate::trust::Verdict;
 
 /// Maximum length of the text about a task's progress, in bytes.

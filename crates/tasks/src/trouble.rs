@@ -5,17 +5,13 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use crate::copies::Missing;
-use crate::outbox::Sent;
+use crate::replica::copies::Missing;
 use crate::store::Role;
 use crate::task::Record;
 use crate::tasks::Tasks;
-use crate::wire::Message;
 
 /// A copy that is on its way counts as missing after this time.
 const COPY_TIME: Duration = Duration::from_secs(10);
-/// Interval of probes to an unreachable worker.
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Something that does not work, from [`Tasks::troubles`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,12 +46,11 @@ impl Trouble {
 impl Tasks {
     /// Everything that does not work. Empty if all is well. Looks at each task that this member owns.
     pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
-        let workers = self.unreachable.iter().filter(|(worker, _)| self.cluster.advert(**worker).is_some());
-        let workers = workers.map(|(worker, since)| Trouble::UnreachableWorker { worker: *worker, since: *since });
+        let workers = self.unreachable_workers().map(|(worker, since)| Trouble::UnreachableWorker { worker, since });
         let wanted = self.promised(node, |status| status != Status::Left);
         let mut short = Vec::new();
         for log in self.store.logs.values().filter(|log| log.role != Role::Keeper && log.open > 0) {
-            let too_few = (log.told.len() < wanted).then_some(self.keepers_changed.1);
+            let too_few = (log.told.len() < wanted).then_some(self.replica.resized_at());
             let counts = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
             let short_since = |record: &Record| {
                 let missing = record.missing.iter().filter(counts).map(|missing| Some(missing.since));
@@ -65,31 +60,5 @@ impl Tasks {
         }
         let copies = short.iter().min().map(|since| Trouble::TooFewCopies { tasks: short.len(), since: *since });
         workers.chain(copies).collect()
-    }
-
-    /// Whether a worker has a [`Trouble::UnreachableWorker`].
-    pub fn is_unreachable(&self, worker: NodeId) -> bool {
-        self.unreachable.contains_key(&worker)
-    }
-
-    /// Notes that a worker did not take a message.
-    pub(crate) fn note_unreachable(&mut self, worker: NodeId) {
-        if self.cluster.is_live(worker) {
-            self.unreachable.entry(worker).or_insert(self.now);
-            self.probe.get_or_insert(self.now + PROBE_INTERVAL);
-        }
-    }
-
-    /// Probes the unreachable workers, if that is due.
-    pub(crate) fn probe_workers(&mut self) {
-        let now = self.now;
-        if self.probe.take_if(|at| *at <= now).is_none() {
-            return;
-        }
-        self.unreachable.retain(|worker, _| self.cluster.advert(*worker).is_some());
-        self.probe = (!self.unreachable.is_empty()).then_some(now + PROBE_INTERVAL);
-        for worker in self.unreachable.keys().copied().collect::<Vec<_>>() {
-            self.say(worker, &Message::Hello { asks: true }, Sent::Note);
-        }
     }
 }

@@ -8,8 +8,8 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
-use crate::outbox::Sent;
-use crate::task::{Skill, TaskId};
+use crate::links::outbox::Sent;
+use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
@@ -114,15 +114,6 @@ impl Tasks {
     pub(crate) fn handle_plain_greeting(&mut self, sender: Identity) {
         if self.greetings.awaited.contains_key(&sender.id) && !self.greetings.takes_pieces(sender.id) {
             self.handle_version(sender, 1);
-        }
-    }
-
-    /// Tells a worker of the waiting tasks again, since it may take more of them than before.
-    fn offer_again(&mut self, worker: NodeId) {
-        let is_able = |skill: &&Skill| self.next_task(worker, skill, |_| true).is_some();
-        for skill in self.queues.keys().filter(is_able).cloned().collect::<Vec<_>>() {
-            self.queues.get_mut(&skill).map(|queue| queue.offer(worker, self.now));
-            self.say(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill));
         }
     }
 

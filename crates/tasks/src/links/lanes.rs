@@ -7,8 +7,8 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::memory::LARGE;
-use crate::outbox::Sent;
+use crate::links::outbox::Sent;
+use crate::store::memory::LARGE;
 use crate::tasks::Tasks;
 use crate::wire::PROBE;
 

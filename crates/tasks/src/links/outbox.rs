@@ -8,8 +8,8 @@ use core::time::Duration;
 use gossip_core::direct::DirectId;
 use gossip_core::{Instant, NodeId};
 
-use crate::long::Piece;
-use crate::memory::{LARGE, charge};
+use crate::links::long::Piece;
+use crate::store::memory::{LARGE, charge};
 use crate::task::{Skill, TaskId};
 use crate::wire::{Report, What};
 

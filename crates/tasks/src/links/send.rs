@@ -11,8 +11,8 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::{CommandError, Node, NodeId, Peer};
 
 use crate::extras::Extras;
-use crate::outbox::{PAUSE, ReportKey, Sent, large_bytes};
-use crate::owner::NotGiven;
+use crate::links::outbox::{PAUSE, ReportKey, Sent, large_bytes};
+use crate::owner::starts::NotGiven;
 use crate::task::{Outcome, Record, State, TaskId};
 use crate::tasks::{PORT, Tasks};
 use crate::wire::{COPIES, Message, REPORTS, Report, What, Writer};
@@ -59,17 +59,16 @@ impl Tasks {
         }
         loop {
             self.ask();
-            while let Some(skill) = self.dirty_queues.pop_first() {
-                self.offer(&skill);
-            }
+            self.make_offers();
             self.ask();
             self.ask_keepers();
             self.queue_reports();
+            self.drop_previews();
             self.send_parts();
             self.send_copies(node);
             self.send_long(node);
             let failed = self.send_notes(node);
-            if failed.is_empty() && self.dirty_queues.is_empty() && !core::mem::take(&mut self.transfers.has_new) {
+            if failed.is_empty() && !self.owner.has_offers() && !core::mem::take(&mut self.transfers.has_new) {
                 break;
             }
             failed.into_iter().for_each(|(to, sent, failure)| self.undelivered(to, sent, failure));
@@ -166,7 +165,7 @@ impl Tasks {
     /// Queues copies of new tasks again that somebody waits for.
     pub(crate) fn repeat_copies(&mut self) {
         while let Some((to, ids)) = self.outbox.take_overdue(self.now) {
-            let promised = ids.into_iter().filter(|id| self.pending_submits.contains_key(id));
+            let promised = ids.into_iter().filter(|id| self.owner.is_pending(*id));
             self.outbox.copy(to, promised);
         }
     }
@@ -246,7 +245,7 @@ impl Tasks {
             self.outbox.copies_settled(id.to);
         }
         match result {
-            Ok(()) => _ = self.unreachable.remove(&id.to),
+            Ok(()) => self.owner.note_reachable(id.to),
             Err(Undelivered::NoAnswer | Undelivered::InboxFull) if matches!(sent, Sent::Offer(_) | Sent::Give(..)) => {
                 self.note_unreachable(id.to);
             }
@@ -274,7 +273,7 @@ impl Tasks {
             Sent::Hello => self.greeted(to, true),
             Sent::Probe => self.lanes.probe_arrived(to),
             Sent::Piece(piece) => self.piece_settled(to, piece, None),
-            Sent::Part(id) => self.parts.settled(id, to, true),
+            Sent::Part(id) => self.worker.part_settled(id, to, true),
             _ => (),
         }
     }
@@ -292,15 +291,15 @@ impl Tasks {
         let failure = if failure == Failure::TooLarge && is_shared { Failure::Unsent } else { failure };
         match sent {
             Sent::Offer(skill) if !matches!(failure, Failure::Unsent | Failure::Gone) => {
-                self.queues.entry(skill).and_modify(|queue| queue.forget(to));
+                self.owner.forget_offer(to, &skill);
             }
-            Sent::Take => self.local_workers.forget(to),
+            Sent::Take => self.worker.forget(to),
             Sent::Give(skill, tasks) => {
                 if matches!(failure, Failure::TooLarge | Failure::NoRoom | Failure::Unsent) {
                     // The worker keeps its slots free until it has an answer.
                     self.say(to, &Message::Give { skill: skill.clone(), more: false, tasks: Vec::new() }, Sent::Note);
                 }
-                self.queues.entry(skill).and_modify(|queue| queue.forget(to));
+                self.owner.forget_offer(to, &skill);
                 for (id, start) in tasks {
                     match failure {
                         Failure::TooLarge => {
@@ -328,7 +327,7 @@ impl Tasks {
             Sent::Piece(piece) => self.piece_settled(to, piece, Some(failure)),
             // The next owner gets the parts from their start.
             Sent::Part(_) if matches!(failure, Failure::Unsent | Failure::Gone) => (),
-            Sent::Part(id) => self.parts.settled(id, to, false),
+            Sent::Part(id) => self.worker.part_settled(id, to, false),
             Sent::Reports(reports) => {
                 for (key, number) in reports {
                     let is_done =

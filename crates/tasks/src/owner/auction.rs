@@ -25,23 +25,23 @@ pub(crate) struct Auction {
 impl Tasks {
     /// Whether the next task that a worker asks for should go to the best worker.
     pub(crate) fn wants_best(&self, worker: NodeId, skill: &Skill) -> bool {
-        let next = self.queues.get(skill).and_then(|queue| queue.next_for(worker, |_, _| true));
+        let next = self.owner.queues.get(skill).and_then(|queue| queue.next_for(worker, |_, _| true));
         next.and_then(|id| self.store.get(id)).is_some_and(|record| record.task.choose_best)
     }
 
     pub(crate) fn bid(&mut self, worker: Identity, skill: &Skill, slots: u8) {
         let ends = self.now + BIDS;
-        let auction = self.auctions.entry(skill.clone()).or_insert_with(|| Auction { ends, bids: Vec::new() });
+        let auction = self.owner.auctions.entry(skill.clone()).or_insert_with(|| Auction { ends, bids: Vec::new() });
         auction.bids.retain(|(other, _)| other.id != worker.id);
         auction.bids.push((worker, slots));
     }
 
     /// Gives tasks to the best bidders. The others learn that there are none for them.
     pub(crate) fn award(&mut self) {
-        let due = self.auctions.iter().filter(|(_, auction)| auction.ends <= self.now);
+        let due = self.owner.auctions.iter().filter(|(_, auction)| auction.ends <= self.now);
         let due: Vec<Skill> = due.map(|(skill, _)| skill.clone()).collect();
         for skill in due {
-            let mut bids = self.auctions.remove(&skill).map(|auction| auction.bids).unwrap_or_default();
+            let mut bids = self.owner.auctions.remove(&skill).map(|auction| auction.bids).unwrap_or_default();
             bids.sort_by_cached_key(|(worker, slots)| Reverse(self.score(*worker, *slots)));
             bids.retain(|(worker, _)| self.cluster.lives(*worker));
             for (worker, slots) in bids {
@@ -53,9 +53,9 @@ impl Tasks {
     /// The worth of a bid: the weighted sum of four scores from 0 to 1000, times the trust that verdicts give.
     fn score(&self, worker: Identity, free: u8) -> u64 {
         let Some(advert) = self.cluster.advert(worker.id) else { return 0 };
-        let evidence = self.evidence.get(&worker.id).copied().unwrap_or_default();
+        let evidence = self.owner.evidence.get(&worker.id).copied().unwrap_or_default();
         let (done, not_done) = (u64::from(evidence.done()), u64::from(evidence.failed()) + u64::from(evidence.lost()));
-        let known = self.evidence.values().map(|other| other.took().as_micros() as u64).filter(|took| *took > 0);
+        let known = self.owner.evidence.values().map(|other| other.took().as_micros() as u64).filter(|took| *took > 0);
         let (count, sum) = known.fold((0, 0_u64), |(count, sum), took| (count + 1, sum.saturating_add(took)));
         let (typical, took) = (sum / u64::max(count, 1), evidence.took().as_micros() as u64);
         let speed = typical.saturating_mul(1000).checked_div(took).map_or(1000, |speed| speed.min(1000));

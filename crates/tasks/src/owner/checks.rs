@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-use crate::outbox::Sent;
+use crate::links::outbox::Sent;
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -46,14 +46,14 @@ impl Tasks {
     pub(crate) fn check_runs(&mut self) {
         let now = self.now;
         let mut due = Vec::new();
-        while let Some((at, id)) = self.checks.inherited.first().copied().filter(|(at, _)| *at <= now) {
-            self.checks.inherited.remove(&(at, id));
+        while let Some((at, id)) = self.owner.checks.inherited.first().copied().filter(|(at, _)| *at <= now) {
+            self.owner.checks.inherited.remove(&(at, id));
             // A later start is this owner's own, and may not have reached its worker yet.
             due.extend(self.store.get(id).filter(|record| record.since + REPORT_TIME <= now).map(|_| id));
         }
-        if self.checks.regular.take_if(|at| *at <= now).is_some() {
+        if self.owner.checks.regular.take_if(|at| *at <= now).is_some() {
             for id in self.store.running().filter(|id| self.store.owns(id.origin)) {
-                self.checks.watch(now);
+                self.owner.checks.watch(now);
                 due.extend(self.store.get(id).filter(|record| record.since + INTERVAL <= now).map(|_| id));
             }
         }

@@ -1,31 +1,135 @@
 //! The owner's side: it decides who runs the tasks, and how they end.
 
+mod auction;
+mod checks;
+pub(crate) mod evidence;
+mod previews;
+mod probes;
+mod queue;
+pub(crate) mod recovery;
+mod reports;
+mod retries;
+pub(crate) mod routing;
+pub(crate) mod starts;
+mod submitting;
+
+use self::auction::Auction;
+use self::checks::Checks;
+use self::evidence::Evidence;
+use self::queue::Queue;
+use self::recovery::Recovery;
+use self::retries::Retries;
+use self::routing::Routing;
+use crate::store::memory::charge;
+use alloc::collections::{BTreeMap, BTreeSet};
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::time::Duration;
 
-use gossip_core::{Identity, Instant, NodeId};
+use gossip_core::{Instant, NodeId};
 
-use crate::evidence::Lesson;
-use crate::memory::LARGE;
+use crate::links::outbox::Sent;
 use crate::news::News;
-use crate::outbox::Sent;
-use crate::task::{Outcome, Permit, Record, Skill, State, Task, TaskId};
+use crate::owner::evidence::Lesson;
+use crate::task::{Outcome, Permit, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::{GIVE_HEADER, Given, Message, Report, What, given_len};
+use crate::wire::Message;
 
-/// A report that has passed this many members without finding its owner is dropped.
-const MAX_HOPS: u8 = 20;
-/// From this number of members on, a report waits before it goes on, because they disagree about its owner.
-const PATIENT_HOPS: u8 = 3;
+#[derive(Debug, Default)]
+pub(crate) struct Owner {
+    /// The number of the last task that was submitted here.
+    last: u64,
+    /// Submissions that not all keepers have answered yet, and the members that have.
+    pending_submits: BTreeMap<TaskId, BTreeSet<NodeId>>,
+    /// The waiting tasks.
+    queues: BTreeMap<Skill, Queue>,
+    /// Skills whose queue has changed.
+    dirty_queues: BTreeSet<Skill>,
+    routing: Routing,
+    auctions: BTreeMap<Skill, Auction>,
+    retries: Retries,
+    checks: Checks,
+    recovery: Recovery,
+    evidence: BTreeMap<NodeId, Evidence>,
+    /// Workers that take no messages, and since when.
+    unreachable: BTreeMap<NodeId, Instant>,
+    /// When they are probed next.
+    probe: Option<Instant>,
+    /// By running task: the number of the start, and its result so far.
+    previews: BTreeMap<TaskId, (u32, Vec<u8>)>,
+}
 
-/// Why a task did not arrive at a worker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NotGiven {
-    /// The worker has not seen it.
-    Unseen,
-    /// The worker may have started it.
-    Unknown,
+impl Owner {
+    /// Whether the submitter of a task still waits for its copies.
+    pub(crate) fn is_pending(&self, id: TaskId) -> bool {
+        self.pending_submits.contains_key(&id)
+    }
+
+    /// Forgets that a keeper has answered for a submission.
+    pub(crate) fn forget_answer(&mut self, id: TaskId, keeper: NodeId) {
+        if let Some(answered) = self.pending_submits.get_mut(&id) {
+            answered.remove(&keeper);
+        }
+    }
+
+    /// Plans offers for these skills.
+    pub(crate) fn plan_offers(&mut self, skills: &[Skill]) {
+        self.dirty_queues.extend(skills.iter().cloned());
+    }
+
+    /// Plans the rounds of offers that are due.
+    pub(crate) fn plan_rounds(&mut self, now: Instant) {
+        let due = self.queues.iter().filter(|(_, queue)| queue.round().is_some_and(|at| at <= now));
+        self.dirty_queues.extend(due.map(|(skill, _)| skill.clone()));
+    }
+
+    pub(crate) fn has_offers(&self) -> bool {
+        !self.dirty_queues.is_empty()
+    }
+
+    /// Notes that a worker may not know of the tasks that wait for a skill.
+    pub(crate) fn forget_offer(&mut self, worker: NodeId, skill: &Skill) {
+        if let Some(queue) = self.queues.get_mut(skill) {
+            queue.forget(worker);
+        }
+    }
+
+    /// The same for all skills.
+    pub(crate) fn forget_offers(&mut self, worker: NodeId) {
+        self.queues.values_mut().for_each(|queue| queue.forget(worker));
+    }
+
+    /// Forgets a member that failed or restarted.
+    pub(crate) fn forget(&mut self, member: NodeId) {
+        self.recovery.forget(member);
+        self.unreachable.remove(&member);
+        self.forget_offers(member);
+    }
+
+    pub(crate) fn note_reachable(&mut self, worker: NodeId) {
+        self.unreachable.remove(&worker);
+    }
+
+    /// Notes that only a copy says that a task runs. Its worker is asked soon.
+    pub(crate) fn doubt_run(&mut self, now: Instant, id: TaskId) {
+        self.checks.doubt(now, id);
+    }
+
+    pub(crate) fn recovery(&mut self) -> &mut Recovery {
+        &mut self.recovery
+    }
+
+    /// Memory of the previews.
+    pub(crate) fn bytes(&self) -> usize {
+        self.previews.values().map(|(_, bytes)| charge(bytes.len())).sum()
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        let rounds = self.queues.values().filter_map(Queue::round);
+        let auctions = self.auctions.values().map(|auction| auction.ends);
+        let others = [self.checks.poll_timeout(), self.retries.poll_timeout(), self.recovery.deadline, self.probe];
+        rounds.chain(auctions).chain(others.into_iter().flatten()).min()
+    }
 }
 
 impl Tasks {
@@ -67,109 +171,6 @@ impl Tasks {
         }
     }
 
-    /// Chooses the next task for a worker, and notes that it runs there.
-    pub(crate) fn next_for(&mut self, worker: Identity, skill: &Skill) -> Option<Given> {
-        if self.rests(worker.id) {
-            return None;
-        }
-        self.rematch();
-        let mut has_asked = false;
-        let id = loop {
-            let may = |record: &Record| self.fits(worker.id, record) && !(has_asked && record.lacks_permit());
-            let id = self.next_task(worker.id, skill, may)?;
-            self.unline(id);
-            if !self.ask_for_permit(id) {
-                break id;
-            }
-            // One permission for each free slot, because a task is lost if its owner fails before it uses it.
-            has_asked = true;
-        };
-        self.note_start(id, worker.id, skill);
-        self.checks.watch(self.now);
-        self.recovery.end(id);
-        self.note_change(id);
-        self.share_if_draining(id);
-        let now = self.now;
-        self.store.change(id, |record| {
-            record.starts = record.starts.saturating_add(1);
-            record.state = State::Running(worker);
-            record.since = now;
-            Given { id, start: record.starts, task: Task { skill: skill.clone(), ..record.task.clone() } }
-        })
-    }
-
-    /// Asks whether a task may start, if somebody has to permit that. Returns whether it has to wait for the answer.
-    fn ask_for_permit(&mut self, id: TaskId) -> bool {
-        let Some(record) = self.store.get(id).filter(|record| record.lacks_permit()) else { return false };
-        self.news.push_back(News::MayStart { id, start: record.starts.saturating_add(1) });
-        self.store.change(id, |record| record.permit = Permit::Asked);
-        true
-    }
-
-    /// Handles the answer. Returns false if the permission is not used here, neither before nor now.
-    pub(crate) fn handle_permit(&mut self, id: TaskId, start: u32, is_granted: bool) -> bool {
-        let Some(record) = self.store.get(id) else { return true };
-        if !self.store.owns(id.origin) || record.state != State::Waiting || record.permit != Permit::Asked {
-            return record.starts >= start || record.permit == Permit::Granted(start);
-        }
-        if is_granted {
-            self.store.change(id, |record| record.permit = Permit::Granted(start));
-            self.enqueue(id);
-        } else {
-            let reason = b"another member may have started it"[..].into();
-            self.finish(id, Outcome::Lost, self.me.id, reason);
-        }
-        true
-    }
-
-    /// Answers a worker that has free slots.
-    pub(crate) fn give(&mut self, worker: Identity, skill: Skill, slots: u8) {
-        if self.next_task(worker.id, &skill, |record| !self.fits(worker.id, record)).is_some() {
-            self.version(worker.id);
-        }
-        let (mut tasks, mut room) = (Vec::new(), self.lanes.room(worker.id).saturating_sub(GIVE_HEADER));
-        while tasks.len() < usize::from(slots) {
-            // Several tasks go together if they fit, whichever of them is next.
-            let is_too_long = |record: &Record| given_len(&record.task) + skill.len() > room;
-            if !tasks.is_empty() && self.next_task(worker.id, &skill, is_too_long).is_some() {
-                self.want_frames(worker.id);
-                break;
-            }
-            let Some(given) = self.next_for(worker, &skill) else { break };
-            room = room.saturating_sub(given_len(&given.task));
-            tasks.push(given);
-        }
-        let waits = self.next_task(worker.id, &skill, |_| true).is_some();
-        if let Some(queue) = self.queues.get_mut(&skill) {
-            // A worker that rests, or waits for a permission, is not asked again soon.
-            if waits { _ = queue.offer(worker.id, self.now) } else { queue.forget(worker.id) }
-        }
-        let more = waits && !tasks.is_empty();
-        let sent = Sent::Give(skill.clone(), tasks.iter().map(|given| (given.id, given.start)).collect());
-        match &tasks[..] {
-            [given] if given.task.payload.len() > LARGE => {
-                self.transfers.send(worker.id, Message::Give { skill, more, tasks }, sent);
-            }
-            _ => self.say(worker.id, &Message::Give { skill, more, tasks }, sent),
-        }
-    }
-
-    /// A task did not arrive at its worker.
-    pub(crate) fn not_given(&mut self, worker: NodeId, id: TaskId, start: u32, why: NotGiven) {
-        let is_current = |record: &Record| record.starts == start && record.worker().is_some_and(|it| it.id == worker);
-        if !self.is_owner(id) || !self.store.get(id).is_some_and(is_current) {
-            return;
-        }
-        self.store.change(id, |record| record.avoid = Some(worker));
-        match why {
-            NotGiven::Unseen => {
-                self.store.change(id, |record| record.starts = record.starts.saturating_sub(1));
-                self.wait(id);
-            }
-            NotGiven::Unknown => self.lose(id, worker),
-        }
-    }
-
     /// A task disappeared with its worker. It starts again, if it may.
     pub(crate) fn lose(&mut self, id: TaskId, worker: NodeId) {
         self.learn(worker, Lesson::Lost);
@@ -194,7 +195,7 @@ impl Tasks {
         let Some(record) = self.store.get(id) else { return };
         let (worker, had_ended) = (record.worker(), record.has_ended());
         self.unline(id);
-        self.recovery.end(id);
+        self.owner.recovery.end(id);
         self.store.change(id, |record| {
             (record.state, record.is_final, record.since) = (end, is_final, since);
             record.progress = None;
@@ -232,82 +233,53 @@ impl Tasks {
         }
     }
 
-    /// Handles a report of a task, or passes it on to the task's owner.
-    pub(crate) fn deliver(&mut self, mut report: Report) {
-        let is_owner = self.is_owner(report.id);
-        // A restored task may have a result elsewhere, which its cancellation would replace.
-        let is_early = report.what == What::Cancel && !self.unanswered(report.id).is_empty();
-        if is_owner && !is_early && self.store.get(report.id).is_some() {
-            return self.handle_report(report);
+    /// Begins to act as the owner of a task that another member owned.
+    pub(crate) fn adopt(&mut self, id: TaskId, is_orderly: bool) {
+        if self.hold(id) {
+            return;
         }
-        // An owner that does not know the task yet soon gets it from its keepers.
-        if is_owner {
-            report.hops = report.hops.max(PATIENT_HOPS);
+        let Some(record) = self.store.get(id) else { return };
+        match record.state {
+            State::Waiting if record.is_lost_in_doubt() && !is_orderly && !record.is_unstarted => {
+                let reason = b"its owner disappeared, and it may have started"[..].into();
+                self.finish(id, Outcome::Lost, self.me.id, reason);
+            }
+            State::Waiting => self.wait(id),
+            State::Running(worker) if !self.cluster.lives(worker) => self.lose(id, worker.id),
+            State::Running(_) => self.owner.checks.doubt(self.now, id),
+            State::Ended { .. } => (),
         }
-        let pause = Duration::from_secs(u64::from(report.hops >= PATIENT_HOPS));
-        let is_lost = report.hops >= MAX_HOPS || !self.outbox.report(self.now + pause, report);
-        self.counters.dropped += u64::from(is_lost);
     }
 
-    fn handle_report(&mut self, report: Report) {
-        let Report { id, start, worker, what, .. } = report;
-        let Some(record) = self.store.get(id) else { return };
-        let (is_current, starts) = (record.worker() == Some(worker) && record.starts == start, record.starts);
-        let (outcome, skill, took) = (record.outcome(), record.task.skill.clone(), self.now.since(record.since));
-        match what {
-            What::Running(text) => match record.state {
-                State::Waiting if self.cluster.lives(worker) => {
-                    self.unline(id);
-                    let now = self.now;
-                    self.store.change(id, |record| {
-                        (record.state, record.since) = (State::Running(worker), now);
-                        record.starts = starts.max(start);
-                    });
-                    self.checks.watch(now);
-                    self.share_if_draining(id);
-                }
-                State::Running(running) if running == worker => {
-                    if let Some(record) = self.store.local_mut(id) {
-                        record.progress = Some(text).filter(|text| !text.is_empty());
-                    }
-                    if id.origin.id == self.me.id {
-                        self.news.push_back(News::Progress(id));
-                    }
-                }
-                // The result of a task that seems to be lost is welcome.
-                State::Ended { outcome: Outcome::Lost, .. } => (),
-                State::Ended { .. } => self.say(worker.id, &Message::Stop(id), Sent::Note),
-                _ => (),
-            },
-            What::Done(result) => {
-                if is_current {
-                    self.learn(worker.id, Lesson::Done(took));
-                }
-                // A late result is as good as any, unless the task has another end.
-                if outcome.is_none_or(|outcome| outcome == Outcome::Lost) {
-                    self.finish(id, Outcome::Done, worker.id, result);
-                } else {
-                    self.counters.second_results += u64::from(outcome == Some(Outcome::Done));
-                }
+    /// Tasks that a member ran are lost if that generation of it is over.
+    pub(crate) fn lose_runs(&mut self, worker: NodeId) {
+        let runs: Vec<TaskId> = self.store.running_at(worker).collect();
+        for id in runs {
+            let running = self.store.get(id).and_then(Record::worker);
+            if self.store.owns(id.origin)
+                && !self.is_held(id)
+                && running.is_some_and(|worker| !self.cluster.lives(worker))
+            {
+                self.lose(id, worker);
             }
-            What::Failed(_) if !is_current => (),
-            What::Failed(reason) => {
-                self.learn(worker.id, Lesson::Failed);
-                self.store.change(id, |record| record.avoid = Some(worker.id));
-                if self.store.get(id).is_some_and(|record| record.has_tries()) {
-                    self.counters.again += 1;
-                    self.retry(id);
-                } else {
-                    self.finish(id, Outcome::Failed, worker.id, reason);
-                }
+        }
+    }
+
+    /// Acts on the owner's deadlines that concern single tasks and workers.
+    pub(crate) fn handle_owner_timeouts(&mut self) {
+        self.handle_retries();
+        self.award();
+        self.check_runs();
+        self.probe_workers();
+    }
+
+    /// Ends the waiting tasks whose time is over.
+    pub(crate) fn expire_tasks(&mut self) {
+        while let Some(id) = self.store.take_expired(self.now) {
+            // Only the owner knows whether the task has started. A later owner checks the expiry when it adopts the task.
+            if self.store.owns(id.origin) && !self.is_held(id) {
+                self.finish(id, Outcome::Expired, self.me.id, [][..].into());
             }
-            What::Gone if is_current => self.lose(id, worker.id),
-            What::Declined => {
-                self.not_given(worker.id, id, start, NotGiven::Unseen);
-                self.queues.entry(skill).and_modify(|queue| queue.forget(worker.id));
-            }
-            What::Cancel if outcome.is_none() => self.finish(id, Outcome::Cancelled, worker.id, [][..].into()),
-            What::Gone | What::Cancel => (),
         }
     }
 }

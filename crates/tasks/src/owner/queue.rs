@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-use crate::routing::Audience;
+use crate::owner::routing::Audience;
 use crate::task::{Permit, Record, TaskId};
 
 /// Number of workers that learn of a new task at first.

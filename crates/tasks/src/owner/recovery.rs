@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-use crate::outbox::Sent;
+use crate::links::outbox::Sent;
 use crate::task::{Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -72,7 +72,7 @@ impl Recovery {
 impl Tasks {
     /// The other keepers of a restored task that have not answered yet.
     pub(crate) fn unanswered(&mut self, id: TaskId) -> Vec<NodeId> {
-        let Some(restored) = self.recovery.tasks.get(&id) else { return Vec::new() };
+        let Some(restored) = self.owner.recovery.tasks.get(&id) else { return Vec::new() };
         let replica_set = self.cluster.replica_set(id.origin.id);
         let keepers = replica_set.iter().map(|keeper| keeper.id);
         keepers.filter(|keeper| *keeper != self.me.id && !restored.answered.contains(keeper)).collect()
@@ -81,7 +81,7 @@ impl Tasks {
     /// Returns true if the owner must not act on a task yet. It then asks the keepers, and adopts the task later.
     pub(crate) fn hold(&mut self, id: TaskId) -> bool {
         let (now, unanswered) = (self.now, self.unanswered(id));
-        let recovery = &mut self.recovery;
+        let recovery = &mut self.owner.recovery;
         let Some(restored) = recovery.tasks.get_mut(&id) else { return false };
         let joins_until = recovery.joins_until.filter(|until| *until > now);
         restored.is_held = joins_until.is_some() || !unanswered.is_empty();
@@ -101,7 +101,7 @@ impl Tasks {
     /// Sends the questions that fit into each keeper's window.
     pub(crate) fn ask_keepers(&mut self) {
         let mut asked = Vec::new();
-        self.recovery.questions.retain(|keeper, questions| {
+        self.owner.recovery.questions.retain(|keeper, questions| {
             while questions.sent.len() < WINDOW {
                 let Some(id) = questions.queued.pop_first() else { break };
                 questions.sent.insert(id);
@@ -118,15 +118,15 @@ impl Tasks {
 
     /// Notes that a member has sent its copy of a task, or has none.
     pub(crate) fn note_answer(&mut self, from: NodeId, id: TaskId) {
-        if let Some(questions) = self.recovery.questions.get_mut(&from) {
+        if let Some(questions) = self.owner.recovery.questions.get_mut(&from) {
             if questions.sent.remove(&id) || questions.queued.remove(&id) {
                 questions.silent_since = self.now;
             }
         }
-        let Some(restored) = self.recovery.tasks.get_mut(&id) else { return };
+        let Some(restored) = self.owner.recovery.tasks.get_mut(&id) else { return };
         restored.answered.insert(from);
         if self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == from) {
-            self.recovery.end(id);
+            self.owner.recovery.end(id);
         } else {
             self.review(id);
         }
@@ -135,10 +135,10 @@ impl Tasks {
     /// Repeats questions, and gives up on silent keepers.
     pub(crate) fn handle_recovery(&mut self) {
         let now = self.now;
-        if self.recovery.deadline.take_if(|at| *at <= now).is_none() {
+        if self.owner.recovery.deadline.take_if(|at| *at <= now).is_none() {
             return;
         }
-        let Recovery { tasks, questions, .. } = &mut self.recovery;
+        let Recovery { tasks, questions, .. } = &mut self.owner.recovery;
         questions.retain(|keeper, questions| {
             questions.queued.append(&mut questions.sent);
             let is_silent = questions.silent_since + MAX_SILENCE <= now;
@@ -152,14 +152,14 @@ impl Tasks {
 
     /// Checks all restored tasks against their present keepers.
     pub(crate) fn review_restored(&mut self) {
-        self.recovery.tasks.retain(|id, _| self.store.get(*id).is_some_and(|record| !record.has_ended()));
-        let ids: Vec<TaskId> = self.recovery.tasks.keys().copied().collect();
+        self.owner.recovery.tasks.retain(|id, _| self.store.get(*id).is_some_and(|record| !record.has_ended()));
+        let ids: Vec<TaskId> = self.owner.recovery.tasks.keys().copied().collect();
         ids.into_iter().for_each(|id| self.review(id));
     }
 
     /// Adopts a held task if it may, and holds a waiting one again if it has a new keeper.
     fn review(&mut self, id: TaskId) {
-        let Some(restored) = self.recovery.tasks.get(&id).filter(|_| self.store.owns(id.origin)) else { return };
+        let Some(restored) = self.owner.recovery.tasks.get(&id).filter(|_| self.store.owns(id.origin)) else { return };
         let waits = |record: &Record| record.state == State::Waiting;
         if restored.is_held {
             self.adopt(id, false);
@@ -170,6 +170,6 @@ impl Tasks {
 
     /// Whether the owner has put off acting on a restored task.
     pub(crate) fn is_held(&self, id: TaskId) -> bool {
-        self.recovery.tasks.get(&id).is_some_and(|restored| restored.is_held)
+        self.owner.recovery.tasks.get(&id).is_some_and(|restored| restored.is_held)
     }
 }

@@ -34,7 +34,7 @@ impl Retries {
 impl Tasks {
     /// When a task that has failed may start again. `None` if it does not pause, or if another member owns it.
     pub fn retry_at(&self, id: TaskId) -> Option<Instant> {
-        self.retries.by_task.get(&id).copied().filter(|_| self.store.owns(id.origin))
+        self.owner.retries.by_task.get(&id).copied().filter(|_| self.store.owns(id.origin))
     }
 
     /// Lets a task that has failed wait, and queues it after a pause.
@@ -46,15 +46,15 @@ impl Tasks {
         let pause = (FIRST * (1 << doublings)).min(LONGEST);
         // Tasks that failed together should not all come back at one moment.
         let at = self.now + pause + pause / 400 * self.draw(100) as u32;
-        self.retries.remove(id);
-        self.retries.by_task.insert(id, at);
-        self.retries.by_time.insert((at, id));
+        self.owner.retries.remove(id);
+        self.owner.retries.by_task.insert(id, at);
+        self.owner.retries.by_time.insert((at, id));
     }
 
     /// Queues the tasks whose pause is over.
     pub(crate) fn handle_retries(&mut self) {
-        while let Some((_, id)) = self.retries.by_time.first().copied().filter(|(at, _)| *at <= self.now) {
-            self.retries.remove(id);
+        while let Some((_, id)) = self.owner.retries.by_time.first().copied().filter(|(at, _)| *at <= self.now) {
+            self.owner.retries.remove(id);
             let waits = self.store.get(id).is_some_and(|it| it.state == State::Waiting && it.permit != Permit::Asked);
             if waits && self.store.owns(id.origin) && !self.is_held(id) {
                 self.enqueue(id);

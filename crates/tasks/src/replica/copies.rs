@@ -2,7 +2,7 @@
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use crate::replicas::KEEPERS;
+use crate::replica::placement::KEEPERS;
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 

@@ -11,8 +11,8 @@ use alloc::vec::Vec;
 
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
-use crate::holders::Holders;
-use crate::outbox::Sent;
+use crate::links::outbox::Sent;
+use crate::replica::holders::Holders;
 use crate::task::{Permit, Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
@@ -41,7 +41,7 @@ impl Tasks {
     /// for. Members that stay get its tasks, copies and results. The node may leave once [`Tasks::is_settled`] returns true.
     pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.act(node, now, |tasks| {
-            tasks.local_workers.seats.values_mut().for_each(|seat| seat.slots = 0);
+            tasks.worker.close_slots();
             tasks.cluster.leaves = true;
             tasks.cluster.clear_replica_cache();
             let owned = tasks.store.iter().filter(|(id, record)| !record.has_ended() && tasks.store.owns(id.origin));
@@ -51,7 +51,7 @@ impl Tasks {
                 record.holders = Holders::NONE;
                 let claims_permit = claims_permit(record);
                 // A worker that drains, too, gives its task back.
-                tasks.drain.permitted.extend((record.permit != Permit::Missing).then_some(id));
+                tasks.replica.drain.permitted.extend((record.permit != Permit::Missing).then_some(id));
                 if !claims_permit {
                     tasks.unline(id);
                 }
@@ -65,7 +65,7 @@ impl Tasks {
 
     /// Whether no task runs here, and other members know everything that they should.
     pub fn is_settled(&self) -> bool {
-        self.local_workers.running.is_empty()
+        self.running() == 0
             && self.outbox.is_empty()
             && self.transfers.are_sent()
             && !self.greetings.holds_copies()
@@ -75,9 +75,9 @@ impl Tasks {
     fn awaits_others(&self) -> bool {
         !self.outbox.sent.is_empty()
             || self.cluster.has_changed
-            || self.local_workers.awaits_tasks()
+            || self.worker.awaits_tasks()
             || self.greetings.awaited().any(|member| self.cluster.takes_part(member))
-            || self.drain.permitted.iter().filter_map(|id| self.store.get(*id)).any(claims_permit)
+            || self.replica.drain.permitted.iter().filter_map(|id| self.store.get(*id)).any(claims_permit)
             || self.has_unshared_submits()
     }
 
@@ -85,10 +85,10 @@ impl Tasks {
     /// their latest state, or their only start depends on this member. Looks at each task.
     pub fn owed(&self) -> BTreeSet<TaskId> {
         let in_flight: BTreeSet<_> = self.outbox.unsettled_copies().collect();
-        let mut owed = self.drain.broken_off.clone();
-        owed.extend(self.local_workers.running.keys().copied().chain(self.outbox.unsettled_ends()));
+        let mut owed = self.replica.drain.broken_off.clone();
+        owed.extend(self.worker.runs().chain(self.outbox.unsettled_ends()));
         for (origin, log) in &self.store.logs {
-            let stays = |keeper: NodeId| self.drain.answered.contains(&keeper) && self.cluster.stays(keeper);
+            let stays = |keeper: NodeId| self.replica.drain.answered.contains(&keeper) && self.cluster.stays(keeper);
             let staying: Vec<_> = log.told.iter().enumerate().filter(|(_, keeper)| stays(keeper.id)).collect();
             for (number, record) in &log.records {
                 let id = TaskId { origin: *origin, number: *number };
@@ -110,7 +110,7 @@ impl Tasks {
 
     /// Tells a member once that this one drains, if it does.
     pub(crate) fn announce_drain(&mut self, to: NodeId) {
-        if self.cluster.leaves && self.cluster.is_live(to) && self.drain.informed.insert(to) {
+        if self.cluster.leaves && self.cluster.is_live(to) && self.replica.drain.informed.insert(to) {
             self.greet_back(to);
         }
     }
@@ -126,7 +126,7 @@ impl Tasks {
     /// Asks the successor for an origin whether it stays, if this member drains and has no answer yet.
     pub(crate) fn ask_successor(&mut self, origin: NodeId) {
         let successor = self.cluster.leaves.then(|| self.cluster.successor(origin)).flatten();
-        if let Some(successor) = successor.filter(|it| !self.drain.answered.contains(it)) {
+        if let Some(successor) = successor.filter(|it| !self.replica.drain.answered.contains(it)) {
             self.ask_whether_stays(successor);
         }
     }
@@ -135,7 +135,7 @@ impl Tasks {
     pub(crate) fn handle_intent(&mut self, from: Identity, is_draining: bool) {
         if self.cluster.lives(from) {
             self.cluster.note_answer(from.id, is_draining);
-            self.drain.answered.extend(self.cluster.leaves.then_some(from.id));
+            self.replica.drain.answered.extend(self.cluster.leaves.then_some(from.id));
         }
     }
 

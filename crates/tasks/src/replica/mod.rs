@@ -1,14 +1,22 @@
 //! Copies: a member joins them with its own records, and takes their tasks over when it becomes the owner.
 
+pub(crate) mod copies;
+pub(crate) mod drain;
+pub(crate) mod holders;
+pub(crate) mod placement;
+mod rebalance;
+
+use self::drain::Drain;
+use gossip_core::Instant;
+
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_core::{Identity, NodeId};
 
-use crate::news::News;
-use crate::outbox::Sent;
-use crate::rebalance::RECENT;
-use crate::recovery::JOIN_TIME;
+use crate::links::outbox::Sent;
+use crate::owner::recovery::JOIN_TIME;
+use crate::replica::rebalance::RECENT;
 use crate::store::{OriginLog, Role};
 use crate::task::{Outcome, Record, State, TaskId};
 use crate::tasks::Tasks;
@@ -19,16 +27,32 @@ pub(crate) const GRACE: Duration = Duration::from_secs(2);
 /// A keeper that others have replaced drops its copies after this time.
 pub(crate) const DROP: Duration = Duration::from_secs(60);
 
-impl Tasks {
-    /// Creates the log for tasks from this generation, which this member owns from the start.
-    pub(crate) fn open_own_log(&mut self) {
-        let me = self.me;
-        if !self.store.logs.contains_key(&me) {
-            let told = self.cluster.replica_set(me.id).iter().copied().filter(|keeper| *keeper != me).collect();
-            self.store.logs.insert(me, OriginLog::new(Role::Owner, told, None));
-        }
+#[derive(Debug, Default)]
+pub(crate) struct Replica {
+    /// Number of keepers for each task.
+    keepers: usize,
+    resized_at: Option<Instant>,
+    drain: Drain,
+}
+
+impl Replica {
+    /// When the number of keepers changed last.
+    pub(crate) fn resized_at(&self) -> Option<Instant> {
+        self.resized_at
     }
 
+    /// Notes that the last try of a task was broken off while this member drains.
+    pub(crate) fn note_broken_off(&mut self, id: TaskId) {
+        self.drain.broken_off.insert(id);
+    }
+
+    /// Forgets a member that failed or restarted.
+    pub(crate) fn forget(&mut self, member: NodeId) {
+        self.drain.forget(member);
+    }
+}
+
+impl Tasks {
     /// Whether this member owns the task, or soon will.
     pub(crate) fn is_owner(&mut self, id: TaskId) -> bool {
         self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id)
@@ -103,7 +127,7 @@ impl Tasks {
         if !self.store.insert(id, Record { is_from_disk: true, ..record }) {
             self.counters.refused += 1;
         } else if is_open {
-            self.recovery.begin(self.now, id);
+            self.owner.recovery().begin(self.now, id);
             // Keepers that are known already are not sent the whole log later.
             self.share(id);
             if self.store.owns(id.origin) {
@@ -158,30 +182,12 @@ impl Tasks {
             if mine.state == State::Waiting && claims {
                 self.unline(id);
                 self.store.change(id, |record| (record.state, record.starts) = (theirs.state, starts));
-                self.checks.doubt(self.now, id);
+                self.owner.doubt_run(self.now, id);
             }
         } else if is_later {
             self.store.change(id, |record| {
                 (record.state, record.starts, record.since) = (theirs.state, starts, theirs.since);
             });
-        }
-    }
-
-    /// Begins to act as the owner of a task that another member owned.
-    pub(crate) fn adopt(&mut self, id: TaskId, is_orderly: bool) {
-        if self.hold(id) {
-            return;
-        }
-        let Some(record) = self.store.get(id) else { return };
-        match record.state {
-            State::Waiting if record.is_lost_in_doubt() && !is_orderly && !record.is_unstarted => {
-                let reason = b"its owner disappeared, and it may have started"[..].into();
-                self.finish(id, Outcome::Lost, self.me.id, reason);
-            }
-            State::Waiting => self.wait(id),
-            State::Running(worker) if !self.cluster.lives(worker) => self.lose(id, worker.id),
-            State::Running(_) => self.checks.doubt(self.now, id),
-            State::Ended { .. } => (),
         }
     }
 
@@ -207,48 +213,6 @@ impl Tasks {
             let open = open.filter(|(_, record)| !record.has_ended()).map(|(number, _)| *number);
             let open: Vec<TaskId> = open.map(|number| TaskId { origin, number }).collect();
             open.into_iter().for_each(|id| self.adopt(id, is_orderly));
-        }
-    }
-
-    /// Tasks that a member ran are lost if that generation of it is over.
-    pub(crate) fn lose_runs(&mut self, worker: NodeId) {
-        let runs: Vec<TaskId> = self.store.running_at(worker).collect();
-        for id in runs {
-            let running = self.store.get(id).and_then(Record::worker);
-            if self.store.owns(id.origin)
-                && !self.is_held(id)
-                && running.is_some_and(|worker| !self.cluster.lives(worker))
-            {
-                self.lose(id, worker);
-            }
-        }
-    }
-
-    /// A member has a copy of a new task, or refuses it.
-    pub(crate) fn acknowledge(&mut self, from: NodeId, id: TaskId, is_kept: bool) {
-        self.note_copy(from, id, is_kept);
-        if let Some(answered) = self.pending_submits.get_mut(&id) {
-            answered.insert(from);
-            self.check_pending_submit(id);
-        }
-    }
-
-    pub(crate) fn check_pending_submits(&mut self) {
-        let promised: Vec<TaskId> = self.pending_submits.keys().copied().collect();
-        promised.into_iter().for_each(|id| self.check_pending_submit(id));
-    }
-
-    /// Tells the application once a new task has all its copies.
-    pub(crate) fn check_pending_submit(&mut self, id: TaskId) {
-        let replica_set = self.cluster.replica_set(id.origin.id);
-        let Some(answered) = self.pending_submits.get(&id) else { return };
-        let mut others = replica_set.iter().filter(|keeper| keeper.id != self.me.id);
-        let keeps = |id: NodeId| answered.contains(&id) && self.greetings.has_heard(id);
-        if self.joining.waits_until().is_none() && others.all(|keeper| keeps(keeper.id)) {
-            let copies = self.held(id);
-            self.pending_submits.remove(&id);
-            self.store.local_mut(id).into_iter().for_each(|record| record.copies = copies);
-            self.news.push_back(News::Kept(id));
         }
     }
 

@@ -6,9 +6,9 @@ use core::time::Duration;
 
 use gossip_core::{Identity, NodeId};
 
-use crate::holders::Holders;
-use crate::keeper::{DROP, GRACE};
-use crate::replicas::Site;
+use crate::replica::holders::Holders;
+use crate::replica::placement::Site;
+use crate::replica::{DROP, GRACE};
 use crate::store::Role;
 use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
@@ -53,8 +53,9 @@ impl Tasks {
     pub(crate) fn rebalance(&mut self, left: &BTreeSet<NodeId>) {
         self.cluster.has_changed = false;
         let keepers = self.cluster.replica_set(self.me.id).len();
-        if keepers != self.keepers_changed.0 {
-            self.keepers_changed = (keepers, Some(self.now));
+        if keepers != self.replica.keepers {
+            self.replica.keepers = keepers;
+            self.replica.resized_at = Some(self.now);
         }
         for origin in self.store.logs.keys().copied().collect::<Vec<_>>() {
             let is_new_owner = self.update_role(origin, left);
@@ -112,9 +113,7 @@ impl Tasks {
             for new in log.told.iter().filter(|keeper| log.role != Role::Keeper && !before.contains(keeper)) {
                 record.note_missing(new.id, now, false);
                 // An answer from the keeper's last generation counts no more.
-                if let Some(answered) = self.pending_submits.get_mut(&TaskId { origin, number: *number }) {
-                    answered.remove(&new.id);
-                }
+                self.owner.forget_answer(TaskId { origin, number: *number }, new.id);
             }
         }
         true

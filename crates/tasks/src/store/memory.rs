@@ -1,7 +1,6 @@
 //! Memory for large inputs and results. Each is admitted before it arrives, up to a share of the limit. The shares rise
 //! along the way of a task, so that one that was accepted always finds room to end.
 
-use alloc::sync::Arc;
 use core::time::Duration;
 
 use crate::task::TaskId;
@@ -90,15 +89,12 @@ impl Tasks {
 
     /// Memory of large data outside the records: on its way, at workers, and in parts of results.
     pub(crate) fn bytes_in_transit(&self) -> usize {
-        let is_kept = |id, input| self.store.get(id).is_some_and(|record| Arc::ptr_eq(&record.task.payload, input));
-        let inputs =
-            self.inputs.iter().filter(|(id, input)| !is_kept(**id, input)).map(|(_, input)| charge(input.len()));
-        inputs.sum::<usize>() + self.transfers.bytes() + self.outbox.large_bytes() + self.parts.bytes()
+        self.bytes_of_runs() + self.owner.bytes() + self.transfers.bytes() + self.outbox.large_bytes()
     }
 
     /// Drops the data of runs that are over, and forgets results above the limit.
     pub(crate) fn trim(&mut self) {
-        self.inputs.retain(|id, _| self.local_workers.running.contains_key(id));
+        self.worker.drop_inputs();
         let needed = self.bytes_in_transit();
         if needed > LARGE || self.store.bytes() > self.config.max_bytes.saturating_add(LARGE) {
             self.forget_results(needed);

@@ -1,12 +1,15 @@
 //! The records that a member keeps, in one log for each generation of an origin.
 
+pub(crate) mod memory;
+pub(crate) mod save;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
-use crate::holders::Holders;
+use crate::replica::holders::Holders;
 use crate::task::{Outcome, Record, State, TaskId};
 
 /// Time for which a finished task is remembered.

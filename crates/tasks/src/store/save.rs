@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 
-use crate::memory::LARGE;
+use crate::store::memory::LARGE;
 use crate::task::{Record, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Reader, Writer};
@@ -107,7 +107,7 @@ impl Tasks {
                 }
                 if tasks.store.get(id).is_some_and(|known| known.is_from_disk) {
                     tasks.store.remove(id);
-                    tasks.recovery.end(id);
+                    tasks.owner.recovery().end(id);
                 }
                 let is_of_use = id.origin.id == tasks.me.id || age < MAX_AGE;
                 if let Some(mut record) = record.filter(|_| is_of_use) {

@@ -5,7 +5,6 @@ use core::fmt;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use super::{Trust, Verdict};
-use crate::evidence::Lesson;
 use crate::task::{Outcome, State, TaskId};
 use crate::tasks::Tasks;
 
@@ -62,18 +61,5 @@ impl Tasks {
             }
             Ok(by)
         })
-    }
-
-    pub(crate) fn learn(&mut self, worker: NodeId, lesson: Lesson) {
-        self.trust.add_run(self.now, worker, matches!(lesson, Lesson::Done(_)));
-        let evidence = self.evidence.entry(worker).or_default();
-        evidence.learn(self.now, lesson);
-        // If everybody fails, the tasks are to blame.
-        if lesson == Lesson::Failed && evidence.is_failing() {
-            let mut others = self.evidence.iter().filter(|(other, _)| **other != worker);
-            if others.any(|(_, other)| other.done() > 0 && !other.is_failing()) {
-                self.evidence.entry(worker).and_modify(|evidence| evidence.rest(self.now));
-            }
-        }
     }
 }

@@ -8,7 +8,7 @@ use gossip_collections::varint;
 use gossip_core::{Identity, Instant};
 
 use super::{BEGIN, Begin, CHOOSE_BEST, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
-use crate::memory::LARGE;
+use crate::store::memory::LARGE;
 use crate::task::{Outcome, Record, State, Task, TaskId};
 
 /// Writes the parts of a message.

@@ -6,9 +6,8 @@ use alloc::vec::Vec;
 
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
-use crate::memory::charge;
-use crate::news::News;
-use crate::outbox::Sent;
+use crate::links::outbox::Sent;
+use crate::store::memory::charge;
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::{Message, PART_HEADER};
@@ -17,8 +16,6 @@ use crate::wire::{Message, PART_HEADER};
 pub(crate) struct Parts {
     /// The results so far of the runs here.
     outputs: BTreeMap<TaskId, Output>,
-    /// At the owner: the number of the start, and its result so far.
-    previews: BTreeMap<TaskId, (u32, Vec<u8>)>,
 }
 
 #[derive(Debug, Default)]
@@ -34,8 +31,7 @@ struct Output {
 
 impl Parts {
     pub(crate) fn bytes(&self) -> usize {
-        let outputs = self.outputs.values().map(|output| &output.bytes);
-        outputs.chain(self.previews.values().map(|(_, bytes)| bytes)).map(|bytes| charge(bytes.len())).sum()
+        self.outputs.values().map(|output| charge(output.bytes.len())).sum()
     }
 
     /// Takes the result so far of a run that is over.
@@ -62,29 +58,22 @@ impl Tasks {
             self.end(node, now, id, Ok(part));
             return None;
         }
-        self.act(node, now, |tasks| tasks.parts.outputs.entry(id).or_default().bytes.extend_from_slice(part));
+        self.act(node, now, |tasks| tasks.worker.parts.outputs.entry(id).or_default().bytes.extend_from_slice(part));
         Some(len)
     }
 
     /// Length of the parts of a run here.
     pub fn streamed(&self, id: TaskId) -> usize {
-        self.parts.outputs.get(&id).map_or(0, |output| output.bytes.len())
-    }
-
-    /// The number of a task's latest start that has streamed parts, and its result so far. Only the owner knows them, and
-    /// only until the task ends. [`News::Progress`] tells of more.
-    pub fn parts(&self, id: TaskId) -> Option<(u32, &[u8])> {
-        self.parts.previews.get(&id).map(|(start, bytes)| (*start, bytes.as_slice()))
+        self.worker.parts.outputs.get(&id).map_or(0, |output| output.bytes.len())
     }
 
     pub(crate) fn send_parts(&mut self) {
-        self.parts.previews.retain(|id, _| self.store.get(*id).is_some_and(|record| !record.has_ended()));
-        for id in self.parts.outputs.keys().copied().collect::<Vec<_>>() {
-            let Some((owner, start)) = self.local_workers.running.get(&id).map(|run| (run.owner, run.start)) else {
+        for id in self.worker.parts.outputs.keys().copied().collect::<Vec<_>>() {
+            let Some((owner, start)) = self.worker.slots.running.get(&id).map(|run| (run.owner, run.start)) else {
                 continue;
             };
             let can_read = self.cluster.lives(owner) && self.version(owner.id).is_some_and(|version| version > 1);
-            let Some(output) = self.parts.outputs.get_mut(&id).filter(|_| can_read) else { continue };
+            let Some(output) = self.worker.parts.outputs.get_mut(&id).filter(|_| can_read) else { continue };
             if output.reader.replace((owner, start)) != Some((owner, start)) {
                 (output.sent, output.in_flight) = (0, None);
             }
@@ -104,26 +93,6 @@ impl Tasks {
                 self.want_frames(owner.id);
             }
             self.say(owner.id, &Message::Part { id, start, offset, data }, Sent::Part(id));
-        }
-    }
-
-    pub(crate) fn handle_part(&mut self, id: TaskId, start: u32, offset: usize, data: &[u8]) {
-        let end = offset.saturating_add(data.len());
-        let is_open = self.store.get(id).is_some_and(|record| !record.has_ended());
-        // Previews leave three quarters of the memory to others.
-        if !is_open
-            || end > self.max_payload()
-            || self.parts.previews.values().map(|(_, it)| it.len()).sum::<usize>() > self.longest_body()
-        {
-            return;
-        }
-        let (known, bytes) = self.parts.previews.entry(id).or_default();
-        if start > *known {
-            (*known, *bytes) = (start, Vec::new());
-        }
-        if start == *known && (offset..end).contains(&bytes.len()) {
-            bytes.extend_from_slice(&data[bytes.len() - offset..]);
-            self.news.extend((id.origin.id == self.me.id).then_some(News::Progress(id)));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The worker's side: places for tasks, the offers of owners, and the tasks that run here.
+//! Places for tasks, the offers of owners, and the tasks that run here.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
@@ -8,7 +8,7 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use crate::cluster::Advert;
-use crate::evidence::rest;
+use crate::owner::evidence::rest;
 use crate::task::{Skill, TaskId};
 
 /// An owner that was asked for a task and gives no answer for this time is forgotten.
@@ -78,7 +78,7 @@ struct Failures {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct LocalWorkers {
+pub(crate) struct Slots {
     pub(crate) seats: BTreeMap<u64, Seat>,
     last_seat: u64,
     /// Owners with waiting tasks, in the order in which they are asked next.
@@ -90,7 +90,7 @@ pub(crate) struct LocalWorkers {
     failures: Failures,
 }
 
-impl LocalWorkers {
+impl Slots {
     pub(crate) fn add_seat(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
         self.last_seat += 1;
         self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0, purpose: Purpose::Work, is_hot: false });
@@ -244,35 +244,35 @@ mod tests {
     #[test]
     fn an_offer_that_overtakes_an_answer_is_noticed() {
         let (ocr, [me, a]): (Skill, _) = ("ocr".parse().unwrap(), ["me", "a"].map(NodeId::from_name));
-        let mut local_workers = LocalWorkers::default();
-        local_workers.add_seat(vec![ocr.clone()], 1);
-        local_workers.offered(a, &ocr, true);
-        local_workers.next_request(me, Instant::ZERO).unwrap();
-        local_workers.offered(a, &ocr, true);
-        assert!(local_workers.answered(a));
-        local_workers.next_request(me, Instant::ZERO).unwrap();
-        assert!(!local_workers.answered(a));
+        let mut slots = Slots::default();
+        slots.add_seat(vec![ocr.clone()], 1);
+        slots.offered(a, &ocr, true);
+        slots.next_request(me, Instant::ZERO).unwrap();
+        slots.offered(a, &ocr, true);
+        assert!(slots.answered(a));
+        slots.next_request(me, Instant::ZERO).unwrap();
+        assert!(!slots.answered(a));
     }
 
     #[test]
     fn owners_are_asked_in_turn_and_only_for_free_slots() {
         let (ocr, gpu): (Skill, Skill) = ("ocr".parse().unwrap(), "gpu".parse().unwrap());
         let [me, a, b] = ["me", "a", "b"].map(NodeId::from_name);
-        let mut local_workers = LocalWorkers::default();
-        local_workers.offered(a, &ocr, true);
-        assert_eq!(local_workers.next_request(me, Instant::ZERO), None, "there is no seat");
-        let seat = local_workers.add_seat(vec![ocr.clone()], 3);
-        local_workers.offered(a, &ocr, true);
-        local_workers.offered(b, &ocr, true);
-        local_workers.offered(b, &gpu, true);
-        assert_eq!(local_workers.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 2)));
-        assert_eq!(local_workers.next_request(me, Instant::ZERO), Some((b, ocr.clone(), 1)));
-        assert_eq!(local_workers.next_request(me, Instant::ZERO), None);
-        local_workers.answered(a);
+        let mut slots = Slots::default();
+        slots.offered(a, &ocr, true);
+        assert_eq!(slots.next_request(me, Instant::ZERO), None, "there is no seat");
+        let seat = slots.add_seat(vec![ocr.clone()], 3);
+        slots.offered(a, &ocr, true);
+        slots.offered(b, &ocr, true);
+        slots.offered(b, &gpu, true);
+        assert_eq!(slots.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 2)));
+        assert_eq!(slots.next_request(me, Instant::ZERO), Some((b, ocr.clone(), 1)));
+        assert_eq!(slots.next_request(me, Instant::ZERO), None);
+        slots.answered(a);
         let id = TaskId { origin: Identity::new(a, 1), number: 1 };
-        assert_eq!(local_workers.start(id, 1, &ocr, id.origin), Some(seat));
-        assert_eq!(local_workers.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 1)));
-        local_workers.forget_silent(Instant::ZERO + PATIENCE);
-        assert_eq!(local_workers.next_request(me, Instant::ZERO), None, "nobody who answers has tasks");
+        assert_eq!(slots.start(id, 1, &ocr, id.origin), Some(seat));
+        assert_eq!(slots.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 1)));
+        slots.forget_silent(Instant::ZERO + PATIENCE);
+        assert_eq!(slots.next_request(me, Instant::ZERO), None, "nobody who answers has tasks");
     }
 }

@@ -9,8 +9,8 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use super::Transfers;
-use crate::memory::{LARGE, charge};
-use crate::outbox::Sent;
+use crate::links::outbox::Sent;
+use crate::store::memory::{LARGE, charge};
 use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Begin, Message, Reply, digest};
@@ -83,7 +83,7 @@ impl Tasks {
             let (head, runs, deadline) = (vec![0; begin.head], BTreeMap::new(), self.now + SILENCE);
             self.transfers.incoming.insert(from.id, Incoming { transfer, head, body, len, runs, deadline });
         }
-        self.local_workers.extend_patience(from.id, self.now);
+        self.worker.extend_patience(from.id, self.now);
         self.reply(from.id, begin.transfer, reply);
     }
 
@@ -91,7 +91,7 @@ impl Tasks {
     fn known_body(&self, id: TaskId, result: Option<u64>, len: usize) -> Option<Arc<[u8]>> {
         let record = self.store.get(id);
         let body = match (result, record.map(|record| &record.state)) {
-            (None, _) => self.inputs.get(&id).or(record.map(|record| &record.task.payload)),
+            (None, _) => self.worker.input(id).or(record.map(|record| &record.task.payload)),
             (Some(_), Some(State::Ended { result, .. })) => Some(result),
             (Some(_), _) => None,
         };
@@ -108,7 +108,7 @@ impl Tasks {
             return;
         };
         incoming.deadline = self.now + SILENCE;
-        self.local_workers.extend_patience(from.id, self.now);
+        self.worker.extend_patience(from.id, self.now);
         let Some(Incoming { head, body, .. }) = is_complete.then(|| self.transfers.incoming.remove(&from.id)).flatten()
         else {
             return;

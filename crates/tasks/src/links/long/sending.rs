@@ -11,8 +11,8 @@ use gossip_core::{CommandError, Instant, Node, NodeId};
 
 use super::Transfers;
 use super::window::Window;
-use crate::outbox::{PAUSE, Sent};
-use crate::send::Failure;
+use crate::links::outbox::{PAUSE, Sent};
+use crate::links::send::Failure;
 use crate::task::TaskId;
 use crate::tasks::{PORT, Tasks};
 use crate::wire::{Begin, Body, Message, PIECE_HEADER, Reply, digest, encode_piece};

@@ -1,12 +1,8 @@
 //! Load: a seat that pauses on a hot machine, and the use of slots.
 
-use gossip_core::kv::KvError;
-use gossip_core::{Instant, Node, NodeId, Peer};
+use gossip_core::{Instant, NodeId};
 
 use crate::tasks::Tasks;
-
-/// A hot seat takes tasks again below this load, or below three quarters of its limit if that is less.
-const COOL: u8 = 30;
 
 /// The use of slots, from [`Tasks::load`].
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -25,29 +21,6 @@ pub struct Load {
 }
 
 impl Tasks {
-    /// Tells a seat the processor load and its limit, in percent. Above the limit the seat is hot: it finishes its tasks, and
-    /// takes no new ones until the load is below 30. Returns whether it is hot, or `None` if there is no such seat.
-    ///
-    /// # Errors
-    /// If the advert cannot be written: see [`KvError`]. The seat pauses all the same.
-    pub fn handle_load<P: Peer>(
-        &mut self,
-        node: &mut Node<P>,
-        now: Instant,
-        seat: u64,
-        load: u8,
-        limit: u8,
-    ) -> Result<Option<bool>, KvError> {
-        let Some(seat) = self.local_workers.seats.get_mut(&seat) else { return Ok(None) };
-        let is_hot = load > limit || seat.is_hot && load >= COOL.min(limit - limit / 4);
-        if core::mem::replace(&mut seat.is_hot, is_hot) != is_hot {
-            let advertised = self.advertise(node, now);
-            self.act(node, now, |_| ());
-            advertised?;
-        }
-        Ok(Some(is_hot))
-    }
-
     /// Whether a worker takes no tasks of one of its skills, because of its processor load.
     pub fn is_hot(&self, worker: NodeId) -> bool {
         self.cluster.advert(worker).is_some_and(|it| it.skills.iter().any(|skill| self.cluster.is_hot(worker, skill)))

@@ -16,8 +16,8 @@ use siphasher::sip::SipHasher13;
 
 use super::needs::{FILTER, KEY, Needs};
 use super::tags::Tags;
-use crate::drain::claims_permit;
-use crate::queue::{Place, place};
+use crate::owner::queue::{Place, place};
+use crate::replica::drain::claims_permit;
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
 
@@ -74,9 +74,9 @@ impl Tasks {
     pub fn set_tags(&mut self, member: NodeId, tags: BTreeMap<String, String>) {
         self.cluster.revision += 1;
         if tags.is_empty() {
-            self.routing.tags.remove(&member);
+            self.owner.routing.tags.remove(&member);
         } else {
-            self.routing.tags.insert(member, Tags::new(tags));
+            self.owner.routing.tags.insert(member, Tags::new(tags));
         }
     }
 
@@ -93,7 +93,7 @@ impl Tasks {
     /// The live workers that may get a task that this member has.
     pub fn candidates(&self, id: TaskId) -> Arc<[NodeId]> {
         let Some(record) = self.store.get(id) else { return Arc::default() };
-        let matches = match (self.routing.filed.get(&id), record.extras.needs()) {
+        let matches = match (self.owner.routing.filed.get(&id), record.extras.needs()) {
             (Some((.., matches)), _) => Arc::clone(matches),
             (None, Some(needs)) => narrow(&self.find_matches(self.now, &record.task.skill, &needs), record),
             (None, None) => return self.cluster.able(&record.task.skill).into(),
@@ -103,7 +103,7 @@ impl Tasks {
 
     /// Number of tasks that wait here for a worker.
     pub fn waiting(&self) -> usize {
-        self.queues.values().map(|queue| queue.plain_len()).sum::<usize>() + self.routing.filed.len()
+        self.owner.queues.values().map(|queue| queue.plain_len()).sum::<usize>() + self.owner.routing.filed.len()
     }
 
     /// Puts a task into its queues, unless it is left to the next owner.
@@ -117,26 +117,27 @@ impl Tasks {
         let group_id: GroupId = (skill, filter.unwrap_or_default().into());
         let place = place(id, record);
         self.rematch();
-        let mut group = self.routing.groups.remove(&group_id).unwrap_or_else(|| {
+        let mut group = self.owner.routing.groups.remove(&group_id).unwrap_or_else(|| {
             let needs = Needs::decode(&group_id.1);
             Group { matches: self.match_group(&group_id.0, needs.as_ref()), needs, tasks: BTreeSet::new() }
         });
         group.tasks.insert(id);
         self.file(id, group_id.clone(), place, &group.matches);
-        self.routing.groups.insert(group_id, group);
+        self.owner.routing.groups.insert(group_id, group);
     }
 
     /// Takes a task out of its queues.
     pub(crate) fn unline(&mut self, id: TaskId) {
-        self.retries.remove(id);
+        self.owner.retries.remove(id);
         if let Some((group_id, _)) = self.unfile(id) {
             if self
+                .owner
                 .routing
                 .groups
                 .get_mut(&group_id)
                 .is_some_and(|group| group.tasks.remove(&id) && group.tasks.is_empty())
             {
-                self.routing.groups.remove(&group_id);
+                self.owner.routing.groups.remove(&group_id);
             }
         } else if let Some((skill, place)) = self.store.get(id).map(|it| (it.task.skill.clone(), place(id, it))) {
             self.pull(place, skill, None);
@@ -145,15 +146,15 @@ impl Tasks {
 
     /// Moves the waiting tasks whose workers have changed.
     pub(crate) fn rematch(&mut self) {
-        if !self.queues.is_empty() {
+        if !self.owner.queues.is_empty() {
             self.trust.refresh(self.now);
         }
         let revisions = (self.cluster.revision, self.trust.revision());
-        let before = core::mem::replace(&mut self.routing.matched, revisions);
+        let before = core::mem::replace(&mut self.owner.routing.matched, revisions);
         if before == revisions {
             return;
         }
-        let mut groups = core::mem::take(&mut self.routing.groups);
+        let mut groups = core::mem::take(&mut self.owner.routing.groups);
         for ((skill, _), group) in &mut groups {
             if before.0 == revisions.0 && group.needs.as_ref().is_none_or(|needs| needs.min_trust == 0.0) {
                 continue;
@@ -168,7 +169,7 @@ impl Tasks {
                 group.matches = matches;
             }
         }
-        self.routing.groups = groups;
+        self.owner.routing.groups = groups;
     }
 
     /// The matches of a group. Without any, its tasks wait for nobody under their first skill, so that rounds go on.
@@ -183,7 +184,7 @@ impl Tasks {
         let mut found: BTreeMap<(Reverse<usize>, Skill), Vec<NodeId>> = BTreeMap::new();
         let mut pool = Vec::new();
         for (worker, _) in self.cluster.workers() {
-            let tags = self.routing.tags.get(&worker);
+            let tags = self.owner.routing.tags.get(&worker);
             let has = |(key, value): (&String, &String)| tags.is_some_and(|tags| tags.has(key, value));
             let skills = self.cluster.best_seat(worker, &wanted);
             let is_enough =
@@ -206,11 +207,11 @@ impl Tasks {
     fn file(&mut self, id: TaskId, group_id: GroupId, place: Place, matches: &Matches) {
         let Some(matches) = self.store.get(id).map(|record| narrow(matches, record)) else { return };
         matches.iter().for_each(|(skill, audience)| self.push(id, skill.clone(), Some(audience.clone())));
-        self.routing.filed.insert(id, (group_id, place, matches));
+        self.owner.routing.filed.insert(id, (group_id, place, matches));
     }
 
     fn unfile(&mut self, id: TaskId) -> Option<(GroupId, Place)> {
-        let (group_id, place, matches) = self.routing.filed.remove(&id)?;
+        let (group_id, place, matches) = self.owner.routing.filed.remove(&id)?;
         matches.iter().for_each(|(skill, audience)| self.pull(place, skill.clone(), Some(audience.clone())));
         Some((group_id, place))
     }
@@ -218,17 +219,17 @@ impl Tasks {
     fn push(&mut self, id: TaskId, skill: Skill, audience: Option<Audience>) {
         let Some(record) = self.store.get(id) else { return };
         if audience.as_ref().is_none_or(|audience| audience.workers.contains(&self.me.id)) {
-            self.local_workers.offered(self.me.id, &skill, true);
+            self.worker.offered(self.me.id, &skill, true);
         }
-        self.queues.entry(skill.clone()).or_default().push(id, record, audience);
-        self.dirty_queues.insert(skill);
+        self.owner.queues.entry(skill.clone()).or_default().push(id, record, audience);
+        self.owner.dirty_queues.insert(skill);
     }
 
     fn pull(&mut self, place: Place, skill: Skill, audience: Option<Audience>) {
-        let Some(queue) = self.queues.get_mut(&skill) else { return };
+        let Some(queue) = self.owner.queues.get_mut(&skill) else { return };
         queue.remove(place, audience);
         if queue.is_empty() {
-            self.dirty_queues.insert(skill);
+            self.owner.dirty_queues.insert(skill);
         }
     }
 }

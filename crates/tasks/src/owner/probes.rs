@@ -1,0 +1,47 @@
+//! Workers that take no messages. The owner probes them until they answer.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use crate::links::outbox::Sent;
+use crate::tasks::Tasks;
+use crate::wire::Message;
+
+/// Interval of probes to an unreachable worker.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Tasks {
+    /// Whether a worker has a [`Trouble::UnreachableWorker`].
+    pub fn is_unreachable(&self, worker: NodeId) -> bool {
+        self.owner.unreachable.contains_key(&worker)
+    }
+
+    /// Notes that a worker did not take a message.
+    pub(crate) fn note_unreachable(&mut self, worker: NodeId) {
+        if self.cluster.is_live(worker) {
+            self.owner.unreachable.entry(worker).or_insert(self.now);
+            self.owner.probe.get_or_insert(self.now + PROBE_INTERVAL);
+        }
+    }
+
+    /// Probes the unreachable workers, if that is due.
+    pub(crate) fn probe_workers(&mut self) {
+        let now = self.now;
+        if self.owner.probe.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        self.owner.unreachable.retain(|worker, _| self.cluster.advert(*worker).is_some());
+        self.owner.probe = (!self.owner.unreachable.is_empty()).then_some(now + PROBE_INTERVAL);
+        for worker in self.owner.unreachable.keys().copied().collect::<Vec<_>>() {
+            self.say(worker, &Message::Hello { asks: true }, Sent::Note);
+        }
+    }
+
+    /// The workers that take no messages, and since when.
+    pub(crate) fn unreachable_workers(&self) -> impl Iterator<Item = (NodeId, Instant)> + '_ {
+        let workers = self.owner.unreachable.iter().filter(|(worker, _)| self.cluster.advert(**worker).is_some());
+        workers.map(|(worker, since)| (*worker, *since))
+    }
+}
