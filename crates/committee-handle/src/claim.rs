@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::error::Error;
 use crate::handle::CommitteeHandle;
-use crate::suspend::suspended;
+use crate::suspended;
 
 /// The end of a lease.
 #[derive(Clone, Copy, Debug)]

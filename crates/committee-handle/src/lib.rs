@@ -5,11 +5,10 @@ mod claim;
 mod error;
 mod handle;
 mod shared;
-mod suspend;
 mod worker;
 
 pub use claim::Claim;
 pub use error::Error;
 pub use gossip_committee::registry::Held;
+pub use gossip_handle::suspended;
 pub use handle::{Changes, CommitteeHandle};
-pub use suspend::suspended;

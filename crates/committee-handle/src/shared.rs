@@ -11,7 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::claim::{Lease, State};
 use crate::error::Error;
-use crate::suspend::suspended;
+use crate::suspended;
 
 type Host<P> = dyn Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync;
 type Outcome = Result<Answer<Reply>, Error>;

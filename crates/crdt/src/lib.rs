@@ -29,6 +29,8 @@ mod keyed;
 mod map;
 mod register;
 #[cfg(feature = "values")]
+mod rewrite;
+#[cfg(feature = "values")]
 mod set;
 #[cfg(feature = "values")]
 mod sketch;

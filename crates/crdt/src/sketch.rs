@@ -49,6 +49,13 @@ impl<W: Writer> Sketch<W> {
         });
     }
 
+    /// Records all numbers of another sketch.
+    pub(crate) fn record_all(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
+        for (bin, count) in other.totals.counted().flat_map(|bins| bins.0) {
+            self.record(pen, middle(bin), count);
+        }
+    }
+
     /// Number of recorded numbers.
     pub fn count(&self) -> u128 {
         self.totals.counted().flat_map(|bins| bins.0.into_values()).map(u128::from).sum()

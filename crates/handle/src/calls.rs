@@ -16,6 +16,7 @@ pub(crate) trait Calls<P: Peer>: Send {
     fn handle_packet(&mut self, now: Instant, lane: Lane, from: &P, packet: &mut [u8]) -> Result<(), PacketError>;
     fn handle_timeout(&mut self, now: Instant);
     fn handle_wall_clock(&mut self, now: Instant, unix_ms: u64);
+    fn handle_sleep(&mut self, now: Instant, time: Duration);
     fn handle_unreachable(&mut self, now: Instant, peer: &P);
     fn handle_too_large(&mut self, now: Instant, peer: &P, len: usize);
     fn handle_no_stream(&mut self, now: Instant, peer: &P);
@@ -71,6 +72,10 @@ impl<P: Peer> Calls<P> for Node<P> {
 
     fn handle_timeout(&mut self, now: Instant) {
         self.handle_timeout(now);
+    }
+
+    fn handle_sleep(&mut self, now: Instant, time: Duration) {
+        self.handle_sleep(now, time);
     }
 
     fn handle_wall_clock(&mut self, now: Instant, unix_ms: u64) {

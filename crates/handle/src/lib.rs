@@ -37,6 +37,7 @@ mod metrics;
 mod ports;
 mod sending;
 mod shared;
+mod suspend;
 mod topics;
 mod transport;
 
@@ -50,5 +51,6 @@ pub use members::MemberInfo;
 pub use metrics::Metrics;
 pub use ports::PortError;
 pub use sending::{SendFailure, Sending};
+pub use suspend::suspended;
 pub use topics::{Lagged, Topic};
 pub use transport::{Counter, TransportCounters, TransportStats};

@@ -48,6 +48,8 @@ pub(crate) struct State<P: Peer> {
     /// The driver is gone. Nothing is sent or received any more.
     pub(crate) closed: bool,
     wall_clock_due: Instant,
+    /// The time of suspend that the node was told of.
+    suspended: Duration,
 }
 
 impl<P: Peer> Shared<P> {
@@ -62,6 +64,7 @@ impl<P: Peer> Shared<P> {
             left: false,
             closed: false,
             wall_clock_due: Instant::ZERO,
+            suspended: crate::suspended(),
         };
         Self {
             clock,
@@ -163,6 +166,12 @@ impl<P: Peer> State<P> {
             return;
         }
         self.wall_clock_due = now + WALL_CLOCK_INTERVAL;
+        let slept = crate::suspended().saturating_sub(self.suspended);
+        // A clock of the application is not that of the machine.
+        if !slept.is_zero() && unix_ms.is_none() {
+            self.suspended += slept;
+            self.node.handle_sleep(now, slept);
+        }
         // Ignore a clock set before 1970. The node then orders writes by the stamps that it receives.
         let system = || u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).ok()?.as_millis()).ok();
         if let Some(unix_ms) = unix_ms.or_else(system) {

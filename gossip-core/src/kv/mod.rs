@@ -111,6 +111,8 @@ pub(crate) struct KvState<P> {
     intents: Intents<P, Intent>,
     store: Store,
     context: Context,
+    /// The keys whose remaining time rests on this node's date.
+    dated: gossip_collections::BTreeSet<data::key::Key>,
     clock: Clock,
     /// Time of the last `ClockSkew` event.
     skew_told: Option<Instant>,
@@ -150,6 +152,7 @@ impl<P: Peer> KvState<P> {
             store: Store::new(hashes, config.max_entries),
             context: Context::default(),
             clock: Clock::new(u64::try_from(config.max_clock_drift.as_millis()).unwrap_or(u64::MAX)),
+            dated: gossip_collections::BTreeSet::new(),
             skew_told: None,
             salt,
             counter: (Identity::new(NodeId::from_bytes([0; 16]), 0), 0),

@@ -142,7 +142,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Some(version)
     }
 
-    /// Deletes a key that this node sees. Concurrent writes by other members stay.
+    /// Deletes a key that this node sees. Concurrent writes by other members stay. It may also be an own key of a member
+    /// that has left or is forgotten.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -155,8 +156,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
     /// # Errors
     /// See [`KvError`].
     pub fn delete_with(&mut self, scope: Scope, key: &[u8], options: &WriteOptions) -> Result<Version, KvError> {
-        self.check_key(scope, key)?;
-        if !self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible) {
+        let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
+        let is_abandoned = is_visible && matches!(scope, Scope::Own(owner) if self.is_gone(owner));
+        self.check_key(if is_abandoned { Scope::Shared } else { scope }, key)?;
+        if !is_visible {
             self.check_expected(&Item::default(), options)?;
             return Err(KvError::NotFound);
         }
@@ -290,6 +293,10 @@ impl<'a, P: Peer> KvMut<'a, P> {
             Scope::Own(owner) if owner != self.cx.me.id => Err(KvError::NotOwner),
             _ => Ok(()),
         }
+    }
+
+    fn is_gone(&self, member: crate::NodeId) -> bool {
+        self.cx.table.find(member).is_none_or(|row| self.cx.table.row(row).status == crate::Status::Left)
     }
 
     /// Only plain values can be signed.

@@ -56,7 +56,8 @@ impl<P: Peer> Node<P> {
             tracking.members = (revision, checksum(&members));
             out.extend_from_slice(&members);
         }
-        self.kv.put_changes(now, &mut out);
+        let has_date = self.shared.wall.1 > 0;
+        self.kv.put_changes(now, has_date.then(|| self.wall_clock(now)), &mut out);
         seal(out)
     }
 
@@ -150,11 +151,14 @@ impl<P: Peer> Recovery<'_, P> {
     }
 
     fn replay_record(&mut self, mut reader: Reader<'_>) -> Option<bool> {
-        if !self.replay.advance(Position::read(&mut reader)?) {
+        let position = Position::read(&mut reader)?;
+        let members = if reader.array()? == [0] { None } else { Some(reader.members()?) };
+        self.replay.note_date(position, Reader(reader.0));
+        if !self.replay.advance(position) {
             return Some(false);
         }
-        if reader.array()? != [0] {
-            self.members = reader.members()?;
+        if let Some(members) = members {
+            self.members = members;
         }
         self.node.kv.replay_changes(&mut self.node.shared.cx(self.now), &mut self.replay, reader).map(|()| true)
     }

@@ -125,6 +125,8 @@ struct Shared<P> {
     now: Instant,
     /// The last wall clock reading: a moment, and the Unix time in milliseconds at it.
     wall: (Instant, u64),
+    /// The time for which the clock has stood still.
+    slept: core::time::Duration,
     me: Identity,
     config: Config,
     hashes: ClusterKey,
@@ -196,6 +198,7 @@ impl<P: Peer> Node<P> {
             shared: Shared {
                 now,
                 wall: (now, 0),
+                slept: core::time::Duration::ZERO,
                 me,
                 table: Table::new(key.clone(), &mut rng, me, addr, config.membership.probe_timeout),
                 hashes: key,
@@ -339,6 +342,20 @@ impl<P: Peer> Node<P> {
     pub fn handle_wall_clock(&mut self, now: Instant, unix_ms: u64) {
         self.shared.advance(now);
         self.shared.wall = (self.shared.now, unix_ms);
+    }
+
+    /// Reports that the node's clock has stood still for this time, as while its machine was suspended. Keys expire that
+    /// much sooner.
+    pub fn handle_sleep(&mut self, now: Instant, time: core::time::Duration) {
+        self.shared.advance(now);
+        self.shared.slept = self.shared.slept.saturating_add(time);
+        #[cfg(feature = "kv")]
+        self.kv.count_sleep(&mut self.shared.cx(now), time);
+    }
+
+    /// The sum of the times that [`Self::handle_sleep`] has reported. Layers compare it, for their own expiries.
+    pub fn slept(&self) -> core::time::Duration {
+        self.shared.slept
     }
 
     /// Hints that the transport cannot reach an address at the moment.

@@ -91,10 +91,13 @@ impl<P: Peer> Relay<P> {
             self.budget.survey = first.map(|(row, relay)| Survey { row, relay, at, pause, misses: 0 });
         }
         let Some(survey) = self.budget.survey.as_ref().filter(|survey| survey.at <= cx.now) else { return };
+        // If only a connection reaches the relay, this node may get no datagrams at all. Then it needs relays of its own.
+        let (row, relay) = (survey.row, survey.relay);
+        if !self.nat.is_hidden() && self.known(cx.table, relay).is_some_and(|ways| ways.is_stream_only) {
+            self.doubt_address(cx.now, row);
+        }
         // Searches need the budget more.
-        if self.budget.full_at <= cx.now + WIDE_COST * WIDE as u32
-            && self.test_unproved(cx, survey.row, &[survey.relay], 0)
-        {
+        if self.budget.full_at <= cx.now + WIDE_COST * WIDE as u32 && self.test_unproved(cx, row, &[relay], 0) {
             if let Some(survey) = &mut self.budget.survey {
                 survey.pause = (survey.pause * 2).min(RETRY_HIDDEN / 4);
                 (survey.at, survey.misses) = (cx.now + survey.pause, survey.misses.saturating_add(1));

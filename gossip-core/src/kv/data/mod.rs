@@ -2,6 +2,7 @@
 
 pub(super) mod content;
 pub(super) mod context;
+mod expiry;
 pub(super) mod item;
 pub(super) mod join;
 pub(super) mod key;

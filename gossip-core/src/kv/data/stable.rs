@@ -9,10 +9,9 @@ use core::time::Duration;
 use gossip_collections::{BTreeMap, VecDeque};
 use gossip_crdt::Dot;
 
-use super::item::Item;
 use crate::config::Safeguard;
 use crate::identity::Identity;
-use crate::kv::{KvState, Version};
+use crate::kv::KvState;
 use crate::membership::Status;
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -114,14 +113,7 @@ impl<P: Peer> KvState<P> {
     }
     /// Removes entries that have expired, and tombstones whose time is over and that all members have seen.
     pub(in crate::kv) fn forget(&mut self, cx: &mut Cx<'_, P>) {
-        while let Some(key) = self.store.expired(cx.now) {
-            let before = self.store.open(&key).unwrap_or_default();
-            if let Some(head) = before.heads().last() {
-                self.tell(cx, &key, Version::from(head), before.is_visible(), false);
-            }
-            // The writes stay in the context, and there is no value: every member treats that as gone.
-            self.put(cx, &key, Item::default());
-        }
+        self.expire(cx);
         if self.store.next_tombstone().is_some_and(|at| at <= cx.now) {
             self.tend_stability(cx);
         }

@@ -207,6 +207,10 @@ impl Store {
         keys
     }
 
+    pub(crate) fn has_expiring(&self) -> bool {
+        !self.expiring.is_empty()
+    }
+
     /// Returns the keys that will expire.
     pub(crate) fn expiring_keys(&self) -> Vec<Key> {
         self.expiring.iter().map(|(_, key)| key.clone()).collect()

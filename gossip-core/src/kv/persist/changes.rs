@@ -2,11 +2,15 @@
 //!
 //! A record holds the present state of each changed key and of each changed writer, and its replay replaces the older
 //! state. So a key is written once, however often it changed, and a removal needs no tombstone.
+//!
+//! While keys can expire, the first writer of a record is the date: the id is zero, the generation is the Unix time in
+//! milliseconds, and there are no runs. Versions up to 0.1.2 read that as a writer without writes.
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{identity, item, put_identity, put_item, skip_item, u64};
+use crate::identity::{Identity, NodeId};
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
 use crate::kv::{KvState, Version};
@@ -15,12 +19,14 @@ use crate::protocol::Cx;
 use crate::snapshot::{Reader, SnapshotError, list};
 use crate::time::Instant;
 
+const DATE: NodeId = NodeId::from_bytes([0; 16]);
+
 /// The place of a snapshot or a record in the history of a node, across all its generations.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Position {
     /// A record leads from its number to that number plus 2. A snapshot lies between two records.
     pub(crate) number: u64,
-    /// The time for which the node has run. Keys do not expire while it is down.
+    /// The time for which the node has run.
     pub(crate) running_ms: u64,
 }
 
@@ -66,6 +72,8 @@ pub(crate) struct Replay {
     /// Keys that showed a write outside the context. A snapshot reads keys later than the context, and a record may
     /// still replace such a key by an older state. So its writes count as seen only at the end.
     ahead: Vec<Key>,
+    /// The running time and the Unix time of the last record with a date.
+    date: Option<(u64, u64)>,
 }
 
 impl Replay {
@@ -85,6 +93,21 @@ impl Replay {
         is_new
     }
 
+    /// Notes the date of a record, from the beginning of its writers.
+    pub(crate) fn note_date(&mut self, record: Position, mut writers: Reader<'_>) {
+        let first = writers.u32().filter(|count| *count > 0).and_then(|_| identity(&mut writers));
+        if let Some(date) = first.filter(|first| first.id == DATE) {
+            self.date = Some((record.running_ms, date.generation));
+        }
+    }
+
+    /// The time since the end of the replayed history, by the dates.
+    fn absence(&self, unix_ms: u64) -> Duration {
+        let Some((running_ms, then)) = self.date else { return Duration::ZERO };
+        let end = then.saturating_add(self.position.running_ms.saturating_sub(running_ms));
+        Duration::from_millis(unix_ms.saturating_sub(end))
+    }
+
     fn passed(&self) -> Duration {
         Duration::from_millis(self.position.running_ms.saturating_sub(self.first_ms))
     }
@@ -96,8 +119,9 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Adds the changed writers and keys to a record, and begins the next one.
-    pub(crate) fn put_changes(&mut self, now: Instant, out: &mut Vec<u8>) {
-        let writers = self.context.take_changed();
+    pub(crate) fn put_changes(&mut self, now: Instant, unix_ms: Option<u64>, out: &mut Vec<u8>) {
+        let date = unix_ms.filter(|_| self.store.has_expiring()).map(|unix_ms| Identity::new(DATE, unix_ms));
+        let writers: Vec<Identity> = date.into_iter().chain(self.context.take_changed()).collect();
         list(out, writers.iter(), |out, writer| {
             put_identity(out, *writer);
             list(out, self.context.runs(*writer).iter(), |out, (first, last)| {
@@ -205,6 +229,9 @@ impl<P: Peer> KvState<P> {
         }
         self.store.track_changes();
         self.context.track_changes();
+        if cx.wall.1 > 0 {
+            self.count_absence(cx, replay.absence(cx.unix_ms()));
+        }
         self.note_ahead(cx, &mut replay);
         self.trusting(cx, |state, cx| state.pass_former_lives(cx));
         self.tracking = Some(Tracking { position: replay.position, began: cx.now, members });

@@ -1,4 +1,4 @@
-//! The time that the machine was suspended. `std::time::Instant` does not count it, but a lease runs on.
+//! The time that the machine was suspended. `std::time::Instant` does not count it, but leases and expiries run on.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
