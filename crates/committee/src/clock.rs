@@ -85,6 +85,7 @@ impl<M: Machine> Committee<M> {
         if !std::mem::replace(&mut self.clock.is_started, true) {
             self.clock.reset(now, self.moment().clock);
             self.follower.hear(now);
+            self.resume_restore(now);
         }
     }
 }

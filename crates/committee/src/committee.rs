@@ -13,6 +13,7 @@ use crate::discovery::Discovery;
 use crate::discovery::notice::Notice;
 use crate::follower::Follower;
 use crate::heartbeat::Heartbeat;
+use crate::history::History;
 use crate::links::outbox::Outbox;
 use crate::links::versions::Versions;
 use crate::links::{Links, Mode};
@@ -60,6 +61,7 @@ pub struct Committee<M: Machine> {
     // The parts that serve all roles.
     pub(crate) discovery: Discovery,
     pub(crate) heartbeat: Heartbeat,
+    pub(crate) history: History,
     pub(crate) clock: Clock,
     pub(crate) log: Log,
     pub(crate) links: Links,
@@ -116,6 +118,7 @@ impl<M: Machine> Committee<M> {
             reads: Reads::default(),
             discovery: Discovery::new(node),
             heartbeat: Heartbeat::default(),
+            history: History::default(),
             clock: Clock::default(),
             log: Log::default(),
             links: Links::default(),
@@ -148,13 +151,6 @@ impl<M: Machine> Committee<M> {
         self.journal.take_write()
     }
 
-    /// Reports that all writes up to this number are on disk. Messages that waited for them are sent now.
-    pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
-        self.start_clock(now);
-        self.journal.written(number);
-        self.finish(node, now);
-    }
-
     /// Takes the next news.
     pub fn take_news(&mut self) -> Option<News<M>> {
         self.news.pop_front()
@@ -168,6 +164,12 @@ impl<M: Machine> Committee<M> {
     /// The last decision that this member knows.
     pub fn moment(&self) -> Moment {
         self.state.as_ref().map_or(Moment::default(), |state| state.now)
+    }
+
+    /// An estimate of the decided time in milliseconds, if a decision were made now. It is too low at a member that
+    /// has not seen the last decision being made.
+    pub fn decided_time(&self, now: Instant) -> u64 {
+        self.moment().clock.saturating_add(self.clock.elapsed(now))
     }
 
     /// The seats that this member knows of.

@@ -87,13 +87,14 @@ impl<M: Machine> Committee<M> {
         let has_new_seats = state.changed == moment.height;
 
         self.clock.advance(now, decision.value.id, moment.clock);
+        self.learner.note_progress();
         self.voter.end_height();
         self.voter.drop_decided(&batch, &applied);
         self.versions.decided(now, decision);
         self.log(decision);
         self.remember(decision.clone());
 
-        self.answer_commands(applied);
+        self.answer_commands(now, applied);
         if !events.is_empty() {
             self.journal.hold(Item::News(News::Events(moment, events)));
         }

@@ -18,6 +18,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         match event {
             Event::Direct(direct) if direct.port == PORT => {
                 self.note_link(node, now, direct.from.id, Ok(()));
+                self.review_history(node);
                 let mut reader = Reader::new(&direct.data);
                 match (reader.fixed(), direct.from.id) {
                     (Some(committee), from) if Some(committee) == self.id() => self.receive(now, from, reader),
@@ -80,8 +81,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
     fn poll_timeout(&self) -> Option<Instant> {
         let deadlines = [
             self.heartbeat.poll_timeout(),
-            self.voter.poll_timeout(),
-            self.due_at(),
+            self.voter_timeout(),
             self.learner.poll_timeout(),
             self.requests.poll_timeout(),
             self.reads.poll_timeout(),
@@ -101,6 +101,8 @@ impl<M: Machine> Committee<M> {
     /// Sends and reports what may leave, and brings the cluster's notice up to date.
     #[inline(never)]
     pub(crate) fn finish<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        self.yield_to_restored(now);
+        self.review_history(node);
         self.note_mode(node, now);
         self.find_down_seats(node, now);
         self.settle(now);
@@ -111,5 +113,6 @@ impl<M: Machine> Committee<M> {
         self.publish();
         self.plan_flush(now);
         self.release(node, now);
+        self.time_write(now);
     }
 }

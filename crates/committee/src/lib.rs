@@ -16,6 +16,7 @@ mod deciding;
 mod discovery;
 mod follower;
 mod heartbeat;
+mod history;
 mod layer;
 mod links;
 mod log;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossip_core::NodeId;
+use siphasher::sip::SipHasher13;
 
 use crate::machine::{Machine, Moment};
 use crate::proof::Proof;
@@ -50,6 +51,16 @@ struct Client {
     clock: u64,
 }
 
+impl Client {
+    fn hash(self, id: NodeId) -> u64 {
+        hash(id, [self.generation, self.last, self.clock])
+    }
+}
+
+fn hash(id: NodeId, numbers: [u64; 3]) -> u64 {
+    SipHasher13::new_with_key(id.as_bytes()).hash(numbers.map(u64::to_be_bytes).as_flattened())
+}
+
 /// The answer to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer<A> {
@@ -84,6 +95,8 @@ pub(crate) struct State<M> {
     /// The height at which the validator set changed last.
     pub(crate) changed: u64,
     clients: BTreeMap<NodeId, Client>,
+    /// The sum of their hashes, for [`Self::digest`].
+    clients_sum: u64,
     /// Proofs against members that have lied, one for each.
     pub(crate) proofs: Vec<Proof>,
     pub(crate) machine: M,
@@ -106,6 +119,7 @@ impl<M: Machine> State<M> {
             seats: vec![founder],
             changed: 0,
             clients: BTreeMap::new(),
+            clients_sum: 0,
             proofs: Vec::new(),
             machine: M::default(),
             extension: None,
@@ -174,7 +188,7 @@ impl<M: Machine> State<M> {
                     continue;
                 }
                 self.make_room(from);
-                self.clients.insert(from, Client { generation, last: number, clock: self.now.clock });
+                self.set_client(from, Some(Client { generation, last: number, clock: self.now.clock }));
                 let answer = self.command(from, command, events);
                 applied.push(Applied { from, generation, number, answer });
             }
@@ -182,10 +196,51 @@ impl<M: Machine> State<M> {
         applied
     }
 
+    fn set_client(&mut self, id: NodeId, client: Option<Client>) {
+        let old = match client {
+            Some(client) => self.clients.insert(id, client),
+            None => self.clients.remove(&id),
+        };
+        let hash = |client: Option<Client>| client.map_or(0, |client| client.hash(id));
+        self.clients_sum = self.clients_sum.wrapping_sub(hash(old)).wrapping_add(hash(client));
+    }
+
+    /// Tells two histories of the same length apart. It is never 0.
+    ///
+    /// It covers the decided time, and the number and time of each member's last command. No generation of a member
+    /// gives two commands one number. So the digest needs no field of its own, and states of all versions have one.
+    pub(crate) fn digest(&self) -> u64 {
+        hash(self.leader, [self.now.clock, self.changed, self.clients_sum]).max(1)
+    }
+
+    /// Whether this state may be a later one of the same history: it lacks no time and no command of the earlier one.
+    pub(crate) fn may_follow(&self, earlier: &Self) -> bool {
+        let place = |client: &Client| (client.generation, client.last);
+        let has_all = |(id, old)| self.clients.get(id).is_some_and(|new| place(new) >= place(old));
+        let may_have_forgotten = self.clients.len() >= MAX_CLIENTS;
+        self.now.clock >= earlier.now.clock && (may_have_forgotten || earlier.clients.iter().all(has_all))
+    }
+
+    /// Whether no command was decided since the founding.
+    pub(crate) fn is_new(&self) -> bool {
+        self.clients.is_empty()
+    }
+
+    /// Makes a new state begin with this machine, after this height.
+    pub(crate) fn begin_with(&mut self, machine: M, height: u64) {
+        self.machine = machine;
+        self.now.height = height;
+        self.changed = height;
+        if self.needs_extension(0) {
+            self.extension = Some(0);
+            self.machine.extend();
+        }
+    }
+
     fn make_room(&mut self, from: NodeId) {
         if self.clients.len() >= MAX_CLIENTS && !self.clients.contains_key(&from) {
             let idle = self.clients.iter().min_by_key(|(id, client)| (client.clock, **id)).map(|(id, _)| *id);
-            idle.and_then(|id| self.clients.remove(&id));
+            idle.into_iter().for_each(|id| self.set_client(id, None));
         }
     }
 
@@ -303,6 +358,7 @@ impl<M: Machine> State<M> {
             wanted,
             seats,
             changed,
+            clients_sum: clients.iter().fold(0, |sum, (id, client)| sum.wrapping_add(client.hash(*id))),
             clients,
             proofs,
             machine,

@@ -64,6 +64,32 @@ pub enum Trouble {
         /// The member.
         member: NodeId,
     },
+    /// A write of the log has not ended for ten seconds. This member takes no part until it does.
+    LogHung {
+        /// When the write began.
+        since: Instant,
+    },
+    /// Other members have other decisions than this one, because seats were started from old copies of their logs.
+    OtherHistory {
+        /// When this member noticed it.
+        since: Instant,
+        /// Those members. Their messages are ignored.
+        members: Vec<NodeId>,
+        /// Whether this member has stopped answering. If not, enough seats may still have its history.
+        is_outvoted: bool,
+    },
+    /// Members may lie, and too few of the seats that this seat knows are left to vouch for the present state.
+    Unproven {
+        /// When it first received that state.
+        since: Instant,
+    },
+    /// Another seat runs, but has not caught up for ten seconds. It does not vote.
+    SeatBehind {
+        /// When it fell behind.
+        since: Instant,
+        /// The seat.
+        member: NodeId,
+    },
 }
 
 impl Trouble {
@@ -78,6 +104,10 @@ impl Trouble {
             | Self::SecondCommittee { since, .. }
             | Self::Founding { since, .. }
             | Self::Outdated { since, .. }
+            | Self::LogHung { since }
+            | Self::OtherHistory { since, .. }
+            | Self::Unproven { since }
+            | Self::SeatBehind { since, .. }
             | Self::Liar { since, .. } => *since,
         }
     }
@@ -98,6 +128,12 @@ impl fmt::Display for Trouble {
                 write!(f, "the cluster has a second committee, with {}", list(members))
             }
             Self::Founding { waits_for, .. } => write!(f, "the founding of a committee waits for {}", list(waits_for)),
+            Self::LogHung { .. } => f.write_str("the disk does not finish a write of the committee's log"),
+            Self::OtherHistory { members, .. } => write!(f, "{} have other decisions than this member", list(members)),
+            Self::Unproven { .. } => {
+                f.write_str("this seat cannot catch up: the seats that it trusts were replaced while it was away")
+            }
+            Self::SeatBehind { member, .. } => write!(f, "the seat {member} runs, but does not catch up"),
             Self::Liar { member, .. } => write!(f, "{member} has signed two votes that exclude each other"),
             Self::Outdated { member, .. } => write!(f, "{member} has version 0.1.1, too old for the committee's state"),
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gossip_committee::registry::{Command, Registry};
+use gossip_committee::registry::{Command, Condition, Registry};
 use gossip_committee::{Committee, Faults};
 use gossip_core::{Config, Identity, Instant, KeyPair, Layer, Node};
 
@@ -34,7 +34,11 @@ impl Solo {
 
     /// Starts the member from its log, without a key pair and with a clock that shows `now`.
     pub(crate) fn restart(&mut self, now: Instant) {
-        self.node = node(self.node.identity().generation + 1, now);
+        self.restart_as(self.node.identity().generation + 1, now);
+    }
+
+    fn restart_as(&mut self, generation: u64, now: Instant) {
+        self.node = node(generation, now);
         self.committee = Committee::open(&self.node, &self.log).unwrap();
         self.now = now;
         self.run(Duration::ZERO);
@@ -58,5 +62,18 @@ impl Solo {
             self.log.extend(write.bytes);
             self.committee.written(&mut self.node, self.now, write.number);
         }
+    }
+}
+
+#[test]
+fn a_member_whose_date_was_corrected_gets_decisions_again() {
+    let mut solo = Solo::found(Faults::Crashes);
+    for (generation, key) in [(1_000_000, "wrong date"), (5, "right date")] {
+        solo.restart_as(generation, solo.now);
+        solo.ask(&Command::Write { key: key.into(), value: Some(Vec::new()), condition: Condition::Always });
+        for _ in 0..10 {
+            solo.run(Duration::from_millis(500));
+        }
+        assert!(solo.committee.machine().unwrap().keys.get(key).is_some(), "{key}");
     }
 }

@@ -55,6 +55,11 @@ impl Helper {
         self.followers.keys().copied()
     }
 
+    /// Number of decisions that this member can hand out.
+    pub(crate) fn decisions(&self) -> usize {
+        self.recent.decisions.len()
+    }
+
     pub(crate) fn is_follower(&self, id: NodeId) -> bool {
         self.followers.contains_key(&id)
     }
@@ -91,6 +96,7 @@ impl<M: Machine> Committee<M> {
         while recent.decisions.len() > RECENT.max(needed) && recent.bytes > cheap {
             recent.bytes -= recent.decisions.pop_front().map_or(0, |old| old.value.bytes().len() + OVERHEAD);
         }
+        self.note_digest();
     }
 
     /// Makes the present state the one that this member hands out and vouches for.

@@ -21,6 +21,10 @@ const EARLY: usize = 128;
 const EARLY_EACH: usize = 32;
 /// Shortest time between two requests for what is missing.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// Time without a new part after which it is asked for again.
+const PART_TIMEOUT: Duration = Duration::from_secs(1);
+/// Number of such requests after which the transfer begins anew. Every second one goes to another member.
+const PART_RETRIES: usize = 6;
 
 #[derive(Default)]
 pub(crate) struct Learner {
@@ -34,7 +38,20 @@ pub(crate) struct Learner {
     /// The last member that said it was ahead of this one, and the height that it needs next.
     ahead: Option<(NodeId, u64)>,
     incoming: Option<Incoming>,
+    retry: Option<Retry>,
     unproven: Option<Unproven>,
+    /// Since when this member receives states for which too few of its seats vouch.
+    unproven_since: Option<Instant>,
+}
+
+/// The next request for a part that has not come.
+#[derive(Clone, Copy)]
+struct Retry {
+    at: Instant,
+    /// The member that has sent the last part.
+    source: NodeId,
+    /// Number of requests since that part.
+    count: usize,
 }
 
 /// A state that this member has received, and the seats that vouch for it.
@@ -68,6 +85,15 @@ impl Learner {
         *self = Self { needed_at: self.needed_at, needed_from: self.needed_from, ..Self::default() };
     }
 
+    /// Notes that the state has advanced.
+    pub(crate) fn note_progress(&mut self) {
+        self.unproven_since = None;
+    }
+
+    pub(crate) fn unproven_since(&self) -> Option<Instant> {
+        self.unproven_since
+    }
+
     /// Takes an early message whose height has come.
     pub(crate) fn take_due(&mut self, next: u64) -> Option<(NodeId, Message)> {
         let is_due = |(_, message): &(NodeId, Message)| message.height().is_none_or(|height| height <= next);
@@ -76,7 +102,8 @@ impl Learner {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.gap.as_ref().map(|gap| gap.ask_at)
+        let retry = self.retry.filter(|_| self.is_receiving()).map(|retry| retry.at);
+        self.gap.as_ref().map(|gap| gap.ask_at).into_iter().chain(retry).min()
     }
 }
 
@@ -129,6 +156,8 @@ impl<M: Machine> Committee<M> {
     /// Asks for more decisions as soon as the last ones have come, so that it gains on a busy committee.
     pub(crate) fn catch_up(&mut self, now: Instant) {
         let next = self.next();
+        self.learner.incoming.take_if(|incoming| incoming.height < next);
+        self.repeat_transfer(now);
         self.learner.gap.take_if(|gap| gap.end <= next);
         if let Some(gap) = self.learner.gap.take_if(|gap| gap.ask_at <= now) {
             self.need(now, gap.known_by);
@@ -141,6 +170,25 @@ impl<M: Machine> Committee<M> {
         {
             self.ask_for_decisions(now, from);
         }
+    }
+
+    /// Asks again for a part that is overdue. The source may have restarted, or a link was cut.
+    fn repeat_transfer(&mut self, now: Instant) {
+        let Some(retry) = self.learner.retry.filter(|retry| retry.at <= now && self.learner.is_receiving()) else {
+            return;
+        };
+        if retry.count == PART_RETRIES {
+            self.learner.drop_transfer();
+            self.heartbeat.rotate();
+            return self.heartbeat.schedule(now);
+        }
+
+        let mut others = self.sources();
+        others.retain(|id| *id != retry.source && !self.links.is_down(*id));
+        let is_others_turn = retry.count % 2 == 1 && !others.is_empty();
+        let to = if is_others_turn { others[retry.count / 2 % others.len()] } else { retry.source };
+        self.learner.retry = Some(Retry { at: now + PART_TIMEOUT, count: retry.count + 1, ..retry });
+        self.send([to], &self.missing());
     }
 
     /// Another member is at this height.
@@ -169,12 +217,18 @@ impl<M: Machine> Committee<M> {
         }
         if self.learner.incoming.as_ref().is_none_or(|incoming| incoming.height < height) {
             self.learner.incoming = Incoming::new(height, len);
+            self.learner.retry = None;
         }
         self.follower.hear(now);
         let Some(incoming) = self.learner.incoming.as_mut().filter(|incoming| incoming.height == height) else {
             return;
         };
-        if incoming.add(len, part, bytes) {
+        let missing = incoming.missing;
+        let is_due = incoming.add(len, part, bytes);
+        if incoming.missing > missing || self.learner.retry.is_none() {
+            self.learner.retry = Some(Retry { at: now + PART_TIMEOUT, source: from, count: 0 });
+        }
+        if is_due {
             let part = incoming.missing;
             self.send([from], &Message::NeedPart { height, part });
         } else if incoming.is_complete() {
@@ -183,6 +237,7 @@ impl<M: Machine> Committee<M> {
             self.learner.unproven = Some(Unproven { height, state, sum, vouchers: BTreeSet::new() });
             self.vouched(now, from, height, sum);
             if self.learner.unproven.is_some() {
+                self.learner.unproven_since.get_or_insert(now);
                 self.send(self.others(), &Message::Sum { height, sum, asks: true });
             }
         }
@@ -200,7 +255,10 @@ impl<M: Machine> Committee<M> {
         if unproven.vouchers.len() >= faults.believable(seats.len()) {
             let state = self.learner.unproven.take().and_then(|unproven| State::read(&unproven.state));
             let least = self.discovery.dropped_height(self.name()).max(self.next());
-            if let Some(state) = state.filter(|state| state.now.height >= least) {
+            let Some(state) = state.filter(|state| state.now.height >= least) else { return };
+            if self.state.as_ref().is_some_and(|own| !state.may_follow(own)) {
+                self.history.note_difference(now, from);
+            } else {
                 self.restore(now, state);
                 // The copy may be old, and the seats that it names may be gone.
                 self.note_gap(now, from, self.next() + 1);
@@ -214,6 +272,8 @@ impl<M: Machine> Committee<M> {
         self.clock.reset(now, state.now.clock);
         self.state = Some(state);
         self.revision += 1;
+        self.note_digest();
+        self.learner.note_progress();
         self.follower.wake();
         self.reads.hurry(now);
         self.helper.forget_history();

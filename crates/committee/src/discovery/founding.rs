@@ -12,6 +12,7 @@ use crate::committee::{Committee, check_members};
 use crate::log::record::Record;
 use crate::machine::Machine;
 use crate::refused::Refused;
+use crate::requests::own::Ticket;
 use crate::signing::Faults;
 use crate::state::{self, Seat, State};
 use crate::wire::note::{Attempt, Note};
@@ -79,21 +80,30 @@ impl<M: Machine> Committee<M> {
         if faults == Faults::Lies && self.key.is_none() {
             return Err(Refused::NoKey);
         }
-        let me = node.identity();
-        let founder = Seat { id: self.me, born: me.generation };
+        self.begin(now, self.first_state(node, members, faults));
+        self.finish(node, now);
+        Ok(())
+    }
+
+    /// The state of a new committee in which this member has the only seat.
+    pub(super) fn first_state<P: Peer>(&self, node: &Node<P>, members: &[NodeId], faults: Faults) -> State<M> {
+        let generation = node.identity().generation;
         let (high, low) = self.me.as_bytes().split_at(8);
         let half = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
-        let committee =
-            half(high) ^ half(low).rotate_left(32) ^ me.generation ^ (self.discovery.founding.attempts << 48);
-        self.state = Some(State::found(committee, faults, founder, members.to_vec()));
-        self.born = Some(founder.born);
+        let committee = half(high) ^ half(low).rotate_left(32) ^ generation ^ (self.discovery.founding.attempts << 48);
+        State::found(committee, faults, Seat { id: self.me, born: generation }, members.to_vec())
+    }
+
+    /// Begins a committee with its first state. Returns the ticket of its first command.
+    pub(super) fn begin(&mut self, now: Instant, state: State<M>) -> Ticket {
+        let first = state::want(&state.wanted);
+        self.born = state.seats.first().map(|founder| founder.born);
+        self.state = Some(state);
         self.clock.reset(now, 0);
         self.begin_log(now);
         self.discovery.announce();
         // The first decision removes the founder if it is not wanted.
-        self.request(now, state::want(members));
-        self.finish(node, now);
-        Ok(())
+        self.request(now, first)
     }
 
     /// Begins to found a committee by consent, instead of an earlier wish of this member.
@@ -196,7 +206,7 @@ impl<M: Machine> Committee<M> {
         self.discovery.founding.due = Some(Instant::ZERO);
     }
 
-    fn store_consent(&mut self, consent: Option<Attempt>) {
+    pub(super) fn store_consent(&mut self, consent: Option<Attempt>) {
         self.discovery.founding.consent = consent;
         self.journal.replace(&Record::Consent(consent));
     }

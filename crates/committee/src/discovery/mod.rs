@@ -2,11 +2,13 @@
 
 mod founding;
 pub(crate) mod notice;
+mod restoring;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::committee::{Committee, Item, News};
 use crate::heartbeat::BEAT;
+use crate::history::History;
 use crate::machine::Machine;
 use crate::signing::Faults;
 use crate::state::MAX_SEATS;
@@ -103,7 +105,7 @@ impl<M: Machine> Committee<M> {
         self.discovery
             .notice
             .as_ref()
-            .filter(|notice| notice.committee == state.committee && notice.height > state.now.height)
+            .filter(|notice| notice.committee == state.committee && notice.height > state.changed)
     }
 
     /// The other members that may know decisions: the seats of the state, and those that came later.
@@ -138,15 +140,20 @@ impl<M: Machine> Committee<M> {
             return;
         }
         let before = self.name();
-        self.discovery.dropped = Some((before, self.moment().height));
-        self.state = None;
-        self.born = None;
-        self.revision += 1;
-        self.helper.abandon();
-        self.voter.abandon();
+        self.drop_state();
         if self.id() != Some(before) {
             self.leave();
         }
+    }
+
+    fn drop_state(&mut self) {
+        self.discovery.dropped = Some((self.name(), self.moment().height));
+        self.state = None;
+        self.born = None;
+        self.revision += 1;
+        self.history = History::default();
+        self.helper.abandon();
+        self.voter.abandon();
     }
 
     /// Gives up everything that was in flight with a committee that is gone.
@@ -198,7 +205,7 @@ impl<M: Machine> Committee<M> {
         }
         let name = self.name();
         let Some(other) = self.discovery.notice.as_ref().filter(|notice| notice.committee != name) else { return };
-        if self.is_bound() {
+        if self.is_bound() && !restoring::replaces(self.moment().height, other.height) {
             for seat in other.seats.clone() {
                 self.meet_rival(now, seat);
                 self.tell(seat, Note::Rival(name));

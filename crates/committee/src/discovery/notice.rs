@@ -5,6 +5,7 @@ use std::fmt;
 use gossip_core::kv::Scope;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
+use super::restoring::replaces;
 use crate::machine::Machine;
 use crate::signing::Faults;
 use crate::state::State;
@@ -34,10 +35,12 @@ impl Notice {
         node.kv().get(Scope::Shared, KEY).and_then(|entry| Self::parse(std::str::from_utf8(entry.value).ok()?))
     }
 
-    /// Tells the cluster, unless it knows. A notice of another committee stays.
+    /// Tells the cluster, unless it knows. A notice of another committee stays, unless this one was restored later.
     pub(crate) fn publish<P: Peer>(&self, node: &mut Node<P>, now: Instant) {
-        let is_news = Self::find(node).is_none_or(|old| old.committee == self.committee && old.height < self.height);
-        if is_news {
+        let is_news = |old: Self| {
+            if old.committee == self.committee { old.height < self.height } else { replaces(self.height, old.height) }
+        };
+        if Self::find(node).is_none_or(is_news) {
             // If the key-value store is full, the next change tries again.
             _ = node.kv_mut(now).set(Scope::Shared, KEY, self.to_string().as_bytes());
         }

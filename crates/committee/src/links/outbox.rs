@@ -16,7 +16,8 @@ use super::pieces::{self, Lanes, Pieces};
 
 /// Length of a message from which on nothing more is added.
 const FULL: usize = 1000;
-/// Maximum number of equal datagrams that are in flight to one member.
+/// Maximum number of equal datagrams that are in flight to one member. A long message has one copy, since more would
+/// choke a narrow link.
 const COPIES: usize = 3;
 /// Maximum length of a vote, which may join a long proposal.
 const VOTE: usize = 160;
@@ -46,6 +47,12 @@ impl Outbox {
             self.lanes.settled(now, id, result);
         }
         is_ours
+    }
+
+    /// The number of messages to a member that have this checksum, and no outcome yet.
+    fn in_flight<P: Peer>(&self, node: &Node<P>, to: NodeId, content: u64) -> usize {
+        let sent = self.sent.range(DirectId { to, sequence: 0 }..=DirectId { to, sequence: u64::MAX });
+        sent.filter(|(id, other)| **other == content && node.directs().is_pending(**id)).count()
     }
 
     /// Stops waiting for outcomes, which may be among events that are lost.
@@ -84,6 +91,7 @@ impl<M: Machine> Committee<M> {
             let is_ours = reader.fixed() == self.id();
             messages = std::iter::from_fn(|| Message::read(&mut reader).filter(|_| is_ours)).collect();
         }
+        let digest = messages.pop_if(|last| matches!(last, Message::Digest { .. }));
         let version = match messages.last() {
             Some(Message::Version { has_old_follower: true }) => Version::Followed,
             Some(Message::Version { has_old_follower: false }) => Version::Current,
@@ -95,7 +103,21 @@ impl<M: Machine> Committee<M> {
             return;
         }
         self.note_answer(from);
-        messages.into_iter().for_each(|message| self.handle(now, from, message));
+
+        let compare = |committee: &mut Self| {
+            if let Some(Message::Digest { height, digest }) = digest {
+                committee.compare_digest(now, from, height, digest);
+            }
+        };
+        compare(self);
+        if !self.ignores(now, from) {
+            let next = self.next();
+            messages.into_iter().for_each(|message| self.handle(now, from, message));
+            // The messages may have brought this member to the height of the digest.
+            if self.next() > next {
+                compare(self);
+            }
+        }
     }
 
     /// Sends and reports what does not wait for the log any longer.
@@ -147,7 +169,16 @@ impl<M: Machine> Committee<M> {
     /// Sends messages with this member's version, in pieces if no stream lane takes them.
     fn send_messages<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, mut bytes: Vec<u8>) {
         Message::Version { has_old_follower: self.versions.has_old_follower() }.write(&mut bytes);
-        let is_blocked = bytes.len() > node.directs().max_len() && self.outbox.lanes.is_blocked(now, to);
+        if let Some(digest) = self.digest_for(to).filter(|_| !self.versions.is_old(to)) {
+            let (len, datagram) = (bytes.len(), node.directs().max_len());
+            digest.write(&mut bytes);
+            // A digest is not worth a frame.
+            if len <= datagram && bytes.len() > datagram {
+                bytes.truncate(len);
+            }
+        }
+        let is_long = bytes.len() > node.directs().max_len();
+        let is_blocked = is_long && self.outbox.lanes.is_blocked(now, to);
         // A member that may be of version 0.1.1 takes no pieces, so a frame is its only chance.
         let tries_whole = !is_blocked || !self.versions.is_new(to);
         if tries_whole && self.transmit(node, now, to, &bytes) {
@@ -156,28 +187,40 @@ impl<M: Machine> Committee<M> {
         if self.versions.is_old(to) {
             return self.note_version(to, Version::OldWithoutLane);
         }
-        for piece in pieces::cut(&bytes, node.directs().max_len()) {
+        self.transmit_pieces(node, now, to, &bytes);
+    }
+
+    /// Sends a long message in datagrams, unless a piece of it is still in flight.
+    fn transmit_pieces<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, whole: &[u8]) {
+        // A frame with the same bytes may be stuck in its lane, and must not count.
+        let content = !sum(whole);
+        if self.outbox.in_flight(node, to, content) > 0 {
+            return;
+        }
+        for piece in pieces::cut(whole, node.directs().max_len()) {
             let mut bytes = Vec::new();
             bytes.put_fixed(self.name());
             piece.write(&mut bytes);
-            self.transmit(node, now, to, &bytes);
+            if let Ok(id) = node.send_to(now, to, PORT, &bytes) {
+                self.outbox.sent.insert(id, content);
+            }
         }
     }
 
-    /// Sends a datagram, unless enough copies of it are in flight. The node repeats those by itself, and more of them
+    /// Sends a datagram or a frame, unless enough copies of it are in flight. The node repeats those by itself, and more of them
     /// would only make a slow receiver slower. Returns false if it is too long.
     fn transmit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, bytes: &[u8]) -> bool {
         let content = sum(bytes);
-        let earlier = self.outbox.sent.range(DirectId { to, sequence: 0 }..=DirectId { to, sequence: u64::MAX });
-        let copies = earlier.filter(|(id, other)| **other == content && node.directs().is_pending(**id)).count();
-        if copies >= COPIES {
+        let is_frame = bytes.len() > node.directs().max_len();
+        let allowed = if is_frame { 1 } else { COPIES };
+        if self.outbox.in_flight(node, to, content) >= allowed {
             return true;
         }
         // A receiver that is not live gets everything again once it is back.
         let sent = node.send_to(now, to, PORT, bytes);
         if let Ok(id) = sent {
             self.outbox.sent.insert(id, content);
-            if bytes.len() > node.directs().max_len() {
+            if is_frame {
                 self.outbox.lanes.sent(now, id);
             }
         }

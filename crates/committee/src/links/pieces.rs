@@ -27,22 +27,22 @@ const RETRY: Duration = Duration::from_secs(30);
 pub(crate) struct Lanes {
     /// For each member, one frame in flight, and when it was sent.
     watched: BTreeMap<NodeId, (DirectId, Instant)>,
-    /// The members that get pieces, and until when.
-    blocked: BTreeMap<NodeId, Instant>,
+    /// The members that get pieces: the frame that was not acknowledged, and until when.
+    blocked: BTreeMap<NodeId, (DirectId, Instant)>,
 }
 
 impl Lanes {
     pub(crate) fn is_blocked(&mut self, now: Instant, to: NodeId) -> bool {
-        if self.watched.get(&to).is_some_and(|(_, sent)| now.since(*sent) >= BLOCKED) {
-            self.block(now, to);
+        if let Some((frame, _)) = self.watched.get(&to).filter(|(_, sent)| now.since(*sent) >= BLOCKED) {
+            self.block(now, *frame);
         }
-        self.blocked.get(&to).is_some_and(|until| now < *until)
+        self.blocked.get(&to).is_some_and(|(_, until)| now < *until)
     }
 
-    fn block(&mut self, now: Instant, to: NodeId) {
-        self.watched.remove(&to);
-        self.blocked.retain(|_, until| now < *until);
-        self.blocked.insert(to, now + RETRY);
+    fn block(&mut self, now: Instant, frame: DirectId) {
+        self.watched.remove(&frame.to);
+        self.blocked.retain(|_, (_, until)| now < *until);
+        self.blocked.insert(frame.to, (frame, now + RETRY));
     }
 
     pub(crate) fn sent(&mut self, now: Instant, frame: DirectId) {
@@ -52,8 +52,11 @@ impl Lanes {
     /// Notes the outcome of any message.
     pub(crate) fn settled(&mut self, now: Instant, id: DirectId, result: Result<(), Undelivered>) {
         let is_watched = self.watched.get(&id.to).is_some_and(|(frame, _)| *frame == id);
+        let has_blocked = self.blocked.get(&id.to).is_some_and(|(frame, _)| *frame == id);
         match result {
-            Err(Undelivered::NoAnswer) if is_watched => self.block(now, id.to),
+            Err(Undelivered::NoAnswer) if is_watched => self.block(now, id),
+            // The lane was only slow. Pieces would make a full link worse.
+            Ok(()) if has_blocked => _ = self.blocked.remove(&id.to),
             // The member was gone, and not only its lane.
             Err(Undelivered::Down | Undelivered::Left | Undelivered::Restarted) => {
                 self.watched.remove(&id.to);
@@ -121,5 +124,16 @@ mod tests {
         lanes.settled(now, DirectId { to, sequence: 3 }, Ok(()));
         assert!(!lanes.is_blocked(now, to) && lanes.is_blocked(now + BLOCKED, to));
         assert!(!lanes.is_blocked(now + BLOCKED + RETRY, to));
+    }
+
+    #[test]
+    fn a_late_acknowledgement_opens_the_lane_again() {
+        let mut lanes = Lanes::default();
+        let frame = DirectId { to: NodeId::from_name("a"), sequence: 1 };
+        let later = Instant::ZERO + BLOCKED;
+        lanes.sent(Instant::ZERO, frame);
+        assert!(lanes.is_blocked(later, frame.to));
+        lanes.settled(later, frame, Ok(()));
+        assert!(!lanes.is_blocked(later, frame.to));
     }
 }

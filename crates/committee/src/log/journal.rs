@@ -123,6 +123,21 @@ impl<T> Journal<T> {
         self.synced = self.synced.max(number.min(self.next - 1));
     }
 
+    /// Whether something waits for a write.
+    pub(crate) fn is_syncing(&self) -> bool {
+        self.waiting.back().is_some_and(|(needs, _)| *needs > self.synced)
+    }
+
+    /// Whether a write is due or in flight.
+    pub(crate) fn is_writing(&self) -> bool {
+        self.has_write() || self.synced + 1 < self.next
+    }
+
+    /// Drops the waiting items that `keeps` does not accept.
+    pub(crate) fn retain(&mut self, keeps: impl Fn(&T) -> bool) {
+        self.waiting.retain(|(_, item)| keeps(item));
+    }
+
     /// Whether nothing waits for the log.
     pub(crate) fn is_idle(&self) -> bool {
         self.waiting.is_empty()

@@ -30,9 +30,15 @@ pub(crate) struct Log {
     checkpointed: u64,
     /// When records that nothing waits for are written.
     flush_at: Option<Instant>,
+    /// Since when the next write is due.
+    writing_since: Option<Instant>,
 }
 
 impl Log {
+    pub(crate) fn writing_since(&self) -> Option<Instant> {
+        self.writing_since
+    }
+
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.flush_at
     }
@@ -65,6 +71,7 @@ impl<M: Machine> Committee<M> {
         committee.born = Some(born);
         committee.log.checkpointed = state.now.height;
         committee.state = Some(state);
+        committee.note_digest();
         if may_lie {
             committee.copy_state();
         }
@@ -136,6 +143,7 @@ impl<M: Machine> Committee<M> {
     /// Begins the log with the present state.
     pub(crate) fn begin_log(&mut self, now: Instant) {
         self.follower.wake();
+        self.note_digest();
         self.checkpoint();
         self.begin_height();
         self.heartbeat.schedule(now);
@@ -144,6 +152,23 @@ impl<M: Machine> Committee<M> {
     /// Plans the write of records that nothing waits for.
     pub(crate) fn plan_flush(&mut self, now: Instant) {
         self.log.flush_at = self.journal.is_lazy().then(|| self.log.flush_at.unwrap_or(now + FLUSH));
+    }
+
+    /// Begins to measure the time of a write, if one is due.
+    pub(crate) fn time_write(&mut self, now: Instant) {
+        if self.journal.is_writing() {
+            self.log.writing_since.get_or_insert(now);
+        }
+    }
+
+    /// Reports that all writes up to this number are on disk. Messages that waited for them are sent now.
+    pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
+        self.start_clock(now);
+        self.journal.written(number);
+        if let Some(since) = self.log.writing_since.take() {
+            self.voter.note_sync(now.since(since));
+        }
+        self.finish(node, now);
     }
 
     pub(crate) fn flush_if_due(&mut self, now: Instant) {

@@ -1,5 +1,6 @@
 //! The claims of this member to locks and roles, and the lease that keeps them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -14,6 +15,10 @@ const LEASE: Duration = Duration::from_millis(LEASE_MS);
 const VALID: Duration = Duration::from_millis(LEASE_MS - LEASE_MS / 50);
 /// Time between two renewals of the lease.
 const RENEWAL: Duration = Duration::from_millis(LEASE_MS / 3);
+/// Maximum time by which a renewal goes out earlier.
+const MAX_LEAD: Duration = Duration::from_millis(LEASE_MS / 4);
+/// The numbers of claims begin at a multiple of this in each generation that inherits a session.
+const NUMBERS: u64 = 1 << 32;
 
 /// The state of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +48,8 @@ pub(super) struct Renewal {
     at: Instant,
     /// The claim that the command makes, and the caller's ticket.
     pub(super) claim: Option<(u64, Ticket)>,
+    /// Whether the command does nothing else.
+    pub(super) is_plain: bool,
 }
 
 #[derive(Debug)]
@@ -56,12 +63,15 @@ pub(super) struct Claims {
     /// Claims for which the committee was not asked yet, with their tickets and notes.
     unasked: VecDeque<(u64, Ticket, String)>,
     /// Claims to give up, by the time from which on that is allowed and their number in the registry.
-    releases: BTreeMap<(Instant, u64), Name>,
+    /// Later claims go first, so that a release does not hand the lock to one of them.
+    releases: BTreeMap<(Instant, Reverse<u64>), Name>,
     /// Once the member stops: the claims that have no place in a queue any more. They wait until the end.
     withdrawn: Option<BTreeSet<u64>>,
-    /// Number of renewals in flight.
-    asking: usize,
+    /// Whether a [`Command::Renew`] is in flight. Other commands renew the lease too, but may wait behind writes.
+    is_renewing: bool,
     renew_at: Instant,
+    /// Time by which a renewal goes out earlier, because answers are slow.
+    pub(super) lead: Duration,
     /// Time for which the node's clock stood still. The lease's clock is ahead of it by this much.
     suspended: Duration,
     /// The end of the lease, by its clock.
@@ -83,8 +93,9 @@ impl Claims {
             unasked: VecDeque::new(),
             releases: BTreeMap::new(),
             withdrawn: None,
-            asking: 0,
+            is_renewing: false,
             renew_at: now,
+            lead: Duration::ZERO,
             suspended: Duration::ZERO,
             until: None,
             confirmed: now,
@@ -98,16 +109,27 @@ impl Claims {
     }
 
     /// Takes over the session of an earlier generation, from locks that contain all of that generation's commands.
+    /// `clock` is their decided time.
     ///
     /// A command under a new generation would end the old claims at once, while their holders may still be stopping. So
     /// this generation goes on under the old one, and releases the old locks when their lease is over.
-    pub(super) fn inherit(&mut self, locks: &Locks) {
-        let (mut life, mut offset) = (self.me.generation.max(locks.life(self.me.id).unwrap_or(0)), 0);
+    pub(super) fn inherit(&mut self, now: Instant, locks: &Locks, clock: u64) {
+        let mut life = self.me.generation.max(locks.life(self.me.id).unwrap_or(0));
+        let mut offset = 0;
         for (name, lock) in locks.iter() {
-            for (place, claim) in lock.claims.iter().enumerate().filter(|(_, claim)| claim.id.member == self.me.id) {
-                let at = if place == 0 { self.started + LEASE } else { self.started };
-                self.releases.insert((at, claim.id.number), name.clone());
-                (life, offset) = (claim.id.life, offset.max(claim.id.number));
+            let own = || lock.claims.iter().filter(|claim| claim.id.member == self.me.id);
+            let holder = lock.claims.front().filter(|claim| claim.id.member == self.me.id);
+            // The holder's generation had ended when a later one lined up. That claim stays as evidence, or quick
+            // restarts would renew the lease for ever.
+            let heir =
+                holder.and_then(|holder| own().find(|claim| claim.id.number / NUMBERS > holder.id.number / NUMBERS));
+            let rest = heir.map(|heir| LEASE.saturating_sub(Duration::from_millis(clock.saturating_sub(heir.since))));
+            let over_at = rest.map_or(Instant::FAR_FUTURE, |rest| now + rest).min(self.started + LEASE);
+            for claim in own() {
+                let at = if Some(claim) == holder || Some(claim) == heir { over_at } else { self.started };
+                self.releases.insert((at, Reverse(claim.id.number)), name.clone());
+                life = claim.id.life;
+                offset = offset.max((claim.id.number / NUMBERS + 1).saturating_mul(NUMBERS));
             }
         }
         self.session = Some((life, offset));
@@ -156,7 +178,7 @@ impl Claims {
         if let Some(index) = self.unasked.iter().position(|(other, ..)| *other == number) {
             return self.unasked.remove(index).map(|(_, ticket, _)| ticket);
         }
-        self.releases.insert((now, self.id(number)?.number), open.name);
+        self.releases.insert((now, Reverse(self.id(number)?.number)), open.name);
         None
     }
 
@@ -174,7 +196,11 @@ impl Claims {
 
     /// The end of the lease, by the node's clock.
     pub(super) fn valid_until(&self) -> Option<Instant> {
-        self.until.map(|until| Instant::ZERO + until.since(Instant::ZERO + self.suspended))
+        self.until.map(|until| self.by_node_clock(until))
+    }
+
+    fn by_node_clock(&self, time: Instant) -> Instant {
+        Instant::ZERO + time.since(Instant::ZERO + self.suspended)
     }
 
     fn lasts(&self, time: Instant) -> bool {
@@ -189,27 +215,28 @@ impl Claims {
     /// Hands the next command that is due to `ask`, which returns whether the committee took it. Returns the same.
     pub(super) fn ask_next(&mut self, now: Instant, ask: impl FnOnce(&Command, Renewal) -> bool) -> bool {
         let Some(ClaimId { life, .. }) = self.id(0) else { return false };
-        let renewal = Renewal { at: now + self.suspended, claim: None };
-        let is_asked = if let Some(first) = self.releases.first_entry().filter(|first| first.key().0 <= now) {
-            let release = Command::Release { life, number: first.key().1, name: first.get().clone() };
-            ask(&release, renewal).then(|| first.remove()).is_some()
-        } else if let Some((own, ticket, note)) = self.unasked.front() {
-            let (Some(id), Some(open)) = (self.id(*own), self.open.get(own)) else { return false };
-            let claim = Command::Claim { life, number: id.number, name: open.name.clone(), note: note.clone() };
-            ask(&claim, Renewal { claim: Some((*own, *ticket)), ..renewal }) && self.unasked.pop_front().is_some()
-        } else {
-            self.renewal().is_some_and(|at| at <= now) && ask(&Command::Renew { life }, renewal)
-        };
-        if is_asked {
-            self.asking += 1;
+        let renewal = Renewal { at: now + self.suspended, claim: None, is_plain: false };
+        if self.renewal().is_some_and(|at| at <= now) {
+            self.is_renewing = ask(&Command::Renew { life }, Renewal { is_plain: true, ..renewal });
             self.renew_at = now + RENEWAL;
+            return self.is_renewing;
         }
-        is_asked
+        if let Some(first) = self.releases.first_entry().filter(|first| first.key().0 <= now) {
+            let (_, Reverse(number)) = *first.key();
+            let release = Command::Release { life, number, name: first.get().clone() };
+            return ask(&release, renewal).then(|| first.remove()).is_some();
+        }
+        let Some((own, ticket, note)) = self.unasked.front() else { return false };
+        let (Some(id), Some(open)) = (self.id(*own), self.open.get(own)) else { return false };
+        let claim = Command::Claim { life, number: id.number, name: open.name.clone(), note: note.clone() };
+        ask(&claim, Renewal { claim: Some((*own, *ticket)), ..renewal }) && self.unasked.pop_front().is_some()
     }
 
-    /// When to renew the lease next. A command in flight renews it too.
+    /// When to renew the lease next.
     fn renewal(&self) -> Option<Instant> {
-        (self.asking == 0 && self.open.values().any(|open| open.held != Held::Ended)).then_some(self.renew_at)
+        let has_claims = self.open.values().any(|open| open.is_placed && open.held != Held::Ended);
+        let at = Instant::ZERO + self.renew_at.since(Instant::ZERO + self.lead.min(MAX_LEAD));
+        (has_claims && !self.is_renewing).then_some(at)
     }
 
     /// The next deadline after `now`. Commands that are overdue wait for room, which an answer makes.
@@ -221,8 +248,11 @@ impl Claims {
 
     /// Notes the answer to a command. `is_done` is `None` if it is lost.
     pub(super) fn answered(&mut self, renewal: Renewal, is_done: Option<bool>) {
-        self.asking -= 1;
+        self.is_renewing &= !renewal.is_plain;
         if is_done == Some(true) {
+            if renewal.at + VALID >= self.confirmed {
+                self.renew_at = self.renew_at.max(self.by_node_clock(renewal.at) + RENEWAL);
+            }
             self.until = self.until.max(Some(renewal.at + VALID));
         }
         let Some((number, _)) = renewal.claim else { return };

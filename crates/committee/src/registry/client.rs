@@ -21,6 +21,8 @@ use crate::state::Answer;
 
 /// Time after which a write that failed is offered again.
 const RETRY: Duration = Duration::from_millis(500);
+/// Time after which a write counts as hung.
+const HUNG: Duration = Duration::from_secs(10);
 /// Time between two [`ClientNews::Holding`].
 const REMINDER: Duration = Duration::from_secs(1);
 /// Maximum time for which the answer to a founding waits until all live members know the committee.
@@ -32,7 +34,7 @@ const SPREAD: Duration = Duration::from_secs(2);
 /// lease of its claims by itself.
 #[derive(Debug)]
 pub struct Client {
-    committee: Committee<Registry>,
+    pub(super) committee: Committee<Registry>,
     claims: Claims,
     pub(super) checks: Checks,
     /// The commands in flight, by the committee's tickets.
@@ -260,7 +262,7 @@ impl Client {
         self.spreading.is_some()
     }
 
-    fn answer_to_caller<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asked: Ticket) -> Ticket {
+    pub(super) fn answer_to_caller<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asked: Ticket) -> Ticket {
         let ticket = self.next_ticket();
         self.asked.insert(asked, Purpose::Caller(ticket));
         self.advance(node, now);
@@ -360,7 +362,9 @@ impl Client {
     /// Reports that a write is on disk.
     pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
         if self.write.take_if(|(write, _)| write.number == number).is_some() {
-            self.has_changed |= self.health.refused.take().is_some();
+            self.has_changed |= self.health.is_down();
+            self.health.refused = None;
+            self.health.hung = None;
             self.committee.written(node, now, number);
             self.advance(node, now);
         }
@@ -376,6 +380,11 @@ impl Client {
         }
     }
 
+    /// When the write in flight counts as hung. The member then acts as if it were down, as after a failure.
+    fn hang_deadline(&self) -> Option<Instant> {
+        self.committee.log.writing_since().filter(|_| !self.health.is_down()).map(|since| since + HUNG)
+    }
+
     /// Whether the committee has done something that the client has not looked at.
     fn is_behind(&self) -> bool {
         !self.committee.news.is_empty() || self.revision != self.committee.revision
@@ -387,6 +396,7 @@ impl Client {
         // A lease that is over ends its claims before a late answer can extend it.
         self.update_claims(now);
         let until = self.claims.valid_until();
+        self.claims.lead = self.committee.delay();
         loop {
             while let Some(news) = self.committee.take_news() {
                 self.handle(now, news);
@@ -395,7 +405,11 @@ impl Client {
                 self.claims.needs_session() && !self.asked.values().any(|purpose| matches!(purpose, Purpose::Session));
             let (committee, asked) = (&mut self.committee, &mut self.asked);
             let mut ask = |command: &Command, purpose| {
-                committee.ask_for(node, now, &command.to_bytes()).map(|ticket| asked.insert(ticket, purpose)).is_ok()
+                let ticket = match purpose {
+                    Purpose::Lease(renewal) if renewal.is_plain => committee.ask_first(node, now, &command.to_bytes()),
+                    _ => committee.ask_for(node, now, &command.to_bytes()),
+                };
+                ticket.map(|ticket| asked.insert(ticket, purpose)).is_ok()
             };
             let has_asked = if needs_session {
                 ask(&Command::Read { key: String::new() }, Purpose::Session)
@@ -426,7 +440,9 @@ impl Client {
                 Some(Purpose::Caller(ticket)) => self.news.push_back(ClientNews::Answer { ticket, answer }),
                 Some(Purpose::Lease(renewal)) => self.renewed(now, renewal, answer),
                 Some(Purpose::Session) => {
-                    self.committee.machine().into_iter().for_each(|registry| self.claims.inherit(&registry.locks));
+                    if let Some(registry) = self.committee.machine() {
+                        self.claims.inherit(now, &registry.locks, self.committee.moment().clock);
+                    }
                 }
                 None => self.has_changed |= self.checks.handle_answer(ticket, answer.is_some()),
             },
@@ -464,7 +480,7 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
-        if self.health.refused.is_some() && matches!(event, Event::Direct(direct) if direct.port == PORT) {
+        if self.health.is_down() && matches!(event, Event::Direct(direct) if direct.port == PORT) {
             return true;
         }
         if matches!(event, Event::Acknowledged(acked) if self.spreading.is_some_and(|(version, _)| version == *acked)) {
@@ -479,7 +495,11 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
-        if self.health.refused.is_none() && Layer::<P>::poll_timeout(&self.committee).is_some_and(|due| due <= now) {
+        if self.hang_deadline().is_some_and(|at| at <= now) {
+            self.health.hung = self.committee.log.writing_since();
+            self.has_changed = true;
+        }
+        if !self.health.is_down() && Layer::<P>::poll_timeout(&self.committee).is_some_and(|due| due <= now) {
             self.committee.handle_timeout(node, now);
         }
         if let Some((_, offer)) = &mut self.write
@@ -495,11 +515,12 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let committee = Layer::<P>::poll_timeout(&self.committee).filter(|_| self.health.refused.is_none());
+        let committee = Layer::<P>::poll_timeout(&self.committee).filter(|_| !self.health.is_down());
         let retry = if let Some((_, Offer::At(at))) = self.write { Some(at) } else { None };
         [
             committee,
             retry,
+            self.hang_deadline(),
             self.spreading.map(|(_, until)| until),
             self.due,
             self.checks.deadline,

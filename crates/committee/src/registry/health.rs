@@ -19,11 +19,18 @@ pub(super) struct Health {
     pub(super) damage: Option<(Instant, usize)>,
     /// When the disk first refused the write that is in flight.
     pub(super) refused: Option<Instant>,
+    /// When the write began that has not ended in time.
+    pub(super) hung: Option<Instant>,
     voteless: Option<Instant>,
     liars: BTreeMap<NodeId, Instant>,
 }
 
 impl Health {
+    /// Whether the disk keeps this member from taking part.
+    pub(super) fn is_down(&self) -> bool {
+        self.refused.is_some() || self.hung.is_some()
+    }
+
     pub(super) fn update(&mut self, now: Instant, committee: &Committee<Registry>) {
         let lacks_vote = committee.wanted().contains(&committee.me) && !committee.has_vote();
         self.voteless = lacks_vote.then(|| self.voteless.unwrap_or(now));
@@ -41,9 +48,18 @@ impl Client {
         let (committee, health) = (self.committee(), &self.health);
         let is_long = |since: &Instant| now.since(*since) >= PATIENCE;
         let mut troubles = Vec::new();
+        if let Some((since, members)) = committee.history.differences() {
+            troubles.push(Trouble::OtherHistory { since, members, is_outvoted: committee.is_outvoted() });
+        }
+        let unproven = committee.learner.unproven_since().filter(|since| is_long(since) && committee.has_vote());
+        troubles.extend(unproven.map(|since| Trouble::Unproven { since }));
+        if committee.is_outvoted() {
+            return troubles;
+        }
+        troubles.extend(committee.seats_behind().map(|(member, since)| Trouble::SeatBehind { since, member }));
         if committee.mode(node) == Mode::ReadOnly {
             troubles.push(Trouble::NoMajority { since: committee.links.read_only_since().unwrap_or(now) });
-        } else if health.refused.is_none() {
+        } else if !health.is_down() {
             troubles.extend(committee.requests.waiting_since().filter(is_long).map(|since| Trouble::Stalled { since }));
         }
         troubles.extend(match health.damage {
@@ -51,6 +67,7 @@ impl Client {
             None => health.voteless.filter(is_long).map(|since| Trouble::NoVote { since }),
         });
         troubles.extend(health.refused.map(|since| Trouble::LogRefused { since }));
+        troubles.extend(health.hung.filter(|_| health.refused.is_none()).map(|since| Trouble::LogHung { since }));
         let rival = committee.discovery.rival();
         troubles.extend(rival.map(|(since, members)| Trouble::SecondCommittee { since, members }));
         let founding = committee.discovery.founding_waits().filter(|(since, _)| is_long(since));

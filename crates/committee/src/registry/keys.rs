@@ -56,6 +56,17 @@ impl Keys {
         keys.map(|(key, agreed)| (key.as_str(), agreed))
     }
 
+    /// Collects saved keys. `None` if they exceed a limit.
+    pub(super) fn collect(keys: impl IntoIterator<Item = (String, Agreed)>) -> Option<Self> {
+        let keys: BTreeMap<String, Agreed> = keys.into_iter().collect();
+        let bytes = keys.iter().map(|(key, agreed)| key.len() + agreed.value.len()).sum();
+        let is_valid = |(key, agreed): (&String, &Agreed)| {
+            (1..=MAX_KEY).contains(&key.len()) && agreed.value.len() <= MAX_VALUE && agreed.version > 0
+        };
+        let fits = bytes <= MAX_BYTES.1 && keys.len() <= MAX_KEYS && keys.iter().all(is_valid);
+        fits.then_some(Self { keys, bytes, is_extended: false })
+    }
+
     /// About the length of the keys in the state.
     pub(super) fn size(&self) -> usize {
         self.bytes + FIELDS * self.keys.len()

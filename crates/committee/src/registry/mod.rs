@@ -8,6 +8,7 @@ mod health;
 mod keys;
 mod locks;
 mod polls;
+mod restoring;
 
 use gossip_core::NodeId;
 

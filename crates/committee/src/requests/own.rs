@@ -1,6 +1,7 @@
 //! The commands of this member that are not decided yet.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use gossip_core::NodeId;
 
@@ -11,6 +12,10 @@ use crate::wire::batch::Commands;
 pub(crate) const MAX_WAITING: usize = 256;
 /// Length of a message from which on nothing more is added.
 const FULL: usize = 800;
+/// Length up to which a command is sent even if the window is full.
+const SHORT: usize = 32;
+/// Length of the first commands that a repetition has. The others cannot be decided before them.
+const REPEATED: usize = 16 << 10;
 
 /// Names a command until its outcome is known. Unique within one generation of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,12 +30,14 @@ pub(crate) struct Own {
     waiting: VecDeque<(Ticket, Vec<u8>)>,
     /// How many of them the committee was asked for.
     asked: usize,
+    /// The length of those.
+    asked_bytes: usize,
     tickets: u64,
 }
 
 impl Own {
     pub(crate) fn new(generation: u64) -> Self {
-        Self { generation, done: 0, waiting: VecDeque::new(), asked: 0, tickets: 0 }
+        Self { generation, done: 0, waiting: VecDeque::new(), asked: 0, asked_bytes: 0, tickets: 0 }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -55,6 +62,13 @@ impl Own {
         ticket
     }
 
+    /// Adds a command before all that the committee was not asked for yet.
+    pub(crate) fn push_first(&mut self, command: Vec<u8>) -> Ticket {
+        let ticket = self.ticket();
+        self.waiting.insert(self.asked, (ticket, command));
+        ticket
+    }
+
     pub(crate) fn ticket(&mut self) -> Ticket {
         self.tickets += 1;
         Ticket(self.tickets)
@@ -64,22 +78,61 @@ impl Own {
         self.waiting.push_back((ticket, command));
     }
 
+    /// Whether a command of this generation was decided.
+    pub(crate) fn has_decided(&self) -> bool {
+        self.done > 0
+    }
+
     /// Whether the committee was asked for some of the commands.
     pub(crate) fn is_asking(&self) -> bool {
         self.asked > 0
     }
 
-    /// The commands to ask for: those that are new, or all. A message may be as long as a batch.
-    pub(crate) fn commands(&mut self, me: NodeId, all: bool, batch: usize, signing: &Signing) -> Vec<Commands> {
-        let skipped = if all { 0 } else { self.asked };
-        self.asked = self.waiting.len();
+    /// Whether commands wait that the committee was not asked for.
+    pub(crate) fn has_unasked(&self) -> bool {
+        self.asked < self.waiting.len()
+    }
+
+    /// Whether the next of those may be sent, if `window` bytes may be in flight.
+    pub(crate) fn may_ask(&self, window: usize) -> bool {
+        self.waiting.get(self.asked).is_some_and(|(_, command)| self.asked_bytes < window || command.len() <= SHORT)
+    }
+
+    /// Counts the commands that fit the window as asked for, and returns their places.
+    pub(crate) fn take_new(&mut self, window: usize) -> Range<usize> {
+        let first = self.asked;
+        while self.may_ask(window) {
+            self.asked_bytes += self.waiting[self.asked].1.len();
+            self.asked += 1;
+        }
+        first..self.asked
+    }
+
+    /// The places of the commands that a repetition has.
+    pub(crate) fn oldest(&self) -> Range<usize> {
+        let mut len = 0;
+        let mut count = 0;
+        while count < self.asked && len < REPEATED {
+            len += self.waiting[count].1.len();
+            count += 1;
+        }
+        0..count
+    }
+
+    /// The number of the command at a place.
+    pub(crate) fn number(&self, place: usize) -> u64 {
+        self.done + 1 + place as u64
+    }
+
+    /// Packs the commands at these places into messages. A message may be as long as a batch.
+    pub(crate) fn commands(&self, me: NodeId, places: Range<usize>, batch: usize, signing: &Signing) -> Vec<Commands> {
         let mut messages: Vec<Commands> = Vec::new();
-        let (mut len, full) = (0, batch.max(FULL));
-        for (number, (_, command)) in (self.done + 1..).zip(&self.waiting).skip(skipped) {
+        let mut len = 0;
+        for (number, (_, command)) in (self.number(places.start)..).zip(self.waiting.range(places)) {
             let command = signing.seal(self.generation, number, command.clone());
             len += command.len() + 2;
             match messages.last_mut() {
-                Some(message) if len <= full => message.list.push(command),
+                Some(message) if len <= batch.max(FULL) => message.list.push(command),
                 _ => {
                     len = command.len();
                     let list = vec![command];
@@ -95,6 +148,7 @@ impl Own {
         let count = last.saturating_sub(self.done).min(self.asked as u64);
         self.done = self.done.max(last);
         self.asked = self.asked.saturating_sub(count as usize);
+        self.asked_bytes -= self.waiting.range(..count as usize).map(|(_, command)| command.len()).sum::<usize>();
         self.waiting.drain(..count as usize).map(|(ticket, _)| ticket)
     }
 
@@ -110,5 +164,6 @@ impl Own {
         self.generation = generation;
         self.done = 0;
         self.asked = 0;
+        self.asked_bytes = 0;
     }
 }

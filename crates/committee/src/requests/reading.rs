@@ -160,7 +160,7 @@ impl<M: Machine> Committee<M> {
                 open.bounds.entry(self.me).or_insert(bound);
             }
             let (missing, candidates) = self.missing_bounds(&open);
-            if missing == 0 {
+            if missing == 0 && !self.is_outvoted() {
                 open.reads.into_iter().for_each(|(ticket, command)| self.answer_read(now, ticket, &command));
             } else if now.since(open.began) >= PATIENCE || self.state.is_some() && candidates.len() < missing {
                 // A seat that was upgraded meanwhile shows that by its answer.

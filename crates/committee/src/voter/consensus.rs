@@ -36,6 +36,10 @@ pub(crate) struct Consensus {
     driver: Driver<Cx>,
     /// When the height began, if it is in flight.
     pub(crate) began: Option<Instant>,
+    /// When the present round began.
+    pub(crate) round_began: Instant,
+    /// Time that is added to each timeout, for slow disks and links.
+    pub(crate) allowance: Duration,
     timers: Vec<(Instant, Timeout)>,
     /// Proposals of this member, by their rounds.
     proposed: BTreeMap<Round, Message>,
@@ -66,6 +70,8 @@ impl Consensus {
             seats,
             signing,
             began: None,
+            round_began: Instant::ZERO,
+            allowance: Duration::ZERO,
             timers: Vec::new(),
             proposed: BTreeMap::new(),
             repeat_at: Instant::FAR_FUTURE,
@@ -102,8 +108,10 @@ impl Consensus {
             return None;
         }
         self.began = Some(now);
+        self.round_began = now;
         self.repeat_at = now;
-        self.timers = running.into_iter().filter(|t| t.round == round).map(|t| (now + duration(t), t)).collect();
+        self.timers =
+            running.into_iter().filter(|t| t.round == round).map(|t| (now + duration(t, Duration::ZERO), t)).collect();
         if self.driver.step() == Step::Unstarted {
             return self.tell(now, Input::NewRound(self.height, round, self.proposer(round)), batch);
         }
@@ -123,7 +131,7 @@ impl Consensus {
             return None;
         }
         self.began = Some(now);
-        self.repeat_at = now + REPEAT;
+        self.repeat_at = now + REPEAT.max(self.allowance);
         self.tell(now, Input::NewRound(self.height, Round::ZERO, self.proposer(Round::ZERO)), batch)
     }
 
@@ -239,6 +247,9 @@ impl Consensus {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             self.records.push(Record::Told(input.clone()));
+            if matches!(input, Input::NewRound(..)) {
+                self.round_began = now;
+            }
             // The driver refuses an input that it has no use for, such as a vote for an old round.
             for output in self.driver.process(input).unwrap_or_default() {
                 match output {
@@ -249,7 +260,7 @@ impl Consensus {
                     Output::ScheduleTimeout(timeout) => {
                         let is_hopeless =
                             timeout.kind == TimeoutKind::Propose && self.is_down(self.proposer(timeout.round));
-                        let wait = if is_hopeless { Duration::ZERO } else { duration(timeout) };
+                        let wait = if is_hopeless { Duration::ZERO } else { duration(timeout, self.allowance) };
                         self.timers.push((now + wait, timeout));
                     }
                     Output::Propose(proposal) => {
@@ -260,7 +271,7 @@ impl Consensus {
                         let (round, message) = (proposal.round, self.carry(proposal));
                         self.proposed.insert(round, message.clone());
                         self.messages.push(message);
-                        self.repeat_at = now + REPEAT;
+                        self.repeat_at = now + REPEAT.max(self.allowance);
                     }
                     Output::Vote(vote) => {
                         self.has_spoken = true;
@@ -268,7 +279,7 @@ impl Consensus {
                         inputs.push_back(Input::Vote(vote.clone()));
                         if vote.value.is_nil() || vote.round != Round::ZERO || self.is_needed(&vote) {
                             self.messages.push(Message::Vote(vote));
-                            self.repeat_at = now + REPEAT;
+                            self.repeat_at = now + REPEAT.max(self.allowance);
                         } else {
                             self.repeat_at = now + SPARE;
                         }
@@ -308,7 +319,7 @@ impl Consensus {
     /// Says again what others may lack: the proposal, and all votes that this member knows of the round. Others may hear
     /// less than this one. With these votes they can follow, even if they hear nobody else.
     fn repeat(&mut self, now: Instant) {
-        self.repeat_at = now + REPEAT;
+        self.repeat_at = now + REPEAT.max(self.allowance);
         let round = self.driver.round();
         let voted = self.driver.last_prevote().and_then(|vote| match vote.value {
             NilOrVal::Val(id) => self.driver.valid_proposal_for_round_and_value(vote.round, id).cloned(),
@@ -339,9 +350,10 @@ impl Consensus {
     }
 }
 
-/// The time until a round gives up. It grows with each round, so that slow links are given enough of it.
-fn duration(timeout: Timeout) -> Duration {
-    let base = if timeout.kind == TimeoutKind::Propose { 250 } else { 100 };
+/// The time until a round gives up. It grows with each round, so that slow links are given enough of it. A vote needs
+/// less of the allowance than a proposal, which may wait for the decision before it.
+fn duration(timeout: Timeout, allowance: Duration) -> Duration {
+    let (base, allowance) = if timeout.kind == TimeoutKind::Propose { (250, allowance) } else { (100, allowance / 8) };
     let round = u64::from(timeout.round.as_u32().unwrap_or(0));
-    Duration::from_millis((base + 100 * round).min(3000))
+    Duration::from_millis((base + 100 * round).min(3000)) + allowance
 }

@@ -3,6 +3,7 @@
 mod consensus;
 #[cfg(test)]
 pub(crate) mod liars;
+mod pace;
 mod pool;
 pub(crate) mod roll_call;
 mod seat;
@@ -10,6 +11,7 @@ pub(crate) mod stats;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_malachitebft_core_driver::Input;
 use arc_malachitebft_core_types::Round;
@@ -26,6 +28,7 @@ use crate::wire::decision::{Decision, Votes};
 use crate::wire::message::Message;
 
 use self::consensus::Consensus;
+use self::pace::Pace;
 use self::pool::Pool;
 use self::roll_call::RollCall;
 use self::stats::{Stats, Turnout};
@@ -38,6 +41,9 @@ pub(crate) struct Voter {
     /// The log's records of the decision in flight. The consensus hears them before anything else.
     resume: Vec<Input<Cx>>,
     pool: Pool,
+    pace: Pace,
+    /// No decision begins before this time.
+    paused_until: Option<Instant>,
     /// Members that this one has accused of lying.
     accused: BTreeSet<NodeId>,
     /// Whether this member is about to stop.
@@ -90,6 +96,7 @@ impl Voter {
     /// Drops all that belongs to a state that is dropped.
     pub(crate) fn abandon(&mut self) {
         self.consensus = None;
+        self.paused_until = None;
         self.resume.clear();
         self.pool = Pool::default();
     }
@@ -98,8 +105,16 @@ impl Voter {
         self.accused.clear();
     }
 
-    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.consensus.as_ref().and_then(Consensus::poll_timeout)
+    pub(crate) fn note_sync(&mut self, time: Duration) {
+        self.pace.note_sync(time);
+    }
+
+    pub(crate) fn allowance(&self) -> Duration {
+        self.pace.allowance()
+    }
+
+    pub(crate) fn pause(&mut self, until: Instant) {
+        self.paused_until = Some(until);
     }
 }
 
@@ -145,12 +160,22 @@ impl<M: Machine> Committee<M> {
     }
 
     pub(crate) fn handle_round_timeout(&mut self, now: Instant) {
-        self.drive(now, |consensus, batch| consensus.handle_timeout(now, batch));
+        if !self.journal.is_syncing() {
+            self.drive(now, |consensus, batch| consensus.handle_timeout(now, batch));
+        }
+    }
+
+    /// The next deadline of the voter. No round gives up while this member's own vote waits for the disk.
+    pub(crate) fn voter_timeout(&self) -> Option<Instant> {
+        let consensus = self.voter.consensus.as_ref().filter(|_| !self.journal.is_syncing());
+        self.voter.paused_until.or_else(|| consensus.and_then(Consensus::poll_timeout).or_else(|| self.due_at()))
     }
 
     /// Begins a decision if there is a reason. Returns whether it did.
     pub(crate) fn start_if_due(&mut self, now: Instant) -> bool {
-        let is_due = self.has_vote() && !self.voter.is_deciding() && self.is_due(now);
+        self.voter.paused_until.take_if(|until| *until <= now);
+        let is_idle = self.has_vote() && !self.voter.is_deciding() && self.voter.paused_until.is_none();
+        let is_due = is_idle && self.is_due(now) && !self.is_outvoted();
         if is_due {
             self.ask_for_large_batches(now);
             self.drive(now, |consensus, batch| consensus.start(now, batch));
@@ -165,7 +190,10 @@ impl<M: Machine> Committee<M> {
     }
 
     /// When a decision is due even if nobody asks for one.
-    pub(crate) fn due_at(&self) -> Option<Instant> {
+    fn due_at(&self) -> Option<Instant> {
+        if self.is_outvoted() {
+            return None;
+        }
         let state = self.state.as_ref().filter(|_| self.voter.consensus.as_ref().is_some_and(|c| !c.is_started()))?;
         let rest = state.machine.deadline()?.saturating_sub(state.now.clock);
         Some(self.clock.after(rest))
@@ -211,7 +239,11 @@ impl<M: Machine> Committee<M> {
             let batch = Batch { by: self.me, elapsed, commands, extends: false };
             Batch { extends: may_extend && state.needs_extension(batch.len()), ..batch }.encode()
         };
+        consensus.allowance = self.voter.pace.allowance();
         let decided = step(consensus, &batch);
+        if decided.is_some() {
+            self.voter.pace.note_round(now.since(consensus.round_began));
+        }
         let messages = std::mem::take(&mut consensus.messages);
         let has_spoken = std::mem::take(&mut consensus.has_spoken);
         for record in consensus.records.drain(..) {
@@ -270,7 +302,7 @@ impl<M: Machine> Committee<M> {
         if self.voter.pool.exceeds(self.full_batch()) && self.are_all_current() {
             let command = state::enlarge(state.changed);
             if !self.requests.contains(&command) {
-                self.request(now, command);
+                self.request_first(now, command);
             }
         }
     }

@@ -15,6 +15,10 @@ const MAX_BYTES: usize = 1 << 18;
 const MAX_MEMBERS: usize = 1024;
 /// Length of the fields before the commands of a member, at most.
 const HEADER: usize = 40;
+/// Length up to which all waiting commands of a member may pass those of others. A signed renewal of a lease is shorter.
+const SHORT: usize = 160;
+/// Length by which such commands may exceed a batch that is too long for a datagram anyway.
+const EXTRA: usize = 1000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
@@ -99,6 +103,30 @@ impl Pool {
     /// Collects commands for a batch of about `full` bytes: of each member the next ones without a gap. A long command gets a
     /// batch of its own.
     pub(crate) fn batch(&self, full: usize, next: impl Fn(NodeId, u64) -> Option<u64>) -> Vec<Commands> {
+        let mut batch = self.in_turn(full, &next);
+        if batch.iter().flat_map(|commands| &commands.list).map(Vec::len).sum::<usize>() <= EXTRA {
+            return batch;
+        }
+
+        // A renewal of a lease must not wait for the long commands of all other members.
+        let mut room = EXTRA;
+        for (from, waiting) in self.members.iter().filter(|(_, waiting)| waiting.bytes <= SHORT) {
+            let Some(first) = next(*from, waiting.generation) else { continue };
+            let Some(command) = waiting.commands.get(&first) else { continue };
+            let Some(rest) = room.checked_sub(HEADER + command.len()) else { break };
+            if batch.iter().all(|commands| commands.from != *from) {
+                room = rest;
+                // The last member of a batch marks whose turn is next.
+                batch.insert(
+                    0,
+                    Commands { from: *from, generation: waiting.generation, first, list: vec![command.clone()] },
+                );
+            }
+        }
+        batch
+    }
+
+    fn in_turn(&self, full: usize, next: impl Fn(NodeId, u64) -> Option<u64>) -> Vec<Commands> {
         let after = self.members.range(self.last.unwrap_or(NodeId::from_bytes([0; 16]))..);
         let (after, before) = (after.filter(|(from, _)| Some(**from) != self.last), self.members.iter());
         let before = before.take_while(|(from, _)| self.last.is_some_and(|last| **from <= last));

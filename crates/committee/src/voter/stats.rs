@@ -57,10 +57,15 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Number of seats that may still fail before the committee is read-only. `None` if it is, or if there is none.
+    /// A seat that runs but does not catch up counts as failed.
     pub fn spare<P: Peer>(&self, node: &Node<P>) -> Option<usize> {
         let seats = self.seats();
-        let counts = |id: NodeId| if id == self.me { self.has_vote() } else { self.reaches(node, id) };
-        seats.iter().filter(|id| counts(**id)).count().checked_sub(self.faults().quorum(seats.len()).max(1))
+        let takes_part = |id: NodeId| self.reaches(node, id) && !self.history.differs(id);
+        let counts = |id: NodeId| if id == self.me { self.has_vote() } else { takes_part(id) };
+        let spare =
+            seats.iter().filter(|id| counts(**id)).count().checked_sub(self.faults().quorum(seats.len()).max(1))?;
+        let behind = self.seats_behind().filter(|(id, _)| takes_part(*id)).count();
+        (!self.is_outvoted()).then_some(spare.saturating_sub(behind))
     }
 
     /// Counts a decision, before it is applied.

@@ -41,6 +41,9 @@ pub(crate) enum Message {
     Bound { question: Question, born: u64, height: u64, signature: Signature },
     /// A piece of messages that fit no datagram, with the checksum and the length of them all.
     Piece { sum: u64, len: u64, index: u64, bytes: Vec<u8> },
+    /// The digest of the sender's history up to a height, or 0 if that differs from the receiver's. Version 0.1.2 stops
+    /// reading at this kind, so it follows [`Self::Version`].
+    Digest { height: u64, digest: u64 },
 }
 
 impl Message {
@@ -114,6 +117,11 @@ impl Message {
                 [*len, *index].into_iter().for_each(|field| out.put_integer(field));
                 out.put_block(bytes);
             }
+            Self::Digest { height, digest } => {
+                out.push(13);
+                out.put_integer(*height);
+                out.put_fixed(*digest);
+            }
         }
     }
 
@@ -147,6 +155,7 @@ impl Message {
                 index: reader.integer()?,
                 bytes: reader.block()?.to_vec(),
             },
+            13 => Self::Digest { height: reader.integer()?, digest: reader.fixed()? },
             _ => return None,
         })
     }
@@ -285,6 +294,7 @@ pub(crate) mod tests {
                 index,
                 bytes
             }),
+            (height(), height()).prop_map(|(height, digest)| Message::Digest { height, digest }),
             height().prop_map(Message::Need),
             height().prop_map(Message::At),
             (height(), decision).prop_map(|(height, (value, round, votes))| {

@@ -25,3 +25,17 @@ fn a_restart_frees_no_lock_before_its_lease_is_over() {
         assert_eq!(claims, [1, 1, 1], "nothing of the old life is left");
     }
 }
+
+#[test]
+fn a_member_that_restarts_again_and_again_does_not_keep_its_old_lock() {
+    let mut world = World::seated(1, 4, 3);
+    world.claim(3, "door");
+    let waiter = world.claim(1, "door");
+    for _ in 0..6 {
+        world.start(3);
+        world.wait(5 * SECOND, |world| world.with(3, |client, _, _| client.committee().id().is_some()));
+        world.claim(3, "door");
+        world.run(4 * SECOND);
+    }
+    assert!(world.holds(1, waiter));
+}

@@ -53,6 +53,12 @@ fn vote(kind: VoteType, value: NilOrVal<Id>) -> Vote {
 }
 
 #[test]
+fn a_digest_has_its_bytes() {
+    let digest = Message::Digest { height: 1000, digest: 0x0102_0304_0506_0708 };
+    check("0de8070807060504030201\n", &[digest], Message::write, Message::read);
+}
+
+#[test]
 fn messages_have_their_released_bytes() {
     let signature = || Signature::read(&mut Reader::new(&[1; 97])).unwrap();
     let votes = || vec![(Place(0), Signature::default()), (Place(2), signature())];
