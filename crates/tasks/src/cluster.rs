@@ -256,6 +256,11 @@ impl Cluster {
         self.live.keys().copied()
     }
 
+    /// Whether a member has a site. Versions up to 0.1.2 have none.
+    pub(crate) fn has_site(&self, member: NodeId) -> bool {
+        self.sites.contains_key(&member)
+    }
+
     pub(crate) fn is_live(&self, member: NodeId) -> bool {
         self.live.contains_key(&member)
     }

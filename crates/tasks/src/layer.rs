@@ -9,6 +9,7 @@ use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
 use crate::store::OriginLog;
+use crate::store::ends::Mark;
 use crate::task::State;
 use crate::tasks::{ADVERT, PORT, Tasks};
 use crate::wire::Message;
@@ -93,7 +94,9 @@ impl<P: Peer> Layer<P> for Tasks {
     }
 
     fn has_news(&self) -> bool {
-        !self.news.is_empty() || self.store.unsaved.as_ref().is_some_and(|unsaved| !unsaved.is_empty())
+        !self.news.is_empty()
+            || !self.store.unsaved_marks.is_empty()
+            || self.store.unsaved.as_ref().is_some_and(|unsaved| !unsaved.is_empty())
     }
 }
 
@@ -132,6 +135,9 @@ impl Tasks {
             }
             Message::Stop(id) => self.stop_run(id),
             Message::Check(ids) => self.handle_check(ids),
+            Message::Refuse(ids) if ids.first().is_some_and(|id| Mark::begins_with(*id)) => {
+                self.handle_marks(from.id, &ids);
+            }
             Message::Refuse(ids) if ids.len() == 2 && ids[0].is_partial() => {
                 self.handle_origin(ids[0], ids[1].origin.id);
             }
@@ -152,7 +158,10 @@ impl Tasks {
             Message::Unstarted(id) => self.handle_unstarted(from.id, id),
             Message::Probe => (),
             Message::Want(id) if self.store.get(id).is_some() => self.outbox.copy(from.id, [id]),
-            Message::Want(id) => self.refuse(from.id, vec![id]),
+            Message::Want(id) => match self.mark_of(id) {
+                Some(mark) => self.send_marks(from.id, &[mark]),
+                None => self.refuse(from.id, vec![id]),
+            },
             Message::Begin(begin) => self.handle_begin(from, &begin),
             Message::Reply { transfer, reply } => self.handle_reply(from.id, transfer, reply),
             Message::Piece { transfer, offset, data } => self.handle_piece(from, transfer, offset, &data),
@@ -205,12 +214,17 @@ impl Tasks {
     }
 
     /// Takes the time, and follows the node if it has raised its generation. It does so when others remember a higher
-    /// one, as after a restart with a clock that was set back. Returns whether it has.
+    /// one, as after a restart with a clock that was set back. Returns whether that or a sleep has changed anything.
     #[inline(never)]
     pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         self.now = now;
+        let slept = node.slept().saturating_sub(core::mem::replace(&mut self.slept, node.slept()));
+        if !slept.is_zero() {
+            self.store.hasten_expiries(slept);
+            self.expire_tasks();
+        }
         if self.me == node.identity() {
-            return false;
+            return !slept.is_zero();
         }
         self.me = node.identity();
         self.cluster.up(self.me);

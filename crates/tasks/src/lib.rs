@@ -36,7 +36,7 @@ pub use owner::routing::{InvalidNeeds, Load, Needs, rank_for_key};
 pub use replica::copies::Copies;
 pub use replica::placement::Site;
 pub use store::memory::LARGE;
-pub use store::save::Damaged;
+pub use store::save::{Age, Damaged};
 pub use task::{InvalidSkill, Outcome, Record, Skill, State, Task, TaskId};
 pub use tasks::Tasks;
 pub use trouble::Trouble;

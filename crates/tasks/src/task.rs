@@ -243,8 +243,33 @@ pub struct Record {
     pub(crate) holders: Holders,
     /// Whether this member is sure that the task has not started. Set only for a task that [`Self::is_lost_in_doubt`].
     pub(crate) is_unstarted: bool,
-    /// Former keepers that have sent an end. They show it until they drop their copies, so they learn of a better one.
-    pub(crate) former: Vec<NodeId>,
+    /// The time by which the submission and the end lie before the beginning of this member's clock.
+    pub(crate) submitted_before: Duration,
+    pub(crate) ended_before: Duration,
+    /// Whether it is a copy that lay on the disk for longer than earlier versions remember that its task has ended.
+    pub(crate) is_old_copy: bool,
+}
+
+/// A moment that may lie before the beginning of this member's clock, which an [`Instant`] cannot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    pub(crate) at: Instant,
+    /// The rest of its age, if `at` is zero.
+    pub(crate) before: Duration,
+}
+
+impl Moment {
+    pub(crate) fn new(at: Instant) -> Self {
+        Self { at, before: Duration::ZERO }
+    }
+
+    pub(crate) fn earlier(self, time: Duration) -> Self {
+        let clock = self.at.since(Instant::ZERO);
+        Self {
+            at: Instant::ZERO + clock.saturating_sub(time),
+            before: self.before.saturating_add(time.saturating_sub(clock)),
+        }
+    }
 }
 
 /// The state of the permission that [`Task::needs_permit`] demands.
@@ -278,8 +303,25 @@ impl Record {
             missing: Vec::new(),
             holders: Holders::NONE,
             is_unstarted: false,
-            former: Vec::new(),
+            submitted_before: Duration::ZERO,
+            ended_before: Duration::ZERO,
+            is_old_copy: false,
         }
+    }
+
+    /// When it came into its state.
+    pub(crate) fn changed(&self) -> Moment {
+        Moment { at: self.since, before: if self.has_ended() { self.ended_before } else { Duration::ZERO } }
+    }
+
+    pub(crate) fn set_changed(&mut self, moment: Moment) {
+        self.since = moment.at;
+        self.ended_before = moment.before;
+    }
+
+    pub(crate) fn set_submitted(&mut self, moment: Moment) {
+        self.submitted = moment.at;
+        self.submitted_before = moment.before;
     }
 
     /// Whether the task is over.

@@ -3,6 +3,8 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use core::hash::Hasher as _;
+use core::num::NonZeroU32;
+use core::time::Duration;
 
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 use siphasher::sip::SipHasher13;
@@ -35,6 +37,8 @@ pub struct Tasks {
     pub(crate) config: TasksConfig,
     pub(crate) me: Identity,
     pub(crate) now: Instant,
+    /// The value of [`Node::slept`] at that time.
+    pub(crate) slept: Duration,
     pub(crate) cluster: Cluster,
     pub(crate) store: Store,
 
@@ -68,6 +72,7 @@ impl Tasks {
         let mut tasks = Self {
             me,
             now: Instant::ZERO,
+            slept: node.slept(),
             cluster: Cluster::new(me.id),
             store: Store::new(config.max_bytes),
             owner: Owner::default(),
@@ -96,6 +101,12 @@ impl Tasks {
     /// messages. So all changes of one turn of the driver share their messages.
     pub fn flush_once_a_turn(&mut self) {
         self.defers = true;
+    }
+
+    /// Divides the times for which tasks are remembered, so that a short simulation meets them. Call it before the
+    /// first task.
+    pub fn shorten_horizons(&mut self, factor: NonZeroU32) {
+        self.store.haste = factor.get();
     }
 
     /// Maximum length of an input or a result, in bytes.

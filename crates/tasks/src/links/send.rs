@@ -226,8 +226,13 @@ impl Tasks {
 
     /// A record as its receiver can read it. `None` if it gets none, or gets it later.
     pub(crate) fn copy_for(&mut self, to: NodeId, id: TaskId) -> Option<Record> {
+        if let Some(mark) = self.mark_of(id) {
+            // The end was forgotten before its copy left.
+            self.send_marks(to, &[mark]);
+        }
         let version = if self.store.get(id)?.extras.as_bytes().is_empty() { Some(1) } else { self.version(to) };
-        let record = self.store.local_mut(id)?;
+        let is_released = !self.cluster.has_site(to);
+        let record = self.store.local_mut(id).filter(|it| !(it.is_old_copy && it.is_from_disk && is_released))?;
         record.missing.iter_mut().filter(|it| it.keeper == to).for_each(|missing| missing.is_refused = false);
         match version {
             None => self.greetings.hold_copy(to, id),

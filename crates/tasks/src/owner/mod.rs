@@ -31,7 +31,7 @@ use gossip_core::{Instant, NodeId};
 use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::owner::evidence::Lesson;
-use crate::task::{Outcome, Permit, Record, Skill, State, TaskId};
+use crate::task::{Moment, Outcome, Permit, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
@@ -187,17 +187,19 @@ impl Tasks {
     /// Ends a task.
     pub(crate) fn finish(&mut self, id: TaskId, outcome: Outcome, by: NodeId, result: Arc<[u8]>) {
         let is_final = id.origin.id == self.me.id;
-        self.close(id, State::Ended { outcome, by, result }, is_final, self.now);
+        self.close(id, State::Ended { outcome, by, result }, is_final, Moment::new(self.now));
     }
 
     /// Notes the end of a task, and tells everybody who should know.
-    pub(crate) fn close(&mut self, id: TaskId, end: State, is_final: bool, since: Instant) {
+    pub(crate) fn close(&mut self, id: TaskId, end: State, is_final: bool, since: Moment) {
         let Some(record) = self.store.get(id) else { return };
         let (worker, had_ended) = (record.worker(), record.has_ended());
         self.unline(id);
         self.owner.recovery.end(id);
         self.store.change(id, |record| {
-            (record.state, record.is_final, record.since) = (end, is_final, since);
+            record.state = end;
+            record.is_final = is_final;
+            record.set_changed(since);
             record.progress = None;
             if record.outcome() == Some(Outcome::Done) {
                 record.task.payload = [][..].into();
@@ -212,7 +214,9 @@ impl Tasks {
             _ => (),
         }
         self.share(id);
-        if !had_ended {
+        if had_ended {
+            self.correct_end(id);
+        } else {
             self.announce(id);
         }
     }

@@ -3,7 +3,9 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use gossip_core::{Instant, Node, NodeId, Peer};
+use core::time::Duration;
+
+use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
 use crate::extras::{Extras, MAX_EXTRAS};
 use crate::news::{News, SubmitError};
@@ -62,7 +64,7 @@ impl Tasks {
                 .iter()
                 .filter(|keeper| keeper.id != tasks.me.id)
                 .for_each(|keeper| record.note_missing(keeper.id, now, false));
-            if !tasks.store.insert(id, record) {
+            if !tasks.store.insert(now, id, record) {
                 return Err(SubmitError::Full { max: tasks.config.max_bytes });
             }
             tasks.owner.last += 1;
@@ -73,6 +75,24 @@ impl Tasks {
             tasks.check_pending_submit(id);
             Ok(id)
         })
+    }
+
+    /// The time since a task was submitted. It includes the time for which its members were off.
+    pub fn age(&self, now: Instant, id: TaskId) -> Option<Duration> {
+        self.store.get(id).map(|record| now.since(record.submitted).saturating_add(record.submitted_before))
+    }
+
+    /// The number below which all tasks of an origin have ended that [need a permit](Task::needs_permit). `None` unless
+    /// this member is their owner.
+    pub fn permits_used_below(&mut self, origin: Identity) -> Option<u64> {
+        let log = self.store.logs.get(&origin);
+        let open = log.filter(|log| log.open > 0).into_iter().flat_map(|log| &log.records);
+        let first = open
+            .filter(|(_, record)| record.task.needs_permit && !record.has_ended())
+            .map(|(number, _)| *number)
+            .next();
+        let is_taking_over = log.is_some_and(|log| log.role != Role::Owner);
+        (!is_taking_over && self.is_owner(TaskId { origin, number: 0 })).then_some(first.unwrap_or(u64::MAX))
     }
 
     /// The task that was submitted at this member with the same idempotency key.

@@ -2,6 +2,7 @@
 
 pub(crate) mod copies;
 pub(crate) mod drain;
+mod forgotten;
 pub(crate) mod holders;
 pub(crate) mod placement;
 mod rebalance;
@@ -63,23 +64,32 @@ impl Tasks {
         let replica_set = self.cluster.replica_set(id.origin.id);
         if let Some((_, others)) = replica_set.split_first().filter(|(owner, _)| owner.id == self.me.id) {
             others.iter().for_each(|keeper| self.outbox.copy(keeper.id, [id]));
-            let former = self.store.get(id).into_iter().flat_map(|record| &record.former);
-            former.for_each(|keeper| self.outbox.copy(*keeper, [id]));
         }
+    }
+
+    /// Sends a task's new end to the members that may show the one that it has replaced.
+    pub(crate) fn correct_end(&mut self, id: TaskId) {
+        let Some(log) = self.store.logs.get(&id.origin) else { return };
+        let members = log.former.iter().copied().chain(log.told.iter().map(|keeper| keeper.id));
+        members.filter(|member| self.cluster.is_live(*member)).for_each(|member| self.outbox.copy(member, [id]));
     }
 
     /// Handles the records that another member sent. Returns those that found no room.
     pub(crate) fn handle_copies(&mut self, from: NodeId, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
         self.announce_drain(from);
         let mut refused = Vec::new();
+        let mut marks = Vec::new();
         for (id, record) in records {
-            let is_former = record.has_ended() && self.cluster.replica_set(id.origin.id).iter().all(|it| it.id != from);
+            if let Some(mark) = self.mark_against(id, &record) {
+                marks.push(mark);
+                continue;
+            }
             let theirs = record.state.clone();
             let mut is_news = true;
             if let Some(known) = self.store.local_mut(id) {
                 is_news = known.state != theirs;
-                if is_former && !known.former.contains(&from) {
-                    known.former.push(from);
+                if known.end_rank() > record.end_rank() && record.has_ended() {
+                    self.outbox.copy(from, [id]);
                 }
                 known.is_from_disk = false;
                 known.missing.retain(|missing| missing.keeper != from);
@@ -94,9 +104,11 @@ impl Tasks {
                     self.ask_successor(id.origin.id);
                 }
             }
+            self.store.logs.entry(id.origin).and_modify(|log| log.note_former(from));
             self.note_answer(from, id);
             self.fetched(from, id);
         }
+        self.send_marks(from, &marks);
         self.counters.refused += refused.len() as u64;
         refused
     }
@@ -124,7 +136,7 @@ impl Tasks {
         }
         self.open_log(id.origin, JOIN_TIME);
         let is_open = !record.has_ended();
-        if !self.store.insert(id, Record { is_from_disk: true, ..record }) {
+        if !self.store.insert(self.now, id, Record { is_from_disk: true, ..record }) {
             self.counters.refused += 1;
         } else if is_open {
             self.owner.recovery().begin(self.now, id);
@@ -137,8 +149,13 @@ impl Tasks {
     }
 
     fn add(&mut self, id: TaskId, record: Record) -> bool {
+        // A result that was forgotten for lack of memory must not come back and push a newer one out.
+        let is_tight = self.store.bytes() + record.size() > self.config.max_bytes / 2;
+        if is_tight && self.mark_of(id).is_some() && !self.is_fetching(id) {
+            return true;
+        }
         self.open_log(id.origin, GRACE);
-        if !self.store.insert(id, record) {
+        if !self.store.insert(self.now, id, record) {
             if id.origin != self.me && self.store.logs.get(&id.origin).is_some_and(|log| log.records.is_empty()) {
                 self.store.logs.remove(&id.origin);
             }
@@ -164,7 +181,8 @@ impl Tasks {
         }
         let (known, new) = (mine.end_rank(), theirs.end_rank());
         if new > known {
-            return self.close(id, theirs.state, theirs.is_final, theirs.since);
+            let since = theirs.changed();
+            return self.close(id, theirs.state, theirs.is_final, since);
         }
         if known.is_some() {
             // Other members may have the same wrong end.

@@ -64,6 +64,7 @@ impl Tasks {
                 self.supply_log(origin, is_new_owner);
             }
         }
+        self.hand_over_marks();
         self.claim_runs();
         self.review_restored();
         self.check_pending_submits();
@@ -102,6 +103,7 @@ impl Tasks {
         }
 
         let before = core::mem::replace(&mut log.told, others);
+        before.iter().for_each(|keeper| log.note_former(keeper.id));
         let was_steady = log.steady_at.replace(now + RECENT).is_some_and(|at| at <= now);
         for (number, record) in &mut log.records {
             // The owner has had time to send an old result to all keepers. So they need not send it to each other.

@@ -82,7 +82,7 @@ impl Tasks {
             // A keeper that misses the end would keep the task open.
             let is_awaited = |id| is_fresh(id) || self.transfers.is_copying(id) || self.outbox.is_copying(id);
             let Some(oldest) = self.store.ended().find(|id| !is_awaited(*id)) else { break };
-            self.store.remove(oldest);
+            self.store.forget_result(self.now, oldest);
         }
         self.store.bytes().saturating_add(needed) <= self.config.max_bytes
     }

@@ -1,5 +1,6 @@
 //! The records that a member keeps, in one log for each generation of an origin.
 
+pub(crate) mod ends;
 pub(crate) mod memory;
 pub(crate) mod save;
 
@@ -9,13 +10,16 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, NodeId};
 
+use self::ends::{Ends, KEEP_ENDS, Mark};
 use crate::replica::holders::Holders;
-use crate::task::{Outcome, Record, State, TaskId};
+use crate::task::{Moment, Outcome, Record, State, TaskId};
 
 /// Time for which a finished task is remembered.
 const KEEP_DONE: Duration = Duration::from_secs(3600);
 /// The same for a task that was not done, so that somebody can look into it.
 const KEEP_FAILED: Duration = Duration::from_secs(24 * 3600);
+/// Maximum number of former keepers that a log remembers.
+const MAX_FORMER: usize = 16;
 
 /// The part that a member plays for the tasks of one origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,11 +51,31 @@ pub(crate) struct OriginLog {
     pub(crate) drop_at: Option<Instant>,
     /// Numbers of the tasks that the application has fetched. They outlast the next drop.
     pub(crate) fetched: BTreeSet<u64>,
+    /// Members that have kept this log or sent records of it, the latest last. They show their results until they drop
+    /// the log, so they are told when one is replaced.
+    pub(crate) former: Vec<NodeId>,
 }
 
 impl OriginLog {
     pub(crate) fn new(role: Role, told: Vec<Identity>, drop_at: Option<Instant>) -> Self {
-        Self { role, records: BTreeMap::new(), open: 0, told, steady_at: None, drop_at, fetched: BTreeSet::new() }
+        Self {
+            role,
+            records: BTreeMap::new(),
+            open: 0,
+            told,
+            steady_at: None,
+            drop_at,
+            fetched: BTreeSet::new(),
+            former: Vec::new(),
+        }
+    }
+
+    pub(crate) fn note_former(&mut self, member: NodeId) {
+        self.former.retain(|other| *other != member);
+        if self.former.len() == MAX_FORMER {
+            self.former.remove(0);
+        }
+        self.former.push(member);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -67,12 +91,19 @@ pub(crate) struct Store {
     /// The share of ended tasks.
     ended_bytes: usize,
     max_bytes: usize,
+    /// The factor by which a simulation has shortened the times for which anything is remembered.
+    pub(crate) haste: u32,
     /// Tasks at their workers.
     running: BTreeSet<(NodeId, TaskId)>,
     /// Deadlines of waiting tasks.
     expiries: BTreeSet<(Instant, TaskId)>,
     /// When each ended task is forgotten.
     endings: BTreeSet<(Instant, TaskId)>,
+    /// When each of them ended. The oldest make room first.
+    ended_at: BTreeSet<(Instant, TaskId)>,
+    pub(crate) ends: Ends,
+    /// Marks from other members that the application has not saved yet.
+    pub(crate) unsaved_marks: Vec<Mark>,
     /// Tasks by their origin and their idempotency key.
     keys: BTreeMap<(NodeId, [u8; 16]), TaskId>,
     /// Tasks whose large input is in the changes that were saved.
@@ -89,9 +120,13 @@ impl Store {
             ended_bytes: 0,
             saved_inputs: BTreeSet::new(),
             max_bytes,
+            haste: 1,
             running: BTreeSet::new(),
             expiries: BTreeSet::new(),
             endings: BTreeSet::new(),
+            ended_at: BTreeSet::new(),
+            ends: Ends::default(),
+            unsaved_marks: Vec::new(),
             keys: BTreeMap::new(),
             unsaved: None,
         }
@@ -124,11 +159,11 @@ impl Store {
     }
 
     /// Adds a record to an existing log. Returns false if there is no room for it, even without old results.
-    pub(crate) fn insert(&mut self, id: TaskId, record: Record) -> bool {
+    pub(crate) fn insert(&mut self, now: Instant, id: TaskId, record: Record) -> bool {
         let size = record.size();
         while self.bytes + size > self.max_bytes {
-            match self.endings.pop_first() {
-                Some((_, oldest)) => _ = self.remove(oldest),
+            match self.ended_at.pop_first() {
+                Some((_, oldest)) => self.forget_result(now, oldest),
                 // A limit that was lowered must not cost a task that was acknowledged.
                 None if record.is_from_disk && !record.has_ended() => break,
                 None => return false,
@@ -149,6 +184,27 @@ impl Store {
             self.keys.remove(&(id.origin.id, key));
         }
         Some(record)
+    }
+
+    /// Removes a task that has ended, and keeps only its number.
+    pub(crate) fn forget_result(&mut self, now: Instant, id: TaskId) {
+        if self.remove(id).is_some() {
+            let left = KEEP_ENDS / self.haste;
+            self.ends.add(now, &Mark { origin: id.origin, numbers: id.number..=id.number, left });
+        }
+    }
+
+    /// Brings the expiry of all tasks closer, because the clock has stood still for this time.
+    pub(crate) fn hasten_expiries(&mut self, time: Duration) {
+        let expiring: Vec<TaskId> =
+            self.iter().filter(|(_, record)| record.expiry.is_some()).map(|(id, _)| id).collect();
+        for id in expiring {
+            self.index(id, false);
+            if let Some(record) = self.local_mut(id) {
+                record.expiry = record.expiry.map(|at| Moment::new(at).earlier(time).at);
+            }
+            self.index(id, true);
+        }
     }
 
     /// Changes a record. All changes go through here, because the indexes depend on its state.
@@ -193,7 +249,9 @@ impl Store {
             State::Ended { outcome, .. } => {
                 self.ended_bytes = if is_new { self.ended_bytes + size } else { self.ended_bytes - size };
                 let keep = if *outcome == Outcome::Done { KEEP_DONE } else { KEEP_FAILED };
-                (&mut self.endings, Some(record.since + keep))
+                let place = (record.since, id);
+                _ = if is_new { self.ended_at.insert(place) } else { self.ended_at.remove(&place) };
+                (&mut self.endings, Some(record.since + (keep / self.haste).saturating_sub(record.ended_before)))
             }
         };
         if let Some(at) = at {
@@ -236,18 +294,19 @@ impl Store {
     pub(crate) fn forget(&mut self, now: Instant) {
         while let Some((_, id)) = self.endings.first().copied().filter(|(at, _)| *at <= now) {
             self.endings.pop_first();
-            self.remove(id);
+            self.forget_result(now, id);
         }
+        self.ends.forget(now);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let first = [self.expiries.first(), self.endings.first()];
-        first.into_iter().flatten().map(|(at, _)| *at).min()
+        first.into_iter().flatten().map(|(at, _)| *at).chain(self.ends.poll_timeout()).min()
     }
 
-    /// The ended tasks, in the order in which they are forgotten.
+    /// The ended tasks, the oldest first.
     pub(crate) fn ended(&self) -> impl Iterator<Item = TaskId> + '_ {
-        self.endings.iter().map(|(_, id)| *id)
+        self.ended_at.iter().map(|(_, id)| *id)
     }
 
     pub(crate) fn ended_bytes(&self) -> usize {
@@ -283,18 +342,32 @@ mod tests {
     #[test]
     fn old_results_make_room_for_new_tasks_but_open_tasks_stay() {
         let (mut store, id) = store(2900);
-        assert!(store.insert(id(1), record(600)) && store.insert(id(2), record(600)));
-        assert!(!store.insert(id(3), record(600)), "two open tasks fill the store");
+        assert!(store.insert(Instant::ZERO, id(1), record(600)) && store.insert(Instant::ZERO, id(2), record(600)));
+        assert!(!store.insert(Instant::ZERO, id(3), record(600)), "two open tasks fill the store");
         store.change(id(1), end);
-        assert!(store.insert(id(3), record(600)));
+        assert!(store.insert(Instant::ZERO, id(3), record(600)));
         assert_eq!((store.get(id(1)), store.get(id(2)).is_some()), (None, true));
+    }
+
+    #[test]
+    fn an_old_failure_makes_room_before_a_new_result() {
+        let (mut store, id) = store(2900);
+        assert!(store.insert(Instant::ZERO, id(1), record(600)) && store.insert(Instant::ZERO, id(2), record(600)));
+        store.change(id(1), |record| {
+            record.state = State::Ended { outcome: Outcome::Failed, by: NodeId::from_name("b"), result: [][..].into() };
+        });
+        store.change(id(2), |record| record.since = Instant::ZERO + Duration::from_secs(1));
+        store.change(id(2), end);
+        assert!(store.insert(Instant::ZERO, id(3), record(600)));
+        assert_eq!((store.get(id(1)), store.get(id(2)).is_some()), (None, true));
+        assert!(store.ends.get(Instant::ZERO, id(1)).is_some());
     }
 
     #[test]
     fn the_indexes_follow_each_change() {
         let (mut store, id) = store(10_000);
         let worker = Identity::new(NodeId::from_name("w"), 1);
-        assert!(store.insert(id(1), record(0)));
+        assert!(store.insert(Instant::ZERO, id(1), record(0)));
         store.change(id(1), |record| record.state = State::Running(worker));
         assert!(store.running_at(worker.id).eq([id(1)]));
         store.change(id(1), end);

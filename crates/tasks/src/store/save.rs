@@ -8,13 +8,13 @@ use core::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 
+use super::ends::Mark;
 use crate::store::memory::LARGE;
-use crate::task::{Record, TaskId};
+use crate::task::{Moment, Record, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Reader, Writer};
 
-/// Copies for other members are worthless after this time: those members have forgotten finished tasks, and must not get
-/// them back as unfinished ones.
+/// Time after which versions up to 0.1.2 forget that a task has ended. They must not get an older copy as unfinished.
 const MAX_AGE: Duration = Duration::from_secs(3600);
 
 /// The error for saved tasks that cannot be read.
@@ -28,6 +28,15 @@ impl fmt::Display for Damaged {
 }
 
 impl core::error::Error for Damaged {}
+
+/// The age of saved tasks, for [`Tasks::restore_aged`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Age {
+    /// The time from this write to the member's last one. Results are kept that much shorter.
+    pub served: Duration,
+    /// The time since that last write. It counts only for the expiry of tasks, so no absence costs a result.
+    pub absent: Duration,
+}
 
 impl Tasks {
     /// Keeps a list of changed tasks from now on, for [`Tasks::save_changes`]. [`Layer::has_news`] is true while there are
@@ -47,9 +56,14 @@ impl Tasks {
             let is_saved = is_large && !self.store.saved_inputs.insert(id);
             match self.store.get(id) {
                 Some(record) if is_saved => writer.saved_again(id, record),
-                record => writer.saved(id, record),
+                Some(record) => writer.saved(id, Some(record)),
+                None => match self.store.ends.get(now, id) {
+                    Some(mark) => writer.saved_mark(&mark),
+                    None => writer.saved(id, None),
+                },
             }
         }
+        self.store.unsaved_marks.drain(..).for_each(|mark| writer.saved_mark(&mark));
         (!writer.bytes.is_empty()).then_some(writer.bytes)
     }
 
@@ -62,6 +76,9 @@ impl Tasks {
     pub fn save_in_pieces(&self, now: Instant) -> Vec<Arc<[u8]>> {
         let mut writer = Writer::new(now);
         writer.pieces = Some(Vec::new());
+        // Marks come first, because earlier versions take them for removals.
+        let ends = &self.store.ends;
+        ends.origins().flat_map(|origin| ends.marks(now, origin)).for_each(|mark| writer.saved_mark(&mark));
         self.store.iter().for_each(|(id, record)| writer.saved(id, Some(record)));
         writer.pieces.into_iter().flatten().chain([writer.bytes.into()]).collect()
     }
@@ -94,28 +111,69 @@ impl Tasks {
         age: Duration,
         bytes: &[u8],
     ) -> Result<(), Damaged> {
+        self.restore_aged(node, now, Age { served: Duration::ZERO, absent: age }, bytes)
+    }
+
+    /// As [`Tasks::restore`], for one of several writes.
+    ///
+    /// # Errors
+    /// If the bytes are damaged. Tasks before the damage are restored.
+    pub fn restore_aged<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        age: Age,
+        bytes: &[u8],
+    ) -> Result<(), Damaged> {
         self.act(node, now, |tasks| {
             let mut reader = Reader::new(now, bytes);
             while !reader.is_empty() {
-                let (id, mut record, lacks_input) = reader.saved().ok_or(Damaged)?;
-                if let Some(record) = record.as_mut().filter(|_| lacks_input) {
-                    // The input is missing if its record was too old, found no room, or was never written.
-                    let Some(known) = tasks.store.get(id).filter(|known| !known.task.payload.is_empty()) else {
-                        continue;
-                    };
-                    record.task.payload = Arc::clone(&known.task.payload);
-                }
-                if tasks.store.get(id).is_some_and(|known| known.is_from_disk) {
-                    tasks.store.remove(id);
-                    tasks.owner.recovery().end(id);
-                }
-                let is_of_use = id.origin.id == tasks.me.id || age < MAX_AGE;
-                if let Some(mut record) = record.filter(|_| is_of_use) {
-                    record.expiry = record.expiry.map(|at| at.max(now + age).since(now + age)).map(|left| now + left);
-                    tasks.restore_record(id, record);
+                match reader.saved().ok_or(Damaged)? {
+                    (head, None, _) if Mark::begins_with(head) => {
+                        let mut next = || reader.saved().map(|(id, ..)| id).ok_or(Damaged);
+                        let mark = Mark::from_ids(&[head, next()?, next()?]).ok_or(Damaged)?;
+                        tasks.restore_mark(&Mark { left: mark.left.saturating_sub(age.served), ..mark });
+                    }
+                    (id, None, _) => tasks.drop_restored(id),
+                    (id, Some(record), lacks_input) => tasks.restore_saved(id, record, lacks_input, age),
                 }
             }
             Ok(())
         })
+    }
+
+    /// Removes a record that an earlier write has restored.
+    fn drop_restored(&mut self, id: TaskId) {
+        if self.store.get(id).is_some_and(|known| known.is_from_disk) {
+            self.store.remove(id);
+            self.owner.recovery().end(id);
+        }
+    }
+
+    fn restore_mark(&mut self, mark: &Mark) {
+        // A single task was forgotten here. A range has come from another member, and left the results here as they were.
+        if mark.numbers.start() == mark.numbers.end() {
+            self.drop_restored(TaskId { origin: mark.origin, number: *mark.numbers.start() });
+        }
+        self.store.ends.add(self.now, mark);
+    }
+
+    fn restore_saved(&mut self, id: TaskId, mut record: Record, lacks_input: bool, age: Age) {
+        if lacks_input {
+            // The input is missing if its record found no room, or was never written.
+            let Some(known) = self.store.get(id).filter(|known| !known.task.payload.is_empty()) else { return };
+            record.task.payload = Arc::clone(&known.task.payload);
+        }
+        self.drop_restored(id);
+
+        let total = age.served.saturating_add(age.absent);
+        record.expiry = record.expiry.map(|at| self.now + at.since(self.now).saturating_sub(total));
+        record.set_submitted(Moment { at: record.submitted, before: record.submitted_before }.earlier(total));
+        if record.has_ended() {
+            record.set_changed(record.changed().earlier(age.served));
+        }
+        record.is_old_copy =
+            id.origin.id != self.me.id && !record.has_ended() && age.absent >= MAX_AGE / self.store.haste;
+        self.restore_record(id, record);
     }
 }

@@ -32,6 +32,7 @@ pub(crate) enum Message {
     /// Owner to worker: reports of these tasks are overdue. Does the worker still have them?
     Check(Vec<(TaskId, u32)>),
     /// The sender has no room for copies of these tasks, or does not know them. A partial id may be followed by the whole one.
+    /// The list may also consist of [marks](crate::store::ends::Mark).
     Refuse(Vec<TaskId>),
     /// The sender takes part in this protocol, and asks whether the receiver does.
     Hello { asks: bool },

@@ -8,7 +8,8 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use super::{Begin, CHOOSE_BEST, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
 use crate::extras::Extras;
-use crate::task::{MAX_PROGRESS, Outcome, Record, Skill, State, Task, TaskId};
+use crate::store::ends::Mark;
+use crate::task::{MAX_PROGRESS, Moment, Outcome, Record, Skill, State, Task, TaskId};
 
 /// Reads the parts of a message. Each method returns `None` at an invalid one.
 pub(crate) struct Reader<'a> {
@@ -98,9 +99,8 @@ impl<'a> Reader<'a> {
     }
 
     /// A moment in the past.
-    fn past(&mut self) -> Option<Instant> {
-        let age = u64::try_from(self.time()??.as_micros()).unwrap_or(u64::MAX);
-        Some(Instant::from_micros(self.now.as_micros().saturating_sub(age)))
+    fn past(&mut self) -> Option<Moment> {
+        Some(Moment::new(self.now).earlier(self.time()??))
     }
 
     pub(super) fn task(&mut self) -> Option<(Task, Extras)> {
@@ -124,9 +124,11 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn record(&mut self) -> Option<(TaskId, Record)> {
-        let (id, starts) = (self.id()?, self.u32()?);
+        let (id, starts) = (self.id().filter(|id| !Mark::begins_with(*id))?, self.u32()?);
         let (submitted, since, (task, extras)) = (self.past()?, self.past()?, self.task()?);
-        let record = Record { extras, starts, since, submitted, ..Record::new(task, self.now) };
+        let mut record = Record { extras, starts, ..Record::new(task, self.now) };
+        record.set_submitted(submitted);
+        record.set_changed(since);
         let kind = self.u8()?;
         let outcome = match kind & !FINAL {
             0 if kind == 0 => return Some((id, record)),

@@ -8,6 +8,7 @@ use gossip_collections::varint;
 use gossip_core::{Identity, Instant};
 
 use super::{BEGIN, Begin, CHOOSE_BEST, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
+use crate::store::ends::Mark;
 use crate::store::memory::LARGE;
 use crate::task::{Outcome, Record, State, Task, TaskId};
 
@@ -94,8 +95,8 @@ impl Writer {
     pub(crate) fn record(&mut self, id: TaskId, record: &Record) {
         self.id(id);
         self.varint(record.starts.into());
-        self.time(Some(self.now.since(record.submitted)));
-        self.time(Some(self.now.since(record.since)));
+        self.time(Some(self.now.since(record.submitted).saturating_add(record.submitted_before)));
+        self.time(Some(self.now.since(record.since).saturating_add(record.changed().before)));
         // The receiver has another clock, so it gets the time that is left.
         let expires = record.expiry.map(|at| at.since(self.now));
         self.task(&Task { expires, ..record.task.clone() }, record.extras.as_bytes());
@@ -127,6 +128,10 @@ impl Writer {
             Some(record) => self.record(id, record),
             None => self.id(id),
         }
+    }
+
+    pub(crate) fn saved_mark(&mut self, mark: &Mark) {
+        mark.to_ids().into_iter().for_each(|id| self.saved(id, None));
     }
 
     /// A record whose input was saved before.

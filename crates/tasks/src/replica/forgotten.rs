@@ -1,0 +1,88 @@
+//! Copies of tasks that have ended and are forgotten. They must not start again.
+//!
+//! The keepers of an origin hand each other the numbers of such tasks, as they do records. A member that still has one
+//! open drops it. Where it was submitted somebody may wait for it, so it ends as lost there.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use gossip_core::{Identity, NodeId};
+
+use crate::store::ends::Mark;
+use crate::task::{Moment, Outcome, Record, State, TaskId};
+use crate::tasks::Tasks;
+
+/// Maximum length of a mark in a message.
+const MARK_LEN: usize = 60;
+/// The reason of a task that ends so.
+const FORGOTTEN: &[u8] = b"it ended while this member was away, and its result is forgotten";
+
+impl Tasks {
+    /// The mark of a task of which this member knows only that it has ended.
+    pub(crate) fn mark_of(&self, id: TaskId) -> Option<Mark> {
+        self.store.ends.get(self.now, id).filter(|_| self.store.get(id).is_none())
+    }
+
+    /// The mark of a task, if a copy of it says less than that.
+    pub(super) fn mark_against(&self, id: TaskId, copy: &Record) -> Option<Mark> {
+        let has_result = matches!(&copy.state, State::Ended { result, .. } if **result != *FORGOTTEN);
+        self.mark_of(id).filter(|_| !has_result)
+    }
+
+    pub(crate) fn send_marks(&mut self, to: NodeId, marks: &[Mark]) {
+        for marks in marks.chunks((self.lanes.datagram / MARK_LEN).max(1)) {
+            self.refuse(to, marks.iter().flat_map(Mark::to_ids).collect());
+        }
+    }
+
+    /// Sends the marks of each origin to its new keepers, if this member is one of the old or the new ones.
+    pub(super) fn hand_over_marks(&mut self) {
+        let mut by_keeper: BTreeMap<NodeId, Vec<Mark>> = BTreeMap::new();
+        for origin in self.store.ends.origins().collect::<Vec<Identity>>() {
+            let keepers = self.cluster.replica_set(origin.id);
+            let Some(before) = self.store.ends.replace_keepers(origin, &keepers) else { continue };
+            if before.is_empty() || before.contains(&self.me) || keepers.contains(&self.me) {
+                for keeper in keepers.iter().filter(|keeper| keeper.id != self.me.id && !before.contains(keeper)) {
+                    by_keeper.entry(keeper.id).or_default().extend(self.store.ends.marks(self.now, origin));
+                }
+            }
+        }
+        by_keeper.into_iter().for_each(|(keeper, marks)| self.send_marks(keeper, &marks));
+    }
+
+    /// Handles the marks that another member sent.
+    pub(crate) fn handle_marks(&mut self, from: NodeId, ids: &[TaskId]) {
+        let mut by_keeper: BTreeMap<NodeId, Vec<Mark>> = BTreeMap::new();
+        for mark in ids.chunks(3).filter_map(Mark::from_ids) {
+            let first = TaskId { origin: mark.origin, number: *mark.numbers.start() };
+            self.drop_marked(&mark);
+            if self.store.ends.add(self.now, &mark) {
+                self.store.unsaved_marks.extend(self.store.unsaved.is_some().then(|| mark.clone()));
+                let keepers = self.cluster.replica_set(mark.origin.id);
+                for keeper in keepers.iter().filter(|keeper| ![from, self.me.id].contains(&keeper.id)) {
+                    by_keeper.entry(keeper.id).or_default().push(mark.clone());
+                }
+            }
+            // It may be the answer to a question.
+            self.note_answer(from, first);
+            self.fetched(from, first);
+        }
+        by_keeper.into_iter().for_each(|(keeper, marks)| self.send_marks(keeper, &marks));
+    }
+
+    fn drop_marked(&mut self, mark: &Mark) {
+        let Some(log) = self.store.logs.get(&mark.origin).filter(|log| log.open > 0) else { return };
+        let open = log.records.range(mark.numbers.clone()).filter(|(_, record)| !record.has_ended());
+        let open: Vec<TaskId> = open.map(|(number, _)| TaskId { origin: mark.origin, number: *number }).collect();
+        for id in open {
+            if id.origin.id == self.me.id {
+                let end = State::Ended { outcome: Outcome::Lost, by: self.me.id, result: FORGOTTEN.into() };
+                self.close(id, end, false, Moment::new(self.now));
+            } else {
+                self.unline(id);
+                self.owner.recovery().end(id);
+                self.store.remove(id);
+            }
+        }
+    }
+}

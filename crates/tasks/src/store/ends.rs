@@ -1,0 +1,193 @@
+//! The numbers of the tasks that have ended and are forgotten. A member that was away may still have such a task open.
+//!
+//! Tasks end roughly in their order, so a few ranges hold all numbers of an origin.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
+use core::time::Duration;
+
+use gossip_core::{Identity, Instant};
+
+use crate::task::TaskId;
+
+/// Time for which an origin's numbers are remembered after its last task was forgotten.
+pub(crate) const KEEP_ENDS: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Maximum number of origins, of the ranges of one, and of all ranges. The oldest go first.
+const MAX_ORIGINS: usize = 2048;
+const MAX_RANGES_EACH: usize = 1024;
+const MAX_RANGES: usize = 65_536;
+/// The lowest number that no task has.
+const MARK: u64 = 1 << 63;
+
+/// Says that some tasks of an origin have ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Mark {
+    pub(crate) origin: Identity,
+    pub(crate) numbers: RangeInclusive<u64>,
+    /// Time for which that is still remembered.
+    pub(crate) left: Duration,
+}
+
+impl Mark {
+    /// Whether an id begins a mark, and so belongs to no task.
+    pub(crate) fn begins_with(id: TaskId) -> bool {
+        id.number >= MARK
+    }
+
+    /// A mark is written as three ids: one with the time, the first task and the last. Messages and files of earlier
+    /// versions have lists of tasks that their sender lacks. There these ids say nothing wrong.
+    pub(crate) fn to_ids(&self) -> [TaskId; 3] {
+        let numbers = [MARK + self.left.as_secs(), *self.numbers.start(), *self.numbers.end()];
+        numbers.map(|number| TaskId { origin: self.origin, number })
+    }
+
+    pub(crate) fn from_ids(ids: &[TaskId]) -> Option<Self> {
+        let [head, first, last] = ids else { return None };
+        let left = Duration::from_secs(head.number.checked_sub(MARK)?);
+        let is_valid = first.origin == head.origin && last.origin == head.origin && first.number <= last.number;
+        (is_valid && last.number < MARK).then_some(Self {
+            origin: head.origin,
+            numbers: first.number..=last.number,
+            left,
+        })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ends {
+    origins: BTreeMap<Identity, Origin>,
+    by_time: BTreeSet<(Instant, Identity)>,
+    /// Number of all ranges.
+    ranges: usize,
+}
+
+#[derive(Debug, Default)]
+struct Origin {
+    /// The last number of each range, by its first.
+    ranges: BTreeMap<u64, u64>,
+    until: Instant,
+    /// The keepers at the last hand-over.
+    keepers: Vec<Identity>,
+}
+
+impl Ends {
+    /// The mark for one task, if it is known to have ended.
+    pub(crate) fn get(&self, now: Instant, id: TaskId) -> Option<Mark> {
+        let origin = self.origins.get(&id.origin)?;
+        let (_, last) = origin.ranges.range(..=id.number).next_back()?;
+        (id.number <= *last).then(|| Mark {
+            origin: id.origin,
+            numbers: id.number..=id.number,
+            left: origin.until.since(now),
+        })
+    }
+
+    /// Adds a mark. Returns whether it has new numbers.
+    pub(crate) fn add(&mut self, now: Instant, mark: &Mark) -> bool {
+        let origin = self.origins.entry(mark.origin).or_default();
+        let (mut first, mut last) = mark.numbers.clone().into_inner();
+        if origin.ranges.range(..=first).next_back().is_some_and(|(_, end)| *end >= last) {
+            return false;
+        }
+
+        self.ranges -= origin.ranges.len();
+        while let Some((&start, &end)) =
+            origin.ranges.range(..=last + 1).next_back().filter(|(_, end)| **end + 1 >= first)
+        {
+            origin.ranges.remove(&start);
+            first = first.min(start);
+            last = last.max(end);
+        }
+        origin.ranges.insert(first, last);
+        if origin.ranges.len() > MAX_RANGES_EACH {
+            origin.ranges.pop_first();
+        }
+        self.ranges += origin.ranges.len();
+
+        self.by_time.remove(&(origin.until, mark.origin));
+        origin.until = origin.until.max(now + mark.left.min(KEEP_ENDS));
+        self.by_time.insert((origin.until, mark.origin));
+        while self.origins.len() > MAX_ORIGINS || self.ranges > MAX_RANGES {
+            self.drop_oldest();
+        }
+        true
+    }
+
+    fn drop_oldest(&mut self) {
+        let oldest = self.by_time.pop_first().and_then(|(_, origin)| self.origins.remove(&origin));
+        self.ranges -= oldest.map_or(0, |origin| origin.ranges.len());
+    }
+
+    pub(crate) fn forget(&mut self, now: Instant) {
+        while self.poll_timeout().is_some_and(|at| at <= now) {
+            self.drop_oldest();
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.by_time.first().map(|(at, _)| *at)
+    }
+
+    pub(crate) fn origins(&self) -> impl Iterator<Item = Identity> + '_ {
+        self.origins.keys().copied()
+    }
+
+    pub(crate) fn marks(&self, now: Instant, origin: Identity) -> impl Iterator<Item = Mark> + '_ {
+        self.origins.get(&origin).into_iter().flat_map(move |known| {
+            let left = known.until.since(now);
+            known.ranges.iter().map(move |(first, last)| Mark { origin, numbers: *first..=*last, left })
+        })
+    }
+
+    /// Notes the keepers of an origin. Returns those before, if they were others.
+    pub(crate) fn replace_keepers(&mut self, origin: Identity, keepers: &[Identity]) -> Option<Vec<Identity>> {
+        let known = self.origins.get_mut(&origin).filter(|known| known.keepers != keepers)?;
+        Some(core::mem::replace(&mut known.keepers, keepers.to_vec()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_core::NodeId;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn mark(generation: u64, numbers: RangeInclusive<u64>) -> Mark {
+        Mark { origin: Identity::new(NodeId::from_name("a"), generation), numbers, left: KEEP_ENDS }
+    }
+
+    proptest! {
+        #[test]
+        fn the_ranges_hold_exactly_the_marked_numbers(ranges in prop::collection::vec((0..60_u64, 0..5_u64), 0..30)) {
+            let (mut ends, mut marked) = (Ends::default(), BTreeSet::new());
+            for (first, more) in ranges {
+                let before = marked.len();
+                marked.extend(first..=first + more);
+                prop_assert_eq!(ends.add(Instant::ZERO, &mark(1, first..=first + more)), marked.len() > before);
+            }
+            let has = |number: &u64| ends.get(Instant::ZERO, mark(1, *number..=*number).to_ids()[1]).is_some();
+            prop_assert_eq!((0..70).filter(has).collect::<BTreeSet<_>>(), marked);
+        }
+    }
+
+    #[test]
+    fn memory_is_bounded_and_ends_with_time() {
+        let mut ends = Ends::default();
+        for number in 0..200_000 {
+            ends.add(Instant::ZERO, &mark(number % 3000 / (1 + number / 100_000 * 99), 2 * number..=2 * number));
+            assert!(ends.origins.len() <= MAX_ORIGINS && ends.ranges <= MAX_RANGES);
+        }
+        ends.forget(Instant::ZERO + KEEP_ENDS);
+        assert_eq!((ends.origins.len(), ends.ranges), (0, 0));
+    }
+
+    #[test]
+    fn a_mark_is_read_as_it_was_written() {
+        let ids = mark(1, 3..=9).to_ids();
+        assert_eq!(Mark::from_ids(&ids), Some(mark(1, 3..=9)));
+        assert_eq!(Mark::from_ids(&[ids[0], ids[2], ids[1]]), None);
+        assert_eq!(Mark::from_ids(&[ids[1], ids[1], ids[2]]), None);
+    }
+}
