@@ -6,6 +6,7 @@ mod contacts;
 mod disk;
 mod health;
 mod inbox;
+mod internal;
 #[cfg(feature = "tasks")]
 mod leaving;
 mod lifecycle;
@@ -25,6 +26,8 @@ mod reputation;
 #[cfg(feature = "committee")]
 mod seats;
 mod services;
+#[cfg(feature = "committee")]
+pub mod snapshot;
 
 #[cfg(feature = "tasks")]
 pub use cancels::CancelError;
@@ -32,6 +35,7 @@ pub use contacts::{ContactFault, ContactTrouble, Contacts};
 pub use disk::{Batch, DiskStats, File, Pieces, Stored, Write};
 pub use health::{Kind, Problem};
 pub use inbox::{Inbox, Letter};
+pub use internal::{is_internal_agreed, is_internal_key};
 pub use lifecycle::{Awaited, Owed, Phase};
 pub use member::{Member, OpenError, Settings};
 pub use output::Output;

@@ -61,6 +61,9 @@ pub struct Settings<P> {
     /// The limits of tasks.
     #[cfg(feature = "tasks")]
     pub tasks: TasksConfig,
+    /// Divides the times for which tasks and their permits are remembered. Only a simulation should change it.
+    #[cfg(feature = "tasks")]
+    pub horizons: std::num::NonZeroU32,
     /// A short text that is equal for the members on one machine. Copies and seats prefer other machines.
     pub host: Option<String>,
     /// The committee to found, unless the cluster has one. Give all members the same.
@@ -87,6 +90,8 @@ impl<P> Settings<P> {
             inbox: None,
             #[cfg(feature = "tasks")]
             tasks: TasksConfig::default(),
+            #[cfg(feature = "tasks")]
+            horizons: std::num::NonZeroU32::MIN,
             host: None,
             #[cfg(feature = "committee")]
             committee: None,
@@ -178,7 +183,12 @@ impl<P: Peer> Member<P> {
         }
         #[cfg(feature = "identities")]
         let id = id.or(key.as_ref().map(KeyPair::id));
-        let placement = Placement { has_disk: Some(stored.is_some()), host: settings.host, ..Placement::default() };
+        let placement = Placement {
+            has_disk: Some(stored.is_some()),
+            host: settings.host,
+            version: Some(env!("CARGO_PKG_VERSION").into()),
+            ..Placement::default()
+        };
         let metadata = profile.encode_with(&placement, config.membership.max_metadata).map_err(OpenError::Profile)?;
         let id = id.unwrap_or_else(|| NodeId::from_name(&profile.name));
         add_reserved(&mut config.broadcast.topics);
@@ -207,6 +217,8 @@ impl<P: Peer> Member<P> {
         #[cfg(feature = "tasks")]
         let mut tasks = Tasks::new(&node, settings.tasks);
         #[cfg(feature = "tasks")]
+        tasks.shorten_horizons(settings.horizons);
+        #[cfg(feature = "tasks")]
         if let Some((disk, stored)) = disk.as_mut().zip(stored) {
             disk.tasks = TaskFiles::open(&mut tasks, &mut node, now, &stored).map_err(|_| OpenError::Tasks)?;
         }
@@ -233,6 +245,8 @@ impl<P: Peer> Member<P> {
             Seats::new(settings.committee, now),
             #[cfg(feature = "tasks")]
             tasks,
+            #[cfg(all(feature = "tasks", feature = "committee"))]
+            crate::permits::Permits::new(now, settings.horizons),
             #[cfg(feature = "tasks")]
             reputation,
             disk,

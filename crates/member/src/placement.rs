@@ -15,6 +15,8 @@ pub struct Placement {
     pub host: Option<String>,
     /// `membership.zone` of the member's configuration, or else its tag `zone`. Empty if it has neither.
     pub zone: String,
+    /// The version of the member's library.
+    pub version: Option<String>,
     /// Whether the member hands its work over, and is about to leave.
     pub is_draining: bool,
     /// Whether the member has a silent contact, behind which there may be a committee. Nobody should found one then.
@@ -29,7 +31,7 @@ impl Placement {
             [] => metadata.tags.remove("zone").unwrap_or_default(),
             configured => String::from_utf8_lossy(configured).into_owned(),
         };
-        let Metadata { has_disk, host, is_draining, awaits_contact, .. } = metadata;
-        Self { has_disk, host, zone, is_draining, awaits_contact }
+        let Metadata { has_disk, host, release, is_draining, awaits_contact, .. } = metadata;
+        Self { has_disk, host, zone, version: release, is_draining, awaits_contact }
     }
 }

@@ -52,6 +52,8 @@ pub(crate) struct Metadata {
     pub(crate) has_disk: Option<bool>,
     #[serde(rename = "h", skip_serializing_if = "Option::is_none")]
     pub(crate) host: Option<String>,
+    #[serde(rename = "r", skip_serializing_if = "Option::is_none")]
+    pub(crate) release: Option<String>,
     #[serde(rename = "x", default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_draining: bool,
     #[serde(rename = "w", default, skip_serializing_if = "std::ops::Not::not")]
@@ -105,8 +107,14 @@ impl Profile {
 
     /// As [`Self::encode`], and adds the placement if there is room for it.
     pub(crate) fn encode_with(&self, placement: &Placement, max: usize) -> Result<Vec<u8>, ProfileError> {
-        let Placement { has_disk, host, is_draining, awaits_contact, .. } = placement.clone();
-        let bytes = Metadata { has_disk, host, is_draining, awaits_contact, ..Metadata::of(self) }.encode();
+        let Placement { has_disk, host, version, is_draining, awaits_contact, .. } = placement.clone();
+        let mut metadata =
+            Metadata { has_disk, host, release: version, is_draining, awaits_contact, ..Metadata::of(self) };
+        if metadata.encode().len() > max {
+            // Only people read it, so it gives way first.
+            metadata.release = None;
+        }
+        let bytes = metadata.encode();
         if bytes.len() <= max { Ok(bytes) } else { self.encode(max) }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_core::Instant;
 
 use super::Refusal;
-use super::journal::RETRY_PAUSE;
+use super::journal::{HUNG, RETRY_PAUSE};
 use crate::inbox::{Inbox, Letter};
 
 /// Minimum pause between two writes.
@@ -67,10 +67,17 @@ impl InboxFile {
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         self.pause_end = self.pause_end.filter(|end| *end > now);
+        if self.hung_at().is_some_and(|at| at <= now) {
+            self.refusal = self.writing.as_ref().map(|writing| Refusal::hung(writing.began));
+        }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.pause_end
+        self.pause_end.into_iter().chain(self.hung_at()).min()
+    }
+
+    fn hung_at(&self) -> Option<Instant> {
+        self.writing.as_ref().filter(|_| self.refusal.is_none()).map(|writing| writing.began + HUNG)
     }
 
     pub(crate) fn refusal(&self) -> Option<&Refusal> {

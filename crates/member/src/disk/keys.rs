@@ -41,6 +41,8 @@ struct Saving {
 pub(crate) struct KeyFiles {
     /// The last ticket that was given out, and the last one whose write was handed to the disk.
     tickets: (u64, u64),
+    /// The last ticket that was refused, because a write hangs.
+    refused: u64,
     journal: Journal,
     /// Whether a batch is due that no writer waits for.
     is_batch_due: bool,
@@ -121,7 +123,7 @@ impl KeyFiles {
                 self.next_check = self.next_check.min(Some(now + SHORT_PAUSE));
             }
         }
-        Some(Write::Keys { batches: self.journal.take(new)?, covered: self.covered })
+        Some(Write::Keys { batches: self.journal.take(now, new)?, covered: self.covered })
     }
 
     fn poll_snapshot<P: Peer>(&mut self, node: &Node<P>, now: Instant) -> Option<Write> {
@@ -142,6 +144,14 @@ impl KeyFiles {
             Err(reason) => self.stats.last_error = Some(reason.clone()),
         }
         self.tickets.1
+    }
+
+    /// Returns the last ticket and the reason, if tickets wait behind a write that hangs.
+    pub(crate) fn refuse_waiting(&mut self) -> Option<(u64, String)> {
+        let refusal =
+            self.journal.refusal.as_ref().filter(|_| self.journal.is_hung() && self.tickets.0 > self.refused)?;
+        self.refused = self.tickets.0;
+        Some((self.refused, refusal.reason.clone()))
     }
 
     pub(crate) fn handle_snapshot(&mut self, now: Instant, result: &Result<u64, String>) {
@@ -178,7 +188,7 @@ impl KeyFiles {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.journal.retry.into_iter().chain(self.next_check).min()
+        self.journal.poll_timeout().into_iter().chain(self.next_check).min()
     }
 
     pub(crate) fn refusal(&self) -> Option<&Refusal> {

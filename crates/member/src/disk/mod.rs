@@ -82,7 +82,7 @@ impl Disk {
         self.keys.close();
         self.inbox.close();
         #[cfg(feature = "tasks")]
-        self.tasks.handle_timeout(Instant::FAR_FUTURE);
+        self.tasks.close();
     }
 
     pub(crate) fn handle_timeout<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
@@ -111,6 +111,11 @@ pub(crate) struct Refusal {
 }
 
 impl Refusal {
+    /// The state of a file whose write does not end.
+    fn hung(since: Instant) -> Self {
+        Self { reason: format!("a write has not ended for {} s", journal::HUNG.as_secs()), since }
+    }
+
     /// Returns the state of a file after one more write.
     pub(crate) fn after(before: Option<Self>, now: Instant, result: &Result<u64, String>) -> Option<Self> {
         let reason = result.as_ref().err()?.clone();

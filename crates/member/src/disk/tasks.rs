@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
-use gossip_tasks::{Damaged, News, Tasks};
+use gossip_tasks::{Age, Damaged, News, Tasks};
 
 use super::journal::{Journal, RETRY_PAUSE};
 use super::{Batch, Refusal, Stored, Write};
@@ -39,18 +39,21 @@ impl TaskFiles {
         let snapshot = stored.task_snapshot.as_ref().map(|bytes| bytes.split_first_chunk().ok_or(Damaged));
         let snapshot = snapshot.transpose()?.map(|(stamp, bytes)| (u64::from_be_bytes(*stamp), bytes));
         let batches = stored.tasks.iter().map(|batch| (batch.stamp, batch.bytes.as_slice()));
-        for (stamp, bytes) in snapshot.into_iter().chain(batches) {
-            let age = Duration::from_millis(node.wall_clock(now).saturating_sub(stamp));
-            tasks.restore(node, now, age, bytes)?;
+        let writes = snapshot.into_iter().chain(batches);
+        let today = node.wall_clock(now);
+        let last = writes.clone().map(|(stamp, _)| stamp).max().map_or(today, |last| last.min(today));
+        for (stamp, bytes) in writes {
+            let served = Duration::from_millis(last.saturating_sub(stamp));
+            tasks.restore_aged(node, now, Age { served, absent: Duration::from_millis(today - last) }, bytes)?;
         }
         tasks.track_changes();
         let appended = stored.tasks.iter().map(|batch| batch.bytes.len()).sum();
         Ok(Self { appended, snapshot_len: snapshot.map_or(0, |(_, bytes)| bytes.len()), ..Self::default() })
     }
 
-    /// Whether an append is in flight. News and changes stay with the tasks meanwhile.
+    /// Whether an append is in flight that is worth waiting for. News and changes stay with the tasks meanwhile.
     pub(crate) fn is_writing(&self) -> bool {
-        self.journal.is_writing()
+        self.journal.is_writing() && !self.journal.is_hung()
     }
 
     pub(crate) fn has_write(&self) -> bool {
@@ -60,7 +63,7 @@ impl TaskFiles {
     /// A snapshot needs the number of the journal's last batch, which only a good append tells.
     fn is_snapshot_due(&self) -> bool {
         let is_wanted = self.needs_snapshot || self.appended >= self.snapshot_len.max(SNAPSHOT_BYTES);
-        let is_numbered = self.journal.last > 0 && self.journal.refusal.is_none() && !self.is_writing();
+        let is_numbered = self.journal.last > 0 && self.journal.refusal.is_none() && !self.journal.is_writing();
         is_wanted && is_numbered && !self.is_saving && self.snapshot_retry.is_none()
     }
 
@@ -72,12 +75,17 @@ impl TaskFiles {
             (self.is_saving, self.needs_snapshot, self.appended, self.snapshot_len) = (true, false, 0, len);
             return Some(Write::TaskSnapshot { pieces, covered: self.journal.last });
         }
-        if self.is_writing() {
+        if self.journal.is_hung() && tasks.save_changes(now).is_some() {
+            // Memory must not grow behind the write. The snapshot after it has all changes.
+            self.needs_snapshot = true;
+            self.lacks_changes.clone_from(&self.journal.refusal);
+        }
+        if self.journal.is_writing() {
             return None;
         }
         let new = tasks.save_changes(now).map(|bytes| Batch { stamp: unix_ms, bytes });
         self.appended += new.as_ref().map_or(0, |batch| batch.bytes.len());
-        let batches = self.journal.take(new)?;
+        let batches = self.journal.take(now, new)?;
         self.held.extend(std::iter::from_fn(|| tasks.poll_news()));
         Some(Write::Tasks { batches })
     }
@@ -90,6 +98,17 @@ impl TaskFiles {
             (self.needs_snapshot, self.lacks_changes) = (true, self.journal.refusal.clone());
         }
         std::mem::take(&mut self.held)
+    }
+
+    /// Returns the news that wait for an append that hangs.
+    pub(crate) fn release_if_hung(&mut self) -> Vec<News> {
+        if self.journal.is_hung() { std::mem::take(&mut self.held) } else { Vec::new() }
+    }
+
+    /// Ends all pauses.
+    pub(crate) fn close(&mut self) {
+        self.journal.retry = None;
+        self.snapshot_retry = None;
     }
 
     pub(crate) fn handle_snapshot(&mut self, now: Instant, result: &Result<u64, String>) {
@@ -108,7 +127,7 @@ impl TaskFiles {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.journal.retry.into_iter().chain(self.snapshot_retry).min()
+        self.journal.poll_timeout().into_iter().chain(self.snapshot_retry).min()
     }
 
     /// The reason why some changes are not on disk.

@@ -2,7 +2,7 @@
 
 use gossip_committee::registry::Registry;
 use gossip_committee::{Committee, MAX_SEATS, Mode, Trouble};
-use gossip_core::{Node, Peer};
+use gossip_core::{Node, NodeId, Peer};
 
 use super::{Kind, Problem, count, names};
 use crate::seats::{Declared, Intent, find, find_waiting};
@@ -100,6 +100,21 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
         Trouble::LogRefused { .. } => {
             (Kind::CommitteeLog, text(), "free space on the disk of the data directory; the write is repeated")
         }
+        Trouble::LogHung { .. } => {
+            (Kind::CommitteeLog, text(), "repair the disk of the data directory; this seat votes again once it answers")
+        }
+        Trouble::OtherHistory { members, is_outvoted, .. } => {
+            return other_history(node, trouble, members, *is_outvoted);
+        }
+        Trouble::Unproven { .. } => {
+            let next = "stop this agent, delete committee.log from its data directory, and start it again";
+            return Problem::failure(Kind::CommitteeHistory, Some(trouble.since()), text(), next);
+        }
+        Trouble::SeatBehind { member, .. } => (
+            Kind::CommitteeSeats,
+            format!("the seat {} runs, but does not catch up and does not vote", names(node, &[*member])),
+            "`gossip status` there names the cause; a large state may still be on its way",
+        ),
         Trouble::NoVote { .. } => (
             Kind::CommitteeVote,
             text(),
@@ -135,4 +150,17 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
         ),
     };
     Problem::warning(kind, Some(trouble.since()), message, next)
+}
+
+fn other_history<P: Peer>(node: &Node<P>, trouble: &Trouble, members: &[NodeId], is_outvoted: bool) -> Problem {
+    let effect = if is_outvoted { "so this agent has stopped answering" } else { "so this agent ignores them" };
+    let message = format!(
+        "the committee's decisions here differ from those of {}, {effect}; seats were started from old copies",
+        names(node, members)
+    );
+    let next = "run `gossip snapshot save FILE` where the keys are right, then `gossip snapshot restore FILE`";
+    Problem {
+        is_failure: is_outvoted,
+        ..Problem::warning(Kind::CommitteeHistory, Some(trouble.since()), message, next)
+    }
 }

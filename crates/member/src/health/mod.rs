@@ -84,6 +84,7 @@ kinds! {
     Joining = "joining": "This member is not ready yet.",
     Draining = "draining": "This member is about to stop.",
     Stopped = "stopped": "This member has stopped.",
+    CommitteeHistory = "committee_history": "Members have different decisions, or a seat cannot catch up.",
 }
 
 impl Problem {
@@ -128,16 +129,25 @@ pub(crate) fn contact(trouble: &ContactTrouble, is_failure: bool) -> Problem {
 }
 
 pub(crate) fn disk(disk: &Disk) -> impl Iterator<Item = Problem> {
-    const NEXT: &str = "free space on the disk of the data directory, or repair it; `gossip info` shows its path";
     let refusal = disk.refusal().map(|Refusal { reason, since }| {
         let message = format!("the disk does not accept writes, so this agent refuses them: {reason}");
-        Problem::failure(Kind::Disk, Some(*since), message, NEXT)
+        Problem::failure(Kind::Disk, Some(*since), message, disk_advice(reason))
     });
     let snapshot = disk.snapshot_refusal().map(|Refusal { reason, since }| {
         let message = format!("the disk does not accept a snapshot, so the journal grows: {reason}");
-        Problem::warning(Kind::Snapshot, Some(*since), message, NEXT)
+        Problem::warning(Kind::Snapshot, Some(*since), message, disk_advice(reason))
     });
     refusal.into_iter().chain(snapshot)
+}
+
+/// The next step after a write has failed with this error of the operating system.
+fn disk_advice(reason: &str) -> &'static str {
+    // These are the numbers of EMFILE and ENFILE on Linux, macOS and the BSDs.
+    if reason.contains("(os error 24)") || reason.contains("(os error 23)") {
+        "raise the limit of open files (`ulimit -n`, LimitNOFILE), or close clients of this agent"
+    } else {
+        "free space on the disk of the data directory, or repair it; `gossip info` shows its path"
+    }
 }
 
 #[cfg(feature = "tasks")]
@@ -162,7 +172,12 @@ pub(crate) fn count(number: usize, one: &str, many: &str) -> String {
 }
 
 fn names<P: Peer>(node: &Node<P>, ids: &[NodeId]) -> String {
-    let mut names: Vec<String> = ids.iter().take(MAX_NAMED).map(|id| Profile::of(&node.members(), *id).name).collect();
+    let members = node.members();
+    let name = |id: &NodeId| match (members.get(*id), Profile::of(&members, *id).name) {
+        (Some(_), name) => name,
+        (None, digits) => format!("{digits} (forgotten, or not met yet)"),
+    };
+    let mut names: Vec<String> = ids.iter().take(MAX_NAMED).map(name).collect();
     if ids.len() > MAX_NAMED {
         names.push("and others".into());
     }

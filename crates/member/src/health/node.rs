@@ -89,6 +89,10 @@ fn ago(now: Instant, time: Duration) -> Instant {
 
 fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let coverage = node.broadcasts().coverage().filter(|it| it.asked >= MIN_SAMPLE && it.estimate() < 0.9)?;
+    // One lost packet explains a single miss.
+    if coverage.asked - coverage.have < 2 {
+        return None;
+    }
     Some(Problem::warning(
         Kind::Coverage,
         None,

@@ -73,7 +73,7 @@ impl<P: Peer> Symptoms<P> {
                 Kind::Keyring,
                 Some(foreign.since),
                 format!("the member at {:?} encrypts by a key that is not in this keyring", foreign.fact),
-                "give all members the same keyring; `gossip keyring` shows the keys in use",
+                "give all members the same keyring, or stop that agent if you have removed it; `gossip keyring` shows the keys in use",
             )
         });
         gaps.into_iter().chain(foreign_key)

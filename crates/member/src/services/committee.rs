@@ -100,7 +100,7 @@ impl<P: Peer> Services<P> {
         #[cfg(feature = "tasks")]
         {
             let mut cx = crate::permits::Cx { node, now, tasks: &mut self.tasks, committee: &mut self.committee };
-            if self.permits.handle_answer(&mut cx, ticket) {
+            if self.permits.handle_answer(&mut cx, ticket, answer) {
                 return;
             }
         }

@@ -93,6 +93,7 @@ impl<P: Peer> Services<P> {
         #[cfg(feature = "committee")] committee: Client,
         #[cfg(feature = "committee")] seats: Seats,
         #[cfg(feature = "tasks")] tasks: Tasks,
+        #[cfg(all(feature = "tasks", feature = "committee"))] permits: Permits,
         #[cfg(feature = "tasks")] reputation: Reputation,
         disk: Option<Disk>,
         seed: u64,
@@ -115,7 +116,7 @@ impl<P: Peer> Services<P> {
             #[cfg(feature = "tasks")]
             tasks,
             #[cfg(all(feature = "tasks", feature = "committee"))]
-            permits: Permits::default(),
+            permits,
             #[cfg(feature = "tasks")]
             cancels: Cancels::default(),
             #[cfg(feature = "tasks")]
@@ -274,6 +275,19 @@ impl<P: Peer> Services<P> {
         }
     }
 
+    /// Runs the timers of the disk. Nobody waits for a write that hangs: it counts as refused.
+    fn handle_disk_timeout(&mut self, node: &mut Node<P>, now: Instant) {
+        let Some(disk) = &mut self.disk else { return };
+        disk.handle_timeout(node, now);
+        if let Some((through, reason)) = disk.keys.refuse_waiting() {
+            self.outputs.push_back(Output::Saved { through, result: Err(reason) });
+        }
+        #[cfg(feature = "tasks")]
+        for news in disk.tasks.release_if_hung() {
+            self.handle_task_news(node, now, news);
+        }
+    }
+
     fn layers(&mut self) -> impl Iterator<Item = &mut dyn Layer<P>> {
         let layers = [
             #[cfg(feature = "committee")]
@@ -355,7 +369,7 @@ impl<P: Peer> Layer<P> for Services<P> {
         }
         #[cfg(feature = "tasks")]
         self.reputation.handle_timeout(&mut self.tasks, node, now);
-        self.disk.iter_mut().for_each(|disk| disk.handle_timeout(node, now));
+        self.handle_disk_timeout(node, now);
         if self.lifecycle_timeout().is_some_and(|at| at <= now) {
             self.advance(node, now);
         }

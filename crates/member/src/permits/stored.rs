@@ -1,0 +1,95 @@
+//! The agreed keys about permits. They are text, so that people can read them.
+//!
+//! | key after the prefix | value |
+//! |---|---|
+//! | `ORIGIN.tNUMBER/START` | a permit: `MEMBER.GENERATION REQUEST DECIDED_MS UNIX_S`; up to 0.1.2 the first and the last |
+//! | `ORIGIN` | a mark, `NUMBER/DECIDED_MS`: the permits of the origin's tasks up to this number may be deleted |
+//! | `floor` | `GENERATION/DECIDED_MS`: the marks of origins up to this generation may be deleted |
+//!
+//! Versions up to 0.1.2 delete a key by the number after its last space. So a mark has no space.
+
+use gossip_core::reserved::agreed::PERMITS;
+use gossip_tasks::TaskId;
+
+/// The two clocks by which a key ages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Time {
+    pub(super) decided_ms: u64,
+    pub(super) unix_s: u64,
+}
+
+pub(super) fn permit_key(id: TaskId, start: u32) -> String {
+    format!("{PERMITS}{id}/{start}")
+}
+
+pub(super) fn mark_key(id: TaskId) -> String {
+    let text = id.to_string();
+    format!("{PERMITS}{}", text.rsplit_once(".t").map_or("", |(origin, _)| origin))
+}
+
+pub(super) fn floor_key() -> String {
+    format!("{PERMITS}floor")
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Permit {
+    /// The [partial](TaskId::partial) id of its task.
+    pub(super) task: TaskId,
+    pub(super) given: Time,
+}
+
+impl Permit {
+    pub(super) fn value(holder: &str, time: Time) -> Vec<u8> {
+        format!("{holder}{} {}", time.decided_ms, time.unix_s).into_bytes()
+    }
+
+    pub(super) fn read(key: &str, value: &[u8]) -> Option<Self> {
+        let (task, _) = key.strip_prefix(PERMITS)?.split_once('/')?;
+        let given = match std::str::from_utf8(value).ok()?.split(' ').collect::<Vec<_>>()[..] {
+            [_, unix_s] => Time { decided_ms: 0, unix_s: unix_s.parse().ok()? },
+            [_, _, decided_ms, unix_s] => Time { decided_ms: decided_ms.parse().ok()?, unix_s: unix_s.parse().ok()? },
+            _ => return None,
+        };
+        Some(Self { task: TaskId::partial(task)?, given })
+    }
+}
+
+/// A mark, or the floor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Mark {
+    pub(super) through: u64,
+    pub(super) decided_ms: u64,
+}
+
+impl Mark {
+    pub(super) fn value(self) -> Vec<u8> {
+        format!("{}/{}", self.through, self.decided_ms).into_bytes()
+    }
+
+    pub(super) fn read(value: &[u8]) -> Option<Self> {
+        let (through, decided_ms) = std::str::from_utf8(value).ok()?.split_once('/')?;
+        Some(Self { through: through.parse().ok()?, decided_ms: decided_ms.parse().ok()? })
+    }
+
+    /// The generation of the origin, if the key is that of a mark.
+    pub(super) fn generation(key: &str) -> Option<u64> {
+        Some(TaskId::partial(&format!("{}.t0", key.strip_prefix(PERMITS)?))?.origin.generation)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::internal::is_internal_agreed as is_internal;
+
+    #[test]
+    fn permits_of_all_versions_are_read() {
+        let task = TaskId::partial("6e87284d.17.t42").unwrap();
+        let (key, given) = (permit_key(task, 1), Time { decided_ms: 5, unix_s: 9 });
+        assert_eq!(Permit::read(&key, &Permit::value("ab.17 3 ", given)), Some(Permit { task, given }));
+        assert_eq!(Permit::read(&key, b"ab.17 9").unwrap().given, Time { decided_ms: 0, unix_s: 9 });
+        assert_eq!(Mark::generation(&mark_key(task)), Some(17));
+        assert!([key, mark_key(task), floor_key()].iter().all(|key| is_internal(key)));
+        assert!(!is_internal("started/backup"));
+    }
+}
