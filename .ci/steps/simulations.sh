@@ -29,7 +29,7 @@ check_scenario_groups() {
 long_tests_share() {
     local test=(cargo test --locked --workspace --no-fail-fast --tests -- --include-ignored) listed names
     listed=$("${test[@]}" --list --skip={large_tasks::a_hundred,figures_for_,trust::figures::,table::print} \
-        --skip={size::a_member_among,mixed_versions::,upgrade::write})
+        --skip={size::a_member_among,mixed_versions::,upgrade::write,month::})
     mapfile -t names < <(sed -n 's/: test$//p' <<< "$listed" | one_line_in 8)
     # Its 500 seeds take six minutes.
     $long || test+=(--skip every_member_is_reached::random::every_member_is_reached_again_after_restarts_moves_and_outages)
@@ -83,6 +83,10 @@ random_nodes() {
 random_members() {
     build_binary
     "$gossip" sim random --members --seeds "$(seeds 60 2000)"
+}
+
+random_month() {
+    cargo test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
 }
 
 layers_committees() {

@@ -182,3 +182,46 @@ fn former_keepers_learn_how_their_tasks_have_ended() {
     let report = run(&Scenario::parse(text, "t").unwrap(), 10, &mut |_| ()).unwrap();
     assert!(report.metrics["member.tasks_s"].unwrap().as_f64() < 30.0, "{report:?}");
 }
+
+/// Each seed is the first one that reaches its situation.
+#[test]
+fn the_rare_situations_of_a_long_service_break_no_promise() {
+    for (seed, situation) in [
+        (3, "snapshot_restored"),
+        (9, "result_pushed_out"),
+        (13, "old_copy_of_disk"),
+        (14, "hung_disk"),
+        (18, "copy_of_forgotten_task"),
+        (29, "state_in_many_pieces"),
+        (34, "slow_sync"),
+        (43, "key_expired_in_absence"),
+        (49, "history_reported"),
+        (64, "date_wrong_by_days"),
+        (69, "permit_deleted"),
+        (78, "snapshot_restored_without_majority"),
+        (94, "sleep"),
+    ] {
+        let report = run(&draw_members(seed).scenario().unwrap(), seed, &mut |_| ()).unwrap();
+        let count = report.metrics[format!("reached.{situation}").as_str()].unwrap();
+        assert!(count.as_f64() > 0.0, "seed {seed} does not reach {situation}");
+    }
+}
+
+#[test]
+fn locks_are_kept_while_all_members_fill_narrow_links_with_writes() {
+    let text = r#"
+        name = "t"
+        nodes = 5
+        duration = "425s"
+        network = { latency = { per_pair = ["3ms", "22ms"] }, rate = "3Mbit/s" }
+        member = { key_pairs = true, disk = "47ms" }
+        event = [
+            { at = "3s", committee = { on = "n0", seats = ["n0", "n1", "n2"] } },
+            { at = "5s", lock = { times = 10, every = "1900ms", on = "all", names = 6, lasts = "40s" } },
+            { at = "10s", agreed = { times = 250, every = "3ms", names = 20, bytes = 8000 } },
+        ]
+    "#;
+    for seed in seeds() {
+        run(&Scenario::parse(text, "t").unwrap(), seed, &mut |_| ()).unwrap();
+    }
+}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use gossip_sim::weather::{Bound, Examination, draw, draw_members, examine_and_count, judge};
+use gossip_sim::weather::{Bound, Details, Examination, draw, draw_members, examine_in_detail, judge};
 use serde_json::{Value, json};
 
 use super::{for_each_seed, open};
@@ -20,9 +20,10 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
         return judge_scenario(name, &args.seeds, json);
     }
     let draw = if args.members { draw_members } else { draw };
-    let examined = for_each_seed(&args.seeds, |seed, progress| examine_and_count(draw(seed), progress), |_| false)?;
+    let examined = for_each_seed(&args.seeds, |seed, progress| examine_in_detail(draw(seed), progress), |_| false)?;
     let count = examined.len();
-    let reached = sum(examined.iter().map(|(_, counts)| counts));
+    let reached = sum(examined.iter().map(|(_, details)| &details.counts));
+    let waits: BTreeMap<u64, String> = examined.iter().filter_map(|(run, details)| wait_of(run, details)).collect();
     let mut outside = examined.into_iter().map(|(run, _)| run).filter(|run| !run.holds()).collect::<Vec<_>>();
     outside.sort_by(|a, b| b.excess().total_cmp(&a.excess()));
     // A run is shrunk only if its scenario is shown or saved.
@@ -34,7 +35,7 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
         }
     }
     if json {
-        let runs = outside.iter().enumerate().map(|(place, run)| to_json(run, files.get(place)));
+        let runs = outside.iter().enumerate().map(|(place, run)| to_json(run, files.get(place), &waits));
         let mut report = json!({ "runs": count, "outside": runs.collect::<Vec<_>>() });
         for (situation, Reached { runs, times }) in reached {
             report["reached"][situation] = json!({ "runs": runs, "times": times });
@@ -47,6 +48,9 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
             &["SEED", "MEASURED", "LIMIT", "TIMES"],
             &rows,
         )?;
+        for (seed, wait) in &waits {
+            output::bytes(format!("seed {seed} waited for this: {wait}\n").as_bytes())?;
+        }
         print_reached(&reached)?;
         for text in files.iter().take(SHOWN) {
             output::bytes(format!("\n{text}").as_bytes())?;
@@ -60,6 +64,11 @@ pub(crate) fn run(args: &SimWeatherArgs, json: bool) -> Result<(), Failure> {
     } else {
         Err(Failure::failed(format!("{} of {count} networks missed a bound", outside.len())))
     }
+}
+
+/// The seed of a slow run, and the last thing that its slowest part waited for.
+fn wait_of(run: &Examination, details: &Details) -> Option<(u64, String)> {
+    Some((run.conditions.seed(), details.waits.get(run.worst()?.metric)?.clone()))
 }
 
 /// The number of runs that have reached a situation, and how often all of them did.
@@ -149,12 +158,12 @@ fn cells(seed: u64, bound: &Bound) -> Vec<String> {
     vec![seed.to_string(), bound.metric.into(), measured, format!("{:.3}", bound.limit), times]
 }
 
-fn to_json(run: &Examination, file: Option<&String>) -> Value {
+fn to_json(run: &Examination, file: Option<&String>, waits: &BTreeMap<u64, String>) -> Value {
     let seed = run.conditions.seed();
     let error = run.outcome.as_ref().err().map(ToString::to_string);
     let missed = run.outcome.iter().flatten().filter(|bound| !bound.holds());
     let missed = missed.map(|bound| bound_to_json(seed, bound)).collect::<Vec<_>>();
-    json!({ "seed": seed, "error": error, "missed": missed, "scenario": file })
+    json!({ "seed": seed, "error": error, "missed": missed, "waited_for": waits.get(&seed), "scenario": file })
 }
 
 fn bound_to_json(seed: u64, bound: &Bound) -> Value {

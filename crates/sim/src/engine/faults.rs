@@ -98,6 +98,9 @@ impl World<'_> {
 
     /// Saves the snapshot from which a node may be restarted.
     pub(super) fn remember(&mut self, event: usize, node: usize) {
+        if self.spec.member.is_some() {
+            return self.copy_disk(event, node);
+        }
         let memories = &mut self.memories[event];
         let is_wanted = memories.chosen.as_ref().is_none_or(|chosen| chosen.contains(&node));
         if let Some(snapshot) = self.hosts[node].snapshot().filter(|_| is_wanted) {
@@ -120,6 +123,9 @@ impl World<'_> {
 
     pub(super) fn restart(&mut self, event: usize, node: usize, state: State) -> Result<(), String> {
         if self.spec.member.is_some() {
+            if matches!(state, State::Old(_)) {
+                self.put_disk_back(event, node);
+            }
             return self.open(node, state);
         }
         let via = Meets::Contacts(&self.spec.join.via);

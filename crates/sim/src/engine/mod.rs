@@ -90,6 +90,15 @@ impl std::error::Error for RunError {}
 /// # Panics
 /// Panics only if a node does. The seed is then printed to standard error.
 pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -> Result<SeedReport, RunError> {
+    run_with_waits(scenario, seed, progress).map(|(report, _)| report)
+}
+
+/// As [`run`], and also returns by metric the last thing that each part of whole members has waited for.
+pub(crate) fn run_with_waits(
+    scenario: &Scenario,
+    seed: u64,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<(SeedReport, std::collections::BTreeMap<&'static str, String>), RunError> {
     let spec = &scenario.spec;
     let _named = SeedOnPanic { scenario: &spec.name, seed };
     let mut world = World::new(spec, seed);
@@ -113,12 +122,12 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(Progress)) -
     world.stage.now = end;
     if spec.member.is_some() {
         progress(Progress { seed, at: spec.duration, of: spec.duration });
-        return Ok(SeedReport { seed, metrics: world.member_metrics() });
+        return Ok((SeedReport { seed, metrics: world.member_metrics() }, world.members.recovery.waits));
     }
     world.audit().map_err(|what| error(end, what))?;
     world.estimate();
     progress(Progress { seed, at: spec.duration, of: spec.duration });
-    Ok(SeedReport { seed, metrics: world.stage.into_metrics().finish(end) })
+    Ok((SeedReport { seed, metrics: world.stage.into_metrics().finish(end) }, [].into()))
 }
 
 /// Prints scenario and seed if a node panics.
@@ -253,6 +262,7 @@ impl<'a> World<'a> {
             Action::Keyring(rekey) => self.begin_rekey(event, rekey),
             Action::Operation(operation) => self.operate(event, operation)?,
             Action::Full { who, lasts } => self.fill_disks(event, who, *lasts),
+            Action::SlowDisk { who, takes, lasts } => self.slow_disks(event, who, *takes, *lasts),
             Action::Broadcast(_) | Action::Kv(_) | Action::Work(_) => self.round(event, 0)?,
         }
         Ok(())

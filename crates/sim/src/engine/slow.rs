@@ -80,6 +80,9 @@ impl World<'_> {
         self.touch(event, chosen.clone(), Fault::Clock);
         for node in chosen {
             self.hosts[node].clock.jump(clock.jump);
+            if let Jump::Wall(micros) = clock.jump {
+                self.members.note_date(node, micros);
+            }
             // A jump of the monotonic clock moves all deadlines, so the next wake-up is scheduled again.
             let result = match clock.jump {
                 Jump::Wall(_) => self.hosts[node].update_wall_clock(&mut self.stage),

@@ -11,7 +11,7 @@ use super::read_obstacle::{OBSTACLES, read_obstacle};
 use super::reader::{Field, Section};
 use super::spec::{Action, Broadcast, Class, Event, From, Kv, Member, Op, Rekey, Subscribe};
 
-const ACTIONS: [&str; 31] = [
+const ACTIONS: [&str; 36] = [
     "crash",
     "restart",
     "leave",
@@ -32,6 +32,7 @@ const ACTIONS: [&str; 31] = [
     "broadcast",
     "kv",
     "full",
+    "slow_disk",
     "committee",
     "lock",
     "agreed",
@@ -39,6 +40,10 @@ const ACTIONS: [&str; 31] = [
     "task",
     "write",
     "message",
+    "expiring",
+    "restore",
+    "send",
+    "delete",
     "start",
     "stop",
     "script",

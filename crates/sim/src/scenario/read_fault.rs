@@ -9,7 +9,7 @@ use super::spec::{
     Action, Behaviour, Byzantine, Churn, Clock, Groups, Jump, Lag, Link, Partition, Pause, Pick, Restart, State, Who,
 };
 
-/// Age of an `old` snapshot.
+/// Default age of an `old` snapshot.
 const OLD: Duration = Duration::from_secs(60);
 
 /// Reads the table of the fault event `key`.
@@ -29,6 +29,12 @@ pub(super) fn read_fault(
         "link" => Action::Link(read_link(section, nodes)?),
         "clock" => Action::Clock(read_clock(section, nodes, at)?),
         "full" => Action::Full { who: read_who(section, nodes)?, lasts: section.required("lasts")?.duration()? },
+        "slow_disk" => {
+            let who = read_who(section, nodes)?;
+            let lasts = section.required("lasts")?.duration()?;
+            let takes = section.optional("takes").map_or(Ok(lasts), |field| field.positive())?;
+            Action::SlowDisk { who, takes, lasts }
+        }
         "churn" => Action::Churn(read_churn(section)?),
         _ => Action::Byzantine(read_byzantine(section, nodes)?),
     })
@@ -62,14 +68,18 @@ fn read_restart(section: &mut Section<'_>, nodes: usize, at: Duration) -> Result
         return Err(down_field.error("must be at least 1ms"));
     }
     let spread = section.optional("spread").map_or(Ok(Duration::ZERO), |field| field.duration())?;
+    let age = section.optional("age").map_or(Ok(OLD), |field| field.positive())?;
     let state = match section.optional("state") {
         None => State::Lost,
         Some(field) => match field.text()? {
             "lost" => State::Lost,
             "kept" => State::Kept,
             "damaged" => State::Damaged,
-            "old" if at < OLD => return Err(field.error("a snapshot 60 s old does not exist before 60 s")),
-            "old" => State::Old(OLD),
+            "old" if at < age => {
+                let seconds = age.as_secs_f64();
+                return Err(field.error(format!("a snapshot {seconds} s old does not exist before {seconds} s")));
+            }
+            "old" => State::Old(age),
             other => return Err(field.error(format!("unknown state `{other}`: use lost, kept or old"))),
         },
     };

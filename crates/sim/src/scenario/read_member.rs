@@ -1,5 +1,6 @@
 //! Reads the section and the events of scenarios with whole members.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use super::error::ScenarioError;
@@ -10,7 +11,7 @@ use super::reader::{Field, Section};
 use super::spec::{Action, From, Kind, Member, State, Work};
 
 /// The keys of the workloads' events.
-pub(super) const WORKS: [(&str, Kind); 7] = [
+pub(super) const WORKS: [(&str, Kind); 11] = [
     ("committee", Kind::Committee),
     ("lock", Kind::Lock),
     ("agreed", Kind::Agreed),
@@ -18,6 +19,10 @@ pub(super) const WORKS: [(&str, Kind); 7] = [
     ("task", Kind::Task),
     ("write", Kind::Write),
     ("message", Kind::Message),
+    ("expiring", Kind::Expiring),
+    ("restore", Kind::Restore),
+    ("send", Kind::Send),
+    ("delete", Kind::Delete),
 ];
 /// Maximum drift of a clock. Leases allow for rates that differ by 2 %.
 const MAX_DRIFT: f64 = 0.01;
@@ -30,9 +35,12 @@ pub(super) fn read_member(field: &Field<'_>, nodes: usize) -> Result<Member, Sce
         drift if drift < MAX_DRIFT => Ok(drift),
         _ => Err(field.error(format!("must be below {MAX_DRIFT}: leases are not safe with a larger drift"))),
     })?;
+    let horizons = section.optional("horizons").map_or(Ok(1), |field| field.count(1..=3600))?;
+    let horizons = NonZeroU32::new(horizons as u32).unwrap_or(NonZeroU32::MIN);
+    let task_memory = section.optional("task_memory").map(|field| field.count(1000..=1 << 30)).transpose()?;
     let setup = read_setup(&mut section, nodes)?;
     section.finish()?;
-    Ok(Member { key_pairs, disk, drift, setup })
+    Ok(Member { key_pairs, disk, drift, horizons, task_memory, setup })
 }
 
 pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> Result<Work, ScenarioError> {
@@ -45,9 +53,9 @@ pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> 
         Kind::Task => 16 << 20,
         _ => 60_000,
     };
-    let bytes = field("bytes", &[Kind::Agreed, Kind::Task, Kind::Write, Kind::Message]);
+    let bytes = field("bytes", &[Kind::Agreed, Kind::Task, Kind::Write, Kind::Message, Kind::Send]);
     let names = field("names", &[Kind::Lock, Kind::Agreed, Kind::Write]);
-    let lasts = field("lasts", &[Kind::Lock, Kind::Proposal, Kind::Task]);
+    let lasts = field("lasts", &[Kind::Lock, Kind::Proposal, Kind::Task, Kind::Expiring, Kind::Restore]);
     Ok(Work {
         kind,
         on,
@@ -58,6 +66,10 @@ pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> 
         names: names.map_or(Ok(2), |field| field.count(1..=1000))?,
         lasts: lasts.map_or(Ok(Duration::from_secs(2)), |field| field.duration())?,
         once: field("once", &[Kind::Task]).map_or(Ok(false), |field| field.boolean())?,
+        waits: field("waits", &[Kind::Task]).map_or(Ok(Duration::ZERO), |field| field.duration())?,
+        fails: field("fails", &[Kind::Task]).map_or(Ok(0.05), |field| field.share())?,
+        varies: field("varies", &[Kind::Task]).map_or(Ok(false), |field| field.boolean())?,
+        ordered: field("ordered", &[Kind::Message]).map_or(Ok(false), |field| field.boolean())?,
         byzantine: field("byzantine", &[Kind::Committee]).map_or(Ok(false), |field| field.boolean())?,
     })
 }
@@ -66,7 +78,7 @@ pub(super) fn read_work(kind: Kind, section: &mut Section<'_>, nodes: usize) -> 
 pub(super) fn misfit(action: &Action, member: Option<&Member>) -> Option<&'static str> {
     let state = if let Action::Restart(restart) = action { Some(restart.state) } else { None };
     match (action, member) {
-        (Action::Work(_) | Action::Full { .. } | Action::Operation(_), None) => {
+        (Action::Work(_) | Action::Full { .. } | Action::SlowDisk { .. } | Action::Operation(_), None) => {
             Some("needs whole members: add the section [member]")
         }
         (_, None) => {
@@ -84,6 +96,6 @@ pub(super) fn misfit(action: &Action, member: Option<&Member>) -> Option<&'stati
         (Action::Leave(_) | Action::Churn(_) | Action::Byzantine(_) | Action::Subscribe(_), _) => {
             Some("is for plain nodes: remove the section [member]")
         }
-        _ => matches!(state, Some(State::Old(_))).then_some("`old` is for plain nodes: remove the section [member]"),
+        _ => None,
     }
 }

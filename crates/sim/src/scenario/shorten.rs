@@ -69,6 +69,7 @@ impl Scale {
             Action::Pause(Pause { who, lasts, .. })
             | Action::Lag(Lag { who, lasts, .. })
             | Action::Link(Link { who, lasts, .. })
+            | Action::SlowDisk { who, lasts, .. }
             | Action::Full { who, lasts } => {
                 self.who(who);
                 self.time(lasts);

@@ -77,6 +77,10 @@ pub(crate) struct Member {
     pub(crate) disk: Duration,
     /// Largest share by which a clock is fast or slow.
     pub(crate) drift: f64,
+    /// The factor by which members remember tasks and permits for a shorter time.
+    pub(crate) horizons: std::num::NonZeroU32,
+    /// The memory for tasks, if it is not the default.
+    pub(crate) task_memory: Option<usize>,
     pub(crate) setup: Setup,
 }
 
@@ -168,13 +172,14 @@ impl Event {
             | Action::Pause(Pause { lasts, .. })
             | Action::Lag(Lag { lasts, .. })
             | Action::Link(Link { lasts, .. })
+            | Action::SlowDisk { lasts, .. }
             | Action::Full { lasts, .. } => *lasts,
             Action::Obstacle(obstacle) => obstacle.lasts.unwrap_or_default(),
             Action::Restart(restart) => restart.spread + restart.down,
             Action::Operation(Operation::Stop { spread, down, .. }) => *spread + down.unwrap_or_default(),
             Action::Operation(Operation::Script { lasts, .. }) => *lasts,
             Action::Keyring(rekey) => rekey.spread,
-            Action::Work(work) => work.every.saturating_mul(work.times as u32 - 1),
+            Action::Work(work) => work.every.saturating_mul(work.times as u32 - 1).max(work.waits),
             Action::Crash(_)
             | Action::Leave(_)
             | Action::Loss(_)
@@ -212,6 +217,12 @@ pub(crate) enum Action {
         lasts: Duration,
     },
     Work(Work),
+    /// Each write takes this time, but ends with the event.
+    SlowDisk {
+        who: Who,
+        takes: Duration,
+        lasts: Duration,
+    },
     Operation(Operation),
 }
 
@@ -230,6 +241,14 @@ pub(crate) struct Work {
     pub(crate) lasts: Duration,
     /// Whether a task needs the committee's permit.
     pub(crate) once: bool,
+    /// Time from the event until there are workers for its tasks.
+    pub(crate) waits: Duration,
+    /// The share of runs that fail.
+    pub(crate) fails: f64,
+    /// Whether some tasks get an expiry, an idempotency key or no retries, and some are cancelled.
+    pub(crate) varies: bool,
+    /// Whether messages are ordered.
+    pub(crate) ordered: bool,
     /// The members that the committee shall have, and whether it tolerates liars.
     pub(crate) seats: Vec<usize>,
     pub(crate) byzantine: bool,
@@ -237,7 +256,11 @@ pub(crate) struct Work {
 
 impl Work {
     pub(crate) fn needs_committee(&self) -> bool {
-        self.once || matches!(self.kind, Kind::Committee | Kind::Lock | Kind::Agreed | Kind::Proposal)
+        self.once
+            || matches!(
+                self.kind,
+                Kind::Committee | Kind::Lock | Kind::Agreed | Kind::Proposal | Kind::Restore | Kind::Delete
+            )
     }
 }
 
@@ -251,6 +274,10 @@ pub(crate) enum Kind {
     Task,
     Write,
     Message,
+    Expiring,
+    Restore,
+    Send,
+    Delete,
 }
 
 /// The nodes that an event affects.

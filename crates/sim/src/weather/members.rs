@@ -12,7 +12,8 @@ use crate::scenario::Spec;
 pub(super) const FOUNDING: u64 = 3;
 
 /// Draws the conditions of a run of three to nine whole members: network, disks, clocks, workloads and faults.
-/// An even seed also draws late starts, orderly stops, scripts and rollouts, and fewer faults.
+/// Two seeds in five draw the troubles of a long service: absences, wrong dates, slow disks and old copies. Of the
+/// others, an even seed draws late starts, orderly stops, scripts and rollouts, and fewer faults.
 pub fn draw_members(seed: u64) -> Conditions {
     let mut dice = Dice(Random::new(seed, Stream::Weather));
     let nodes = dice.one_of(&[3, 3, 3, 4, 4, 5, 5, 5, 6, 7, 9]);
@@ -32,6 +33,10 @@ pub fn draw_members(seed: u64) -> Conditions {
     if dice.chance(0.5) {
         // Small bursts reach this limit.
         drawn.config.push(("broadcast.bulk_bytes", "262144".to_owned()));
+    }
+    if seed % 5 >= 3 {
+        dice.service(&mut drawn, key_pairs);
+        return drawn;
     }
     if seed.is_multiple_of(2) {
         dice.lifecycle(&mut drawn);
@@ -213,5 +218,10 @@ pub(super) fn judge(spec: &Spec, report: &SeedReport, heal: f64) -> Vec<Bound> {
         measured: value.map(Value::as_f64),
         limit: limit(*metric),
     };
-    report.metrics.iter().filter(|(metric, _)| !metric.starts_with(REACHED)).map(bound).collect()
+    report
+        .metrics
+        .iter()
+        .filter(|(metric, _)| !metric.starts_with(REACHED) && metric.ends_with("_s"))
+        .map(bound)
+        .collect()
 }

@@ -10,6 +10,7 @@ mod lifecycle;
 mod members;
 mod obstacles;
 mod physics;
+mod service;
 mod shrink;
 
 use std::collections::BTreeMap;
@@ -19,8 +20,8 @@ pub use draw::draw;
 pub use judge::{Bound, judge};
 pub use members::draw_members;
 
-use crate::engine::REACHED;
-use crate::{Progress, RunError, Value, run};
+use crate::engine::{REACHED, run_with_waits};
+use crate::{Progress, RunError, Value};
 
 /// A network, and the judgement of its run.
 #[derive(Clone, Debug)]
@@ -42,13 +43,30 @@ pub fn examine_and_count(
     conditions: Conditions,
     progress: &mut dyn FnMut(Progress),
 ) -> (Examination, BTreeMap<&'static str, u64>) {
-    let mut counts = BTreeMap::new();
+    let (examination, details) = examine_in_detail(conditions, progress);
+    (examination, details.counts)
+}
+
+/// More facts about a run of whole members, from [`examine_in_detail`]. A run that ends with an error has none.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Details {
+    /// How often the run has reached each rare situation.
+    pub counts: BTreeMap<&'static str, u64>,
+    /// By the metric of a part: the last thing that it waited for.
+    pub waits: BTreeMap<&'static str, String>,
+}
+
+/// As [`examine`], with the details of a run of whole members.
+pub fn examine_in_detail(conditions: Conditions, progress: &mut dyn FnMut(Progress)) -> (Examination, Details) {
+    let mut details = Details::default();
     let scenario = conditions.scenario();
     let outcome = match scenario {
-        Ok(scenario) => run(&scenario, conditions.seed(), progress).map(|report| {
+        Ok(scenario) => run_with_waits(&scenario, conditions.seed(), progress).map(|(report, waits)| {
+            details.waits = waits;
             for (metric, value) in &report.metrics {
                 if let (Some(situation), Some(Value::Integer(count))) = (metric.strip_prefix(REACHED), value) {
-                    counts.insert(situation, *count);
+                    details.counts.insert(situation, *count);
                 }
             }
             judge(&scenario, &report)
@@ -60,7 +78,7 @@ pub fn examine_and_count(
             what: error.to_string(),
         }),
     };
-    (Examination { conditions, outcome }, counts)
+    (Examination { conditions, outcome }, details)
 }
 
 impl Examination {

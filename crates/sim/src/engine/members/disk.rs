@@ -1,6 +1,7 @@
 //! A virtual disk. Writes take time, a full disk refuses them, and a kill loses or tears those in flight.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use gossip_core::Instant;
 use gossip_member::{Batch, File, Stored, Write};
@@ -12,6 +13,10 @@ pub(super) struct Disk {
     pub(super) stored: Stored,
     /// The end of the time in which the disk is full.
     pub(super) full_until: Instant,
+    /// The time of each write, and the end of the time in which the disk is that slow.
+    pub(super) slow: Option<(Duration, Instant)>,
+    /// When the writes in flight began.
+    began: BTreeMap<File, Instant>,
     /// Numbers of the last batches in the journals of keys and of tasks.
     last: (u64, u64),
     /// The writes in flight. That of the node has its snapshot.
@@ -19,10 +24,29 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    pub(super) fn begin(&mut self, write: Write, snapshot: Option<Vec<u8>>) -> Result<(), String> {
+    pub(super) fn begin(&mut self, now: Instant, write: Write, snapshot: Option<Vec<u8>>) -> Result<(), String> {
         let file = write.file();
+        self.began.insert(file, now);
         let other = self.flying.insert(file, (write, snapshot));
         other.map_or(Ok(()), |_| Err(format!("disk: two writes of {file:?} are in flight")))
+    }
+
+    /// The beginning of the oldest append in flight.
+    pub(super) fn appends_since(&self) -> Option<Instant> {
+        let appends = self.flying.keys().filter(|file| !matches!(file, File::Node | File::TaskSnapshot));
+        appends.filter_map(|file| self.began.get(file).copied()).min()
+    }
+
+    pub(super) fn backup(&self) -> Self {
+        Self { stored: self.stored.clone(), last: self.last, ..Self::default() }
+    }
+
+    /// The length of all files.
+    #[cfg(test)]
+    pub(super) fn bytes(&self) -> usize {
+        let stored = &self.stored;
+        let files = [&stored.node, &stored.task_snapshot, &stored.committee].into_iter().flatten();
+        files.chain(stored.keys.iter().chain(&stored.tasks).map(|batch| &batch.bytes)).map(Vec::len).sum()
     }
 
     /// A file with a write in flight.
@@ -117,9 +141,9 @@ mod tests {
         let random = &mut Random::new(1, Stream::Members);
         let log = |_| {
             let mut disk = Disk::default();
-            disk.begin(Write::Committee { bytes: b"ab".to_vec(), replace: true }, None).unwrap();
+            disk.begin(Instant::ZERO, Write::Committee { bytes: b"ab".to_vec(), replace: true }, None).unwrap();
             assert_eq!(disk.finish(Instant::ZERO, File::Committee, random), Ok(0));
-            disk.begin(Write::Committee { bytes: b"cd".to_vec(), replace: false }, None).unwrap();
+            disk.begin(Instant::ZERO, Write::Committee { bytes: b"cd".to_vec(), replace: false }, None).unwrap();
             disk.lose_power(Instant::ZERO, random);
             assert_eq!(disk.stored.committee_synced, 2);
             String::from_utf8(disk.stored.committee.unwrap()).unwrap()

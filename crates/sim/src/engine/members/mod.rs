@@ -1,7 +1,10 @@
 //! Whole members: the driver of [`Services`], with their disks, their clocks and the workloads above them.
 
 mod disk;
+mod disk_faults;
 mod lifecycle;
+#[cfg(test)]
+mod month;
 mod operator;
 mod reached;
 mod recovery;
@@ -28,7 +31,7 @@ use super::World;
 use super::workloads::{self, Check, Cx, Facts, Workload};
 use crate::random::{Random, Stream};
 use crate::scenario::Spec;
-use crate::scenario::spec::{Kind, State, Who, Work};
+use crate::scenario::spec::{Kind, State, Work};
 
 /// Time after which a suspended process is asked again to handle an alarm.
 const POSTPONED: Duration = Duration::from_millis(50);
@@ -97,6 +100,8 @@ pub(super) struct Members {
 struct Machine {
     key: Option<KeyPair>,
     disk: Disk,
+    /// Old copies of the disk, by the restart event that puts them back.
+    backups: BTreeMap<usize, Disk>,
     generation: u64,
     address: u64,
     /// The number from which its host and zone follow.
@@ -135,6 +140,12 @@ impl Members {
         self.facts.presence.get(node).is_some_and(|it| it.is_script)
     }
 
+    /// Notes that the date of a member has jumped by this many microseconds.
+    pub(super) fn note_date(&mut self, node: usize, micros: i64) {
+        self.facts.wrong_dates.insert(node);
+        self.facts.count_if(u128::from(micros.unsigned_abs()) >= recovery::DAY.as_micros(), Reached::WrongDate);
+    }
+
     pub(super) fn note_crash(&mut self, node: usize) {
         if let Some(presence) = self.facts.presence.get_mut(node) {
             presence.is_gone = true;
@@ -170,10 +181,12 @@ impl World<'_> {
         }
         let Presence { has_disk, phase, .. } = facts.presence[node];
         let has_forgotten = !has_disk && phase != Phase::Unused;
-        facts.wiped[node] += usize::from(state == State::Lost || (has_forgotten && phase != Phase::Stopped));
+        let has_lost_writes = matches!(state, State::Lost | State::Old(_));
+        facts.wiped[node] += usize::from(has_lost_writes || (has_forgotten && phase != Phase::Stopped));
         facts.damaged[node] |= state != State::Kept || has_forgotten;
         facts.may_lose_committee |= state != State::Kept || facts.wiped[node] > 0;
         facts.presence[node].phase = Phase::Joining;
+        facts.away.insert(node, self.stage.now);
         host.clock.renew(self.stage.now, spec.drift, &mut facts.random);
         let (now, unix_ms) = (host.clock.now(self.stage.now), host.clock.wall(self.stage.wall_clock()));
         machine.generation = unix_ms.max(machine.generation + 1);
@@ -227,18 +240,13 @@ impl World<'_> {
             let unix_ms = self.hosts[node].clock.wall(self.stage.wall_clock());
             self.cx().with(node, |services, core, now| {
                 services.committee().suspended(now, slept);
+                core.handle_sleep(now, slept);
                 core.handle_wall_clock(now, unix_ms);
             });
+            self.members.facts.count(Reached::Sleep);
         }
         self.hosts[node].resume(&mut self.stage).map_err(|what| format!("n{node} {what}"))?;
         if self.hosts[node].has_news() { self.serve(node) } else { Ok(()) }
-    }
-
-    pub(super) fn fill_disks(&mut self, event: usize, who: &Who, lasts: Duration) {
-        for node in self.draw(event, who) {
-            let disk = &mut self.members.machines[node].disk;
-            disk.full_until = disk.full_until.max(self.stage.now + lasts);
-        }
     }
 
     /// Makes one call of a workload at a member. Returns whether the member took it.
@@ -319,8 +327,9 @@ impl World<'_> {
             Output::Write(write) => {
                 let (file, slowest) = (write.file(), self.spec.member.as_ref().map_or(Duration::ZERO, |it| it.disk));
                 let snapshot = (file == File::Node).then(|| self.hosts[node].snapshot()).flatten();
-                self.members.machines[node].disk.begin(write, snapshot.map(|(_, bytes)| bytes))?;
-                let takes = self.members.facts.random.between(slowest / 10, slowest);
+                self.members.machines[node].disk.begin(self.stage.now, write, snapshot.map(|(_, bytes)| bytes))?;
+                let usual = self.members.facts.random.between(slowest / 10, slowest);
+                let takes = self.time_of_write(node, usual);
                 self.cx().after(takes, node, Alarm::Written(file));
             }
             Output::Lookup(name) => self.look_up(node, name),

@@ -14,10 +14,13 @@ use crate::engine::World;
 use crate::engine::stage::Step;
 use crate::engine::workloads::{Check, Cx};
 use crate::report::Value;
-use crate::scenario::spec::Work;
+use crate::scenario::spec::{Kind, Work};
 
 /// Interval of the checks.
 const EVERY: Duration = Duration::from_millis(500);
+/// Their interval in a run of more than a day.
+const SELDOM: Duration = Duration::from_secs(10);
+pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Time for which a member may report no problem while a call of it waits, or while it cannot reach another member.
 const SILENCE: Duration = Duration::from_secs(25);
 /// Time in which the members notice the last fault. The last calls come no earlier.
@@ -50,6 +53,8 @@ pub(in crate::engine) struct Recovery {
     reached: Vec<Instant>,
     /// By part: the time since which it works, or the reason why it does not.
     parts: BTreeMap<&'static str, Result<Instant, String>>,
+    /// By part: the last reason why it did not work.
+    pub(in crate::engine) waits: BTreeMap<&'static str, String>,
     /// The beginning of the last calls, and those that no member has taken yet.
     probe: Option<(Instant, Vec<(usize, Work)>)>,
     pub(in crate::engine) is_over: bool,
@@ -58,7 +63,14 @@ pub(in crate::engine) struct Recovery {
 impl Recovery {
     pub(super) fn new(nodes: usize) -> Self {
         let times = vec![Instant::ZERO; nodes];
-        Self { warned: times.clone(), reached: times, parts: BTreeMap::new(), probe: None, is_over: false }
+        Self {
+            warned: times.clone(),
+            reached: times,
+            parts: BTreeMap::new(),
+            waits: BTreeMap::new(),
+            probe: None,
+            is_over: false,
+        }
     }
 
     /// Notes that a member has just begun to run, and cannot know of problems yet.
@@ -69,7 +81,17 @@ impl Recovery {
 
 impl World<'_> {
     pub(in crate::engine) fn watch(&mut self) -> Check {
-        self.stage.schedule(EVERY, Step::Watch);
+        let is_long = self.spec.duration > DAY;
+        self.stage.schedule(if is_long { SELDOM } else { EVERY }, Step::Watch);
+        for node in 0..self.hosts.len() {
+            if !self.hosts[node].is_live() || self.members.facts.presence[node].phase != Phase::Ready {
+                self.members.facts.away.insert(node, self.stage.now);
+            }
+        }
+        self.each(|_, workload, cx| workload.watch(cx))?;
+        for node in std::mem::take(&mut self.members.facts.called) {
+            self.serve(node)?;
+        }
         for node in self.live() {
             self.check_warning(node)?;
         }
@@ -88,6 +110,7 @@ impl World<'_> {
         }
         for (part, pending) in parts {
             let since = recovery.parts.get(part).and_then(|state| state.as_ref().ok().copied());
+            recovery.waits.extend(pending.clone().map(|why| (part, why)));
             recovery.parts.insert(part, pending.map_or(Ok(since.unwrap_or(now)), Err));
         }
         let begin = recovery.probe.as_ref().map_or(calm, |(since, _)| *since);
@@ -98,7 +121,8 @@ impl World<'_> {
             }
         } else if now >= calm + NOTICE {
             recovery.is_over = recovery.probe.is_some();
-            let works = self.spec.works().map(|work| (work.kind, work.clone())).collect::<BTreeMap<_, _>>();
+            let works = self.spec.works().filter(|work| work.kind != Kind::Restore);
+            let works = works.map(|work| (work.kind, work.clone())).collect::<BTreeMap<_, _>>();
             let calls = self.live().into_iter().flat_map(|node| works.values().map(move |work| (node, work.clone())));
             self.members.recovery.probe.get_or_insert((now, calls.collect()));
         }
@@ -125,7 +149,7 @@ impl World<'_> {
         let Some((since, calls)) = self.members.recovery.probe.take() else { return Ok(None) };
         let mut refused = Vec::new();
         for (node, work) in calls {
-            let is_possible = !work.needs_committee() || self.cx().can_decide();
+            let is_possible = !work.needs_committee() || self.cx().must_answer(node);
             if is_possible && !self.work(node, &work)? {
                 refused.push((node, work));
             }
@@ -140,7 +164,19 @@ impl World<'_> {
         let mut parts = vec![(PARTS[0], split(&mut self.cx())), (PARTS[8], wrong_health(&mut self.cx()))];
         parts.push((PARTS[9], self.live().into_iter().find_map(|node| self.unready(node))));
         self.each(|kind, workload, cx| {
-            parts.push((PARTS[1 + kind as usize], workload.pending(cx)));
+            let part = match kind {
+                Kind::Expiring => Kind::Write,
+                Kind::Restore => Kind::Committee,
+                Kind::Send => Kind::Message,
+                Kind::Delete => Kind::Agreed,
+                kind => kind,
+            };
+            let name = PARTS[1 + part as usize];
+            let pending = workload.pending(cx);
+            match parts.iter_mut().find(|(other, _)| *other == name) {
+                Some((_, known)) => *known = known.take().or(pending),
+                None => parts.push((name, pending)),
+            }
             Ok(())
         })?;
         Ok(parts)
@@ -157,6 +193,7 @@ impl World<'_> {
         let is_silent = cx.with(node, |services, core, now| services.problems(core, now).is_empty());
         let waits =
             self.members.workloads.values().filter_map(|it| it.waits_since(node, self.hosts[node].starts)).min();
+        let writes = self.members.machines[node].disk.appends_since();
         let Recovery { warned, reached, .. } = &mut self.members.recovery;
         if is_halted || is_silent == Some(false) {
             warned[node] = now;
@@ -171,6 +208,9 @@ impl World<'_> {
             Some(_) => {}
             None => reached[node] = now,
         }
+        if writes.is_some_and(is_late) {
+            return Err(format!("health: n{node} reports no problem, and its disk has hung for {SILENCE:?}"));
+        }
         if waits.is_some_and(is_late) {
             return Err(format!("health: n{node} reports no problem, and has had no decision for {SILENCE:?}"));
         }
@@ -183,7 +223,8 @@ impl World<'_> {
         let facts = &mut self.members.facts;
         facts.count_if(is_lost, Reached::CommitteeLost);
         metrics.extend(facts.rollout_pause.map(|pause| (PAUSE, Some(Value::Real(pause.as_secs_f64())))));
-        if facts.operated.is_some() {
+        self.members.recovery.waits.insert(PAUSE, std::mem::take(&mut facts.longest_call));
+        if facts.operated.is_some() || facts.reached.keys().any(|situation| *situation >= Reached::Sleep) {
             for (situation, metric) in Reached::ALL {
                 metrics.insert(metric, Some(Value::Integer(facts.reached.get(situation).copied().unwrap_or(0))));
             }
@@ -225,6 +266,9 @@ fn has_missed_goodbyes(cx: &mut Cx<'_>, node: usize) -> bool {
 /// Finds a member that reports a problem although all works, or none although something cannot work again.
 fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
     let live = cx.live();
+    if live.iter().any(|node| cx.reports_history(*node)) && cx.may_report_history() {
+        return None;
+    }
     let has_crashed = cx.crashed() > 0;
     let is_lost = cx.is_committee_lost();
     let mut warned = false;

@@ -32,7 +32,7 @@ fn run(member: &str, work: &str, misbehave: impl FnOnce(&mut World<'_>) -> Check
     run_until(&mut world, spec.duration)
 }
 
-fn run_until(world: &mut World<'_>, end: Duration) -> Check {
+pub(super) fn run_until(world: &mut World<'_>, end: Duration) -> Check {
     while !world.members.recovery.is_over
         && let Some((at, due)) = world.stage.queue.pop_until(Instant::ZERO + end)
     {

@@ -4,6 +4,7 @@
 //! one that was given before its call, and no version lies between a compare-and-set and the version that it expected.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use gossip_committee::registry::{ClientNews, Command, Condition, Reply};
 use gossip_committee::{Answer, Ticket};
@@ -13,12 +14,23 @@ use gossip_member::Output;
 use super::{Check, Cx, Workload, serial_of};
 use crate::scenario::spec::Work;
 
+/// Time in which members that start find each other.
+const MEETING: Duration = Duration::from_secs(8);
+/// Number of syncs for which a call may wait: those of its decision, and of two before it.
+const SYNCS: u32 = 12;
+/// Number of versions of a key that are remembered.
+const REMEMBERED: usize = 256;
+
 #[derive(Default)]
 pub(super) struct AgreedKeys {
     /// The calls without an answer, by member, life and ticket.
     calls: BTreeMap<(usize, usize, Ticket), Call>,
+    /// By member: the time of its last answer. A call may wait long behind others.
+    answered: BTreeMap<usize, Instant>,
     /// By key: the versions that answers have shown.
     keys: BTreeMap<usize, BTreeMap<u64, Version>>,
+    /// The number of restores so far.
+    restores: usize,
 }
 
 #[derive(Debug)]
@@ -43,6 +55,7 @@ struct Version {
 
 impl Workload for AgreedKeys {
     fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
+        self.notice_restores(cx);
         let key = cx.facts.random.below(work.names);
         let floor = self.keys.entry(key).or_default().last_key_value().map_or(0, |(version, _)| *version);
         let name = format!("a{key}");
@@ -65,23 +78,59 @@ impl Workload for AgreedKeys {
             Output::Committee(ClientNews::Refused { ticket, .. }) => (ticket, None),
             _ => return Ok(()),
         };
+        self.notice_restores(cx);
         let (Some(call), Some(answer)) = (self.calls.remove(&(node, cx.life(node), *ticket)), answer) else {
             return Ok(());
         };
+        self.answered.insert(node, cx.stage.now);
         if call.is_in_rollout && cx.must_decide(call.at) {
-            cx.facts.rollout_pause = cx.facts.rollout_pause.max(Some(cx.stage.now.since(call.at)));
+            let pause = Some(cx.stage.now.since(call.at));
+            if pause > cx.facts.rollout_pause {
+                cx.facts.rollout_pause = pause;
+                cx.facts.longest_call = format!("n{node} has no answer to {call:?}{}", cx.views());
+            }
+        }
+        if cx.follows_replaced_committee(node) {
+            return Ok(());
+        }
+        // Decisions may be undone until the seats with old logs have met the others.
+        if cx.facts.has_old_log && call.at < Instant::ZERO + cx.spec.calm() + MEETING {
+            self.keys.clear();
+            return Ok(());
+        }
+        if let Some(sync) = cx.pace().filter(|_| cx.spec.network.rate.is_none() && call.at > Instant::ZERO + MEETING)
+            && cx.stage.now.since(call.at) > MEETING / 2 + SYNCS * sync
+        {
+            let time = cx.stage.now.since(call.at);
+            return Err(format!("agreed: n{node} waits {time:?} for an answer, with syncs of {sync:?}"));
         }
         let versions = self.keys.entry(call.key).or_default();
+        while versions.len() > REMEMBERED {
+            versions.pop_first();
+        }
         check(versions, &call, answer).map_err(|why| format!("agreed: n{node} got {why} for {call:?}"))
     }
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
-        let ((node, ..), call) = self.calls.iter().find(|((node, life, _), _)| cx.runs(*node, *life))?;
-        cx.can_decide().then(|| format!("n{node} has no answer to {call:?}"))
+        self.calls.retain(|(node, life, _), _| cx.runs(*node, *life));
+        let ((node, ..), call) = self.calls.iter().find(|((node, ..), _)| cx.must_answer(*node))?;
+        Some(format!("n{node} has no answer to {call:?}"))
     }
 
     fn waits_since(&self, node: usize, life: usize) -> Option<Instant> {
-        self.calls.iter().filter(|((at, of, _), _)| (*at, *of) == (node, life)).map(|(_, call)| call.at).min()
+        let own = self.calls.iter().filter(|((at, of, _), _)| (*at, *of) == (node, life));
+        own.map(|(_, call)| call.at).min().map(|at| self.answered.get(&node).map_or(at, |last| at.max(*last)))
+    }
+}
+
+impl AgreedKeys {
+    /// Begins a new history after a restore, which takes the keys back to older versions.
+    fn notice_restores(&mut self, cx: &Cx<'_>) {
+        if self.restores < cx.facts.replaced.len() {
+            self.restores = cx.facts.replaced.len();
+            self.keys.clear();
+            self.calls.values_mut().for_each(|call| call.floor = 0);
+        }
     }
 }
 

@@ -2,20 +2,27 @@
 //! seat is named a liar. The committee outlasts orderly stops, unless a member has reported its seat.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use gossip_committee::registry::{Change, ClientNews, Registry};
 use gossip_committee::{Committee, Faults, Moment, Ticket};
 use gossip_core::kv::Scope;
 use gossip_core::reserved::key::COMMITTEE;
 use gossip_core::{Instant, NodeId};
-use gossip_member::Output;
+use gossip_member::{Output, Problem};
 
 use super::{AFTERMATH, Check, Cx, Reached, Workload};
 use crate::scenario::lifecycle;
-use crate::scenario::spec::{Action, Work};
+use crate::scenario::spec::{Action, Clock, Jump, Kind, Work};
 
+/// The longest time of a sync with which locks have to be kept.
+const BEARABLE_SYNC: Duration = Duration::from_millis(500);
+/// The time up to which a list of seats is a founding, and no change.
+const FOUNDED: Duration = Duration::from_secs(3);
 /// Number of heights whose decisions are remembered.
-const REMEMBERED: usize = 1024;
+const REMEMBERED: usize = 256;
+/// Number of parts of a state that are more than one window.
+const LONG_TRANSFER: u64 = 16;
 
 #[derive(Default)]
 pub(super) struct Seats {
@@ -55,10 +62,14 @@ impl Workload for Seats {
         // A founder decides before its log is on disk. The notice and all other news wait for that.
         let has_notice = cx.with(node, |_, core, _| core.kv().get(Scope::Shared, COMMITTEE).is_some()) == Some(true);
         let is_stored = has_notice || !matches!(news, ClientNews::Changed);
-        if reached.height > 0 && is_stored && *cx.facts.committee.get_or_insert(id) != id {
+        let is_replaced = cx.facts.replaced.contains(&id);
+        if reached.height > 0 && is_stored && !is_replaced && *cx.facts.committee.get_or_insert(id) != id {
             return Err(format!("committee: n{node} has decisions of a second committee"));
         }
         let ClientNews::Decided(moment, changes) = news else { return Ok(()) };
+        if cx.facts.has_old_log {
+            return Ok(());
+        }
         // The machine may be ahead of the news, and of the log.
         let state = cx.committee(node, |it| it.machine().filter(|_| reached == *moment).cloned()).flatten();
         let (first, then, made, after) =
@@ -70,6 +81,20 @@ impl Workload for Seats {
         }
         if self.decided.len() > REMEMBERED {
             self.decided.pop_first();
+        }
+        Ok(())
+    }
+
+    fn watch(&mut self, cx: &mut Cx<'_>) -> Check {
+        for node in cx.live() {
+            let parts = cx.committee(node, Committee::parts_received);
+            cx.facts.count_if(parts > Some(LONG_TRANSFER), Reached::LongTransfer);
+            if cx.reports_history(node) {
+                cx.facts.count(Reached::HistoryDiffers);
+                if !cx.may_report_history() {
+                    return Err(format!("committee: n{node} doubts the history without a reason{}", cx.views()));
+                }
+            }
         }
         Ok(())
     }
@@ -91,6 +116,9 @@ impl Workload for Seats {
     }
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
+        if let Some(why) = cx.find_silent_fork() {
+            return Some(why);
+        }
         let is_wanted = cx.wanted_seats().is_some();
         let is_promised = is_wanted || (cx.facts.committee.is_some() && cx.facts.operated.is_some());
         if is_promised && !cx.may_lose_committee() && !cx.can_decide() {
@@ -105,6 +133,13 @@ impl Workload for Seats {
             return Some(format!("n{node} has no answer to its list of seats"));
         }
         let (newest, seats, wanted) = cx.roster().filter(|_| cx.can_decide())?;
+        let height = cx.committee(newest, |it| it.moment().height);
+        for seat in seats.iter().copied() {
+            let is_behind = cx.committee(seat, |it| it.moment().height).is_some_and(|own| Some(own) < height);
+            if is_behind && !cx.reports_history(seat) {
+                return Some(format!("the seat n{seat} is behind{}", cx.views()));
+            }
+        }
         if wanted.iter().any(|node| !cx.hosts[*node].is_live()) {
             return None;
         }
@@ -126,8 +161,11 @@ impl Cx<'_> {
 
     /// The member with the newest decision, and the seats and the wanted members that it knows, ascending.
     fn roster(&mut self) -> Option<(usize, Vec<usize>, Vec<usize>)> {
+        let live = self.live();
         let newest = |it: &Committee<Registry>| (it.id().is_some(), it.moment().height);
-        let node = self.live().into_iter().max_by_key(|node| self.committee(*node, newest))?;
+        let may_differ = self.may_report_history();
+        let rank = |node: &usize| (!(may_differ && self.is_left_out(*node)), self.committee(*node, newest));
+        let node = live.into_iter().max_by_key(rank)?;
         let (seats, wanted) = self.committee(node, |it| (it.seats(), it.wanted().to_vec()))?;
         let numbers =
             |ids: &[NodeId]| (0..self.hosts.len()).filter(|node| ids.contains(&self.facts.ids[*node])).collect();
@@ -142,6 +180,62 @@ impl Cx<'_> {
         };
         let live = self.live().into_iter();
         live.filter_map(|node| Some(format!("; n{node}: {}", self.committee(node, view)?))).collect()
+    }
+
+    /// Whether a member reports that it, or another one, has a history that does not fit.
+    pub(in crate::engine) fn reports_history(&mut self, node: usize) -> bool {
+        self.history_problem(node).is_some()
+    }
+
+    /// Whether a member reports that it cannot take part, for its own history.
+    pub(in crate::engine) fn is_left_out(&mut self, node: usize) -> bool {
+        self.history_problem(node).is_some_and(|problem| problem.is_failure)
+    }
+
+    fn history_problem(&mut self, node: usize) -> Option<Problem> {
+        let problems = self.with(node, |services, core, now| services.problems(core, now))?;
+        problems.into_iter().find(|problem| problem.kind == gossip_member::Kind::CommitteeHistory)
+    }
+
+    /// Whether the manual names a reason for such a report: an old log, or a change of seats that may lie.
+    pub(in crate::engine) fn may_report_history(&self) -> bool {
+        self.facts.has_old_log || self.spec.works().filter(|work| work.byzantine).count() > 1
+    }
+
+    /// Describes two seats that have different states at one height, and do not both say so.
+    fn find_silent_fork(&mut self) -> Option<String> {
+        let mut states: Vec<(usize, u64, Registry)> = Vec::new();
+        for node in self.live().into_iter().filter(|_| self.facts.has_old_log).collect::<Vec<_>>() {
+            let state = self.committee(node, |it| it.has_vote().then(|| (it.moment().height, it.machine().cloned())));
+            let Some((height, Some(machine))) = state.flatten() else { continue };
+            if let Some((other, ..)) = states.iter().find(|(_, at, theirs)| *at == height && *theirs != machine)
+                && !(self.reports_history(node) && self.reports_history(*other))
+            {
+                return Some(format!("n{other} and n{node} differ at height {height}, and do not say so"));
+            }
+            states.push((node, height, machine));
+        }
+        None
+    }
+
+    /// Whether a member has to get answers from the committee.
+    pub(in crate::engine) fn must_answer(&mut self, node: usize) -> bool {
+        self.can_decide() && !self.is_left_out(node)
+    }
+
+    /// The longest time of a sync, if the committee has nothing to bear but slow disks, narrow links and wrong dates.
+    pub(super) fn pace(&self) -> Option<Duration> {
+        let mut slowest = self.spec.member.as_ref()?.disk;
+        for event in &self.spec.events {
+            match &event.action {
+                Action::SlowDisk { takes, .. } if *takes <= BEARABLE_SYNC => slowest = slowest.max(*takes),
+                Action::Work(work) if !matches!(work.kind, Kind::Committee | Kind::Restore) => {}
+                Action::Work(work) if work.kind == Kind::Committee && event.at <= FOUNDED => {}
+                Action::Clock(Clock { jump: Jump::Wall(_), .. }) => {}
+                _ => return None,
+            }
+        }
+        self.is_quiet(Instant::ZERO, true).then_some(slowest)
     }
 
     pub(in crate::engine) fn is_committee_lost(&mut self) -> bool {
@@ -204,8 +298,11 @@ impl Cx<'_> {
 
     /// As [`Self::is_quiet`], and no disk was full and no clock has jumped.
     fn is_faultless(&self, since: Instant) -> bool {
-        let mut faults =
-            self.spec.events.iter().filter(|it| matches!(it.action, Action::Full { .. } | Action::Clock(_)));
+        let mut faults = self
+            .spec
+            .events
+            .iter()
+            .filter(|it| matches!(it.action, Action::Full { .. } | Action::SlowDisk { .. } | Action::Clock(_)));
         self.is_quiet(since, true)
             && faults.all(|it| Instant::ZERO + it.at > self.stage.now || Instant::ZERO + it.end() + AFTERMATH < since)
     }
@@ -216,6 +313,7 @@ impl Cx<'_> {
         let lies = self.committee(newest, Committee::faults) == Some(Faults::Lies);
         let is_sound = |seat: &&usize| {
             self.committee(**seat, Committee::has_vote).is_some_and(|has_vote| has_vote || !self.facts.damaged[**seat])
+                && !(self.may_report_history() && self.is_left_out(**seat))
         };
         let sound = seats.iter().filter(is_sound).count();
         if lies { sound * 3 > seats.len() * 2 } else { sound * 2 > seats.len() }

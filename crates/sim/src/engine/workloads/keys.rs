@@ -25,6 +25,8 @@ pub(super) struct Keys {
     joins: BTreeMap<usize, Join>,
     /// The last values of writers that have stopped in good order.
     handed_over: BTreeMap<Key, Option<u64>>,
+    /// By member and the number of disks that it has lost: the number of the first value that this disk can have.
+    first_values: BTreeMap<(usize, usize), u64>,
 }
 
 struct Join {
@@ -91,14 +93,19 @@ impl Keys {
         self.joins.insert(node, Join { witnesses, values });
     }
 
-    /// Describes a key whose value at its writer is not allowed. A lost disk ends the promise.
+    /// Describes a key whose value at its writer is not allowed.
     fn wrong(&self, cx: &mut Cx<'_>, node: usize) -> Option<String> {
-        if cx.facts.wiped[node] > 0 || !cx.facts.presence[node].has_disk {
+        if !cx.facts.presence[node].has_disk {
             return None;
         }
+        let disk = cx.facts.wiped[node];
+        let first = self.first_values.get(&(node, disk)).copied().unwrap_or(0);
         self.keys.range((node, false, 0)..(node + 1, false, 0)).find_map(|(key, writes)| {
             let value = read(cx, node, *key);
-            let is_allowed = writes.iter().any(|write| write.value == value);
+            // A write on a lost disk is concurrent with the later ones, and may win. A delete has no number.
+            let is_of_lost_disk = disk > 0 && value.is_none_or(|value| value < first);
+            cx.facts.count_if(disk > 0 && !is_of_lost_disk, Reached::KeyAfterLostDisk);
+            let is_allowed = is_of_lost_disk || writes.iter().any(|write| write.value == value);
             (!is_allowed).then(|| format!("n{node} has {value:?} in {:?}, after {writes:?}", name(cx, *key)))
         })
     }
@@ -151,6 +158,7 @@ impl Workload for Keys {
     }
 
     fn opened(&mut self, cx: &mut Cx<'_>, node: usize) -> Check {
+        self.first_values.entry((node, cx.facts.wiped[node])).or_insert(cx.facts.serial + 1);
         self.begin_join(cx, node);
         self.wrong(cx, node).map_or(Ok(()), |why| Err(format!("keys: after its restart {why}")))
     }

@@ -1,4 +1,4 @@
-//! Locks. Each has one holder in real time, tokens rise, no lease ends before its time, and waiters are served.
+//! Locks and roles. Each has one holder in real time, tokens rise, no lease ends before its time, and waiters are served.
 //!
 //! A holder works until it releases the lock or its lease ends. It goes on to the end of its lease if its member is killed
 //! or suspended, like the slowest command that `gossip lock` allows. A holder keeps its lock while other members come and go.
@@ -19,6 +19,8 @@ pub(super) struct Locks {
     claims: BTreeMap<(usize, usize, u64), Claim>,
     /// By lock: the token of its last holder.
     tokens: BTreeMap<usize, u64>,
+    /// The newest height whose state a member has shown, and the holder and the waiters of each lock in it.
+    queues: (u64, BTreeMap<Name, Vec<ClaimId>>),
 }
 
 struct Claim {
@@ -40,7 +42,8 @@ impl Workload for Locks {
         if self.claims.range((node, life, 0)..(node, life + 1, 0)).any(|(_, claim)| claim.lock == lock) {
             return true;
         }
-        let name = Name { kind: registry::Kind::Lock, text: format!("l{lock}") };
+        let kind = if lock % 2 == 0 { registry::Kind::Lock } else { registry::Kind::Role };
+        let name = Name { kind, text: format!("l{lock}") };
         let claimed = cx.with(node, |services, core, now| services.committee().claim(core, now, name, String::new()));
         let Some(Ok((number, _))) = claimed else { return false };
         self.claims.insert((node, life, number), Claim { lock, lasts: work.lasts, hold: None });
@@ -60,7 +63,8 @@ impl Workload for Locks {
             {
                 self.alarm(cx, node, *number);
             }
-            ClientNews::Decided(_, changes) => {
+            ClientNews::Decided(moment, changes) => {
+                self.check_order(cx, node, moment.height)?;
                 let has_expired = |id| {
                     changes
                         .iter()
@@ -92,19 +96,42 @@ impl Workload for Locks {
     }
 
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String> {
-        let ((node, ..), claim) = self.claims.iter().find(|((node, life, _), _)| cx.runs(*node, *life))?;
-        cx.can_decide().then(|| format!("n{node} waits for l{}", claim.lock))
+        let mut claims = self.claims.iter();
+        let ((node, ..), claim) = claims.find(|((node, life, _), _)| cx.runs(*node, *life) && cx.must_answer(*node))?;
+        Some(format!("n{node} waits for l{}", claim.lock))
     }
 }
 
 impl Locks {
+    /// Fails if a claim has passed one that waited before it.
+    fn check_order(&mut self, cx: &mut Cx<'_>, node: usize, height: u64) -> Check {
+        if height <= self.queues.0 || cx.facts.has_old_log {
+            return Ok(());
+        }
+        let queues = cx.committee(node, |committee| {
+            let locks = committee.machine().filter(|_| committee.moment().height == height)?.locks.iter();
+            Some(locks.map(|(name, lock)| (name.clone(), lock.claims.iter().map(|it| it.id).collect())).collect())
+        });
+        let Some(queues) = queues.flatten() else { return Ok(()) };
+        let (_, former) = std::mem::replace(&mut self.queues, (height, queues));
+        for (name, queue) in &self.queues.1 {
+            let Some(before) = former.get(name) else { continue };
+            let staying: Vec<ClaimId> = before.iter().copied().filter(|id| queue.contains(id)).collect();
+            if !queue.starts_with(&staying) {
+                return Err(format!("locks: the queue of {} was {before:?}, and is {queue:?}", name.text));
+            }
+            cx.facts.count_if(staying.first().is_some_and(|first| *first != before[0]), Reached::WaiterServed);
+        }
+        Ok(())
+    }
+
     /// Fails if a holder has to stop, because its lease was not renewed in time.
     fn check_kept(&self, cx: &Cx<'_>) -> Check {
         for ((node, life, _), claim) in &self.claims {
             if let Some((_, until)) = claim.hold
                 && until < cx.stage.now + TIME_TO_STOP
                 && cx.runs(*node, *life)
-                && cx.must_decide(until.min(cx.stage.now))
+                && (cx.must_decide(until.min(cx.stage.now)) || cx.pace().is_some())
             {
                 return Err(format!("locks: n{node} loses l{} without a fault", claim.lock));
             }

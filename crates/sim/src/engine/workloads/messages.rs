@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gossip_core::broadcast::MessageId;
+use gossip_core::broadcast::{MessageId, SendOptions};
 use gossip_core::{Event, Instant, Status};
 use gossip_member::Output;
 
@@ -19,6 +19,8 @@ pub(super) struct Messages {
     bytes: usize,
     /// By member and life, after an orderly stop: whether it has reported messages.
     stops: BTreeMap<(usize, usize), bool>,
+    /// By receiver and sender, each with its life: the number of the last ordered message that was delivered.
+    last_ordered: BTreeMap<[(usize, usize); 2], u64>,
     /// By member: its last start.
     starts: BTreeMap<usize, Instant>,
 }
@@ -26,6 +28,7 @@ pub(super) struct Messages {
 struct Sent {
     serial: u64,
     at: Instant,
+    is_ordered: bool,
     /// The bytes of the messages before it.
     offset: usize,
     /// Members with their lives: the sender, those that wait for the message, and those that have it.
@@ -44,7 +47,8 @@ impl Workload for Messages {
 
     fn act(&mut self, cx: &mut Cx<'_>, node: usize, work: &Work) -> bool {
         let (serial, payload) = cx.value(work.bytes);
-        let sent = cx.with(node, |_, core, now| core.broadcasts_mut(now).send(TOPIC, &payload));
+        let options = if work.ordered { SendOptions::new().ordered() } else { SendOptions::new() };
+        let sent = cx.with(node, |_, core, now| core.broadcasts_mut(now).send_with(options, TOPIC, &payload));
         let Some(Ok(id)) = sent else { return false };
         let mut due = cx.live();
         due.retain(|other| *other != node && cx.status(*other, node).is_some_and(Status::is_live));
@@ -52,7 +56,9 @@ impl Workload for Messages {
         let (at, offset) = (cx.stage.now, self.bytes);
         let mut strangers = cx.live();
         strangers.retain(|other| !cx.status(node, *other).is_some_and(Status::is_live));
-        self.sent.insert(id, Sent { serial, at, offset, sender, due, delivered: BTreeSet::new(), strangers });
+        let is_ordered = work.ordered;
+        let delivered = BTreeSet::new();
+        self.sent.insert(id, Sent { serial, at, is_ordered, offset, sender, due, delivered, strangers });
         self.bytes += payload.len();
         true
     }
@@ -67,6 +73,9 @@ impl Workload for Messages {
                 sent.due.remove(&me);
                 if !sent.delivered.insert(me) {
                     return Err(format!("messages: n{node} delivers {id:?} twice"));
+                }
+                if sent.is_ordered && self.last_ordered.insert([me, sent.sender], id.sequence) > Some(id.sequence) {
+                    return Err(format!("messages: n{node} delivers the ordered {id:?} after a later one"));
                 }
             }
             Output::Event(Event::Gap { origin, first, last }) => {

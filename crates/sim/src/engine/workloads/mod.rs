@@ -2,13 +2,17 @@
 
 mod agreed;
 mod committee;
+mod deletes;
+mod direct;
+mod expiring;
 mod keys;
 mod locks;
 mod messages;
 mod proposals;
+mod restores;
 mod tasks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_committee::Ticket;
@@ -44,6 +48,11 @@ pub(super) trait Workload {
     /// Describes something that has not ended as promised yet.
     fn pending(&mut self, cx: &mut Cx<'_>) -> Option<String>;
 
+    /// Checks what no output shows. It is called twice a second.
+    fn watch(&mut self, _: &mut Cx<'_>) -> Check {
+        Ok(())
+    }
+
     /// Handles the start of a member.
     fn opened(&mut self, _: &mut Cx<'_>, _node: usize) -> Check {
         Ok(())
@@ -78,6 +87,10 @@ pub(super) fn new(kind: Kind) -> Box<dyn Workload> {
         Kind::Task => Box::<tasks::Jobs>::default(),
         Kind::Write => Box::<keys::Keys>::default(),
         Kind::Message => Box::<messages::Messages>::default(),
+        Kind::Expiring => Box::<expiring::ExpiringKeys>::default(),
+        Kind::Restore => Box::<restores::Restores>::default(),
+        Kind::Send => Box::<direct::DirectMessages>::default(),
+        Kind::Delete => Box::<deletes::Deletes>::default(),
     }
 }
 
@@ -91,8 +104,18 @@ pub(super) struct Facts {
     /// By member: the number of disks that it has lost, and whether its log was ever lost or damaged.
     pub(super) wiped: Vec<usize>,
     pub(super) damaged: Vec<bool>,
+    /// By member: the last time at which it was not ready.
+    pub(super) away: BTreeMap<usize, Instant>,
+    /// The members whose date has jumped.
+    pub(super) wrong_dates: BTreeSet<usize>,
+    /// Whether a seat has started from an old copy of its log. The committee may then decide a height twice.
+    pub(super) has_old_log: bool,
+    /// The members that a [`Workload::watch`] has given a command.
+    pub(super) called: Vec<usize>,
     /// The id of the committee, once it has decided something.
     pub(super) committee: Option<u64>,
+    /// The committees that restores have replaced.
+    pub(super) replaced: Vec<u64>,
     /// Whether a member was told of a gap in the messages.
     pub(super) has_gaps: bool,
     pub(super) presence: Vec<Presence>,
@@ -109,6 +132,8 @@ pub(super) struct Facts {
     without_majority: Option<Instant>,
     /// The longest wait for a decision during a rollout.
     pub(super) rollout_pause: Option<Duration>,
+    /// The call that had that wait.
+    pub(super) longest_call: String,
     pub(super) reached: BTreeMap<Reached, u64>,
     serial: u64,
 }
@@ -121,7 +146,12 @@ impl Facts {
             alarms: BTreeMap::new(),
             wiped: vec![0; ids.len()],
             damaged: vec![false; ids.len()],
+            away: BTreeMap::new(),
+            wrong_dates: BTreeSet::new(),
+            has_old_log: false,
+            called: Vec::new(),
             committee: None,
+            replaced: Vec::new(),
             has_gaps: false,
             presence: (0..ids.len()).map(|node| Presence { has_disk: has_disk(node), ..Presence::default() }).collect(),
             operated: None,
@@ -131,6 +161,7 @@ impl Facts {
             left_in_fault: Vec::new(),
             without_majority: None,
             rollout_pause: None,
+            longest_call: String::new(),
             reached: BTreeMap::new(),
             serial: 0,
             ids,
@@ -252,6 +283,12 @@ impl Cx<'_> {
     /// Whether neither a fault nor an operation has had an effect since this time.
     pub(super) fn is_steady(&self, since: Instant) -> bool {
         self.is_quiet(since, true) && self.facts.operated.is_none_or(|at| at + AFTERMATH < since)
+    }
+
+    /// Whether the disk of a member may have refused or delayed a write so far.
+    fn has_disk_faults(&self) -> bool {
+        let mut begun = self.spec.events.iter().filter(|event| Instant::ZERO + event.at <= self.stage.now);
+        begun.any(|event| matches!(event.action, Action::Full { .. } | Action::SlowDisk { .. }))
     }
 
     /// Whether no fault of the network has had an effect since this time. Kills count only if `with_kills` is set.
