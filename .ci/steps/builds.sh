@@ -85,6 +85,12 @@ packages_workflow() {
     actionlint
 }
 
+packages_alerts() {
+    need promtool "Debian has it in prometheus"
+    promtool check rules gossip-cli/packaging/alerts.yml
+    promtool test rules gossip-cli/packaging/alerts-test.yml
+}
+
 packages_service() {
     local variants
     mapfile -t variants < <(in_rotation git packages smol libp2p)

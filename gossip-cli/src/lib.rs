@@ -89,6 +89,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Top(_) => Err(features::not_built("top")),
         Command::Completions(args) => reference::completions(args.shell),
         Command::Man(args) => reference::man(&args),
+        Command::Snapshot(command) => block_on(client::snapshot(command, cli.socket, cli.json)),
         Command::Client(command) => block_on(client::run(command, cli.socket, cli.json)),
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use futures_lite::future::{self, or};
 use gossip_handle::Events;
@@ -19,6 +20,8 @@ use crate::transport::{Address, Link};
 
 /// Number of events after which other tasks get their turn.
 const EVENTS_PER_TURN: u32 = 128;
+/// Time for which a member that stops waits for an append.
+const HUNG: Duration = Duration::from_secs(10);
 
 /// The outcome of a job.
 enum Done<P> {
@@ -34,12 +37,19 @@ enum Target {
     Inbox,
 }
 
+impl Target {
+    /// Whether a sound disk may need a long time for it.
+    fn is_snapshot(self) -> bool {
+        matches!(self, Self::File(File::Node | File::TaskSnapshot))
+    }
+}
+
 struct Pump<P: Address> {
     shared: Arc<Shared<P>>,
     link: Weak<dyn Link<P>>,
     done: mpsc::UnboundedSender<Done<P>>,
-    /// Number of writes in flight.
-    writing: usize,
+    /// The files with a write in flight.
+    writing: BTreeSet<Target>,
     /// Files whose last write failed.
     refused: BTreeSet<Target>,
     /// Contacts whose failed look-up was logged.
@@ -53,7 +63,8 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
     let (shared, runtime) = (|| Arc::clone(&mesh.shared), &mesh.shared.runtime);
     let ((done, outcomes), (listening, listened)) = (mpsc::unbounded_channel(), oneshot::channel());
     let (link, refused, unresolved) = (Arc::downgrade(&mesh.link), BTreeSet::new(), BTreeSet::new());
-    let (pump, end) = (Pump { shared: shared(), link, done, writing: 0, refused, unresolved }, End(shared()));
+    let (pump, end) =
+        (Pump { shared: shared(), link, done, writing: BTreeSet::new(), refused, unresolved }, End(shared()));
     runtime.spawn(Box::pin(listen(shared(), events, listening)));
     runtime.spawn(Box::pin(async move {
         pump.run(outcomes).await;
@@ -96,10 +107,12 @@ impl<P: Address> Pump<P> {
         }
         self.shared.close();
         self.take_outputs();
-        while self.writing > 0
-            && let Some(done) = outcomes.recv().await
-        {
-            self.finish(done);
+        while !self.writing.is_empty() {
+            match self.shared.runtime.timeout(HUNG, outcomes.recv()).await {
+                Some(Some(done)) => self.finish(done),
+                None if self.writing.iter().all(|target| target.is_snapshot()) => {}
+                _ => return tracing::error!("the last changes are lost: the disk does not finish a write"),
+            }
             self.take_outputs();
         }
         if self.refused.contains(&Target::Inbox) {
@@ -146,21 +159,26 @@ impl<P: Address> Pump<P> {
     fn write(&mut self, write: Write) {
         let node = self.shared.handle.clone();
         let file = write.file();
-        self.spawn_write(move |files| files.write(write, &node), move |result| Done::Written(file, result));
+        self.spawn_write(
+            Target::File(file),
+            move |files| files.write(write, &node),
+            move |result| Done::Written(file, result),
+        );
     }
 
     fn write_inbox(&mut self, unread: Vec<Letter>) {
-        self.spawn_write(move |files| files.write_inbox(&unread), Done::InboxWritten);
+        self.spawn_write(Target::Inbox, move |files| files.write_inbox(&unread), Done::InboxWritten);
     }
 
     fn spawn_write<T>(
         &mut self,
+        target: Target,
         write: impl FnOnce(&Files) -> Result<T, String> + Send + 'static,
         outcome: impl FnOnce(Result<T, String>) -> Done<P> + Send + 'static,
     ) {
         let Some(files) = self.shared.disk.files() else { return };
         let done = self.done.clone();
-        self.writing += 1;
+        self.writing.insert(target);
         self.shared.runtime.spawn_blocking(Box::new(move || {
             // The member waits for an outcome, so a panic has to be one. The files must be free before the last outcome.
             let written = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || write(&files)));
@@ -170,7 +188,7 @@ impl<P: Address> Pump<P> {
 
     /// Counts the end of a write, and logs when the disk begins or ceases to refuse.
     fn note_written(&mut self, target: Target, refusal: Option<&String>) {
-        self.writing -= 1;
+        self.writing.remove(&target);
         match refusal {
             Some(reason) if self.refused.insert(target) => tracing::error!("{reason}; the member keeps trying"),
             None if self.refused.remove(&target) && self.refused.is_empty() => {

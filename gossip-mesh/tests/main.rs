@@ -11,6 +11,7 @@ mod newcomers;
 mod requests;
 mod runtimes;
 mod seats;
+mod snapshots;
 mod tasks;
 
 use std::time::Duration;

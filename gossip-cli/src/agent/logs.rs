@@ -8,23 +8,26 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, fmt, reload};
 
+use super::json_log::JsonLines;
 use super::repeats::{Repeats, Writer};
-use crate::args::LogLevel;
+use crate::args::{LogFormat, LogLevel};
 use crate::task;
 
 /// Changes the log level.
 pub(super) struct Control(reload::Handle<LevelFilter, Registry>);
 
 /// Starts the log. Call it within a runtime: a task reports the lines that were left out.
-pub(super) fn init(level: LogLevel) -> Control {
+pub(super) fn init(level: LogLevel, format: LogFormat) -> Control {
     let repeats = Repeats::default();
     task::spawn(repeats.clone().report());
     let writer = move || Writer(repeats.clone());
     let (filter, handle) = reload::Layer::new(filter(level));
     let colour = has_colour(io::stderr().is_terminal(), std::env::var_os("NO_COLOR"));
-    let format = fmt::layer().with_writer(writer).with_ansi(colour).with_target(false);
+    let is_json = format == LogFormat::Json;
+    let json = is_json.then(|| fmt::layer().event_format(JsonLines).with_writer(writer.clone()));
+    let text = (!is_json).then(|| fmt::layer().with_writer(writer).with_ansi(colour).with_target(false));
     // A second subscriber in one process is only possible in tests.
-    let _ = tracing_subscriber::registry().with(filter).with(format).try_init();
+    let _ = tracing_subscriber::registry().with(filter).with(json).with(text).try_init();
     Control(handle)
 }
 

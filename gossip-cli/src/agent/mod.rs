@@ -7,6 +7,7 @@ mod feed;
 mod hooks;
 #[cfg(all(test, target_os = "linux"))]
 mod idle;
+mod json_log;
 mod keyname;
 mod line;
 mod logs;
@@ -45,10 +46,11 @@ const ORPHANED: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {
     let mut parent = pin!(parent::ended(args.end_with_parent));
     let settings = Settings::read(&args)?;
-    let log = logs::init(settings.file.agent.log);
+    let log = logs::init(settings.file.agent.log, settings.file.agent.log_format);
     if settings.invite.is_none() && !args.ignores_invite {
         gossip_mesh::Invite::warn_if_variable_is_empty();
     }
+    setup::raise_limit_of_open_files();
     let socket = socket::path(socket);
     let builder = setup::builder(&args, &settings)?;
     // These signals are the agent's controls, so they also work after `nohup gossip agent &`.

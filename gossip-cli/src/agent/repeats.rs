@@ -42,7 +42,7 @@ impl Repeats {
             lines.clear();
         }
         // Lines that differ only in the time at their beginning are equal.
-        let text = line.iter().position(|byte| *byte == b' ').map_or(line, |end| &line[end..]);
+        let text = line.iter().position(|byte| matches!(byte, b' ' | b',')).map_or(line, |end| &line[end..]);
         let known = lines.entry(text.to_vec()).or_insert_with(|| Line { since: now, count: 0, last: Vec::new() });
         known.count += 1;
         if known.count <= WRITTEN {
@@ -73,10 +73,14 @@ impl Repeats {
 fn take_old(lines: &mut HashMap<Vec<u8>, Line>, now: Instant) -> Vec<u8> {
     let mut counts = Vec::new();
     for (_, line) in lines.extract_if(|_, line| now.saturating_duration_since(line.since) >= SPAN) {
-        if line.count > WRITTEN {
-            counts.extend_from_slice(line.last.trim_ascii_end());
-            counts.extend_from_slice(format!(" ({} more of these were left out)\n", line.count - WRITTEN).as_bytes());
-        }
+        let Some(left_out) = line.count.checked_sub(WRITTEN).filter(|count| *count > 0) else { continue };
+        let last = line.last.trim_ascii_end();
+        let (text, end) = match last.strip_suffix(b"}").filter(|_| last.starts_with(b"{")) {
+            Some(json) => (json, format!(",\"left_out\":{left_out}}}\n")),
+            None => (last, format!(" ({left_out} more of these were left out)\n")),
+        };
+        counts.extend_from_slice(text);
+        counts.extend_from_slice(end.as_bytes());
     }
     counts
 }

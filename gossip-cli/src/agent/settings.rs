@@ -118,6 +118,10 @@ fn overlay(file: &mut File, args: &AgentArgs) -> Result<Vec<String>, Failure> {
         file.node.transport.stream = None;
         overridden.push("transport.stream".to_string());
     }
+    if let Some(format) = args.log_format {
+        file.agent.log_format = format;
+        overridden.push("agent.log_format".to_string());
+    }
     if let Some(log) = args.log {
         file.agent.log = log;
         overridden.push("agent.log".to_string());

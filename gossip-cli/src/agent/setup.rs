@@ -5,6 +5,8 @@ use gossip_mesh::transport::DEFAULT_PORT;
 use gossip_mesh::{Builder, Cause, Error, ErrorKind, Mesh, secrets};
 
 use super::settings::Settings;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 use crate::args::AgentArgs;
 use crate::exit::Failure;
 use crate::mesh_error::{failure, parse_address};
@@ -97,6 +99,19 @@ fn generated_name() -> String {
     let name = format!("{host}-{suffix}");
     debug_assert!(profile::check_name(&name).is_ok());
     name
+}
+
+/// Raises the soft limit of open files, if the hard limit allows it. The usual 1024 are too few for the connections of
+/// members and clients.
+pub(super) fn raise_limit_of_open_files() {
+    const WANTED: u64 = 8192;
+    let limit = getrlimit(Resource::Nofile);
+    let raised = limit.maximum.map_or(WANTED, |maximum| maximum.min(WANTED));
+    if limit.current.is_some_and(|current| current < raised)
+        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(raised), ..limit })
+    {
+        tracing::warn!("cannot raise the limit of open files to {raised}: {error}");
+    }
 }
 
 #[cfg(test)]

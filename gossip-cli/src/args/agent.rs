@@ -116,6 +116,9 @@ pub(crate) struct AgentArgs {
     /// Lowest severity of messages to log. Default: info
     #[arg(long, value_name = "LEVEL", env = "GOSSIP_LOG", hide_env_values = true)]
     pub(crate) log: Option<LogLevel>,
+    /// Format of the log: text, or a JSON object on each line. Default: text
+    #[arg(long, value_name = "FORMAT", env = "GOSSIP_LOG_FORMAT", hide_env_values = true)]
+    pub(crate) log_format: Option<LogFormat>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -126,6 +129,13 @@ pub(crate) enum SocketMode {
     /// The agent's group can use it too, with all rights
     #[value(name = "660", alias = "0660")]
     Group = 0o660,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LogFormat {
+    Text,
+    Json,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]

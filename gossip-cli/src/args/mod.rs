@@ -8,6 +8,7 @@ pub(crate) mod help;
 mod invite;
 mod keys;
 mod reference;
+mod snapshot;
 mod status;
 mod tasks;
 mod top;
@@ -23,7 +24,7 @@ use gossip_cli_sim::args::{MaelstromArgs, SimCommand, TuneArgs};
 use gossip_core::NodeId;
 use gossip_demo::DemoArgs;
 
-pub(crate) use agent::{AgentArgs, LogLevel, SocketMode};
+pub(crate) use agent::{AgentArgs, LogFormat, LogLevel, SocketMode};
 #[cfg(feature = "mcp")]
 pub(crate) use client::McpArgs;
 pub(crate) use client::{
@@ -37,6 +38,7 @@ pub(crate) use keys::{
     SetArgs, SetType, SiblingsArgs, WatchArgs,
 };
 pub(crate) use reference::{CompletionsArgs, ManArgs};
+pub(crate) use snapshot::SnapshotCommand;
 pub(crate) use status::{AggregateArgs, ContributeArgs};
 pub(crate) use tasks::{CardCommand, Choice, SubmitArgs, TaskCommand, TasksArgs, WorkArgs};
 pub(crate) use top::TopArgs;
@@ -83,6 +85,9 @@ pub(crate) enum Command {
     /// Show or check the configuration
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Save, check or restore a backup of the shared and the agreed keys
+    #[command(subcommand, after_help = snapshot::EXAMPLES)]
+    Snapshot(SnapshotCommand),
     /// Create a keyring: the file with the key that encrypts a cluster's packets
     #[command(after_help = KEYGEN_EXAMPLES)]
     Keygen {

@@ -80,17 +80,36 @@ impl Client {
         Ok(stream)
     }
 
-    async fn send(&self, stream: UnixStream, request: Encoded) -> Result<Response<Incoming>, Failure> {
+    /// Makes a request whose body or answer is a file, and returns the answer. The agent limits its time.
+    pub(super) async fn transfer(&self, request: Encoded, file: Bytes) -> Result<Bytes, Failure> {
+        let response = self.send_body(self.connect().await?, &request, "application/octet-stream", file).await?;
+        let status = response.status();
+        let bytes = response.into_body().collect().await.map_err(|error| self.broken(&error))?.to_bytes();
+        if status == StatusCode::OK { Ok(bytes) } else { Err(refusal(status, &bytes)) }
+    }
+
+    async fn send(&self, stream: UnixStream, mut request: Encoded) -> Result<Response<Incoming>, Failure> {
+        let body = Bytes::from(request.body.take().unwrap_or_default());
+        self.send_body(stream, &request, "application/json", body).await
+    }
+
+    async fn send_body(
+        &self,
+        stream: UnixStream,
+        request: &Encoded,
+        kind: &str,
+        body: Bytes,
+    ) -> Result<Response<Incoming>, Failure> {
         let (mut sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.broken(&error))?;
         // The task ends with the answer or with this program. Errors of the connection also appear in the answer.
         task::spawn(connection);
         let request = Request::builder()
             .method(request.method)
-            .uri(request.target)
+            .uri(&request.target)
             .header(HOST, "gossip")
-            .header(CONTENT_TYPE, "application/json")
-            .body(Full::new(Bytes::from(request.body.unwrap_or_default())))
+            .header(CONTENT_TYPE, kind)
+            .body(Full::new(body))
             .map_err(|error| Failure::failed(format!("cannot ask the agent: {error}")))?;
         let response = sender.send_request(request).await.map_err(|error| self.broken(&error))?;
         if response.status() == StatusCode::OK && response.headers().contains_key(PHASE_HEADER) {

@@ -15,6 +15,7 @@ pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Resu
     let has_routes = !json && answer.members.iter().any(|member| member.route.is_some());
     // A filter may hide the relays, whose names are needed.
     let all = if has_routes { client.call(&ListMembers::default()).await?.members.clone() } else { Vec::new() };
+    let version = |place: usize| answer.json["members"][place]["version"].as_str().unwrap_or("-").to_owned();
     answer.show(json, |answer| {
         if request.why.is_some() {
             let rows: Vec<Vec<String>> = answer.members.iter().map(why::row).collect();
@@ -23,9 +24,12 @@ pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Resu
         let mut columns = vec!["NAME", "STATUS", "ADDR", "GENERATION", "ZONE", "TAGS"];
         columns.extend(answer.members.iter().find_map(|member| member.signed).map(|_| "SIGNED"));
         columns.extend(has_routes.then_some("ROUTE"));
-        let row =
-            |member: &Member| row(member.clone()).into_iter().chain(has_routes.then(|| route(member, &all))).collect();
-        output::table(&columns, &[], &answer.members.iter().map(row).collect::<Vec<_>>())
+        columns.push("VERSION");
+        let row = |(place, member): (usize, &Member)| {
+            let route = has_routes.then(|| route(member, &all));
+            row(member.clone()).into_iter().chain(route).chain([version(place)]).collect()
+        };
+        output::table(&columns, &[], &answer.members.iter().enumerate().map(row).collect::<Vec<_>>())
     })
 }
 

@@ -16,6 +16,7 @@ mod messages;
 mod reachability;
 mod reply;
 mod report;
+mod snapshot;
 mod status;
 mod stream;
 mod tasks;
@@ -36,6 +37,7 @@ pub(crate) use http::Client;
 pub(crate) use members::route;
 #[cfg(feature = "top")]
 pub(crate) use reply::{Reply, Stream};
+pub(crate) use snapshot::run as snapshot;
 #[cfg(feature = "top")]
 pub(crate) use stream::described;
 

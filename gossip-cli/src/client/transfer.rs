@@ -137,7 +137,11 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> Result<(), Fai
         }
     }
     own.values().try_for_each(|entry| out.write(entry))?;
-    out.end()
+    out.end()?;
+    if args.prefix.is_empty() && client.call(&api::GetCommittee).await.is_ok_and(|it| !it.members.is_empty()) {
+        output::note("agreed keys are not exported; `gossip snapshot save` has them, too");
+    }
+    Ok(())
 }
 
 /// Export file that is being written to standard output.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use toml::Value;
 
 use super::table::{self, Refusal, within};
-use crate::args::LogLevel;
+use crate::args::{LogFormat, LogLevel};
 use crate::declared::DeclaredCommittee;
 
 /// Allowed number of handlers that run at once.
@@ -26,6 +26,8 @@ const SECONDS: RangeInclusive<u64> = 1..=3_600;
 pub(crate) struct AgentTable {
     /// `--log`.
     pub(crate) log: LogLevel,
+    /// `--log-format`.
+    pub(crate) log_format: LogFormat,
     /// `--join`.
     pub(crate) join: Vec<String>,
     /// `--committee`.
@@ -60,6 +62,7 @@ impl Default for AgentTable {
     fn default() -> Self {
         Self {
             log: LogLevel::Info,
+            log_format: LogFormat::Text,
             join: Vec::new(),
             committee: DeclaredCommittee::Names(Vec::new()),
             tags: BTreeMap::new(),

@@ -6,6 +6,7 @@
 mod agreed;
 mod lock;
 mod seats;
+mod snapshot;
 mod votes;
 
 use std::net::SocketAddr;
@@ -23,7 +24,10 @@ use crate::error::{Cause, Error, ErrorKind, Result};
 use crate::mesh::{Mesh, Shared};
 use crate::transport::Address;
 pub use agreed::{Agreed, AgreedKeys};
+pub use gossip_member::is_internal_agreed;
+pub use gossip_member::snapshot::{SavedCommittee, Snapshot};
 pub use lock::Lock;
+pub use snapshot::Restored;
 
 /// Time for a decision, and for the news that a committee exists.
 const PATIENCE: Duration = Duration::from_secs(10);

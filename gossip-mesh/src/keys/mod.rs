@@ -50,9 +50,9 @@ pub struct Counter<P: Address = SocketAddr> {
     key: String,
 }
 
-/// Whether lists and watches leave a key out, because it holds a member's opinions on workers.
+/// Whether lists and watches leave a key out: the notice of the committee, and a member's opinions on workers.
 pub fn is_hidden(scope: Scope, key: &[u8]) -> bool {
-    scope != Scope::Shared && key == gossip_core::reserved::key::OPINIONS
+    gossip_member::is_internal_key(scope, key)
 }
 
 impl<P: Address> Mesh<P> {

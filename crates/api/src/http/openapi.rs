@@ -19,6 +19,7 @@ const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and
     address. A write needs the header Content-Type: application/json or X-Gossip-Request.";
 const MARK: &str = "Any value. It shows that no web page sent the request. Not needed at the Unix socket, or with \
     Content-Type: application/json.";
+const VERSION: &str = "Version of the member's program; null for 0.1.2 and earlier, and while it is not known.";
 const REFUSED: &str = "Refused: 400 invalid input, 401 token missing or wrong, 403 client not allowed, 404 not found, \
     405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy or not ready.";
 
@@ -36,6 +37,10 @@ pub fn openapi(config: &Value) -> Value {
     let error = answers.subschema_for::<ErrorAnswer>();
     let mut schemas = answers.take_definitions(true);
     schemas.extend(requests.take_definitions(true));
+    // The released Rust type cannot get another field.
+    if let Some(member) = schemas.get_mut("Member") {
+        member["properties"]["version"] = json!({ "type": ["string", "null"], "description": VERSION });
+    }
     let mut config = schema_like(config);
     if let Some(kind) = config.pointer_mut("/properties/agent/properties/committee/type") {
         *kind = json!(["array", "integer"]);
@@ -85,6 +90,10 @@ fn operation(route: &Route, requests: &mut SchemaGenerator, answers: &mut Schema
     } else {
         let mark = (route.method != "GET").then(|| json!({ "$ref": "#/components/parameters/mark" }));
         operation["parameters"] = parameters(request).chain(mark).collect();
+    }
+    if route.later_operation == Some(crate::LaterOperation::RestoreSnapshot) {
+        let file = json!({ "schema": { "type": "string", "format": "binary" } });
+        operation["requestBody"] = json!({ "required": true, "content": { (super::routes::BYTES): file } });
     }
     operation
 }

@@ -9,6 +9,7 @@ use super::types::*;
 const JSON: &str = "application/json";
 const LINES: &str = "application/x-ndjson";
 const HTML: &str = "text/html; charset=utf-8";
+pub(crate) const BYTES: &str = "application/octet-stream";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// A request to the agent.
@@ -61,7 +62,7 @@ macro_rules! routes {
     (
         $($method:ident $path:literal as $id:literal: $request:ident => $answer:ty, $media_type:ident;)*
         @later
-        $($later_method:ident $later_path:literal as $later_id:literal: $later:ident => $later_answer:ty, like $like:ident;)*
+        $($later_method:ident $later_path:literal as $later_id:literal: $later:ident => $later_answer:ty, $later_media_type:ident, like $like:ident;)*
     ) => {
         /// The operations of version 0.1.2, each named like its request.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +79,7 @@ macro_rules! routes {
 
         table! {
             $($method $path $id $request, $answer, $media_type, $request, None;)*
-            $($later_method $later_path $later_id $later, $later_answer, JSON, $like, Some(LaterOperation::$later);)*
+            $($later_method $later_path $later_id $later, $later_answer, $later_media_type, $like, Some(LaterOperation::$later);)*
         }
     };
 }
@@ -188,10 +189,12 @@ routes! {
     GET "/openapi.json" as "openapi": GetOpenApi => Object, JSON;
 
     @later
-    GET "/livez" as "livez": GetLiveness => Probe, like GetStatus;
-    GET "/readyz" as "readyz": GetReadiness => Probe, like GetStatus;
-    POST "/v1/drain" as "drain": Drain => Drained, like Leave;
-    POST "/v1/reload" as "reload": Reload => Reloaded, like Join;
+    GET "/livez" as "livez": GetLiveness => Probe, JSON, like GetStatus;
+    GET "/readyz" as "readyz": GetReadiness => Probe, JSON, like GetStatus;
+    POST "/v1/drain" as "drain": Drain => Drained, JSON, like Leave;
+    POST "/v1/reload" as "reload": Reload => Reloaded, JSON, like Join;
+    GET "/v1/snapshot" as "saveSnapshot": SaveSnapshot => Text, BYTES, like ListKeys;
+    POST "/v1/snapshot/restore" as "restoreSnapshot": RestoreSnapshot => SnapshotRestored, JSON, like ImportKeys;
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use gossip_api::{self as api, LaterOperation, Object, Operation, Request, Route};
 use hyper::body::Bytes;
 
-use super::committee::{agreed, locks, seats, votes};
+use super::committee::{agreed, locks, seats, snapshot, votes};
 use super::error::{ApiError, of_long_value};
 use super::http::answer::{Answer, Reply};
 use super::http::request::Body;
@@ -104,13 +104,25 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
     })
 }
 
-/// As [`answer`], for the routes that came after version 0.1.2. None of them has an input.
-pub(super) async fn answer_later(state: &State, operation: LaterOperation) -> Result<Answer, ApiError> {
+/// As [`answer`], for the routes that came after version 0.1.2.
+pub(super) async fn answer_later(
+    state: &State,
+    operation: LaterOperation,
+    query: &str,
+    body: Body,
+) -> Result<Answer, ApiError> {
     Ok(match operation {
         LaterOperation::GetLiveness => lifecycle::liveness(state)?.into_answer(),
         LaterOperation::GetReadiness => lifecycle::readiness(state)?.into_answer(),
         LaterOperation::Drain => lifecycle::drain(state).await.into_answer(),
         LaterOperation::Reload => lifecycle::reload(state).await?.into_answer(),
+        LaterOperation::SaveSnapshot => {
+            api::SaveSnapshot::decode(query, &[])?;
+            snapshot::save(state).await?
+        }
+        LaterOperation::RestoreSnapshot => {
+            snapshot::restore(state, api::RestoreSnapshot::decode(query, &[])?, body).await?.into_answer()
+        }
         _ => return Err(ApiError::not_found(format!("this agent has no handler for {operation:?}"))),
     })
 }

@@ -3,6 +3,8 @@
 use gossip_api::{self as api, AgreedKeys, AgreedWrite, DeleteAgreed, GetAgreed, ListAgreed, SetAgreed};
 use gossip_committee::registry::{Agreed, Command, Condition, Reply};
 use gossip_core::Members;
+use gossip_core::reserved::agreed::{GROWTH, PERMITS};
+use gossip_mesh::committee::is_internal_agreed;
 use hyper::StatusCode;
 
 use super::listing::Listing;
@@ -45,6 +47,9 @@ pub(crate) async fn list(state: &State, request: ListAgreed) -> Result<Listing<A
     let prefix = request.prefix.as_deref().unwrap_or_default();
     let rows = state.committee.read(time(None), |registry, members| {
         let keys = registry.keys.iter_from(prefix).take_while(|(key, _)| key.starts_with(prefix));
+        // A prefix that names them shows the internal keys, too.
+        let shows_internal = [GROWTH, PERMITS].iter().any(|internal| prefix.starts_with(internal));
+        let keys = keys.filter(|(key, _)| shows_internal || !is_internal_agreed(key));
         keys.map(|(key, agreed)| row(key, agreed, members)).collect::<Vec<_>>()
     });
     Ok(Listing { list: AgreedKeys { entries: rows.await?.unwrap_or_default() }, is_current })

@@ -4,4 +4,5 @@ pub(super) mod agreed;
 mod listing;
 pub(super) mod locks;
 pub(super) mod seats;
+pub(super) mod snapshot;
 pub(super) mod votes;

@@ -24,6 +24,11 @@ pub(crate) enum Answer {
     Stream(mpsc::Receiver<Bytes>),
     /// The media type, and a text that comes in pieces, since it is too long to be held as a whole.
     Pieces(&'static str, mpsc::Receiver<Bytes>),
+    /// The content of a snapshot file, and whether a majority has confirmed its agreed keys.
+    Snapshot {
+        pieces: mpsc::Receiver<Bytes>,
+        is_confirmed: bool,
+    },
 }
 
 /// The result of a handler, for a route whose answer has the type `T`.

@@ -169,6 +169,11 @@ impl Guard {
         if self == Self::Owner { 80 << 20 } else { 1 << 20 }
     }
 
+    /// The same for a snapshot. The agent reads one at a time.
+    pub(crate) fn max_snapshot(self) -> usize {
+        if self == Self::Owner { 2 << 30 } else { self.max_body() }
+    }
+
     /// Time for which a client may read nothing of its answer, which takes memory until it is read. The owner has no
     /// limit.
     pub(crate) fn patience(self) -> Option<Duration> {

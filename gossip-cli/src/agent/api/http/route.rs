@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossip_api::{PHASE_HEADER, ROUTES, Route};
+use gossip_api::{PHASE_HEADER, ROUTES, Route, UNCONFIRMED_HEADER};
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
@@ -27,6 +27,7 @@ pub(crate) async fn respond(
     let uri = request.uri().clone();
     let reads_keys = request.method() == Method::GET && matches!(uri.path(), "/v1/key" | "/v1/keys");
     let mut policy = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
+    let mut is_unconfirmed = false;
     let (status, kind, body) = match answer(&state, guard, request, exchange).await {
         Ok(Answer::Json(value)) => (StatusCode::OK, "application/json", AnswerBody::json(&value)),
         Ok(Answer::Text(kind, text)) => (StatusCode::OK, kind, AnswerBody::Whole(Some(text.into()))),
@@ -35,6 +36,10 @@ pub(crate) async fn respond(
             (StatusCode::OK, "text/html; charset=utf-8", AnswerBody::Whole(Some(html.into())))
         }
         Ok(Answer::Pieces(kind, pieces)) => (StatusCode::OK, kind, AnswerBody::Pieces(pieces)),
+        Ok(Answer::Snapshot { pieces, is_confirmed }) => {
+            is_unconfirmed = !is_confirmed;
+            (StatusCode::OK, "application/octet-stream", AnswerBody::Pieces(pieces))
+        }
         Ok(Answer::Stream(lines)) => (StatusCode::OK, "application/x-ndjson", AnswerBody::Lines(lines)),
         Err(error) => (error.status, "application/json", AnswerBody::json(&error.body())),
     };
@@ -49,6 +54,9 @@ pub(crate) async fn respond(
     }
     if reads_keys && lifecycle::lacks_keys(&state) {
         headers.insert(PHASE_HEADER, HeaderValue::from_static("joining"));
+    }
+    if is_unconfirmed {
+        headers.insert(UNCONFIRMED_HEADER, HeaderValue::from_static("true"));
     }
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(CONTENT_SECURITY_POLICY, policy);
@@ -66,7 +74,8 @@ async fn answer(
     guard.check(&head, &state.http)?;
     let route = route(&head.method, head.uri.path())?;
     if let Some(operation) = route.later_operation {
-        return dispatch::answer_later(state, operation).await;
+        let body = request::Body::new(body, guard.max_snapshot(), exchange);
+        return dispatch::answer_later(state, operation, head.uri.query().unwrap_or_default(), body).await;
     }
     // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.
     if head.method == Method::HEAD && route.is_stream() {

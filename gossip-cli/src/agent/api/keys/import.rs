@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use gossip_api::{ImportKeys, ImportOutcome, Imported};
 use gossip_core::kv::{Holding, KvError, KvMut, Scope, Version};
 use gossip_core::{Instant, Node};
-use gossip_mesh::keys::Written;
+use gossip_mesh::keys::{Written, is_hidden};
 
 use crate::agent::api::error::{ApiError, of_key};
 use crate::agent::api::state::State;
@@ -63,6 +63,9 @@ fn sort(state: &State, entries: Vec<(String, Stored)>, own: bool) -> Result<Sort
         let (scope, key) = keyname::parse(&shown, own && !shown.starts_with('@'), state.me)?;
         let (key, len, values) = (key.to_string(), value.len(), value.into_changes());
         let why = match scope {
+            _ if is_hidden(scope, key.as_bytes()) => {
+                Some(format!("{shown:?} is an internal key, which members write themselves"))
+            }
             Scope::Own(owner) if owner != state.me && state.handle.inspect(|node, _| knows(node, scope)) => {
                 Some(format!("{shown:?} is another member's own key, which only that member can import"))
             }

@@ -5,8 +5,10 @@ use std::net::SocketAddr;
 
 use gossip_api::{self as api, ListMembers, MarkedLeft, MemberCounts, Person, Verdict, Why, millis};
 use gossip_core::{CommandError, Instant, Members, NodeId, Route, Status};
+use gossip_member::Placement;
 
 use crate::agent::api::error::ApiError;
+use crate::agent::api::http::answer::{Answer, Reply};
 use crate::agent::api::names::{member_named, name_of};
 use crate::agent::api::state::State;
 use crate::agent::api::status::card;
@@ -19,7 +21,7 @@ struct Filter {
     tags: Vec<(String, String)>,
 }
 
-pub(crate) fn members(state: &State, request: &ListMembers) -> Result<api::Members, ApiError> {
+pub(crate) fn members(state: &State, request: &ListMembers) -> Result<Versioned, ApiError> {
     let filter = Filter::new(request)?;
     let skilled = request.skill.as_deref().map(|skill| card::skilled(state, skill));
     let only =
@@ -50,7 +52,27 @@ pub(crate) fn members(state: &State, request: &ListMembers) -> Result<api::Membe
         rows.collect()
     });
     members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-    Ok(api::Members { members })
+    let versions = state.handle.inspect(|node, _| {
+        let version = |member: &api::Member| Placement::of(&node.members().get(member.id.parse().ok()?)?).version;
+        members.iter().map(version).collect()
+    });
+    Ok(Versioned { list: api::Members { members }, versions })
+}
+
+/// The members, and the version of each. The released type has no field for it.
+pub(crate) struct Versioned {
+    pub(crate) list: api::Members,
+    versions: Vec<Option<String>>,
+}
+
+impl Reply<api::Members> for Versioned {
+    fn into_answer(self) -> Answer {
+        let mut json = api::Json::to_json(&self.list);
+        for (member, version) in json["members"].as_array_mut().into_iter().flatten().zip(self.versions) {
+            member["version"] = version.into();
+        }
+        Answer::Json(json)
+    }
 }
 
 fn route_of(route: &Route<SocketAddr>) -> api::MemberRoute {

@@ -1,9 +1,10 @@
 //! Shows which members use which line of the keyring, and passes the keyring on as an invite.
 
 use gossip_api::{Invite, Keyring, KeyringLine as Line};
+use gossip_core::{NodeId, Status};
 
 use crate::agent::api::error::ApiError;
-use crate::agent::api::names::name_of;
+use crate::agent::api::names::{name_of, names_of};
 use crate::agent::api::state::State;
 use crate::exit::Failure;
 
@@ -22,7 +23,12 @@ pub(crate) fn show(state: &State) -> Result<Keyring, ApiError> {
         Failure::failed("this agent has no keyring, so its packets are not sealed")
             .hint("`gossip keygen FILE` creates a keyring, and `gossip agent --keyring FILE` uses it")
     })?;
-    Ok(Keyring { next: next_step(&lines), lines })
+    let down = state.handle.inspect(|node, _| {
+        let members = node.members();
+        let down: Vec<NodeId> = members.iter().filter(|it| it.status == Status::Down).map(|it| it.id).collect();
+        names_of(&members, &down)
+    });
+    Ok(Keyring { next: next_step(&lines, &down), lines })
 }
 
 pub(crate) fn invite(state: &State, contacts: Vec<String>) -> Result<Invite, ApiError> {
@@ -35,17 +41,24 @@ pub(crate) fn invite(state: &State, contacts: Vec<String>) -> Result<Invite, Api
 }
 
 /// The next step towards a keyring with one key, which all members hold.
-fn next_step(lines: &[Line]) -> String {
+fn next_step(lines: &[Line], down: &[String]) -> String {
     let Some((top, lower)) = lines.split_first() else { return String::new() };
     let behind: Vec<&str> = lower.iter().flat_map(|line| &line.members).map(String::as_str).collect();
-    match (top.key.as_str(), lower) {
+    let step = match (top.key.as_str(), lower) {
         ("unsealed", []) => "put a key above the line `unsealed` in the keyring of every member".into(),
         (key, []) => format!("nothing to do: all packets are sealed by the key {key}"),
         (key, _) if behind.is_empty() => {
             format!("all live members use `{key}`: remove the lines below it from the keyring of every member")
         }
-        (key, _) => format!("put `{key}` first in the keyring of {}", behind.join(", ")),
+        (key, _) => format!(
+            "leave out the members that you remove, and put `{key}` first in the keyring of {}",
+            behind.join(", ")
+        ),
+    };
+    if down.is_empty() || lower.is_empty() {
+        return step;
     }
+    format!("{step}; those that are down need `{}` before they return: {}", top.key, down.join(", "))
 }
 
 #[cfg(test)]
@@ -59,7 +72,7 @@ mod tests {
                 key: (*key).into(),
                 members: members.iter().map(ToString::to_string).collect(),
             };
-            next_step(&lines.iter().map(line).collect::<Vec<_>>())
+            next_step(&lines.iter().map(line).collect::<Vec<_>>(), &[])
         };
         assert!(next(&[("unsealed", &["b"])]).contains("put a key above"));
         assert!(next(&[("9c4e", &["b"]), ("unsealed", &["c", "d"])]).ends_with("the keyring of c, d"));

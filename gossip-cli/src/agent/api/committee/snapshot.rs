@@ -1,0 +1,84 @@
+//! Saves and restores snapshots.
+
+use std::sync::Arc;
+
+use gossip_api::{RestoreSnapshot, SnapshotRestored};
+use gossip_mesh::committee::Snapshot;
+use hyper::body::Bytes;
+use tokio::sync::{Mutex, OwnedMutexGuard, mpsc};
+
+use crate::agent::api::error::ApiError;
+use crate::agent::api::http::answer::Answer;
+use crate::agent::api::http::request::Body;
+use crate::agent::api::names::{member_named, names_of};
+use crate::agent::api::state::State;
+use crate::agent::api::uploads::busy;
+
+/// Length of the pieces in which a snapshot is sent.
+const PIECE: usize = 256 << 10;
+/// Time for which a request waits for the one before it.
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
+
+/// Lets one snapshot at a time be in memory.
+#[derive(Default)]
+pub(crate) struct Turn(Arc<Mutex<()>>);
+
+impl Turn {
+    async fn take(&self) -> Result<OwnedMutexGuard<()>, ApiError> {
+        let turn = tokio::time::timeout(PATIENCE, Arc::clone(&self.0).lock_owned()).await;
+        turn.map_err(|_| busy("another snapshot is being saved or restored", "try again when it is done"))
+    }
+}
+
+pub(crate) async fn save(state: &State) -> Result<Answer, ApiError> {
+    let turn = state.snapshots.take().await?;
+    let snapshot = state.mesh.save_snapshot().await?;
+    let is_confirmed = snapshot.committee.as_ref().is_none_or(|committee| committee.is_confirmed);
+    let encoded = tokio::task::spawn_blocking(move || snapshot.to_bytes()).await;
+    let mut rest = Bytes::from(encoded.map_err(|_| ApiError::failed("the snapshot could not be encoded"))?);
+
+    let (sender, pieces) = mpsc::channel(1);
+    crate::task::spawn(async move {
+        while !rest.is_empty() && sender.send(rest.split_to(PIECE.min(rest.len()))).await.is_ok() {}
+        drop(turn);
+    });
+    Ok(Answer::Snapshot { pieces, is_confirmed })
+}
+
+pub(crate) async fn restore(state: &State, request: RestoreSnapshot, body: Body) -> Result<SnapshotRestored, ApiError> {
+    let turn = state.snapshots.take().await?;
+    let bytes = body.read(|max| Some(too_long(max))).await?;
+    let read = tokio::task::spawn_blocking(move || Snapshot::from_bytes(&bytes)).await;
+    let read = read.map_err(|_| ApiError::failed("the snapshot could not be read"))?;
+    let snapshot = read.map_err(|error| ApiError::input(format!("nothing was restored: {error}")))?;
+    if snapshot.committee.is_none() && !request.seat.is_empty() {
+        return Err(ApiError::input("nothing was restored: the snapshot has no committee that could have seats"));
+    }
+    let seats =
+        request.seat.iter().map(|name| Ok(member_named(state, name)?.1)).collect::<Result<Vec<_>, ApiError>>()?;
+
+    // A restore that has begun goes on if its client leaves.
+    let mesh = state.mesh.clone();
+    let restoring = tokio::spawn(async move {
+        let _turn = turn;
+        mesh.restore_snapshot(snapshot, Some(&seats[..]).filter(|seats| !seats.is_empty())).await
+    });
+    let restored = restoring.await.map_err(|_| ApiError::failed("the restore has ended unexpectedly"))??;
+    tracing::warn!("restored a snapshot with {} shared and {} agreed keys", restored.shared_keys, restored.agreed_keys);
+
+    let mut answer = SnapshotRestored::default();
+    answer.shared_keys = restored.shared_keys as u64;
+    answer.expired_keys = restored.expired_keys as u64;
+    answer.agreed_keys = restored.agreed_keys as u64;
+    state.handle.inspect(|node, _| {
+        answer.seats = names_of(&node.members(), &restored.seats);
+        answer.missing_seats = names_of(&node.members(), &restored.missing_seats);
+    });
+    Ok(answer)
+}
+
+fn too_long(max: usize) -> ApiError {
+    ApiError::input(format!("nothing was restored: the snapshot has more than {max} bytes"))
+        .with_status(hyper::StatusCode::PAYLOAD_TOO_LARGE)
+        .hint("an HTTP port takes 1 MiB, and the agent's socket 2 GiB; `Mesh::restore_snapshot` has no limit")
+}

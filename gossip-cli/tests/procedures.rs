@@ -1,0 +1,197 @@
+//! The procedures of the manual, each on a cluster with a committee and waiting tasks. Both outlast each of them.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::support::{Agent, Site, gossip};
+
+const SEATS: [&str; 3] = ["a", "b", "c"];
+
+/// Three seats with data directories and a keyring each, an agreed key, and two waiting tasks from each member.
+struct Cluster {
+    agents: BTreeMap<&'static str, Agent>,
+    site: Site,
+    tasks: Vec<String>,
+    /// The last token before the procedure.
+    token: u64,
+}
+
+impl Cluster {
+    fn new() -> Self {
+        let mut cluster = Self { agents: BTreeMap::new(), site: Site::new(), tasks: Vec::new(), token: 0 };
+        for key in ["old", "new"] {
+            gossip(&["keygen", &cluster.site.arg(key)]).ok();
+        }
+        for name in SEATS {
+            cluster.write_keyring(name, &["old"]);
+            cluster.start(name, &[]);
+        }
+        cluster.name_seats("a", &SEATS);
+        cluster.agents["a"].run(&["set", "--agreed", "config", "v1"]).ok();
+        for agent in cluster.agents.values() {
+            agent.wait_for_alive(&SEATS);
+            for once in [&["--once"][..], &[]] {
+                let task = agent.ask(&[&["submit", "--can", "echo", "--text", "input"], once].concat());
+                cluster.tasks.push(task["task"].as_str().unwrap().into());
+            }
+        }
+        cluster.token = token(&cluster.agents["a"]);
+        cluster
+    }
+
+    fn write_keyring(&self, name: &str, keys: &[&str]) {
+        let ring = self.site.path(&format!("{name}.ring"));
+        // The copy has the mode of a secret.
+        fs::copy(self.site.path("old"), &ring).unwrap();
+        let lines: String = keys.iter().map(|key| fs::read_to_string(self.site.path(key)).unwrap()).collect();
+        fs::write(ring, lines).unwrap();
+    }
+
+    fn change_keyring(&self, names: &[&str], keys: &[&str]) {
+        for name in names {
+            self.write_keyring(name, keys);
+            self.agents[name].run(&["reload"]).ok();
+        }
+    }
+
+    /// Starts an agent, and waits until it is ready.
+    fn start(&mut self, name: &'static str, more: &[&str]) {
+        let ring = self.site.arg(&format!("{name}.ring"));
+        let data = self.site.arg(&format!("{name}.data"));
+        let mut args = [&["--keyring", &ring, "--data-dir", &data], more].concat();
+        args.extend(self.agents.values().flat_map(|other| ["--join", other.addr()]));
+        let agent = self.site.start(name, &args);
+        agent.poll("readiness", |agent| (agent.run(&["status", "--ready"]).code == 0).then_some(()));
+        self.agents.insert(name, agent);
+    }
+
+    fn stop(&mut self, name: &str) {
+        let mut agent = self.agents.remove(name).unwrap();
+        agent.signal(Signal::TERM);
+        assert_eq!(agent.ended(), 0);
+    }
+
+    fn kill(&mut self, name: &str) {
+        self.agents.remove(name).unwrap().kill();
+    }
+
+    fn name_seats(&self, at: &str, seats: &[&str]) {
+        self.agents[at].wait_for_alive(seats);
+        self.agents[at].run(&[&["committee"], seats].concat()).ok();
+    }
+
+    fn force_leave(&self, at: &str, name: &str) {
+        self.agents[at].poll("the verdict", |agent| (agent.run(&["force-leave", name]).code == 0).then_some(()));
+    }
+
+    /// Waits until `gossip keyring` at these members has these words.
+    fn await_keyring(&self, names: &[&str], words: &str) {
+        for name in names {
+            let has_words = |answer: Value| answer["next"].as_str().unwrap().contains(words);
+            self.agents[name].poll(words, |agent| has_words(agent.ask(&["keyring"])).then_some(()));
+        }
+    }
+
+    /// Checks that these members have the seats and the agreed key, that tokens rise, and that all tasks get done.
+    fn assert_works(&self, seats: &[&str]) {
+        let first = &self.agents[seats[0]];
+        first.poll("the seats", |agent| {
+            let shown = agent.ask(&["committee"]);
+            let members = shown["members"].as_array()?;
+            let is_seated = |name: &&str| members.iter().any(|it| it["name"] == *name && it["seat"] == true);
+            (members.len() == seats.len() && seats.iter().all(is_seated)).then_some(())
+        });
+        for agent in self.agents.values() {
+            assert_eq!(agent.ask(&["get", "--agreed", "config"])["value"], "v1");
+        }
+        assert!(token(first) > self.token);
+
+        let _worker = first.stream_of_text(&["work", "--can", "echo", "--", "cat"]);
+        for task in &self.tasks {
+            let result = first.poll(task, |agent| Some(agent.run(&["task", "result", task])).filter(|it| it.code == 0));
+            assert_eq!(result.stdout, "input");
+        }
+    }
+}
+
+fn token(agent: &Agent) -> u64 {
+    agent.run(&["lock", "l", "--", "sh", "-c", "echo $GOSSIP_LOCK_TOKEN"]).ok().stdout.trim().parse().unwrap()
+}
+
+#[test]
+fn adding_key_pairs() {
+    let mut cluster = Cluster::new();
+    let members = cluster.site.file("members", "unsigned\n");
+    for name in SEATS {
+        let pair = cluster.site.arg(&format!("{name}.pair"));
+        gossip(&["keygen", "--identity", &pair]).ok();
+        cluster.stop(name);
+        cluster.start(name, &["--identity", &pair, "--members", &members]);
+        cluster.name_seats(name, &SEATS);
+    }
+    cluster.site.file("members", "");
+    for agent in cluster.agents.values() {
+        agent.run(&["reload"]).ok();
+    }
+    cluster.assert_works(&SEATS);
+}
+
+#[test]
+fn changing_the_key() {
+    let cluster = Cluster::new();
+    cluster.change_keyring(&SEATS, &["new", "old"]);
+    cluster.await_keyring(&SEATS, "all live members use");
+    cluster.change_keyring(&SEATS, &["new"]);
+    cluster.assert_works(&SEATS);
+}
+
+#[test]
+fn removing_a_machine_that_goes_on_running() {
+    let mut cluster = Cluster::new();
+    let staying = ["a", "b", "d"];
+    cluster.write_keyring("d", &["old"]);
+    cluster.start("d", &[]);
+    cluster.name_seats("a", &staying);
+    cluster.change_keyring(&staying, &["new", "old"]);
+    cluster.await_keyring(&staying, "first in the keyring of c");
+    cluster.change_keyring(&staying, &["new"]);
+    cluster.force_leave("a", "c");
+
+    let removed = cluster.agents.remove("c").unwrap();
+    cluster.assert_works(&staying);
+    removed.run(&["get", "--agreed", "config", "--timeout", "500ms"]).refused(4, &[]);
+}
+
+#[test]
+fn replacing_a_seat() {
+    let mut cluster = Cluster::new();
+    cluster.kill("c");
+    cluster.write_keyring("d", &["old"]);
+    cluster.start("d", &[]);
+    cluster.name_seats("a", &["a", "b", "d"]);
+    cluster.force_leave("a", "c");
+    cluster.assert_works(&["a", "b", "d"]);
+}
+
+#[test]
+fn restoring_from_the_survivor_of_a_majority() {
+    let mut cluster = Cluster::new();
+    cluster.kill("b");
+    cluster.kill("c");
+    let file = cluster.site.arg("backup");
+    let saved = cluster.agents["a"].run(&["snapshot", "save", &file]).ok();
+    assert!(saved.stderr.contains("no majority"), "{saved:?}");
+    for name in ["d", "e"] {
+        cluster.write_keyring(name, &["old"]);
+        cluster.start(name, &[]);
+    }
+    cluster.agents["a"].wait_for_alive(&["d", "e"]);
+    cluster.agents["a"].run(&["snapshot", "restore", &file, "--seats", "a,d,e"]).ok();
+    // A former seat returns with its log, and only follows.
+    cluster.start("b", &[]);
+    cluster.force_leave("a", "c");
+    cluster.assert_works(&["a", "d", "e"]);
+}

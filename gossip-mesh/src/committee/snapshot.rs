@@ -1,0 +1,178 @@
+//! Backups of the cluster's data.
+
+use std::time::Duration;
+
+use futures_lite::future::yield_now;
+use gossip_committee::Mode;
+use gossip_committee::registry::{Command, Condition};
+use gossip_core::NodeId;
+use gossip_core::kv::Scope;
+use gossip_member::snapshot::{RestoreError, SavedCommittee, SharedKey, Snapshot};
+
+use super::{PATIENCE, failure};
+use crate::error::{Error, ErrorKind, Result};
+use crate::mesh::Mesh;
+use crate::transport::Address;
+
+/// Number of keys that are checked under one lock of the node.
+const CHECKED_AT_ONCE: usize = 256;
+/// Time for a restored committee to decide, and to seat its live members.
+const SEATING: Duration = Duration::from_secs(120);
+
+/// The outcome of [`Mesh::restore_snapshot`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Restored {
+    /// Number of shared keys that were written.
+    pub shared_keys: usize,
+    /// Number of those that were left out, because their time is over.
+    pub expired_keys: usize,
+    /// Number of agreed keys.
+    pub agreed_keys: usize,
+    /// The members that have a seat in the new committee. Empty if the snapshot has no committee.
+    pub seats: Vec<NodeId>,
+    /// The members that get one when they come.
+    pub missing_seats: Vec<NodeId>,
+}
+
+impl<P: Address> Mesh<P> {
+    /// Saves the shared keys, the agreed keys and the highest token, while the cluster goes on. The snapshot has every
+    /// write that was answered at this member before the call.
+    ///
+    /// Without a majority it has the agreed keys as this member knows them, and
+    /// [`is_confirmed`](SavedCommittee::is_confirmed) is false.
+    ///
+    /// ```no_run
+    /// # async fn backup(mesh: gossip_mesh::Mesh) -> Result<(), gossip_mesh::BoxError> {
+    /// use gossip_mesh::committee::Snapshot;
+    ///
+    /// std::fs::write("monday.snapshot", mesh.save_snapshot().await?.to_bytes())?;
+    /// let snapshot = Snapshot::from_bytes(&std::fs::read("monday.snapshot")?)?;
+    /// mesh.restore_snapshot(snapshot, None).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// If this member has not joined its cluster, or has never received the committee's state.
+    pub async fn save_snapshot(&self) -> Result<Snapshot> {
+        self.await_cluster().await?;
+        let committee = self.committee();
+        let mut is_confirmed = committee.refresh().await;
+        if !is_confirmed && committee.mode() == Mode::Normal {
+            // A large state may be on its way, or the committee is busy.
+            is_confirmed = committee.get_within("", PATIENCE / 2).await.is_ok();
+        }
+
+        let begun = self.with(|services, node, now| Snapshot::begin(services, node, now, is_confirmed));
+        let mut snapshot = begun.ok_or_else(|| {
+            Error::new(ErrorKind::Timeout, "nothing was saved: this member has not received the agreed keys")
+                .hint("save at a member with a seat; `gossip committee` names them")
+        })?;
+        while self.with(|_, node, now| snapshot.add_shared(node, now)) {
+            yield_now().await;
+        }
+        Ok(snapshot)
+    }
+
+    /// Puts a snapshot back. Its shared keys are written anew, and other shared keys stay. Its agreed keys become those
+    /// of a new committee with higher tokens, which replaces the present one with all its keys, locks and proposals.
+    ///
+    /// Without `seats` the new committee is like the present one, or else like the saved one. If the cluster has a
+    /// committee, the call takes ten seconds, in which the leases of that one end.
+    ///
+    /// # Errors
+    /// If this member has not joined, its disk refuses, or the snapshot exceeds a limit: nothing has changed then.
+    /// If the new committee does not decide in time: it goes on then.
+    pub async fn restore_snapshot(&self, snapshot: Snapshot, seats: Option<&[NodeId]>) -> Result<Restored> {
+        self.await_cluster().await?;
+        let Snapshot { mut shared, committee, .. } = snapshot;
+        let saved = shared.len();
+        let today = self.with(|_, node, now| node.wall_clock(now));
+        shared.retain(|key| !key.has_expired(today) && !crate::keys::is_hidden(Scope::Shared, &key.name));
+        self.check_shared(&shared).await?;
+
+        let mut restored =
+            Restored { shared_keys: shared.len(), expired_keys: saved - shared.len(), ..Restored::default() };
+        let has_committee = committee.is_some();
+        if let Some(committee) = committee {
+            restored.agreed_keys = committee.user_keys();
+            self.begin_committee(committee, seats)?;
+        }
+        for keys in shared.chunks(64 * CHECKED_AT_ONCE) {
+            let written = self.write_many(keys, |node, now, key| {
+                key.write(node, now).map_err(|error| Error::of_key(&String::from_utf8_lossy(&key.name), error))
+            });
+            if let Some(last) = written.map_err(|(_, error)| error.hint("the restore is not complete: repeat it"))? {
+                last.saved().await?;
+            }
+            yield_now().await;
+        }
+        if has_committee {
+            self.await_seats(&mut restored).await?;
+        }
+        Ok(restored)
+    }
+
+    async fn await_cluster(&self) -> Result<()> {
+        let committee = self.committee();
+        let joined = committee.until(|services, _| services.knows_cluster());
+        self.shared.runtime.timeout(PATIENCE, joined).await.unwrap_or_else(|| {
+            Err(Error::new(ErrorKind::Timeout, "this member has not joined its cluster, so it may lack keys")
+                .hint("`gossip status` shows what it waits for"))
+        })
+    }
+
+    /// Checks that all keys can be written.
+    async fn check_shared(&self, keys: &[SharedKey]) -> Result<()> {
+        self.check_writable()?;
+        let mut ahead = 0;
+        let mut new = 0;
+        for keys in keys.chunks(CHECKED_AT_ONCE) {
+            self.with(|_, node, now| {
+                keys.iter().try_for_each(|key| {
+                    new += usize::from(node.kv().key(Scope::Shared, &key.name).is_none());
+                    ahead += key.check(&mut node.kv_mut(now), ahead).map_err(|error| {
+                        let name = String::from_utf8_lossy(&key.name);
+                        Error::new(ErrorKind::Invalid, format!("nothing was restored: the key {name:?}: {error}"))
+                            .hint("give this cluster the limits of the saved one, in the table [kv]")
+                    })?;
+                    Ok::<_, Error>(())
+                })
+            })?;
+            yield_now().await;
+        }
+        let (held, max) = self.with(|_, node, _| (node.kv().len(), node.config().kv.max_entries));
+        if held + new > max {
+            let message = format!("nothing was restored: {new} new keys and {held} present ones are more than {max}");
+            return Err(Error::new(ErrorKind::Invalid, message).hint("raise kv.max_entries on all members"));
+        }
+        Ok(())
+    }
+
+    fn begin_committee(&self, saved: SavedCommittee, seats: Option<&[NodeId]>) -> Result<()> {
+        match self.with(|services, node, now| saved.restore(services, node, now, seats)) {
+            Ok(_) => Ok(()),
+            Err(RestoreError::Refused(refused)) => Err(failure(refused.into())),
+            Err(RestoreError::NotReady) => Err(Error::stopped()),
+            Err(error) => Err(Error::new(ErrorKind::Invalid, format!("nothing was restored: {error}"))),
+        }
+    }
+
+    /// Waits until the new committee has decided, and its live members have their seats.
+    async fn await_seats(&self, restored: &mut Restored) -> Result<()> {
+        let committee = self.committee();
+        // A deletion of no key changes nothing, but its answer waits for a decision and for the log.
+        let nothing = Command::Write { key: String::new(), value: None, condition: Condition::Always };
+        committee.decide(&nothing, SEATING).await?;
+        let seated = committee.until(|services, node| {
+            let layer = services.committee().committee();
+            layer.wanted().iter().all(|id| layer.seats().contains(id) || !layer.reaches(node, *id))
+        });
+        self.shared.runtime.timeout(SEATING, seated).await.transpose()?;
+        committee.inspect(|layer, _| {
+            restored.seats = layer.seats();
+            restored.missing_seats = layer.wanted().iter().copied().filter(|id| !restored.seats.contains(id)).collect();
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,110 @@
+//! Snapshots: saved while the cluster works, and restored as a new committee.
+
+use gossip_mesh::committee::Snapshot;
+use gossip_mesh::testing::Network;
+use gossip_mesh::{Bytes, ErrorKind, Mesh, Result};
+
+use crate::S;
+
+const SEATS: [&str; 3] = ["a", "b", "c"];
+
+/// Saves a snapshot, and reads it back from its bytes.
+async fn save(mesh: &Mesh) -> Result<Snapshot> {
+    Ok(Snapshot::from_bytes(&mesh.save_snapshot().await?.to_bytes()).unwrap())
+}
+
+async fn agreed(mesh: &Mesh, key: &str) -> Result<Option<Vec<u8>>> {
+    Ok(mesh.agreed().get(key).await?.map(|agreed| agreed.value.to_vec()))
+}
+
+#[test]
+fn another_cluster_gets_all_keys_with_the_rest_of_their_time_and_higher_tokens() {
+    Network::run(1, async |net| {
+        let [a, _b, _c] = net.start(SEATS).await?;
+        a.found_committee(SEATS).await?;
+        a.keys("").set("colour", Bytes::from("blue")).await?;
+        a.keys("").set_for("soon", Bytes::from("x"), 60 * S).await?;
+        a.counter("visits").add(7).await?;
+        let version = a.agreed().set("config", "v1").await?;
+        let snapshot = save(&a).await?;
+        let token = a.lock("after the save").await?.token();
+
+        let other = Network::new(2);
+        let [x, y] = other.start(["x", "y"]).await?;
+        // A second restore must not add to the counter.
+        for _ in 0..2 {
+            let restored = x.restore_snapshot(snapshot.clone(), None).await?;
+            assert_eq!((restored.shared_keys, restored.agreed_keys, restored.seats.len()), (3, 1, 1));
+        }
+        net.sleep(S).await;
+        assert_eq!(y.keys("").get("colour")?, Some(Bytes::from("blue")));
+        assert_eq!(y.counter("visits").get(), 7);
+        assert!(y.agreed().set_if("config", version, "v2").await? > token);
+        assert!(y.lock("after the save").await?.token() > token);
+        assert!(y.keys("").get("soon")?.is_some());
+        net.sleep(60 * S).await;
+        assert_eq!(y.keys("").get("soon")?, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn one_survivor_saves_and_restores_and_the_former_seats_follow_when_they_return() {
+    Network::run(3, async |net| {
+        let [a, b, c] = net.start(SEATS).await?;
+        a.found_committee(SEATS).await?;
+        a.agreed().set("config", "saved").await?;
+        net.partition(&["a"]);
+        net.sleep(30 * S).await;
+        b.agreed().set("config", "later").await?;
+        let token = b.lock("l").await?.token();
+
+        let snapshot = save(&a).await?;
+        assert!(snapshot.committee.as_ref().is_some_and(|committee| !committee.is_confirmed));
+        assert_eq!(a.restore_snapshot(snapshot, None).await?.missing_seats.len(), 2);
+        assert!(a.lock("l").await?.token() > token);
+
+        net.heal();
+        net.until(|| [&a, &b, &c].iter().all(|mesh| mesh.committee().inspect(|it, _| it.has_vote()))).await;
+        net.until(|| a.committee().inspect(|it, _| it.seats().len()) == 3).await;
+        for mesh in [&a, &b, &c] {
+            assert_eq!(agreed(mesh, "config").await?, Some(b"saved".to_vec()));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_restore_waits_until_the_locks_of_the_former_committee_are_lost() {
+    Network::run(4, async |net| {
+        let [a, b, c] = net.start(SEATS).await?;
+        a.found_committee(SEATS).await?;
+        let snapshot = save(&a).await?;
+        a.agreed().set("later", "x").await?;
+        let held = c.lock("l").await?;
+        a.restore_snapshot(snapshot, None).await?;
+        assert!(!held.is_held());
+        assert!(b.lock("l").await?.token() > held.token());
+        assert_eq!(agreed(&c, "later").await?, None);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_snapshot_that_exceeds_a_limit_changes_nothing() {
+    Network::run(5, async |net| {
+        let [a] = net.start(["a"]).await?;
+        a.found_committee(["a"]).await?;
+        a.keys("").set("first", Bytes::from("x")).await?;
+        a.keys("").set("long", Bytes::from(vec![0; 500])).await?;
+
+        let mut config = gossip_core::Config::default();
+        config.kv.max_value = 100;
+        let x = Network::new(6).member("x").config(config).start().await?;
+        let error = x.restore_snapshot(save(&a).await?, None).await.unwrap_err();
+        assert!(error.kind == ErrorKind::Invalid && error.to_string().contains("long"), "{error}");
+        assert_eq!(x.keys("").get("first")?, None);
+        assert!(!x.committee().inspect(|it, _| it.exists()));
+        Ok(())
+    });
+}
