@@ -38,6 +38,16 @@ impl<W: Writer> Counter<W> {
         });
     }
 
+    /// Replaces the value by that of another counter. It counts once, even if that counter is joined later.
+    pub(crate) fn rewrite(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
+        self.totals.reset_beside(pen, &other.totals);
+        // One writer counts up to 2^64, in two steps.
+        let step = |amount: i128| amount.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
+        let first = step(other.get());
+        self.add(pen, first);
+        self.add(pen, step(other.get() - i128::from(first)));
+    }
+
     /// The current value.
     pub fn get(&self) -> i128 {
         self.totals.counted().map(|UpDown { up, down }| i128::from(up) - i128::from(down)).sum()

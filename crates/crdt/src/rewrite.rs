@@ -20,7 +20,7 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
                     self.register().set(pen, stamp, value.clone());
                 }
             }
-            Typed::Counter(counter) => self.write_count(pen, counter.get()),
+            Typed::Counter(counter) => self.counter().rewrite(pen, counter),
             Typed::Set(set) => set.iter().for_each(|element| self.set().add(pen, element.clone())),
             Typed::StrictSet(set) => set.iter().for_each(|element| self.strict_set().add(pen, element.clone())),
             Typed::Map(map) => {
@@ -34,20 +34,33 @@ impl<W: Writer, T: Clone + Codec + Debug + Ord> Content<W, T> {
             Typed::StrictFlag(_) => self.strict_flag().disable(pen),
             Typed::Max(max) => max.get().into_iter().for_each(|number| _ = self.max().set(pen, *number)),
             Typed::Min(min) => min.get().into_iter().for_each(|number| _ = self.min().set(pen, *number)),
-            Typed::Sketch(sketch) => self.sketch().record_all(pen, sketch),
+            Typed::Sketch(sketch) => self.sketch().rewrite(pen, sketch),
         }
     }
+}
 
-    /// One writer counts up to 2^64, in two steps.
-    fn write_count(&mut self, pen: &mut Pen<'_, W>, count: i128) {
-        let step = |amount: i128| amount.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
-        let first = step(count);
-        if first == 0 {
-            // A counter that has come back to zero still exists.
-            self.counter().add(pen, 1);
-            self.counter().add(pen, -1);
-        }
-        self.counter().add(pen, first);
-        self.counter().add(pen, step(count - i128::from(first)));
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Context;
+
+    #[test]
+    fn a_rewritten_counter_counts_only_the_later_changes_of_its_original() {
+        let mut old_context = Context::new();
+        let mut old = Content::<u64, u64>::default();
+        old.counter().add(&mut Pen::new(1, &mut old_context).unwrap(), 12);
+
+        let mut context = Context::new();
+        let mut new = Content::default();
+        new.rewrite(&mut Pen::new(2, &mut context).unwrap(), &old);
+        let mut without_original = new.clone();
+
+        old.counter().add(&mut Pen::new(1, &mut old_context).unwrap(), 3);
+        new.join(&context, &old, &old_context);
+        assert_eq!(new.counter().get(), 15);
+
+        // The first writer has lost its total, for example by an expiry.
+        without_original.counter().add(&mut Pen::new(1, &mut old_context).unwrap(), 1);
+        assert_eq!(without_original.counter().get(), 13);
     }
 }

@@ -49,8 +49,9 @@ impl<W: Writer> Sketch<W> {
         });
     }
 
-    /// Records all numbers of another sketch.
-    pub(crate) fn record_all(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
+    /// Replaces the numbers by those of another sketch. They count once, even if that sketch is joined later.
+    pub(crate) fn rewrite(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
+        self.totals.reset_beside(pen, &other.totals);
         for (bin, count) in other.totals.counted().flat_map(|bins| bins.0) {
             self.record(pen, middle(bin), count);
         }

@@ -30,8 +30,8 @@ impl<W: Writer, T: Total> Totals<W, T> {
     pub(crate) fn change(&mut self, pen: &mut Pen<'_, W>, change: impl FnOnce(&mut T, &T)) {
         let dot = pen.dot();
         let own = self.totals.iter().find(|(known, _)| known.writer == dot.writer);
-        let mut total = own.map(|(_, total)| total.clone()).unwrap_or_default();
         let removed = self.removed().remove(&dot.writer).unwrap_or_default();
+        let mut total = own.map_or(&removed.1, |(_, total)| total).clone();
         change(&mut total, &removed.1);
         self.totals.insert(&dot, || total);
         self.totals.keep_last();
@@ -58,6 +58,15 @@ impl<W: Writer, T: Total> Totals<W, T> {
         }
         let mut removed = self.removed();
         for (dot, total) in self.totals.iter() {
+            keep_latest(&mut removed, &dot.writer, dot.counter, total);
+        }
+        self.resets.replace(&pen.dot(), removed);
+    }
+
+    /// Removes the totals of `other`, too, in case that they arrive here later.
+    pub(crate) fn reset_beside(&mut self, pen: &mut Pen<'_, W>, other: &Self) {
+        let mut removed = self.removed();
+        for (dot, total) in self.totals.iter().chain(other.totals.iter()) {
             keep_latest(&mut removed, &dot.writer, dot.counter, total);
         }
         self.resets.replace(&pen.dot(), removed);
