@@ -143,7 +143,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     }
 
     /// Deletes a key that this node sees. Concurrent writes by other members stay. It may also be an own key of a member
-    /// that has left or is forgotten.
+    /// that has left or is forgotten. That takes no write: the result is the removed version, and cannot be awaited.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -157,14 +157,29 @@ impl<'a, P: Peer> KvMut<'a, P> {
     /// See [`KvError`].
     pub fn delete_with(&mut self, scope: Scope, key: &[u8], options: &WriteOptions) -> Result<Version, KvError> {
         let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
-        let is_abandoned = is_visible && matches!(scope, Scope::Own(owner) if self.is_gone(owner));
+        let is_abandoned =
+            is_visible && matches!(scope, Scope::Own(owner) if owner != self.cx.me.id && self.is_gone(owner));
         self.check_key(if is_abandoned { Scope::Shared } else { scope }, key)?;
         if !is_visible {
             self.check_expected(&Item::default(), options)?;
             return Err(KvError::NotFound);
         }
+        if is_abandoned {
+            return self.remove_abandoned(&Key::new(scope, key), options);
+        }
         let options = WriteOptions { expires: None, ..*options };
         self.write(scope, key, &options, |content, pen, _, _| content.reset(pen)).map(|(version, ())| version)
+    }
+
+    /// Removes a key without a write, because an own key holds only writes of its owner. Those stay in the context, so
+    /// the next comparison removes the key at the other members, as after an expiry.
+    fn remove_abandoned(&mut self, key: &Key, options: &WriteOptions) -> Result<Version, KvError> {
+        let item = self.state.store.open(key).unwrap_or_default();
+        self.check_expected(&item, options)?;
+        let version = item.heads().last().map(Version::from).ok_or(KvError::NotFound)?;
+        self.state.tell(&mut self.cx, key, version, true, false);
+        self.state.put(&self.cx, key, Item::default());
+        Ok(version)
     }
 
     /// Changes what a key holds: counts, adds to a set, writes into a map. `change` gets the current content, which is

@@ -113,7 +113,9 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
         KvError::ReservedKey => {
             ApiError::input(message).hint("@NAME/KEY is a member's own key; to write your own, use --own KEY")
         }
-        KvError::NotOwner => ApiError::input(message).hint("only the member itself can write its own keys"),
+        KvError::NotOwner => ApiError::input(message).hint(
+            "only the member itself can write its own keys; others can delete them after `gossip leave` or `gossip force-leave`",
+        ),
         KvError::InvalidKey => ApiError::input(message).hint("a key is at most 255 bytes long"),
         KvError::Full { .. } => {
             ApiError::failed(message).hint("delete keys, or raise kv.max_entries in the configuration of every member")

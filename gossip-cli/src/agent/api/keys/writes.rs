@@ -44,6 +44,9 @@ impl State {
     }
 
     pub(crate) fn delete(&self, shown: &str, scope: Scope, key: &[u8], terms: &Terms) -> Result<Written, ApiError> {
+        if terms.quorum.is_some() && matches!(scope, Scope::Own(owner) if owner != self.me) {
+            return Err(of_key(shown, KvError::NotOwner).hint("delete the key of a member that is gone without --wait"));
+        }
         self.write(shown, terms, |node, now| {
             let options = terms.check(shown, node.kv().key(scope, key))?;
             node.kv_mut(now).delete_with(scope, key, &options).map_err(|error| of_key(shown, error))
