@@ -161,6 +161,27 @@ fn a_snapshot_carries_the_map_into_the_next_life() {
     assert_eq!(contents(&cluster, 1)[0].2, b"3");
 }
 
+#[test]
+fn a_key_does_not_remember_every_generation_that_wrote_it() {
+    let mut cluster = Cluster::joined(3, &Config::lan());
+    let sizes = [2, 3, 4, 5, 6, 7, 8, 9].map(|generation| {
+        let snapshot = cluster.node(2).snapshot().to_vec();
+        cluster.crash(2);
+        cluster.start(2, generation, Config::lan());
+        let now = cluster.now;
+        cluster.node(2).restore(now, &snapshot).unwrap();
+        cluster.run(20);
+        for key in 0..50_u8 {
+            let now = cluster.now;
+            cluster.node(2).kv_mut(now).set(SHARED, &[b'k', key], b"value").unwrap();
+        }
+        cluster.run(20);
+        cluster.node(1).snapshot().to_vec().len()
+    });
+    // Only the context grows, by one writer for each generation.
+    assert!(sizes[7] < sizes[2] + 5 * 100, "{sizes:?}");
+}
+
 /// Sets (`Some`) or deletes a shared key at node 2, and adds the write to the journal.
 fn write(cluster: &mut Cluster, journal: &mut Writes, key: &[u8], value: Option<&[u8]>) -> Version {
     let now = cluster.now;

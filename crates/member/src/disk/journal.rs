@@ -6,6 +6,8 @@ use gossip_core::Instant;
 
 use super::{Batch, Refusal};
 
+/// Length of a journal from which on a start replaces it. A quiet member would otherwise keep old values for weeks.
+pub(super) const MIN_JOURNAL_AT_START: usize = 32 << 10;
 /// Pause before a write that the disk refused is tried again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time after which a write that has not ended counts as refused.

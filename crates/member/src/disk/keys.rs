@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 
-use super::journal::Journal;
+use super::journal::{Journal, MIN_JOURNAL_AT_START};
 use super::{Batch, DiskStats, Pieces, Refusal, Write};
 use crate::OpenError;
 
@@ -49,6 +49,8 @@ pub(crate) struct KeyFiles {
     next_check: Option<Instant>,
     /// Bytes in the journal that the snapshot does not hold.
     appended: u64,
+    /// Whether the journal was long enough at the start to be replaced.
+    is_journal_old: bool,
     /// The number of the last batch in the snapshot on disk.
     covered: u64,
     snapshot_len: u64,
@@ -85,8 +87,15 @@ impl KeyFiles {
                 appended += batch.len() as u64;
             }
         }
-        let saved = (!recovery.finish()).then_some(stored);
-        Ok(Self { next_check: Some(now + PAUSE), appended, snapshot_len, saved, may_save: true, ..Self::default() })
+        Ok(Self {
+            next_check: Some(now + PAUSE),
+            appended,
+            snapshot_len,
+            saved: (!recovery.finish()).then_some(stored),
+            is_journal_old: appended >= snapshot_len.max(MIN_JOURNAL_AT_START as u64),
+            may_save: true,
+            ..Self::default()
+        })
     }
 
     /// Asks for an append of all changes so far, and returns its ticket.
@@ -104,7 +113,9 @@ impl KeyFiles {
     }
 
     fn needs_snapshot<P: Peer>(&self, node: &Node<P>) -> bool {
-        self.saved != Some(identities(node)) || self.appended >= self.snapshot_len.max(MIN_JOURNAL)
+        // A snapshot can only replace batches whose numbers are known, and the first append tells them.
+        let replaces_old = self.is_journal_old && self.journal.last > 0;
+        self.saved != Some(identities(node)) || self.appended >= self.snapshot_len.max(MIN_JOURNAL) || replaces_old
     }
 
     pub(crate) fn poll_write<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Option<Write> {
@@ -131,6 +142,7 @@ impl KeyFiles {
             return None;
         }
         let identities @ (generation, cluster) = identities(node);
+        self.is_journal_old &= self.journal.last == 0;
         // All batches in the journal were taken before this snapshot, so the snapshot holds them.
         self.saving = Some(Saving { identities, covered: self.journal.last, appended: self.appended, began: now });
         Some(Write::Node { generation, cluster })

@@ -5,7 +5,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Age, Damaged, News, Tasks};
 
-use super::journal::{Journal, RETRY_PAUSE};
+use super::journal::{Journal, MIN_JOURNAL_AT_START, RETRY_PAUSE};
 use super::{Batch, Refusal, Stored, Write};
 
 /// A new snapshot follows after this number of bytes in the journal, or after as many as the last snapshot had.
@@ -48,7 +48,9 @@ impl TaskFiles {
         }
         tasks.track_changes();
         let appended = stored.tasks.iter().map(|batch| batch.bytes.len()).sum();
-        Ok(Self { appended, snapshot_len: snapshot.map_or(0, |(_, bytes)| bytes.len()), ..Self::default() })
+        let snapshot_len = snapshot.map_or(0, |(_, bytes)| bytes.len());
+        let needs_snapshot = appended >= snapshot_len.max(MIN_JOURNAL_AT_START);
+        Ok(Self { appended, snapshot_len, needs_snapshot, ..Self::default() })
     }
 
     /// Whether an append is in flight that is worth waiting for. News and changes stay with the tasks meanwhile.

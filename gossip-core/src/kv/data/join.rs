@@ -56,6 +56,8 @@ impl<P: Peer> KvState<P> {
             self.note(cx, dot);
         }
         let mut after = before.clone();
+        // The new head is not stable yet. Without this step, a key would remember every generation that wrote it.
+        after.prune(|dot| self.stability.is_stable(dot));
         let nothing = gossip_crdt::Context::new();
         let covers = known || cx.config.keeps(Safeguard::Covering);
         after.join(if covers { self.context.dots() } else { &nothing }, other);
