@@ -9,6 +9,10 @@ load_clients() {
     COMMITTEE_CLIENTS=100 COMMITTEE_SECONDS=$seconds "${test[@]}" committee::locks_protect
 }
 
+load_snapshot() {
+    on_release_binary --test cli snapshots::figures_for_ -- --ignored --nocapture
+}
+
 load_connections() {
     GOSSIP_CONNECTIONS=20000 tests --test adapter connections:: -- --nocapture
 }

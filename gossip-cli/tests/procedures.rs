@@ -179,8 +179,17 @@ fn replacing_a_seat() {
 #[test]
 fn restoring_from_the_survivor_of_a_majority() {
     let mut cluster = Cluster::new();
+    let contact = cluster.agents["b"].addr().to_owned();
+    // The member list is on the disk after an orderly stop.
+    cluster.stop("a");
+    cluster.start("a", &[]);
     cluster.kill("b");
     cluster.kill("c");
+    // The survivor restarts, and finds none of its contacts.
+    cluster.kill("a");
+    let [ring, data] = ["a.ring", "a.data"].map(|name| cluster.site.arg(name));
+    let survivor = cluster.site.start("a", &["--keyring", &ring, "--data-dir", &data, "--join", &contact]);
+    cluster.agents.insert("a", survivor);
     let file = cluster.site.arg("backup");
     let saved = cluster.agents["a"].run(&["snapshot", "save", &file]).ok();
     assert!(saved.stderr.contains("no majority"), "{saved:?}");
@@ -192,6 +201,27 @@ fn restoring_from_the_survivor_of_a_majority() {
     cluster.agents["a"].run(&["snapshot", "restore", &file, "--seats", "a,d,e"]).ok();
     // A former seat returns with its log, and only follows.
     cluster.start("b", &[]);
-    cluster.force_leave("a", "c");
     cluster.assert_works(&["a", "d", "e"]);
+}
+
+#[test]
+fn deleting_the_own_keys_of_a_member_that_has_left() {
+    let mut cluster = Cluster::new();
+    for name in ["a", "c"] {
+        cluster.agents[name].run(&["set", "--own", "port", name, "--wait", "all"]).ok();
+    }
+    cluster.agents["a"].run(&["delete", "@c/port"]).refused(2, &["force-leave"]);
+    cluster.stop("c");
+    let a = &cluster.agents["a"];
+    a.poll("the deletion", |a| (a.run(&["delete", "@c/port"]).code == 0).then_some(()));
+
+    // The key stays deleted through a restart of the deleter and the return of its owner.
+    cluster.kill("a");
+    cluster.start("a", &[]);
+    cluster.start("c", &[]);
+    for agent in cluster.agents.values() {
+        agent.poll("the deletion", |agent| (agent.run(&["get", "@c/port"]).code == 1).then_some(()));
+        assert_eq!(agent.ask(&["get", "@a/port"])["value"], "a");
+    }
+    cluster.assert_works(&SEATS);
 }

@@ -3,9 +3,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use crate::support::client::Client;
 use crate::support::{Agent, Site, gossip};
 
 /// Starts three agents with data directories and a declared committee.
@@ -65,6 +67,63 @@ fn writes_that_were_answered_before_a_save_outlast_all_data_directories() {
     }
 }
 
+/// Writes a key with 100 bytes.
+fn put(client: &mut Client, route: &str, key: &str) {
+    let (status, answer) =
+        client.send("PUT", route, &json!({ "key": key, "value": "x".repeat(100) }).to_string()).unwrap();
+    assert_eq!(status, 200, "{answer}");
+}
+
+#[test]
+#[ignore = "measures, so it needs the release binary"]
+fn figures_for_a_save_of_many_agreed_keys() {
+    const KEYS: u64 = 100_000;
+    const AGREED: &str = "/v1/committee/key";
+    let site = Site::new();
+    let file = site.arg("backup");
+    let agents = cluster(&site);
+    let connect = || Client::new(&site.path("a.sock")).unwrap();
+    std::thread::scope(|scope| {
+        for first in 0..100 {
+            let mut client = connect();
+            scope
+                .spawn(move || (first..KEYS).step_by(100).for_each(|key| put(&mut client, AGREED, &format!("k{key}"))));
+        }
+    });
+
+    let is_saved = AtomicBool::new(false);
+    let longest_write = &|route: &str| {
+        let mut client = connect();
+        let mut longest = Duration::ZERO;
+        while !is_saved.load(SeqCst) {
+            let began = Instant::now();
+            put(&mut client, route, "first");
+            longest = longest.max(began.elapsed());
+        }
+        longest
+    };
+    std::thread::scope(|scope| {
+        let writers = [AGREED, "/v1/key"].map(|route| (route, scope.spawn(move || longest_write(route))));
+        let began = Instant::now();
+        let saves = [(); 5].map(|()| agents[0].run(&["snapshot", "save", &file]));
+        is_saved.store(true, SeqCst);
+        println!("a save takes {:?}:\n{}", began.elapsed() / 5, saves.map(|save| save.ok().stdout)[4]);
+        for (route, writer) in writers {
+            println!("the longest write to {route} takes {:?}", writer.join().unwrap());
+        }
+    });
+    let last_token = token(&agents[1]);
+    agents.into_iter().for_each(Agent::kill);
+
+    let site_after = Site::new();
+    let [a, _b, c] = cluster(&site_after);
+    let began = Instant::now();
+    a.run(&["snapshot", "restore", &file]).ok();
+    println!("the restore takes {:?}", began.elapsed());
+    assert_eq!(c.run(&["list", "--agreed", "k"]).ok().stdout.lines().count() as u64, KEYS);
+    assert!(token(&c) > last_token);
+}
+
 #[test]
 fn a_damaged_file_is_refused_and_changes_nothing() {
     let site = Site::new();
@@ -83,6 +142,7 @@ fn a_damaged_file_is_refused_and_changes_nothing() {
         agent.run(&["snapshot", "restore", &file]).refused(2, &[word, "nothing was restored"]);
     }
     assert_eq!(agent.ask(&["get", "k"])["value"], "later");
+    agent.run(&["snapshot", "save", &site.arg("gossip.toml")]).refused(2, &["is no snapshot"]);
 
     agent.run_with_input(&["snapshot", "restore", "-"], whole).ok();
     assert_eq!(agent.ask(&["get", "k"])["value"], "saved");

@@ -91,6 +91,26 @@ fn a_restore_waits_until_the_locks_of_the_former_committee_are_lost() {
 }
 
 #[test]
+fn the_others_name_an_unfinished_restore_and_a_second_one_replaces_it() {
+    Network::run(7, async |net| {
+        let [a, b, c] = net.start(SEATS).await?;
+        a.found_committee(SEATS).await?;
+        let snapshot = save(&a).await?;
+        let second = async {
+            net.sleep(7 * S).await;
+            let problems: Vec<String> = b.problems().into_iter().map(|problem| problem.message).collect();
+            assert_eq!(problems, ["the committee waits for the restore of a snapshot at a"]);
+            c.restore_snapshot(snapshot.clone(), None).await
+        };
+        let (first, second) = tokio::join!(a.restore_snapshot(snapshot.clone(), None), second);
+        assert!(first.unwrap_err().to_string().contains("another restore"));
+        assert_eq!(second?.seats.len(), 3);
+        net.until(|| [&a, &b, &c].iter().all(|mesh| mesh.problems().is_empty())).await;
+        Ok(())
+    });
+}
+
+#[test]
 fn a_snapshot_that_exceeds_a_limit_changes_nothing() {
     Network::run(5, async |net| {
         let [a] = net.start(["a"]).await?;

@@ -39,7 +39,7 @@ impl fmt::Display for Error {
             Self::Denied(Reply::Closed) => "the proposal is decided, or this member may not vote about it",
             Self::Denied(Reply::Full) => "the committee has too many of them",
             Self::Denied(_) => "the committee finds the command invalid",
-            Self::Lost => "it was decided while this member was out of touch, so the answer is lost",
+            Self::Lost => "the answer is lost: this member was out of touch, or a restore replaced the committee",
             Self::Version => "members of the committee have different versions",
             Self::InUse => "another protocol uses the committee's port",
             Self::Stopped => "this member takes no part in the committee any more",

@@ -90,6 +90,13 @@ pub enum Trouble {
         /// The seat.
         member: NodeId,
     },
+    /// A restored committee has not made its first decision.
+    Restoring {
+        /// Since when this member waits for it.
+        since: Instant,
+        /// The member that restores it, and has its only seat so far.
+        member: NodeId,
+    },
 }
 
 impl Trouble {
@@ -108,6 +115,7 @@ impl Trouble {
             | Self::OtherHistory { since, .. }
             | Self::Unproven { since }
             | Self::SeatBehind { since, .. }
+            | Self::Restoring { since, .. }
             | Self::Liar { since, .. } => *since,
         }
     }
@@ -134,6 +142,7 @@ impl fmt::Display for Trouble {
                 f.write_str("this seat cannot catch up: the seats that it trusts were replaced while it was away")
             }
             Self::SeatBehind { member, .. } => write!(f, "the seat {member} runs, but does not catch up"),
+            Self::Restoring { member, .. } => write!(f, "the restore at {member} is not complete"),
             Self::Liar { member, .. } => write!(f, "{member} has signed two votes that exclude each other"),
             Self::Outdated { member, .. } => write!(f, "{member} has version 0.1.1, too old for the committee's state"),
         }

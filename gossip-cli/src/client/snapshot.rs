@@ -1,8 +1,10 @@
 //! Command `snapshot`.
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use gossip_api::{Request as _, RestoreSnapshot, SaveSnapshot, SnapshotRestored};
+use gossip_member::snapshot::FileError;
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Bytes;
 use serde_json::json;
@@ -54,6 +56,12 @@ fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
     if file.metadata().is_ok_and(|known| !known.is_file()) {
         return Err(failure(&"it is no regular file").hint("name a file, or - for standard output"));
     }
+    let mut beginning = Vec::new();
+    let has_content =
+        std::fs::File::open(file).and_then(|old| old.take(64).read_to_end(&mut beginning)).is_ok_and(|len| len > 0);
+    if has_content && Snapshot::from_bytes(&beginning) == Err(FileError::NoSnapshot) {
+        return Err(failure(&"it exists, and is no snapshot").hint("name another file, or remove this one first"));
+    }
     let name = target.file_name().and_then(|name| name.to_str()).ok_or_else(|| failure(&"its name is not text"))?;
     let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     gossip_store::atomic::write(folder, name, bytes).map_err(|error| failure(&error))
@@ -77,18 +85,26 @@ async fn restore(client: &Client, file: &Path, seats: Vec<String>, json: bool) -
     let (snapshot, bytes) = read(file).map_err(|failure| failure.suffixed("; nothing was restored"))?;
     warn_if_unconfirmed(&snapshot);
     if snapshot.committee.is_some() && !json {
-        output::note("restoring; if the cluster has a committee, this waits 10 s for its leases");
+        output::note("restoring; this waits 10 s for the leases of a present committee, and Ctrl-C does not stop it");
     }
+    let saved_seats = snapshot.committee.as_ref().filter(|_| seats.is_empty()).map_or(0, |saved| saved.seats.len());
     drop(snapshot);
     let answer = client.transfer(RestoreSnapshot { seat: seats }.encode(), bytes.into()).await.map_err(of_old_agent)?;
     let answer = serde_json::from_slice(&answer).map_err(|error| unreadable(&error.to_string()))?;
     Reply::<SnapshotRestored>::read(answer)?.show(json, |restored| {
         if !restored.missing_seats.is_empty() {
             let missing = printable(&restored.missing_seats.join(", "));
-            output::warn(&format!("{missing} get a seat when they come; `gossip committee NAME...` names others"));
+            output::warn(&format!(
+                "no seat yet for {missing}: start or upgrade each, or name others with `gossip committee NAME...`"
+            ));
+        }
+        if restored.seats.len() + restored.missing_seats.len() < saved_seats {
+            output::warn(&format!(
+                "the saved committee had {saved_seats} seats; `gossip committee NAME...` adds seats"
+            ));
         }
         if restored.expired_keys > 0 {
-            output::note(&format!("{} keys have expired since the save", restored.expired_keys));
+            output::note(&format!("keys that have expired since the save: {}", restored.expired_keys));
         }
         let seats = match &restored.seats[..] {
             [] => String::new(),

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use futures_lite::future::yield_now;
-use gossip_committee::Mode;
 use gossip_committee::registry::{Command, Condition};
+use gossip_committee::{Mode, Refused};
 use gossip_core::NodeId;
 use gossip_core::kv::Scope;
+use gossip_member::Placement;
 use gossip_member::snapshot::{RestoreError, SavedCommittee, SharedKey, Snapshot};
 
 use super::{PATIENCE, failure};
@@ -16,6 +17,10 @@ use crate::transport::Address;
 
 /// Number of keys that are checked under one lock of the node.
 const CHECKED_AT_ONCE: usize = 256;
+/// Time for which a member that has just started may still be joining.
+const JOINING: Duration = Duration::from_secs(10);
+/// Time in which a member of version 0.1.2 or earlier takes its seat, unless it keeps the former committee.
+const OLD_SEATING: Duration = Duration::from_secs(5);
 /// Time for a restored committee to decide, and to seat its live members.
 const SEATING: Duration = Duration::from_secs(120);
 
@@ -53,12 +58,17 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If this member has not joined its cluster, or has never received the committee's state.
+    /// If this member has neither joined its cluster nor a seat, or has never received the committee's state.
     pub async fn save_snapshot(&self) -> Result<Snapshot> {
-        self.await_cluster().await?;
         let committee = self.committee();
-        let mut is_confirmed = committee.refresh().await;
-        if !is_confirmed && committee.mode() == Mode::Normal {
+        let joined = self.await_cluster().await;
+        let has_joined = joined.is_ok();
+        // The survivor of a cluster has nobody to join, and its disk is all there is.
+        if !committee.inspect(|layer, _| layer.has_vote()) {
+            joined?;
+        }
+        let mut is_confirmed = has_joined && committee.refresh().await;
+        if has_joined && !is_confirmed && committee.mode() == Mode::Normal {
             // A large state may be on its way, or the committee is busy.
             is_confirmed = committee.get_within("", PATIENCE / 2).await.is_ok();
         }
@@ -93,11 +103,8 @@ impl<P: Address> Mesh<P> {
 
         let mut restored =
             Restored { shared_keys: shared.len(), expired_keys: saved - shared.len(), ..Restored::default() };
-        let has_committee = committee.is_some();
-        if let Some(committee) = committee {
-            restored.agreed_keys = committee.user_keys();
-            self.begin_committee(committee, seats)?;
-        }
+        restored.agreed_keys = committee.as_ref().map_or(0, SavedCommittee::user_keys);
+        let begun = committee.map(|committee| self.begin_committee(committee, seats)).transpose()?;
         for keys in shared.chunks(64 * CHECKED_AT_ONCE) {
             let written = self.write_many(keys, |node, now, key| {
                 key.write(node, now).map_err(|error| Error::of_key(&String::from_utf8_lossy(&key.name), error))
@@ -107,8 +114,13 @@ impl<P: Address> Mesh<P> {
             }
             yield_now().await;
         }
-        if has_committee {
-            self.await_seats(&mut restored).await?;
+        if let Some(id) = begun {
+            let seated = self.await_seats(&mut restored).await;
+            if self.committee().inspect(|layer, _| layer.id()) != id {
+                let error = Error::new(ErrorKind::Invalid, "another restore has replaced this one");
+                return Err(error.hint("the shared keys may be those of both: repeat the restore that shall count"));
+            }
+            seated?;
         }
         Ok(restored)
     }
@@ -116,7 +128,7 @@ impl<P: Address> Mesh<P> {
     async fn await_cluster(&self) -> Result<()> {
         let committee = self.committee();
         let joined = committee.until(|services, _| services.knows_cluster());
-        self.shared.runtime.timeout(PATIENCE, joined).await.unwrap_or_else(|| {
+        self.shared.runtime.timeout(JOINING, joined).await.unwrap_or_else(|| {
             Err(Error::new(ErrorKind::Timeout, "this member has not joined its cluster, so it may lack keys")
                 .hint("`gossip status` shows what it waits for"))
         })
@@ -149,9 +161,14 @@ impl<P: Address> Mesh<P> {
         Ok(())
     }
 
-    fn begin_committee(&self, saved: SavedCommittee, seats: Option<&[NodeId]>) -> Result<()> {
+    /// Returns the id of the new committee.
+    fn begin_committee(&self, saved: SavedCommittee, seats: Option<&[NodeId]>) -> Result<Option<u64>> {
         match self.with(|services, node, now| saved.restore(services, node, now, seats)) {
-            Ok(_) => Ok(()),
+            Ok(_) => Ok(self.committee().inspect(|layer, _| layer.id())),
+            Err(RestoreError::Refused(Refused::NoKey)) => {
+                Err(Error::new(ErrorKind::Invalid, "nothing was restored: a committee against liars needs key pairs")
+                    .hint("give the members key pairs, or found a plain committee before the restore"))
+            }
             Err(RestoreError::Refused(refused)) => Err(failure(refused.into())),
             Err(RestoreError::NotReady) => Err(Error::stopped()),
             Err(error) => Err(Error::new(ErrorKind::Invalid, format!("nothing was restored: {error}"))),
@@ -164,11 +181,15 @@ impl<P: Address> Mesh<P> {
         // A deletion of no key changes nothing, but its answer waits for a decision and for the log.
         let nothing = Command::Write { key: String::new(), value: None, condition: Condition::Always };
         committee.decide(&nothing, SEATING).await?;
-        let seated = committee.until(|services, node| {
-            let layer = services.committee().committee();
-            layer.wanted().iter().all(|id| layer.seats().contains(id) || !layer.reaches(node, *id))
-        });
-        self.shared.runtime.timeout(SEATING, seated).await.transpose()?;
+        for (patience, awaits_old) in [(SEATING, false), (OLD_SEATING, true)] {
+            let seated = committee.until(|services, node| {
+                let layer = services.committee().committee();
+                let is_new = |id| node.members().get(id).is_some_and(|it| Placement::of(&it).version.is_some());
+                let is_awaited = |id| layer.reaches(node, id) && (awaits_old || is_new(id));
+                layer.wanted().iter().all(|id| layer.seats().contains(id) || !is_awaited(*id))
+            });
+            self.shared.runtime.timeout(patience, seated).await.transpose()?;
+        }
         committee.inspect(|layer, _| {
             restored.seats = layer.seats();
             restored.missing_seats = layer.wanted().iter().copied().filter(|id| !restored.seats.contains(id)).collect();

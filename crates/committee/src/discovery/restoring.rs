@@ -13,6 +13,7 @@ use crate::refused::Refused;
 use crate::registry::LEASE_MS;
 use crate::requests::own::Ticket;
 use crate::signing::Faults;
+use crate::state::State;
 
 /// The lowest height of a restored committee. A thousand decisions a second need 35 years for it.
 const RESTORED: u64 = 1 << 40;
@@ -68,6 +69,14 @@ impl<M: Machine> Committee<M> {
         let ticket = self.begin(now, state);
         self.finish(node, now);
         Ok(ticket)
+    }
+
+    /// The member at which a restored committee waits for its first decision, as far as this one knows.
+    pub fn restoring_member(&self) -> Option<NodeId> {
+        let notice = self.discovery.notice().filter(|notice| notice.height >= RESTORED)?;
+        let [founder] = notice.seats[..] else { return None };
+        let is_new = self.state.as_ref().map_or(notice.wanted != notice.seats, State::is_new);
+        is_new.then_some(founder)
     }
 
     /// Waits for the leases of a former committee again, if the founder has restarted before its first decision.

@@ -22,6 +22,8 @@ pub(super) struct Health {
     /// When the write began that has not ended in time.
     pub(super) hung: Option<Instant>,
     voteless: Option<Instant>,
+    /// Since when a restore is not complete, and the member that runs it.
+    restoring: Option<(Instant, NodeId)>,
     liars: BTreeMap<NodeId, Instant>,
 }
 
@@ -37,6 +39,8 @@ impl Health {
         if committee.id().is_some() && !lacks_vote {
             self.damage = None;
         }
+        let since = self.restoring.map_or(now, |(since, _)| since);
+        self.restoring = committee.restoring_member().map(|member| (since, member));
         let liars = committee.proofs().iter().filter(|proof| committee.seats().contains(&proof.by));
         self.liars = liars.map(|proof| (proof.by, self.liars.get(&proof.by).copied().unwrap_or(now))).collect();
     }
@@ -54,6 +58,10 @@ impl Client {
         let unproven = committee.learner.unproven_since().filter(|since| is_long(since) && committee.has_vote());
         troubles.extend(unproven.map(|since| Trouble::Unproven { since }));
         if committee.is_outvoted() {
+            return troubles;
+        }
+        if let Some((since, member)) = health.restoring.filter(|_| !health.is_down()) {
+            troubles.push(Trouble::Restoring { since, member });
             return troubles;
         }
         troubles.extend(committee.seats_behind().map(|(member, since)| Trouble::SeatBehind { since, member }));

@@ -18,7 +18,7 @@ pub(crate) fn seats<P: Peer>(
     if !committee.exists() {
         return Some(unfounded(node, declared?, silent_contact));
     }
-    if committee.mode(node) == Mode::ReadOnly {
+    if committee.mode(node) == Mode::ReadOnly || committee.restoring_member().is_some() {
         return None;
     }
 
@@ -114,6 +114,11 @@ pub(crate) fn problem<P: Peer>(node: &Node<P>, trouble: &Trouble) -> Problem {
             Kind::CommitteeSeats,
             format!("the seat {} runs, but does not catch up and does not vote", names(node, &[*member])),
             "`gossip status` there names the cause; a large state may still be on its way",
+        ),
+        Trouble::Restoring { member, .. } => (
+            Kind::CommitteeStalled,
+            format!("the committee waits for the restore of a snapshot at {}", names(node, &[*member])),
+            "that takes 10 s; if that agent has stopped, start it with its data directory, or repeat the restore",
         ),
         Trouble::NoVote { .. } => (
             Kind::CommitteeVote,

@@ -266,9 +266,9 @@ fn damaged(file: &Path, reason: &str) -> Error {
     Error::damaged(file, reason).hint(HINT)
 }
 
-const HINT: &str = "restore the whole folder from a backup, or move journal.log and journal.mark away: the agent \
+const HINT: &str = "restore the whole folder from a backup, without committee.log, or move journal.log and journal.mark away: the agent \
                     then starts without the changes since the last state.bin, and gets back those that the members it \
                     joins have";
-const RELEASED_HINT: &str = "restore the whole folder from a backup, or move journal.redb and journal.mark away: the \
+const RELEASED_HINT: &str = "restore the whole folder from a backup, without committee.log, or move journal.redb and journal.mark away: the \
                              agent then starts without its writes since the last state.bin, and gets back those that \
                              the members it joins have";

@@ -168,7 +168,8 @@ impl Wish<'_> {
         let cause = if has_agent_stopped {
             Failure::failed("the local agent has stopped").hint("only a running agent renews a lock: see its log")
         } else if self.mode().await.is_some() {
-            Failure::failed("the agent did not reach a majority of the committee in time").hint(WHO_IS_MISSING)
+            Failure::failed("the agent did not reach a majority of the committee in time, or a restore replaced it")
+                .hint(WHO_IS_MISSING)
         } else {
             silent()
         };
