@@ -36,6 +36,15 @@ struct Join {
     values: BTreeMap<Key, Vec<Option<u64>>>,
 }
 
+impl Join {
+    /// A member that has just returned with its disk may have missed writes. Then not all had them.
+    fn allow_for_return(&mut self, cx: &mut Cx<'_>, other: usize) {
+        if cx.hosts[other].is_live() && cx.facts.presence[other].has_disk && cx.life(other) > 1 {
+            self.values.retain(|key, allowed| allowed.contains(&read(cx, other, *key)));
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Write {
     /// The number of the value, or `None` for a delete.
@@ -90,7 +99,15 @@ impl Keys {
             }
         }
         let witnesses = ready.into_iter().map(|other| (other, cx.life(other))).collect();
-        self.joins.insert(node, Join { witnesses, values });
+        let mut join = Join { witnesses, values };
+        // Across a partition, the only members to copy from may be those that have missed the same writes.
+        if !cx.is_quiet(cx.stage.now, false) {
+            for (other, theirs) in self.joins.iter_mut().filter(|(other, _)| **other != node) {
+                join.allow_for_return(cx, *other);
+                theirs.allow_for_return(cx, node);
+            }
+        }
+        self.joins.insert(node, join);
     }
 
     /// Describes a key whose value at its writer is not allowed.
@@ -172,19 +189,20 @@ impl Workload for Keys {
         {
             join.values.retain(|key, allowed| allowed.contains(&read(cx, first, *key)));
         }
-        // A member that has just returned with its disk may have missed writes. Then not all had them.
         for other in cx.live().into_iter().filter(|other| self.joins.contains_key(other)) {
-            if cx.facts.presence[other].has_disk && cx.life(other) > 1 {
-                join.values.retain(|key, allowed| allowed.contains(&read(cx, other, *key)));
-            }
+            join.allow_for_return(cx, other);
         }
         let has_witness =
             join.witnesses.iter().any(|(other, life)| cx.runs(*other, *life) && cx.hosts[*other].is_live());
         if has_witness && !cx.is_own_contact(node) {
+            let ready = cx.ready();
+            let is_quiet = cx.is_quiet(cx.stage.now, false);
             for (key, allowed) in join.values {
                 cx.facts.count(Reached::KeyAtReady);
                 let value = read(cx, node, key);
-                if !allowed.contains(&value) {
+                // After a partition, the source may itself hold a replaced value until it has compared with a third member.
+                let is_copied = |other: usize| other != node && value.is_some() && read(cx, other, key) == value;
+                if !allowed.contains(&value) && (is_quiet || !ready.iter().copied().any(is_copied)) {
                     let (_, name) = name(cx, key);
                     return Err(format!("ready: n{node} is ready with {value:?} in {name}, not one of {allowed:?}"));
                 }
