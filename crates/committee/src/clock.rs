@@ -11,7 +11,7 @@ use crate::wire::context::Id;
 /// Maximum number of proposals whose time is noted.
 const MAX_SEEN: usize = 64;
 /// Time by which the decided time may be ahead of a member's own clock, for values of members that may lie.
-const HASTE: Duration = Duration::from_secs(1);
+pub(crate) const HASTE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Clock {

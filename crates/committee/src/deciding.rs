@@ -48,7 +48,9 @@ impl<M: Machine> Committee<M> {
 
     fn handle_other(&mut self, now: Instant, from: NodeId, message: Message) {
         match message {
-            Message::Ask(commands) => self.take_commands(commands),
+            Message::Ask(commands) if commands.from == from && commands.are_within_limit() => {
+                self.take_commands(commands);
+            }
             Message::Need(height) => self.needed(now, from, height),
             Message::At(height) => self.at(now, from, height),
             Message::NeedPart { height, part } => self.part_needed(now, from, height, part),

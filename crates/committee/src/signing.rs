@@ -12,7 +12,7 @@ use crate::wire::bytes::{Put, Reader};
 /// The protocol that signatures are for.
 const PROTOCOL: &str = "gossip-committee";
 /// Length of a signature with its public key.
-const LEN: usize = 96;
+pub(crate) const LEN: usize = 96;
 
 /// The faults that a committee tolerates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -19,6 +19,7 @@ mod reconcile;
 mod restore;
 mod scenario;
 mod sealed;
+mod seats;
 mod secrets;
 mod sections;
 mod snapshot;
@@ -38,6 +39,7 @@ pub use reconcile::reconcile;
 pub use restore::restore;
 pub use scenario::scenario;
 pub use sealed::sealed;
+pub use seats::seats;
 pub use secrets::secrets;
 pub use tasks::tasks;
 

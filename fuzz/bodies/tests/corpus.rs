@@ -93,6 +93,11 @@ fn sealed_stands_its_corpus() {
 }
 
 #[test]
+fn seats_stands_its_corpus_and_decides() {
+    replay("seats", |input| assert!(gossip_fuzz_bodies::seats(input) > 0));
+}
+
+#[test]
 fn secrets_stands_its_corpus() {
     replay("secrets", gossip_fuzz_bodies::secrets);
 }

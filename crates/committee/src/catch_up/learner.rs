@@ -13,6 +13,7 @@ use crate::wire::context::Id;
 use crate::wire::message::Message;
 
 use super::helper::BURST;
+use super::offers::Offers;
 use super::transfer::{self, Incoming};
 
 /// Maximum number of messages that are kept for heights to come.
@@ -25,20 +26,27 @@ const ASK_AGAIN: Duration = Duration::from_millis(100);
 const PART_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of such requests after which the transfer begins anew. Every second one goes to another member.
 const PART_RETRIES: usize = 6;
+/// Time after which early messages, and a state for which too few seats vouch, are dropped.
+const KEPT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Learner {
     /// Messages about heights to come.
     early: Vec<(NodeId, Message)>,
+    /// When the first of them came.
+    early_since: Instant,
     gap: Option<Gap>,
     /// When this member last asked for decisions that it lacks.
     needed_at: Instant,
+    /// The member that it asked then.
+    needed_of: Option<NodeId>,
     /// The first of those decisions.
     needed_from: u64,
     /// The last member that said it was ahead of this one, and the height that it needs next.
     ahead: Option<(NodeId, u64)>,
     incoming: Option<Incoming>,
     retry: Option<Retry>,
+    offers: Offers,
     unproven: Option<Unproven>,
     /// Since when this member receives states for which too few of its seats vouch.
     unproven_since: Option<Instant>,
@@ -50,6 +58,8 @@ struct Retry {
     at: Instant,
     /// The member that has sent the last part.
     source: NodeId,
+    /// The member that was asked last.
+    asked: NodeId,
     /// Number of requests since that part.
     count: usize,
 }
@@ -60,6 +70,7 @@ struct Unproven {
     state: Vec<u8>,
     sum: Id,
     vouchers: BTreeSet<NodeId>,
+    until: Instant,
 }
 
 /// Decisions that another member has. They are usually on their way, and are asked for if they do not come.
@@ -88,6 +99,7 @@ impl Learner {
     /// Notes that the state has advanced.
     pub(crate) fn note_progress(&mut self) {
         self.unproven_since = None;
+        self.offers = Offers::default();
     }
 
     pub(crate) fn unproven_since(&self) -> Option<Instant> {
@@ -103,7 +115,22 @@ impl Learner {
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let retry = self.retry.filter(|_| self.is_receiving()).map(|retry| retry.at);
-        self.gap.as_ref().map(|gap| gap.ask_at).into_iter().chain(retry).min()
+        let gap = self.gap.as_ref().map(|gap| gap.ask_at);
+        let early = (!self.early.is_empty()).then_some(self.early_since + KEPT);
+        let unproven = self.unproven.as_ref().map(|unproven| unproven.until);
+        [gap, retry, early, unproven].into_iter().flatten().min()
+    }
+
+    fn drop_expired(&mut self, now: Instant) {
+        if self.early_since + KEPT <= now {
+            self.early = Vec::new();
+        }
+        self.unproven.take_if(|unproven| unproven.until <= now);
+    }
+
+    /// Whether the parts of the present transfer are expected from this member.
+    fn is_source(&self, member: NodeId) -> bool {
+        self.retry.is_some_and(|retry| member == retry.source || member == retry.asked)
     }
 }
 
@@ -119,6 +146,9 @@ impl<M: Machine> Committee<M> {
         self.note_gap(now, from, height);
         if height > next + 1 || self.state.is_none() {
             self.need(now, from);
+        }
+        if self.learner.early.is_empty() {
+            self.learner.early_since = now;
         }
         let early = &mut self.learner.early;
         let count = early.iter().filter(|(other, _)| *other == from).count();
@@ -149,6 +179,7 @@ impl<M: Machine> Committee<M> {
 
     fn ask_for_decisions(&mut self, now: Instant, from: NodeId) {
         self.learner.needed_at = now;
+        self.learner.needed_of = Some(from);
         self.learner.needed_from = self.next();
         self.send([from], &Message::Need(self.next()));
     }
@@ -157,6 +188,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn catch_up(&mut self, now: Instant) {
         let next = self.next();
         self.learner.incoming.take_if(|incoming| incoming.height < next);
+        self.learner.drop_expired(now);
         self.repeat_transfer(now);
         self.learner.gap.take_if(|gap| gap.end <= next);
         if let Some(gap) = self.learner.gap.take_if(|gap| gap.ask_at <= now) {
@@ -187,7 +219,7 @@ impl<M: Machine> Committee<M> {
         others.retain(|id| *id != retry.source && !self.links.is_down(*id));
         let is_others_turn = retry.count % 2 == 1 && !others.is_empty();
         let to = if is_others_turn { others[retry.count / 2 % others.len()] } else { retry.source };
-        self.learner.retry = Some(Retry { at: now + PART_TIMEOUT, count: retry.count + 1, ..retry });
+        self.learner.retry = Some(Retry { at: now + PART_TIMEOUT, asked: to, count: retry.count + 1, ..retry });
         self.send([to], &self.missing());
     }
 
@@ -197,7 +229,8 @@ impl<M: Machine> Committee<M> {
         if self.follower.wake() && !self.requests.is_empty() {
             self.ask(now);
         }
-        if self.learner.incoming.as_ref().is_some_and(|incoming| incoming.height >= height) {
+        let may_end_transfer = self.faults() == Faults::Crashes || self.learner.is_source(from);
+        if may_end_transfer && self.learner.incoming.as_ref().is_some_and(|incoming| incoming.height >= height) {
             // The member that is to send the state lacks it itself.
             self.learner.incoming = None;
             self.heartbeat.rotate();
@@ -210,9 +243,41 @@ impl<M: Machine> Committee<M> {
         }
     }
 
+    /// Whether this member takes a part of a later state from another one.
+    fn wants_part(&mut self, now: Instant, from: NodeId) -> bool {
+        let is_receiving = self.learner.is_receiving();
+        if is_receiving && self.learner.is_source(from) {
+            return true;
+        }
+        let sources = self.sources();
+        if self.faults() == Faults::Crashes {
+            return sources.contains(&from) || self.learner.needed_of == Some(from);
+        }
+        if is_receiving || !sources.contains(&from) {
+            return false;
+        }
+
+        // One liar must not make a current member believe that it is behind. If it is, the others offer states too.
+        let believable = self.faults().believable(self.seats().len());
+        let is_behind = self.learner.offers.add(now, from) >= believable || self.state.is_none();
+        // The rest of the last transfer may still arrive, and the vouchers are on their way.
+        let awaits_vouchers = self.learner.unproven.as_ref().is_some_and(|it| now + KEPT < it.until + PART_TIMEOUT);
+        if awaits_vouchers {
+            return false;
+        }
+        if is_behind && self.learner.offers.take_turn(from, believable) {
+            return true;
+        }
+        if now >= self.learner.needed_at + ASK_AGAIN {
+            self.learner.needed_at = now;
+            self.send(sources.into_iter().filter(|id| *id != from), &Message::At(self.next()));
+        }
+        false
+    }
+
     /// Receives a part of the state.
     pub(crate) fn part(&mut self, now: Instant, from: NodeId, height: u64, len: u64, part: u64, bytes: Vec<u8>) {
-        if height < self.next() {
+        if height < self.next() || !self.wants_part(now, from) {
             return;
         }
         if self.learner.incoming.as_ref().is_none_or(|incoming| incoming.height < height) {
@@ -226,7 +291,7 @@ impl<M: Machine> Committee<M> {
         let missing = incoming.missing;
         let is_due = incoming.add(len, part, bytes);
         if incoming.missing > missing || self.learner.retry.is_none() {
-            self.learner.retry = Some(Retry { at: now + PART_TIMEOUT, source: from, count: 0 });
+            self.learner.retry = Some(Retry { at: now + PART_TIMEOUT, source: from, asked: from, count: 0 });
         }
         if is_due {
             let part = incoming.missing;
@@ -234,7 +299,7 @@ impl<M: Machine> Committee<M> {
         } else if incoming.is_complete() {
             let state = self.learner.incoming.take().map(|incoming| incoming.bytes).unwrap_or_default();
             let sum = transfer::sum(&state, self.faults());
-            self.learner.unproven = Some(Unproven { height, state, sum, vouchers: BTreeSet::new() });
+            self.learner.unproven = Some(Unproven { height, state, sum, vouchers: BTreeSet::new(), until: now + KEPT });
             self.vouched(now, from, height, sum);
             if self.learner.unproven.is_some() {
                 self.learner.unproven_since.get_or_insert(now);

@@ -2,4 +2,5 @@
 
 pub(crate) mod helper;
 pub(crate) mod learner;
+mod offers;
 mod transfer;

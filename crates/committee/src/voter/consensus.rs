@@ -20,6 +20,8 @@ const REPEAT: Duration = Duration::from_millis(200);
 const SPARE: Duration = Duration::from_millis(100);
 /// Maximum number of proposals of one round. An honest member makes one.
 const PROPOSALS: usize = 4;
+/// Number of rounds by which a proposal may be early. A later one is repeated once votes have led to its round.
+const ROUNDS_AHEAD: i64 = 2;
 /// Number of votes for later rounds that are taken from each seat, and for each round that this member is in.
 const AHEAD: (u32, u32) = (64, 4);
 
@@ -179,6 +181,7 @@ impl Consensus {
         let is_valid = proposal.height == self.height
             && proposal.round.is_defined()
             && proposal.polka < proposal.round
+            && proposal.round.as_i64() <= self.driver.round().as_i64() + ROUNDS_AHEAD
             && proposal.by == self.proposer(proposal.round)
             && known.len() < PROPOSALS
             && known.iter().all(|(known, _)| known.message != proposal.message)
@@ -342,6 +345,11 @@ impl Consensus {
     fn carry(&self, proposal: SignedProposal) -> Message {
         let polka = self.driver.polka_certificate(proposal.polka, &proposal.value.id);
         Message::Propose(proposal, polka.map(votes_of).unwrap_or_default())
+    }
+
+    /// The member that proposes in a round.
+    pub(crate) fn proposing_member(&self, round: Round) -> NodeId {
+        self.seats[usize::from(self.proposer(round).0)]
     }
 
     fn proposer(&self, round: Round) -> Place {

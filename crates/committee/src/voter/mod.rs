@@ -1,6 +1,7 @@
 //! The voter: a member with a seat and its log. It proposes and votes.
 
 mod consensus;
+mod fairness;
 #[cfg(test)]
 pub(crate) mod liars;
 mod pace;
@@ -17,6 +18,7 @@ use arc_malachitebft_core_driver::Input;
 use arc_malachitebft_core_types::Round;
 use gossip_core::{Instant, KeyPair, NodeId};
 
+use crate::clock::HASTE;
 use crate::committee::Committee;
 use crate::machine::Machine;
 use crate::proof::Proof;
@@ -28,11 +30,15 @@ use crate::wire::decision::{Decision, Votes};
 use crate::wire::message::Message;
 
 use self::consensus::Consensus;
+use self::fairness::Tenure;
 use self::pace::Pace;
 use self::pool::Pool;
 use self::roll_call::RollCall;
 use self::stats::{Stats, Turnout};
 use crate::state::Applied;
+
+/// Maximum length of a batch. With its votes it fits a frame of 64 KiB.
+const MAX_BATCH: usize = 62 << 10;
 
 #[derive(Default)]
 pub(crate) struct Voter {
@@ -42,6 +48,7 @@ pub(crate) struct Voter {
     resume: Vec<Input<Cx>>,
     pool: Pool,
     pace: Pace,
+    tenure: Option<Tenure>,
     /// No decision begins before this time.
     paused_until: Option<Instant>,
     /// Members that this one has accused of lying.
@@ -99,6 +106,7 @@ impl Voter {
         self.paused_until = None;
         self.resume.clear();
         self.pool = Pool::default();
+        self.tenure = None;
     }
 
     pub(crate) fn forget_accused(&mut self) {
@@ -153,7 +161,10 @@ impl<M: Machine> Committee<M> {
 
     /// Handles a proposal for the height in flight.
     pub(crate) fn hear_proposal(&mut self, now: Instant, proposal: SignedProposal, votes: Votes) {
-        if self.is_acceptable(now, &proposal) {
+        let Some(batch) = Batch::decode(&proposal.value) else { return };
+        // Only the first round is refused for that, so the next proposer takes over and the height is still decided.
+        let is_unfair = proposal.round == Round::ZERO && self.withholds(now, &batch);
+        if !is_unfair && self.is_acceptable(now, &proposal, &batch) {
             self.clock.see(now, proposal.value.id);
             self.drive(now, |consensus, batch| consensus.proposal(now, proposal, votes, batch));
         }
@@ -199,21 +210,22 @@ impl<M: Machine> Committee<M> {
         Some(self.clock.after(rest))
     }
 
-    /// Whether a proposal contains nothing that its proposer has made up: commands of others, time that has not passed,
-    /// or an extension that is not due.
-    fn is_acceptable(&self, now: Instant, proposal: &SignedProposal) -> bool {
-        let (signing, Some(state)) = (self.signing(), &self.state) else { return false };
+    /// Whether a proposal is within the limits, and contains nothing that its proposer has made up: commands of others,
+    /// time that has not passed, another proposer, or an extension that is not due.
+    fn is_acceptable(&self, now: Instant, proposal: &SignedProposal, batch: &Batch) -> bool {
+        let (Some(state), Some(consensus)) = (&self.state, &self.voter.consensus) else { return false };
+        if proposal.value.bytes().len() > MAX_BATCH || !batch.commands.iter().all(Commands::are_within_limit) {
+            return false;
+        }
+        let signing = self.signing();
         if signing.faults == Faults::Crashes {
             return true;
         }
-        let latest = self.clock.latest(now);
-        Batch::decode(&proposal.value).is_some_and(|batch| {
-            let is_due = state.now.clock.saturating_add(batch.elapsed) <= latest
-                && (!batch.extends || state.needs_extension(batch.len()) && self.are_all_current());
-            // If a quorum has voted for the value before, it has checked that too.
-            (proposal.polka.is_defined() || is_due)
-                && batch.commands.iter().all(|commands| signing.are_sealed(commands))
-        })
+        let is_due = state.now.clock.saturating_add(batch.elapsed) <= self.clock.latest(now)
+            && batch.by == consensus.proposing_member(proposal.round)
+            && (!batch.extends || state.needs_extension(batch.len()) && self.are_all_current());
+        // If a quorum has voted for the value before, it has checked that too.
+        (proposal.polka.is_defined() || is_due) && batch.commands.iter().all(|commands| signing.are_sealed(commands))
     }
 
     /// Lets the consensus do something, and does what follows from it.
@@ -235,6 +247,9 @@ impl<M: Machine> Committee<M> {
         let batch = |round: Round| {
             // The first round may have failed because its batch was too long for the links.
             let full = if round == Round::ZERO { full } else { state.faults.full_batch(state.seats.len()) };
+            // A seat that has restarted has not seen the time before that pass, and refuses more than a little of it.
+            let is_refused = state.faults == Faults::Lies && round > Round::new(1);
+            let elapsed = if is_refused { elapsed.min(HASTE.as_millis() as u64) } else { elapsed };
             let commands = self.voter.pool.batch(full, |from, generation| state.next(from, generation));
             let batch = Batch { by: self.me, elapsed, commands, extends: false };
             Batch { extends: may_extend && state.needs_extension(batch.len()), ..batch }.encode()

@@ -20,6 +20,14 @@ const SHORT: usize = 160;
 /// Length by which such commands may exceed a batch that is too long for a datagram anyway.
 const EXTRA: usize = 1000;
 
+/// Names a command among those of all members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CommandId {
+    pub(crate) from: NodeId,
+    pub(crate) generation: u64,
+    pub(crate) number: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     members: BTreeMap<NodeId, Waiting>,
@@ -89,8 +97,14 @@ impl Pool {
 
     /// Whether a command can be decided. `next` is as in [`Self::add`].
     pub(crate) fn has_work(&self, next: impl Fn(NodeId, u64) -> Option<u64>) -> bool {
-        self.members.iter().any(|(from, waiting)| {
-            next(*from, waiting.generation).is_some_and(|next| waiting.commands.contains_key(&next))
+        self.decidable(next).next().is_some()
+    }
+
+    /// The first command of each member, if it can be decided.
+    pub(crate) fn decidable(&self, next: impl Fn(NodeId, u64) -> Option<u64>) -> impl Iterator<Item = CommandId> {
+        self.members.iter().filter_map(move |(from, waiting)| {
+            let number = next(*from, waiting.generation).filter(|next| waiting.commands.contains_key(next))?;
+            Some(CommandId { from: *from, generation: waiting.generation, number })
         })
     }
 

@@ -18,6 +18,11 @@ pub(crate) struct Commands {
 }
 
 impl Commands {
+    /// Whether no command is longer than its sender may make it, with its signature.
+    pub(crate) fn are_within_limit(&self) -> bool {
+        self.list.iter().all(|command| command.len() <= crate::MAX_COMMAND + crate::signing::LEN)
+    }
+
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         out.put_node(self.from);
         out.put_integer(self.generation);

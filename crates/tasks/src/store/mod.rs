@@ -306,7 +306,8 @@ impl Store {
 
     /// The ended tasks, the oldest first.
     pub(crate) fn ended(&self) -> impl Iterator<Item = TaskId> + '_ {
-        self.ended_at.iter().map(|(_, id)| *id)
+        // A loop that forgets these ends, even if the index should name a record that is gone.
+        self.ended_at.iter().map(|(_, id)| *id).filter(|id| self.get(*id).is_some())
     }
 
     pub(crate) fn ended_bytes(&self) -> usize {

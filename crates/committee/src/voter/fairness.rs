@@ -1,0 +1,86 @@
+//! Watches a leader that may lie. A proposer keeps the lead while it succeeds, so it could withhold commands or time.
+//!
+//! Each seat ignores the first proposal of a height if the leader has done that. The round then runs out, and the next
+//! seat takes over. This needs no message, and a wrong suspicion costs one round.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
+use super::pool::CommandId;
+use crate::committee::Committee;
+use crate::machine::{Machine, Moment};
+use crate::signing::Faults;
+use crate::wire::batch::Batch;
+
+/// Time for which a leader may pass a command over.
+const PASSED_OVER: Duration = Duration::from_secs(1);
+/// Time by which decided time may fall behind in one span.
+const LOST_TIME: Duration = Duration::from_secs(2);
+const SPAN: Duration = Duration::from_secs(10);
+/// The speeds of two clocks differ by less than one part of so many.
+const DRIFT: u32 = 50;
+
+/// What this seat has seen since the present leader took over.
+#[derive(Debug)]
+pub(super) struct Tenure {
+    leader: NodeId,
+    /// When the present span began, and the last decision then.
+    span: (Instant, Moment),
+    /// The commands that proposals have left out: since when, and since which height.
+    passed_over: BTreeMap<CommandId, (Instant, u64)>,
+}
+
+impl Tenure {
+    /// Notes a proposal after the height `decided`. Returns whether it leaves out a command whose turn is over.
+    fn skips_command(&mut self, now: Instant, decided: u64, waiting: &[CommandId], batch: &Batch) -> bool {
+        let since = |id: &CommandId| (*id, self.passed_over.get(id).copied().unwrap_or((now, decided)));
+        self.passed_over = waiting.iter().map(since).collect();
+        // An honest leader serves the members in turn, and at least one in each batch.
+        let is_overdue = |(at, height): (Instant, u64)| {
+            now.since(at) >= PASSED_OVER && decided.saturating_sub(height) >= waiting.len() as u64
+        };
+        self.passed_over.iter().any(|(id, since)| is_overdue(*since) && !contains(batch, *id))
+    }
+
+    /// Notes a proposal that adds `elapsed` milliseconds. Returns whether decided time has fallen behind.
+    fn loses_time(&mut self, now: Instant, decided: Moment, elapsed: u64, allowance: Duration) -> bool {
+        let proposed = Moment { clock: decided.clock.saturating_add(elapsed), ..decided };
+        let (began, first) = self.span;
+        let real = now.since(began);
+        // Each batch rounds its time down to a millisecond.
+        let rounded = decided.height.saturating_sub(first.height);
+        let counted = Duration::from_millis(proposed.clock.saturating_sub(first.clock).saturating_add(rounded));
+        let is_behind = real.saturating_sub(counted) > LOST_TIME + allowance + real / DRIFT;
+        if !is_behind && real >= SPAN {
+            self.span = (now, proposed);
+        }
+        is_behind
+    }
+}
+
+fn contains(batch: &Batch, id: CommandId) -> bool {
+    batch.commands.iter().any(|commands| {
+        let place = id.number.checked_sub(commands.first);
+        (commands.from, commands.generation) == (id.from, id.generation)
+            && place.is_some_and(|place| place < commands.list.len() as u64)
+    })
+}
+
+impl<M: Machine> Committee<M> {
+    /// Whether the leader withholds commands or time with this batch, and has done so for too long.
+    pub(super) fn withholds(&mut self, now: Instant, batch: &Batch) -> bool {
+        let Some(state) = self.state.as_ref().filter(|state| state.faults == Faults::Lies) else { return false };
+        let voter = &mut self.voter;
+        voter.tenure.take_if(|tenure| tenure.leader != state.leader);
+        let tenure = voter.tenure.get_or_insert_with(|| Tenure {
+            leader: state.leader,
+            span: (self.clock.after(0), state.now),
+            passed_over: BTreeMap::new(),
+        });
+        let waiting: Vec<CommandId> = voter.pool.decidable(|from, generation| state.next(from, generation)).collect();
+        tenure.skips_command(now, state.now.height, &waiting, batch)
+            || tenure.loses_time(now, state.now, batch.elapsed, voter.pace.allowance())
+    }
+}
