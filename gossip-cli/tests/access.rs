@@ -184,3 +184,46 @@ fn a_client_without_variables_finds_the_agent_in_the_usual_runtime_folder() {
     let said = said(&Command::new("unshare").args(inside).output().unwrap());
     assert!(said.contains("alive"), "{said}");
 }
+
+#[test]
+fn the_socket_for_applications_does_their_work_and_no_operators() {
+    let site = Site::new();
+    let socket = site.arg("app.sock");
+    let agent = site.start("a", &["--app-socket", &socket]);
+    agent.run(&["committee", "a"]).ok();
+    let snapshot = site.arg("snapshot");
+    let run = |args: &[&str]| gossip(&[&["--socket", &socket], args].concat());
+    for allowed in
+        [&["set", "k", "v"][..], &["lock", "l", "--", "true"], &["committee"], &["snapshot", "save", &snapshot]]
+    {
+        run(allowed).ok();
+    }
+    for refused in [
+        &["invite"][..],
+        &["committee", "--size", "1"],
+        &["force-leave", "a"],
+        &["join", "127.0.0.1:1"],
+        &["leave"],
+        &["reload"],
+        &["snapshot", "restore", &snapshot],
+        &["set", "_committee", "x"],
+        &["delete", "_committee"],
+        &["set", "--agreed", "_committee", "x"],
+    ] {
+        run(refused).refused(2, &["socket for applications"]);
+    }
+    assert_eq!(agent.ask(&["committee"])["mode"], "normal");
+}
+
+#[test]
+fn a_request_far_above_a_limit_gets_its_refusal() {
+    let site = Site::new();
+    let agent = site.start("a", &["--http", "127.0.0.1:0"]);
+    let marked = [("Content-Type", "application/json")];
+    assert_eq!(agent.http("POST", "/v1/tasks", &marked, &"x".repeat(100 << 20)).status, 413);
+
+    let tasks = vec![r#"{"can":"x"}"#; 200_000].join(",");
+    let mut client = crate::support::client::Client::new(&site.path("a.sock")).unwrap();
+    let (status, answer) = client.send("POST", "/v1/tasks/batch", &format!(r#"{{"tasks":[{tasks}]}}"#)).unwrap();
+    assert!(status == 400 && answer.to_string().contains("values"), "{status}: {answer}");
+}

@@ -15,7 +15,7 @@ pub fn line(text: &str) -> Result<(), Failure> {
 /// Prints a value as JSON on one line.
 pub fn json(value: &impl Serialize) -> Result<(), Failure> {
     let text = serde_json::to_string(value).map_err(|error| Failure::failed(format!("cannot write JSON: {error}")))?;
-    line(&text)
+    line(&printable_json(&text))
 }
 
 /// Prints bytes as they are. If the reader went away (`gossip list | head`), the program ends without an error message.

@@ -29,7 +29,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
-use crate::args::AgentArgs;
+use crate::args::{AgentArgs, SocketMode};
 use crate::exit::Failure;
 use crate::supervisor::{self, Signal, Signals};
 use crate::{mesh_error, output, socket, task};
@@ -58,7 +58,8 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let mut hangups = Signals::new(&[Signal::SIGHUP])?;
     // Bind the socket first: an agent that is started twice by mistake fails here, before it disturbs anything.
     let listener = api::Listener::bind(&socket, args.socket_mode)?;
-    let http = settings.http.bind(&api::HttpSettings::default()).await?;
+    let app_listener = args.app_socket.as_ref().map(|path| api::Listener::bind(path, SocketMode::Group)).transpose()?;
+    let http = settings.http.bind(&api::HttpSettings::default())?;
     let mesh = builder.start().await.map_err(setup::refused)?;
     // The agent writes its report there, also after the member has ended by itself.
     let _data_dir = mesh.hold_data_dir();
@@ -72,7 +73,8 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let mut reloader = Reloader::start(args, Arc::clone(&state), settings, log, http);
     let context = hooks::Context { name: state.name.clone(), socket: state.socket.clone() };
     let handlers = hooks::spawn(state.feed.subscribe(on_history), reloader.hooks(), context, Arc::clone(&state.hooks));
-    let server = listener.serve(Arc::clone(&state));
+    let mut servers = vec![listener.serve(Arc::clone(&state))];
+    servers.extend(app_listener.map(|listener| listener.serve_applications(Arc::clone(&state))));
     if let Err(failure) = announce(&state, json) {
         tracing::warn!("the agent is ready, but could not announce it: {}", failure.message);
     }
@@ -104,7 +106,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     };
     drop(reload_requests);
     tokio::select! {
-        () = stop(server, reloader, handlers, &state) => outcome,
+        () = stop(servers, reloader, handlers, &state) => outcome,
         () = tokio::time::sleep(ORPHANED), if is_orphan => Ok(()),
         name = signals.recv() => Err(Failure::failed(format!("received {name} again: stopped without leaving the cluster"))),
     }
@@ -134,7 +136,7 @@ fn announce(state: &State, json: bool) -> Result<(), Failure> {
 }
 
 /// Leaves the cluster, and ends handlers and requests. Only the last writes have no time limit.
-async fn stop(server: api::Server, reloader: Reloader, handlers: JoinHandle<()>, state: &State) {
+async fn stop(servers: Vec<api::Server>, reloader: Reloader, handlers: JoinHandle<()>, state: &State) {
     state.recorder.save();
     state.mesh.leave().await;
     // The task of the handlers ends soon after the node, at the latest at their time limit.
@@ -142,6 +144,8 @@ async fn stop(server: api::Server, reloader: Reloader, handlers: JoinHandle<()>,
         tracing::error!("the task that runs handlers failed: {error}");
     }
     reloader.stop().await;
-    server.stop().await;
+    for server in servers {
+        server.stop().await;
+    }
     supervisor::all_ended().await;
 }

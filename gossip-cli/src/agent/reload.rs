@@ -86,7 +86,7 @@ impl Reloader {
         new.file.tasks = self.current.file.tasks.clone();
         new.file.agent.committee = self.current.file.agent.committee.clone();
         new.check_profile(&self.state.name)?;
-        let http = new.http.bind(&self.current.http).await?;
+        let http = new.http.bind(&self.current.http)?;
         self.state.mesh.set_tags(new.file.agent.tags.clone()).map_err(failure)?;
         if let Some(keyring) = keyring {
             let new = key_names(&keyring);

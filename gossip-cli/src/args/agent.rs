@@ -110,6 +110,9 @@ pub(crate) struct AgentArgs {
     /// File mode of the Unix socket
     #[arg(long, value_name = "MODE", default_value = "600")]
     pub(crate) socket_mode: SocketMode,
+    /// A second socket for the agent's group, which cannot print the invite, or change members or the committee
+    #[arg(long, value_name = "PATH")]
+    pub(crate) app_socket: Option<PathBuf>,
     /// Leave the cluster and end when the parent process has ended, or when a pipe at standard input closes
     #[arg(long)]
     pub(crate) end_with_parent: bool,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nix::errno::Errno;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
@@ -22,11 +23,22 @@ impl Group {
 
     /// Whether a process of the group still runs. Zombies do not count: process 1 may never reap them.
     pub(super) fn is_alive(self) -> bool {
-        if killpg(self.0, None).is_err() {
-            return false;
+        match killpg(self.0, None) {
+            Ok(()) => {}
+            // The group has only processes of other users. macOS gives this answer for zombies, too.
+            Err(Errno::EPERM) if cfg!(target_os = "linux") => {}
+            Err(_) => return false,
         }
         let mut members = processes().filter(|process| process.group == self).peekable();
         members.peek().is_none() || members.any(|process| process.state != 'Z')
+    }
+
+    /// Warns that the group has outlived SIGKILL.
+    pub(super) fn report_survivors(self) {
+        let leader = self.0;
+        crate::output::warn(&format!(
+            "the process group {leader} still runs, because it belongs to another user or hangs: `pgrep -ag {leader}` shows it"
+        ));
     }
 
     /// Whether a process of the group is stopped while the leader runs. No system call reports that.

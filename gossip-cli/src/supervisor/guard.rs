@@ -141,6 +141,7 @@ pub(super) fn take_role() -> Option<ExitCode> {
     while groups.iter().any(|group| group.is_alive()) && killed.elapsed() < AFTER_KILL {
         std::thread::sleep(POLL);
     }
+    groups.iter().filter(|group| group.is_alive()).for_each(|group| group.report_survivors());
     Some(ExitCode::SUCCESS)
 }
 

@@ -174,11 +174,14 @@ impl Run {
                 }
                 () = sleep(POLL), if status.is_some() => {}
             }
-            if let Some(status) = status
-                && (!self.group.is_alive() || killed.is_some_and(|killed| killed.elapsed() > AFTER_KILL))
-            {
+            let Some(status) = status else { continue };
+            if !self.group.is_alive() {
                 // A process that was started while the group was being listed may have been missed.
                 self.group.signal(Signal::SIGKILL);
+                return Ok(status);
+            }
+            if killed.is_some_and(|killed| killed.elapsed() > AFTER_KILL) {
+                self.group.report_survivors();
                 return Ok(status);
             }
         }

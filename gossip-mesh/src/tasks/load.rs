@@ -1,6 +1,8 @@
 //! Measures the processor load for workers that have a limit.
 
 use std::fs;
+use std::ops::RangeInclusive;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use gossip_tasks::Skill;
@@ -43,14 +45,46 @@ impl Meter {
 }
 
 fn times(began: Instant) -> Option<[(f64, f64); 2]> {
-    let read = |path: &str| fs::read_to_string(path).ok();
-    let container = || container(&read("/sys/fs/cgroup/cpu.max")?, &read("/sys/fs/cgroup/cpu.stat")?, began.elapsed());
-    Some([machine(&read("/proc/stat")?)?, container().unwrap_or_default()])
+    let read = |path: &Path| fs::read_to_string(path).ok();
+    let allowed = read("/proc/self/status".as_ref()).and_then(|status| allowed_processors(&status));
+    let machine = machine(&read("/proc/stat".as_ref())?, allowed.as_deref())?;
+    Some([machine, tightest_quota(read, began.elapsed()).unwrap_or_default()])
 }
 
-/// Reads the line `cpu user nice system idle iowait irq softirq steal`.
-fn machine(stat: &str) -> Option<(f64, f64)> {
-    let ticks = stat.lines().next()?.split_whitespace().skip(1).take(8).map(|ticks| ticks.parse().ok());
+/// Reads the line `Cpus_allowed_list: 0-3,8`.
+fn allowed_processors(status: &str) -> Option<Vec<RangeInclusive<u32>>> {
+    let list = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"))?;
+    let range = |text: &str| {
+        let (first, last) = text.split_once('-').unwrap_or((text, text));
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    };
+    list.trim().split(',').map(range).collect()
+}
+
+/// The times of the control group with the lowest quota: the process's own, or one above it.
+fn tightest_quota(read: impl Fn(&Path) -> Option<String>, elapsed: Duration) -> Option<(f64, f64)> {
+    let groups = read("/proc/self/cgroup".as_ref()).unwrap_or_default();
+    let own = groups.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
+    let quotas = Path::new(own).ancestors().filter_map(|group| {
+        let folder = Path::new("/sys/fs/cgroup").join(group);
+        container(&read(&folder.join("cpu.max"))?, &read(&folder.join("cpu.stat"))?, elapsed)
+    });
+    quotas.min_by(|a, b| a.1.total_cmp(&b.1))
+}
+
+/// Sums the lines `cpu0 user nice system idle iowait irq softirq steal` of the allowed processors. If none of them is
+/// listed, the line `cpu` of the whole machine counts.
+fn machine(stat: &str, allowed: Option<&[RangeInclusive<u32>]>) -> Option<(f64, f64)> {
+    let is_allowed = |line: &&str| {
+        let number = line.strip_prefix("cpu").and_then(|rest| rest.split(' ').next()?.parse().ok());
+        number.zip(allowed).is_some_and(|(number, ranges)| ranges.iter().any(|range| range.contains(&number)))
+    };
+    let processors = stat.lines().filter(is_allowed).filter_map(processor);
+    processors.reduce(|sum, more| (sum.0 + more.0, sum.1 + more.1)).or_else(|| processor(stat.lines().next()?))
+}
+
+fn processor(line: &str) -> Option<(f64, f64)> {
+    let ticks = line.split_whitespace().skip(1).take(8).map(|ticks| ticks.parse().ok());
     let ticks: Vec<f64> = ticks.collect::<Option<_>>()?;
     let all: f64 = ticks.iter().sum();
     Some((all - ticks.get(3)? - ticks.get(4)?, all))
@@ -113,10 +147,29 @@ mod tests {
 
     #[test]
     fn waiting_is_no_load_and_a_quota_is_the_whole_of_a_container() {
-        assert_eq!(machine("cpu  10 1 4 70 10 0 0 5 9 9\ncpu0 1 2 3 4 5"), Some((20.0, 100.0)));
-        assert_eq!(machine("cpu 1 2"), None);
+        assert_eq!(machine("cpu  10 1 4 70 10 0 0 5 9 9\ncpu0 1 2 3 4 5", None), Some((20.0, 100.0)));
+        assert_eq!(machine("cpu 1 2", None), None);
         let (stat, elapsed) = ("usage_usec 3000000\nuser_usec 1", Duration::from_secs(8));
         assert_eq!(container("50000 100000\n", stat, elapsed), Some((3.0, 4.0)));
         assert_eq!(container("max 100000\n", stat, elapsed), None);
+    }
+
+    #[test]
+    fn only_the_allowed_processors_count() {
+        let stat = "cpu  30 0 0 270 0\ncpu0 0 0 0 100 0\ncpu1 10 0 0 90 0\ncpu2 20 0 0 80 0\nintr 1";
+        let allowed = allowed_processors("Name:\tx\nCpus_allowed_list:\t1-2,8\n");
+        assert_eq!(machine(stat, allowed.as_deref()), Some((30.0, 200.0)));
+    }
+
+    #[test]
+    fn the_lowest_quota_of_the_nested_groups_counts() {
+        let read = |path: &Path| match path.to_str()? {
+            "/proc/self/cgroup" => Some("0::/system.slice/work.service\n".into()),
+            "/sys/fs/cgroup/cpu.max" => Some("400000 100000".into()),
+            "/sys/fs/cgroup/system.slice/cpu.max" => Some("50000 100000".into()),
+            "/sys/fs/cgroup/system.slice/work.service/cpu.max" => Some("max 100000".into()),
+            _ => Some("usage_usec 3000000".into()),
+        };
+        assert_eq!(tightest_quota(read, Duration::from_secs(8)), Some((3.0, 4.0)));
     }
 }

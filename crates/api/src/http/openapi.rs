@@ -56,7 +56,10 @@ pub fn openapi(config: &Value) -> Value {
             "description": ABOUT,
         },
         "paths": paths,
+        // The token is optional, since the socket and a port without --http-token-file need none.
+        "security": [{}, { "token": [] }],
         "components": {
+            "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
             "parameters": { "mark": {
                 "name": "X-Gossip-Request", "in": "header", "required": true, "description": MARK,
                 "schema": { "type": "string" },

@@ -6,7 +6,8 @@ use hyper::body::Bytes;
 use super::committee::{agreed, locks, seats, snapshot, votes};
 use super::error::{ApiError, of_long_value};
 use super::http::answer::{Answer, Reply};
-use super::http::request::Body;
+use super::http::guard::Guard;
+use super::http::request::{Body, check_values};
 use super::keys::{aggregates, diff, import, listing, plain, typed, watch};
 use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
@@ -15,9 +16,16 @@ use super::status::{card, health, info, keyring, metrics, openapi, page};
 use super::{lifecycle, runs, task_batches, tasks, trust};
 
 /// Reads the request, and passes it to its handler.
-pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body) -> Result<Answer, ApiError> {
+pub(super) async fn answer(
+    state: &State,
+    guard: Guard,
+    route: &Route,
+    query: &str,
+    body: Body,
+) -> Result<Answer, ApiError> {
     let (_turn, body) = state.uploads.admit(route.operation, body).await?;
     let body = if route.has_body { body.read(|max| too_long(state, route, max)).await? } else { Bytes::new() };
+    check_values(&body, max_values(route.operation))?;
     lifecycle::await_start(state, route.operation).await;
     // Each arm gets the decoded request. It compiles only if its result is the answer that the route declares.
     macro_rules! handlers {
@@ -52,9 +60,18 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         Contribute(request) => aggregates::contribute(state, request)?,
         Withdraw(request) => aggregates::withdraw(state, request.name)?,
         GetKey(request) => plain::get(state, &request)?,
-        SetKey(request) => plain::set(state, request).await?,
-        ChangeKey(request) => typed::change(state, request).await?,
-        DeleteKey(request) => plain::delete(state, request).await?,
+        SetKey(request) => {
+            guard.check_key(&request.key)?;
+            plain::set(state, request).await?
+        },
+        ChangeKey(request) => {
+            guard.check_key(&request.key)?;
+            typed::change(state, request).await?
+        },
+        DeleteKey(request) => {
+            guard.check_key(&request.key)?;
+            plain::delete(state, request).await?
+        },
         ListKeys(request) => listing::list(state, request),
         ImportKeys(request) => import::import(state, request).await?,
         WatchKeys(request) => watch::watch(state, request)?,
@@ -79,8 +96,14 @@ pub(super) async fn answer(state: &State, route: &Route, query: &str, body: Body
         Vote(request) => votes::vote(state, request).await?,
         ListDecisions(request) => votes::decisions(state, request).await?,
         GetAgreed(request) => agreed::get(state, request).await?,
-        SetAgreed(request) => agreed::set(state, request).await?,
-        DeleteAgreed(request) => agreed::delete(state, request).await?,
+        SetAgreed(request) => {
+            guard.check_agreed_key(&request.key)?;
+            agreed::set(state, request).await?
+        },
+        DeleteAgreed(request) => {
+            guard.check_agreed_key(&request.key)?;
+            agreed::delete(state, request).await?
+        },
         ListAgreed(request) => agreed::list(state, request).await?,
         ListTasks(request) => tasks::list(state, &request)?,
         SubmitTask(request) => tasks::submit(state, request).await?,
@@ -125,6 +148,15 @@ pub(super) async fn answer_later(
         }
         _ => return Err(ApiError::not_found(format!("this agent has no handler for {operation:?}"))),
     })
+}
+
+/// Maximum number of values in the JSON of a request. A decoded value takes far more memory than its text.
+fn max_values(operation: Operation) -> usize {
+    match operation {
+        // An import that fills the whole store has four values for each key.
+        Operation::ImportKeys | Operation::PublishMany => 4 << 20,
+        _ => 1 << 18,
+    }
 }
 
 /// The error for a body of more than `max` bytes, if a limit that users know is the reason.

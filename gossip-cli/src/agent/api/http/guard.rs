@@ -45,6 +45,8 @@ pub(in crate::agent) enum Port {
 pub(crate) enum Guard {
     /// The Unix socket, which only its owner can use, and on request its group.
     Owner,
+    /// The Unix socket for applications. It serves nothing that changes the cluster itself.
+    Application,
     /// A port of the loopback device.
     Loopback,
     /// A port that other machines can reach.
@@ -151,22 +153,26 @@ impl Guard {
             access.add(refusal);
             Err(refusal.error())
         })?;
-        if self != Self::Owner && head.uri.path() == INVITE {
+        if !self.is_socket() && head.uri.path() == INVITE {
             let refused = ApiError::input("an invite has the cluster's key, so no HTTP port serves it");
             return Err(refused.with_status(StatusCode::FORBIDDEN).hint("use the agent's socket"));
         }
         Ok(())
     }
 
+    fn is_socket(self) -> bool {
+        matches!(self, Self::Owner | Self::Application)
+    }
+
     /// Maximum number of connections. Further ones are closed at once.
     pub(crate) fn max_connections(self) -> usize {
-        if self == Self::Owner { 1024 } else { 64 }
+        if self.is_socket() { 1024 } else { 64 }
     }
 
     /// Maximum length of a body, in bytes. The socket takes the longest message, written as hexadecimal digits. A port
     /// takes so little that all connections together cannot fill the machine's memory.
     pub(crate) fn max_body(self) -> usize {
-        if self == Self::Owner { 80 << 20 } else { 1 << 20 }
+        if self.is_socket() { 80 << 20 } else { 1 << 20 }
     }
 
     /// The same for a snapshot. The agent reads one at a time.
@@ -174,15 +180,15 @@ impl Guard {
         if self == Self::Owner { 2 << 30 } else { self.max_body() }
     }
 
-    /// Time for which a client may read nothing of its answer, which takes memory until it is read. The owner has no
+    /// Time for which a client may read nothing of its answer, which takes memory until it is read. A socket has no
     /// limit.
     pub(crate) fn patience(self) -> Option<Duration> {
-        (self != Self::Owner).then_some(Duration::from_secs(60))
+        (!self.is_socket()).then_some(Duration::from_secs(60))
     }
 
     fn refusal(self, head: &Parts, token: Option<&Token>) -> Option<Refusal> {
         let (path, reads) = (head.uri.path(), matches!(head.method, Method::GET | Method::HEAD));
-        if self == Self::Owner {
+        if self.is_socket() {
             None
         } else if head.headers.contains_key(ORIGIN)
             || is_of_a_page(&head.headers)
@@ -227,7 +233,8 @@ fn is_of_a_page(headers: &HeaderMap) -> bool {
 /// Whether the request comes from a browser, for a page or for a user. Older browsers show it only by their name.
 fn is_of_a_browser(headers: &HeaderMap) -> bool {
     let named = headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
-    named || headers.contains_key(REFERER) || headers.keys().any(|name| name.as_str().starts_with("sec-fetch-"))
+    // The `fetch` of Node.js sends `Sec-Fetch-Mode`, but no other header of that family.
+    named || headers.contains_key(REFERER) || headers.contains_key("sec-fetch-site")
 }
 
 fn is_marked(headers: &HeaderMap) -> bool {
@@ -299,6 +306,7 @@ mod tests {
             assert_eq!(of("/v1/inbox?count=3", headers), Some(Refusal::Origin), "{headers:?}");
         }
         assert_eq!(of("/v1/inbox", &[("user-agent", "curl/8.5.0"), ("accept", "*/*")]), None);
+        assert_eq!(of("/v1/inbox", &[("user-agent", "node"), ("sec-fetch-mode", "cors")]), None);
     }
 
     #[test]

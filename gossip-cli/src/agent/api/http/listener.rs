@@ -40,6 +40,11 @@ impl Listener {
     pub(in crate::agent) fn serve(self, state: Arc<State>) -> Server {
         Server::start(self.listener, self.file, Guard::Owner, state)
     }
+
+    /// Starts serving clients that have no [rights of an operator](super::rights).
+    pub(in crate::agent) fn serve_applications(self, state: Arc<State>) -> Server {
+        Server::start(self.listener, self.file, Guard::Application, state)
+    }
 }
 
 impl Accept for UnixListener {

@@ -6,6 +6,7 @@ pub(super) mod guard;
 pub(super) mod listener;
 mod patient;
 pub(super) mod request;
+mod rights;
 mod route;
 pub(super) mod server;
 pub(super) mod stream;

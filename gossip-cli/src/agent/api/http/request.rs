@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
 
@@ -13,6 +13,10 @@ use crate::digits;
 
 /// Maximum time that a body may take to arrive.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A body of more than so many times the limit is refused without being read.
+const SKIPPED: usize = 128;
+/// Number of bytes after which the announced length is reserved.
+const TRUSTED: usize = 1 << 20;
 
 /// The body of a request, before it is read.
 pub(crate) struct Body {
@@ -39,33 +43,71 @@ impl Body {
 
     /// Reads the body. If it is longer than this listener accepts, `too_long` gets that limit and may return a better
     /// error, such as one with the limit for values. Users know that one, but not the limit for requests.
-    pub(crate) async fn read(self, too_long: impl FnOnce(usize) -> Option<ApiError>) -> Result<Bytes, ApiError> {
-        let (max, announced) = (self.max, self.announced());
-        let collect = async {
-            let (mut body, mut bytes) =
-                (Limited::new(self.incoming, max), Vec::with_capacity(announced.unwrap_or_default()));
-            while let Some(frame) = body.frame().await {
-                bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
-            }
-            Ok::<_, Box<dyn std::error::Error + Send + Sync>>(bytes)
-        };
+    pub(crate) async fn read(mut self, too_long: impl FnOnce(usize) -> Option<ApiError>) -> Result<Bytes, ApiError> {
+        let exchange = Arc::clone(&self.exchange);
         let collected = tokio::select! {
             biased;
-            collected = collect => Ok(collected),
-            () = self.exchange.ended() => Err("the connection ended inside the body".into()),
+            collected = self.collect() => collected.map_err(|error| format!("cannot read the body: {error}")),
+            () = exchange.ended() => Err("the connection ended inside the body".into()),
             () = tokio::time::sleep(PATIENCE) => Err(format!("the body did not arrive within {PATIENCE:?}")),
         };
-        let collected =
-            collected.map_err(ApiError::input)?.map_err(|error| match error.downcast_ref::<LengthLimitError>() {
-                Some(_) => too_long(max).unwrap_or_else(|| {
-                    ApiError::input(format!("the request is too long: its body may have at most {max} bytes"))
-                        .with_status(StatusCode::PAYLOAD_TOO_LARGE)
-                        .hint("send less at a time; the Unix socket accepts more than a TCP port")
-                }),
-                None => ApiError::input(format!("cannot read the body: {error}")),
-            })?;
-        Ok(collected.into())
+        let max = self.max;
+        collected.map_err(ApiError::input)?.ok_or_else(|| {
+            too_long(max).unwrap_or_else(|| {
+                ApiError::input(format!("the request is too long: its body may have at most {max} bytes"))
+                    .with_status(StatusCode::PAYLOAD_TOO_LARGE)
+                    .hint("send less at a time; the Unix socket accepts more than a TCP port")
+            })
+        })
     }
+
+    /// Returns `None` for a body that is too long. It is read to its end without being kept, because many clients read
+    /// no answer before they have sent all (RFC 9112, section 9.6).
+    async fn collect(&mut self) -> Result<Option<Bytes>, hyper::Error> {
+        let least = usize::try_from(self.incoming.size_hint().lower()).unwrap_or(usize::MAX);
+        let skipped = self.max.saturating_mul(SKIPPED);
+        let mut kept = (least <= self.max).then(Vec::new);
+        let mut len = 0;
+        while least.max(len) <= skipped
+            && let Some(frame) = self.incoming.frame().await
+        {
+            let data = frame?.into_data().unwrap_or_default();
+            len += data.len();
+            kept.take_if(|_| len > self.max);
+            if let Some(bytes) = &mut kept {
+                // An announcement alone takes little memory.
+                let expected = if len > TRUSTED { least } else { least.min(TRUSTED) };
+                bytes.reserve(expected.saturating_sub(bytes.len()));
+                bytes.extend_from_slice(&data);
+            }
+        }
+        Ok(kept.map(Bytes::from))
+    }
+}
+
+/// Refuses JSON with more than `max` values, before it is decoded.
+pub(crate) fn check_values(json: &[u8], max: usize) -> Result<(), ApiError> {
+    if json.len() <= max || count_values(json) <= max {
+        return Ok(());
+    }
+    Err(ApiError::input(format!("the request is too long: its JSON may have at most {max} values"))
+        .hint("send fewer items at a time"))
+}
+
+/// Each value but the outermost one follows a comma or an opening bracket.
+fn count_values(json: &[u8]) -> usize {
+    let mut count = 0;
+    let mut is_in_string = false;
+    let mut bytes = json.iter();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => _ = bytes.next(),
+            b',' | b'[' | b'{' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 /// Bytes given as text under `name`, or as hexadecimal digits under `NAME_hex`. Without both there are no bytes.
@@ -81,6 +123,11 @@ pub(crate) fn bytes(name: &str, text: Option<String>, digits: Option<String>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_are_counted_outside_of_strings() {
+        assert_eq!(count_values(br#"{"a":[1,2],"b":"[,\",{\\","c":0}"#), 5);
+    }
 
     #[test]
     fn data_is_text_or_digits() {

@@ -73,6 +73,7 @@ async fn answer(
     let (head, body) = request.into_parts();
     guard.check(&head, &state.http)?;
     let route = route(&head.method, head.uri.path())?;
+    guard.check_route(route)?;
     if let Some(operation) = route.later_operation {
         let body = request::Body::new(body, guard.max_snapshot(), exchange);
         return dispatch::answer_later(state, operation, head.uri.query().unwrap_or_default(), body).await;
@@ -82,7 +83,7 @@ async fn answer(
         return Ok(Answer::Stream(mpsc::channel(1).1));
     }
     let body = request::Body::new(body, guard.max_body(), exchange);
-    dispatch::answer(state, route, head.uri.query().unwrap_or_default(), body).await
+    dispatch::answer(state, guard, route, head.uri.query().unwrap_or_default(), body).await
 }
 
 /// The methods that a path allows. GET always comes with HEAD (RFC 9110, section 9.1).

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::net::sockopt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::guard::{Guard, Port};
 use super::server::{Accept, Server};
@@ -61,14 +61,14 @@ pub(in crate::agent) struct HttpServers([Option<Server>; 2]);
 
 impl HttpSettings {
     /// Binds the ports whose address differs from that in `former`.
-    pub(in crate::agent) async fn bind(&self, former: &Self) -> Result<HttpListeners, Failure> {
+    pub(in crate::agent) fn bind(&self, former: &Self) -> Result<HttpListeners, Failure> {
         let mut changed = Vec::new();
         for (port, new, old) in
             [(Port::Full, self.full, former.full), (Port::ReadOnly, self.read_only, former.read_only)]
         {
             match new {
                 _ if new == old => {}
-                Some(addr) => changed.push((port, Some(bind(addr).await?))),
+                Some(addr) => changed.push((port, Some(bind(addr)?))),
                 None => changed.push((port, None)),
             }
         }
@@ -76,14 +76,26 @@ impl HttpSettings {
     }
 }
 
-async fn bind(addr: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
+fn bind(addr: SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
     let cannot = |error: io::Error| {
         Failure::failed(format!("cannot listen at {addr} for HTTP: {error}"))
             .hint("another agent may use this port; port 0 picks a free one")
     };
-    let listener = TcpListener::bind(addr).await.map_err(cannot)?;
+    let listener = listen(addr).map_err(cannot)?;
     let addr = listener.local_addr().map_err(cannot)?;
     Ok((listener, addr))
+}
+
+/// `[::]` takes IPv4, too, whatever the default of the system is.
+fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    if addr.is_ipv6() {
+        // Some systems have no such sockets. They serve IPv6 alone.
+        _ = sockopt::set_ipv6_v6only(&socket, false);
+    }
+    socket.set_reuseaddr(true)?;
+    socket.bind(addr)?;
+    socket.listen(1024)
 }
 
 impl HttpServers {
@@ -165,7 +177,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_that_vanished_is_noticed() {
-        let (listener, addr) = bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let (listener, addr) = bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let _client = TcpStream::connect(addr).await.unwrap();
         let stream = Accept::accept(&listener).await.unwrap();
         assert!(sockopt::socket_keepalive(&stream).unwrap());
