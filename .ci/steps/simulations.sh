@@ -83,10 +83,8 @@ random_nodes() {
 random_members() {
     build_binary
     "$gossip" sim random --members --seeds "$(seeds 60 2000)"
-}
-
-random_month() {
-    cargo test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
+    # Thirty simulated days take ten minutes with their build.
+    ! $long || cargo test --locked --release -p gossip-sim --lib month:: -- --ignored --nocapture
 }
 
 layers_committees() {
