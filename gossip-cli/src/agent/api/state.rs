@@ -16,7 +16,6 @@ use gossip_mesh::keys::ChangeLog;
 use gossip_mesh::tasks::Queue;
 use tokio::sync::{Notify, mpsc, oneshot};
 
-use super::committee::snapshot;
 use super::http::guard::{Access, Port};
 use super::uploads::Uploads;
 use crate::agent::feed::Feed;
@@ -60,7 +59,6 @@ pub(in crate::agent) struct State {
     pub(in crate::agent) tasks: Queue,
     pub(in crate::agent) recorder: Recorder,
     pub(super) uploads: Uploads,
-    pub(super) snapshots: snapshot::Turn,
     pub(super) leave: Notify,
     pub(super) reload_requests: mpsc::Sender<ReloadRequest>,
 }
@@ -94,7 +92,6 @@ impl State {
             questions: Questions::default(),
             tasks: mesh.task_queue(),
             uploads: Uploads::default(),
-            snapshots: snapshot::Turn::default(),
             committee: mesh.committee(),
             feed: Feed::new(mesh),
             mesh: mesh.clone(),

@@ -1,10 +1,11 @@
-//! Long requests with inputs or results of tasks. They are read one at a time, so that many clients cannot fill the memory.
+//! Long requests with inputs, results or snapshots. They are read one at a time, so that many clients cannot fill the memory.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::Operation;
 use hyper::StatusCode;
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 
 use super::error::ApiError;
 use super::http::request::Body;
@@ -20,6 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(40);
 pub(super) struct Uploads {
     inputs: Mutex<()>,
     results: Mutex<()>,
+    snapshots: Arc<Mutex<()>>,
 }
 
 impl Uploads {
@@ -45,6 +47,12 @@ impl Uploads {
             _ => None,
         };
         Ok((turn, body))
+    }
+
+    /// Waits until no other snapshot is in memory.
+    pub(super) async fn admit_snapshot(&self) -> Result<OwnedMutexGuard<()>, ApiError> {
+        let turn = tokio::time::timeout(PATIENCE, Arc::clone(&self.snapshots).lock_owned()).await;
+        turn.map_err(|_| busy("another snapshot is being saved or restored", "try again when it is done"))
     }
 }
 

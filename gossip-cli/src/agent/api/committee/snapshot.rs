@@ -1,37 +1,21 @@
 //! Saves and restores snapshots.
 
-use std::sync::Arc;
-
 use gossip_api::{RestoreSnapshot, SnapshotRestored};
 use gossip_mesh::committee::Snapshot;
 use hyper::body::Bytes;
-use tokio::sync::{Mutex, OwnedMutexGuard, mpsc};
+use tokio::sync::mpsc;
 
 use crate::agent::api::error::ApiError;
 use crate::agent::api::http::answer::Answer;
 use crate::agent::api::http::request::Body;
 use crate::agent::api::names::{member_named, names_of};
 use crate::agent::api::state::State;
-use crate::agent::api::uploads::busy;
 
 /// Length of the pieces in which a snapshot is sent.
 const PIECE: usize = 256 << 10;
-/// Time for which a request waits for the one before it.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
-
-/// Lets one snapshot at a time be in memory.
-#[derive(Default)]
-pub(crate) struct Turn(Arc<Mutex<()>>);
-
-impl Turn {
-    async fn take(&self) -> Result<OwnedMutexGuard<()>, ApiError> {
-        let turn = tokio::time::timeout(PATIENCE, Arc::clone(&self.0).lock_owned()).await;
-        turn.map_err(|_| busy("another snapshot is being saved or restored", "try again when it is done"))
-    }
-}
 
 pub(crate) async fn save(state: &State) -> Result<Answer, ApiError> {
-    let turn = state.snapshots.take().await?;
+    let turn = state.uploads.admit_snapshot().await?;
     let snapshot = state.mesh.save_snapshot().await?;
     let is_confirmed = snapshot.committee.as_ref().is_none_or(|committee| committee.is_confirmed);
     let encoded = tokio::task::spawn_blocking(move || snapshot.to_bytes()).await;
@@ -46,7 +30,7 @@ pub(crate) async fn save(state: &State) -> Result<Answer, ApiError> {
 }
 
 pub(crate) async fn restore(state: &State, request: RestoreSnapshot, body: Body) -> Result<SnapshotRestored, ApiError> {
-    let turn = state.snapshots.take().await?;
+    let turn = state.uploads.admit_snapshot().await?;
     let bytes = body.read(|max| Some(too_long(max))).await?;
     let read = tokio::task::spawn_blocking(move || Snapshot::from_bytes(&bytes)).await;
     let read = read.map_err(|_| ApiError::failed("the snapshot could not be read"))?;
