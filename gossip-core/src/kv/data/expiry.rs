@@ -25,7 +25,7 @@ impl<P: Peer> KvState<P> {
             }
         }
         if !self.store.has_expiring() {
-            self.dated.clear();
+            self.dated = Default::default();
         }
     }
 

@@ -121,7 +121,7 @@ impl<P: Peer> KvState<P> {
     /// Adds the changed writers and keys to a record, and begins the next one.
     pub(crate) fn put_changes(&mut self, now: Instant, unix_ms: Option<u64>, out: &mut Vec<u8>) {
         let date = unix_ms.filter(|_| self.store.has_expiring()).map(|unix_ms| Identity::new(DATE, unix_ms));
-        let writers: Vec<Identity> = date.into_iter().chain(self.context.take_changed()).collect();
+        let writers: Vec<Identity> = date.into_iter().chain(self.context.take_changed().iter().copied()).collect();
         list(out, writers.iter(), |out, writer| {
             put_identity(out, *writer);
             list(out, self.context.runs(*writer).iter(), |out, (first, last)| {
