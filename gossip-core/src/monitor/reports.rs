@@ -69,7 +69,7 @@ impl Reports {
         let last = self.of.get(&member);
         let told = last.is_some_and(|last| last.lag.writes > 0);
         if told != lag.is_some() || told && is_old {
-            let at = last.map_or(0, |last| last.at + 1).max(cx.unix_ms() / 1000);
+            let at = last.map_or(0, |last| last.at.saturating_add(1)).max(cx.unix_ms() / 1000);
             let lag = lag.unwrap_or_default();
             self.set(member, Report { at, lag, heard: cx.now, passes: TRANSMISSIONS });
         }

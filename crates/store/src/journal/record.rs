@@ -13,6 +13,8 @@ use super::Batch;
 use crate::checksum;
 
 const MAGIC: &[u8; 8] = b"gossipJ2";
+/// The numbers with which a journal may begin. They leave room for any number of appends.
+pub(super) const NUMBERS: std::ops::Range<u64> = 1..1 << 62;
 pub(super) const HEAD: u64 = 24;
 /// Bytes of a record beside its writes.
 const FRAME: u64 = 25;
@@ -66,7 +68,7 @@ impl Reader {
         let mut reader = Self::new(file, (0, 0), end)?;
         let found: [[u8; 8]; 3] = [reader.array()?, reader.array()?, reader.array()?];
         (reader.at, reader.number) = (HEAD, u64::from_be_bytes(found[1]));
-        Ok((reader.number > 0 && found.as_flattened() == head(reader.number)).then_some(reader))
+        Ok((NUMBERS.contains(&reader.number) && found.as_flattened() == head(reader.number)).then_some(reader))
     }
 
     /// Returns the next record, or `None` if the file ends before the record does.

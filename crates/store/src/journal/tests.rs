@@ -98,6 +98,14 @@ fn damage_before_a_later_append_is_refused_even_if_the_mark_is_old() {
 }
 
 #[test]
+fn a_journal_that_begins_near_the_highest_number_is_refused() {
+    let (folder, _) = folder_with(0);
+    let mut bytes = record::head(u64::MAX);
+    record::put(&mut bytes, u64::MAX, &batch(1), true);
+    assert_refused(folder.path(), FILE, &bytes);
+}
+
+#[test]
 fn a_missing_journal_and_a_damaged_mark_are_named() {
     let (folder, _) = folder_with(1);
     fs::remove_file(folder.path().join(FILE)).unwrap();
