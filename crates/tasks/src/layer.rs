@@ -310,6 +310,19 @@ mod tests {
     }
 
     #[test]
+    fn a_mark_for_tasks_that_do_not_exist_yet_ends_none_of_them() {
+        let (mut node, mut tasks) = start();
+        let mark = |last| {
+            let mark = Mark { origin: member(1), numbers: 1..=last, left: core::time::Duration::from_secs(60) };
+            Message::Refuse(mark.to_ids().to_vec()).encode(NOW)
+        };
+        receive(&mut node, &mut tasks, member(2), &mark(1000));
+        let id = tasks.submit(&mut node, NOW, Task::new("other".parse().unwrap(), b"")).unwrap();
+        receive(&mut node, &mut tasks, member(3), &mark(1));
+        assert_eq!(tasks.get(id).unwrap().state, State::Waiting);
+    }
+
+    #[test]
     fn a_probe_of_release_0_1_2_does_not_make_its_sender_an_older_version() {
         let (mut node, mut tasks) = start();
         let probe = Message::Hello { asks: false }.encode(NOW);

@@ -39,6 +39,8 @@ use crate::wire::Message;
 pub(crate) struct Owner {
     /// The number of the last task that was submitted here.
     last: u64,
+    /// The highest number that a mark has named before a task had it.
+    falsely_marked: u64,
     /// Submissions that not all keepers have answered yet, and the members that have.
     pending_submits: BTreeMap<TaskId, BTreeSet<NodeId>>,
     /// The waiting tasks.
@@ -60,6 +62,15 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
+    /// Whether to believe a mark for tasks from this generation up to this number. Only a faulty member marks a number
+    /// that no task has yet. Honest keepers then repeat that mark, also once the task exists.
+    pub(crate) fn may_have_ended(&mut self, number: u64) -> bool {
+        if number > self.last {
+            self.falsely_marked = self.falsely_marked.max(number);
+        }
+        number > self.falsely_marked
+    }
+
     /// Whether the submitter of a task still waits for its copies.
     pub(crate) fn is_pending(&self, id: TaskId) -> bool {
         self.pending_submits.contains_key(&id)

@@ -20,7 +20,7 @@ const FORGOTTEN: &[u8] = b"it ended while this member was away, and its result i
 impl Tasks {
     /// The mark of a task of which this member knows only that it has ended.
     pub(crate) fn mark_of(&self, id: TaskId) -> Option<Mark> {
-        self.store.ends.get(self.now, id).filter(|_| self.store.get(id).is_none())
+        self.store.ends.starting_at(self.now, id).filter(|_| self.store.get(id).is_none())
     }
 
     /// The mark of a task, if a copy of it says less than that.
@@ -55,6 +55,10 @@ impl Tasks {
         let mut by_keeper: BTreeMap<NodeId, Vec<Mark>> = BTreeMap::new();
         for mark in ids.chunks(3).filter_map(Mark::from_ids) {
             let first = TaskId { origin: mark.origin, number: *mark.numbers.start() };
+            if mark.origin == self.me && !self.owner.may_have_ended(*mark.numbers.end()) {
+                self.counters.dropped += 1;
+                continue;
+            }
             self.drop_marked(&mark);
             if self.store.ends.add(self.now, &mark) {
                 self.store.unsaved_marks.extend(self.store.unsaved.is_some().then(|| mark.clone()));

@@ -74,13 +74,15 @@ struct Origin {
 impl Ends {
     /// The mark for one task, if it is known to have ended.
     pub(crate) fn get(&self, now: Instant, id: TaskId) -> Option<Mark> {
+        self.starting_at(now, id).map(|mark| Mark { numbers: id.number..=id.number, ..mark })
+    }
+
+    /// The same with all ended tasks that follow it without a gap.
+    pub(crate) fn starting_at(&self, now: Instant, id: TaskId) -> Option<Mark> {
         let origin = self.origins.get(&id.origin)?;
         let (_, last) = origin.ranges.range(..=id.number).next_back()?;
-        (id.number <= *last).then(|| Mark {
-            origin: id.origin,
-            numbers: id.number..=id.number,
-            left: origin.until.since(now),
-        })
+        let left = origin.until.since(now);
+        (id.number <= *last).then_some(Mark { origin: id.origin, numbers: id.number..=*last, left })
     }
 
     /// Adds a mark. Returns whether it has new numbers.

@@ -1,5 +1,6 @@
 //! The records that a member keeps, in one log for each generation of an origin.
 
+mod check;
 pub(crate) mod ends;
 pub(crate) mod memory;
 pub(crate) mod save;

@@ -1,0 +1,34 @@
+//! Compares the indexes of the store with its records.
+
+use super::{OriginLog, Store};
+use crate::tasks::Tasks;
+
+impl Tasks {
+    /// Whether all indexes and sums agree with the records. It copies all of them, so it is for tests and fuzzing.
+    #[doc(hidden)]
+    pub fn indexes_agree(&self) -> bool {
+        let kept = &self.store;
+        let built = kept.rebuild();
+        kept.logs.values().map(|log| log.open).eq(built.logs.values().map(|log| log.open))
+            && (kept.bytes, kept.ended_bytes) == (built.bytes, built.ended_bytes)
+            && kept.running == built.running
+            && kept.endings == built.endings
+            && kept.ended_at == built.ended_at
+            // A task that has expired leaves this index at once. Only its owner ends it.
+            && kept.expiries.is_subset(&built.expiries)
+            && kept.keys.values().chain(&kept.saved_inputs).all(|id| kept.get(*id).is_some())
+    }
+}
+
+impl Store {
+    /// Returns a store with the same records, and indexes that are made from them.
+    fn rebuild(&self) -> Self {
+        let mut built = Self { haste: self.haste, ..Self::new(self.max_bytes) };
+        for (origin, log) in &self.logs {
+            let records = log.records.clone();
+            built.logs.insert(*origin, OriginLog { records, ..OriginLog::new(log.role, log.told.clone(), None) });
+        }
+        self.iter().for_each(|(id, _)| built.index(id, true));
+        built
+    }
+}
