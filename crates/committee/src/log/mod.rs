@@ -100,6 +100,10 @@ impl<M: Machine> Committee<M> {
                 Record::Checkpoint { .. } | Record::Consent(_) => return Err(0),
             }
         }
+        let state = committee.state.as_ref().ok_or(0_usize)?;
+        if !inputs.iter().all(|input| record::belongs_to(input, state.now.height + 1, state.seats.len())) {
+            return Err(0);
+        }
         // The votes of decided heights are not needed again.
         inputs.iter().for_each(|input| committee.journal.append(&Record::Told(input.clone())));
         committee.voter.resume_with(inputs);

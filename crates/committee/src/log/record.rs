@@ -159,6 +159,16 @@ fn read_input(kind: u8, reader: &mut Reader<'_>) -> Option<Input<Cx>> {
     })
 }
 
+/// Whether a logged input fits the height in flight and its number of seats. The driver panics at another one.
+pub(crate) fn belongs_to(input: &Input<Cx>, height: u64, seats: usize) -> bool {
+    let fits = |own: Height, proposer: Place| own.0 == height && usize::from(proposer.0) < seats;
+    match input {
+        Input::NewRound(own, _, proposer) => fits(*own, *proposer),
+        Input::Proposal(proposal, _) => fits(proposal.height, proposal.by),
+        _ => true,
+    }
+}
+
 /// The votes of a quorum for a value.
 pub(crate) fn polka(height: Height, round: Round, value_id: Id, votes: Votes) -> PolkaCertificate<Cx> {
     let polka_signatures = votes.into_iter().map(|(place, signature)| PolkaSignature::new(place, signature)).collect();
