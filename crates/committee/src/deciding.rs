@@ -91,7 +91,7 @@ impl<M: Machine> Committee<M> {
         self.clock.advance(now, decision.value.id, moment.clock);
         self.learner.note_progress();
         self.voter.end_height();
-        self.voter.drop_decided(&batch, &applied);
+        self.voter.drop_decided(now, &batch, &applied);
         self.versions.decided(now, decision);
         self.log(decision);
         self.remember(decision.clone());

@@ -93,7 +93,10 @@ impl Voter {
     }
 
     /// Drops the commands that a batch has decided.
-    pub(crate) fn drop_decided<A>(&mut self, batch: &Batch, applied: &[Applied<A>]) {
+    pub(crate) fn drop_decided<A>(&mut self, now: Instant, batch: &Batch, applied: &[Applied<A>]) {
+        if batch.commands.is_empty() {
+            self.pool.drop_abandoned(now);
+        }
         self.pool.rotate(batch.commands.last().map(|commands| commands.from));
         for command in applied {
             self.pool.decided(command.from, command.generation, command.number + 1);

@@ -1,8 +1,9 @@
 //! Commands that wait for a decision.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use gossip_core::NodeId;
+use gossip_core::{Instant, NodeId};
 
 use crate::signing::Signing;
 use crate::wire::batch::Commands;
@@ -19,6 +20,8 @@ const HEADER: usize = 40;
 const SHORT: usize = 160;
 /// Length by which such commands may exceed a batch that is too long for a datagram anyway.
 const EXTRA: usize = 1000;
+/// Time for which commands are kept that empty batches leave out, unless their member asks again.
+const ABANDONED: Duration = Duration::from_secs(3);
 
 /// Names a command among those of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +43,8 @@ struct Waiting {
     generation: u64,
     commands: BTreeMap<u64, Vec<u8>>,
     bytes: usize,
+    /// When the first empty batch was decided since the member asked last.
+    left_out_at: Option<Instant>,
 }
 
 impl Pool {
@@ -66,6 +71,7 @@ impl Pool {
         if commands.generation > waiting.generation {
             *waiting = Waiting { generation: commands.generation, ..Waiting::default() };
         }
+        waiting.left_out_at = None;
         for (number, command) in (commands.first..).zip(commands.list) {
             let has_room = waiting.bytes + command.len() <= MAX_BYTES;
             if has_room
@@ -93,6 +99,12 @@ impl Pool {
         if waiting.generation < generation || waiting.commands.is_empty() {
             self.members.remove(&from);
         }
+    }
+
+    /// Notes that an empty batch was decided. A member may have failed when its commands had reached only this seat,
+    /// which would then begin one empty decision after another.
+    pub(crate) fn drop_abandoned(&mut self, now: Instant) {
+        self.members.retain(|_, waiting| now.since(*waiting.left_out_at.get_or_insert(now)) < ABANDONED);
     }
 
     /// Whether a command can be decided. `next` is as in [`Self::add`].
