@@ -10,7 +10,7 @@ use crate::tasks::Tasks;
 pub const LARGE: usize = 60_000;
 /// Large data counts this many times, because it is copied on its way to the disk and to clients.
 const WEIGHT: usize = 3;
-/// Time for which the origin keeps a large result in any case, so that its submitter can take it.
+/// Time for which the origin keeps a result from large data, so that its submitter can take it.
 const FRESH: Duration = Duration::from_secs(2);
 
 /// The memory that an input or result counts for.
@@ -76,8 +76,7 @@ impl Tasks {
     fn forget_results(&mut self, needed: usize) -> bool {
         while self.store.bytes().saturating_add(needed) > self.config.max_bytes / 4 * 3 {
             let is_fresh = |id: TaskId| {
-                id.origin.id == self.me.id
-                    && self.store.get(id).is_some_and(|it| it.is_large() && it.since + FRESH > self.now)
+                id.origin.id == self.me.id && self.store.get(id).is_some_and(|it| it.since + FRESH > self.now)
             };
             // A keeper that misses the end would keep the task open.
             let is_awaited = |id| is_fresh(id) || self.transfers.is_copying(id) || self.outbox.is_copying(id);

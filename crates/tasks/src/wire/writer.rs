@@ -77,7 +77,7 @@ impl Writer {
     }
 
     fn time(&mut self, time: Option<Duration>) {
-        self.varint(time.map_or(0, |time| 1 + u64::try_from(time.as_millis()).unwrap_or(u64::MAX - 1)));
+        self.varint(time.map_or(0, |time| u64::try_from(time.as_millis() + 1).unwrap_or(u64::MAX)));
     }
 
     pub(super) fn task(&mut self, task: &Task, extras: &[u8]) {
