@@ -1,105 +1,147 @@
 #!/usr/bin/env bash
-# Runs every fuzz target for a while, each with its dictionary, and prints the results as a table.
-#   fuzz/campaign.sh [--json] [SECONDS [TARGET...]]     60 seconds for each of all targets
-# FUZZ_JOBS targets run side by side, by default one for each processor. FUZZ_SANITIZER=address adds a sanitizer.
-# Exit codes: 0, nothing was found. 1, a target crashed, hung or did not build; its input is in fuzz/artifacts. 2, wrong
-# usage. 3, a tool is missing. Logs and new inputs are in fuzz/found, which is not committed.
+# Runs every fuzz target for a while, and prints a table of executions, coverage and findings.
+#   fuzz/campaign.sh [--json] [--fresh] [SECONDS [TARGET...]]     60 seconds for each of all targets
+#     --json    prints a JSON object for each target
+#     --fresh   begins with random inputs, and ignores the corpora
+# FUZZ_JOBS processes run side by side, by default one for each processor.
+# Exit codes: 0, nothing was found. 1, a target crashed, hung or did not build. 2, wrong usage. 3, a tool is missing.
+# Findings are in fuzz/artifacts. Logs and new inputs are in fuzz/found. Neither folder is committed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source fuzz/common.sh
 
 json=false
-if [ "${1-}" = --json ]; then
-    json=true
+fresh=false
+while [[ ${1-} == -* ]]; do
+    case $1 in
+        --json) json=true ;;
+        --fresh) fresh=true ;;
+        -h | --help) sed -n '2,/^set /s/^# //p' "fuzz/${0##*/}" && exit ;;
+        *) fail 2 "there is no option '$1'; see --help" ;;
+    esac
     shift
-fi
+done
 seconds=${1-60}
-if ! [[ $seconds =~ ^[1-9][0-9]*$ ]]; then
-    printf 'usage: fuzz/campaign.sh [--json] [SECONDS [TARGET...]]; %q is no number of seconds\n' "$seconds" >&2
-    exit 2
-fi
-
 jobs=${FUZZ_JOBS:-$(getconf _NPROCESSORS_ONLN)}
-if ! [[ $jobs =~ ^[1-9][0-9]*$ ]]; then
-    printf 'FUZZ_JOBS must be a number above 0, not %q\n' "$jobs" >&2
-    exit 2
-fi
+[[ $seconds =~ ^[1-9][0-9]{0,8}$ ]] || fail 2 "'$seconds' is no number of seconds; see --help"
+[[ $jobs =~ ^[1-9][0-9]{0,3}$ ]] || fail 2 "FUZZ_JOBS must be a number above 0, not '$jobs'"
+choose_targets "${@:2}"
 
-if ! cargo +nightly --version >/dev/null 2>&1; then
-    printf 'fuzzing needs a nightly toolchain: rustup toolchain install nightly --profile minimal\n' >&2
-    exit 3
-fi
-if ! cargo +nightly fuzz --version >/dev/null 2>&1; then
-    printf 'fuzzing needs cargo-fuzz: cargo install --locked cargo-fuzz\n' >&2
-    exit 3
-fi
+# A process ends after this many findings. More of them usually have the same cause.
+max_findings=5
+# Everything of this campaign: a log for each process, and a list of findings for each target.
+logs=fuzz/found/logs/$(date +%Y%m%d-%H%M%S)-$$
 
-known=$(cargo +nightly fuzz list)
-targets=("${@:2}")
-for target in "${targets[@]}"; do
-    if ! grep -qx -- "$target" <<<"$known"; then
-        printf 'no fuzz target %q; there are: %s\n' "$target" "$(tr '\n' ' ' <<<"$known")" >&2
-        exit 2
-    fi
-done
-[ ${#targets[@]} -gt 0 ] || mapfile -t targets <<<"$known"
-
-# Only `config` needs the package of the binary. All targets of a campaign share one build.
-export fuzz_features=
-[[ " ${targets[*]} " != *" config "* ]] || fuzz_features=agent
-
-# Runs a command of cargo-fuzz. The code under test has no `unsafe`, so a sanitizer would check only its dependencies.
-cargo_fuzz() {
-    cargo +nightly fuzz "$1" --sanitizer "${FUZZ_SANITIZER:-none}" --codegen-units 16 --features "$fuzz_features" "${@:2}"
+# Prints the folder with the inputs of a target.
+inputs() {
+    if $fresh; then printf '%s\n' "$logs/$1.fresh"; else printf '%s\n' "fuzz/found/$1"; fi
 }
 
-# Runs a target for some seconds, and prints its name and its result. Its output goes to its log. Inputs above 4 KiB reach
-# no code that shorter ones do not reach.
+prepare() {
+    local folder number
+    folder=$(inputs "$1")
+    mkdir -p "$folder" "fuzz/artifacts/$1"
+    touch "$logs/$1.findings"
+    if $fresh; then
+        # Most targets read their input as choices, so random bytes are valid seeds.
+        for number in {1..64}; do
+            head -c $((6 * number)) /dev/urandom > "$folder/seed-$number"
+        done
+    elif [ -d "fuzz/corpus/$1" ]; then
+        cp -R "fuzz/corpus/$1/." "$folder"
+    fi
+}
+
+# Runs one process of a target until its time is over. It starts again after a finding.
 fuzz() {
-    local target=$2 result=ok options=(-max_total_time="$1" -max_len=4096 -timeout=25 -rss_limit_mb=2048 -print_final_stats=1)
-    local dictionary=fuzz/dictionaries/$target.dict
-    [ ! -f "$dictionary" ] || options+=(-dict="$dictionary")
-    mkdir -p "fuzz/found/$target" "fuzz/corpus/$target"
-    cargo_fuzz run "$target" "fuzz/found/$target" "fuzz/corpus/$target" -- "${options[@]}" \
-        >"fuzz/found/$target.log" 2>&1 || result=crash
-    printf '%s %s\n' "$target" $result
+    local target=$1 log=$logs/$1.$2.log end=$((SECONDS + seconds)) findings=0 finding
+    local options=(-len_control=0 -entropic=0 -timeout=10 -print_final_stats=1 -artifact_prefix="fuzz/artifacts/$1/")
+    case $target in
+        # A few bytes make a step of a cluster, and each run repeats its edges another number of times.
+        aggregates | liar | member | payloads | queries | seats | tasks) options+=(-max_len=384 -use_counters=0) ;;
+        *) options+=(-max_len=2048) ;;
+    esac
+    [ ! -f "fuzz/dictionaries/$target.dict" ] || options+=(-dict="fuzz/dictionaries/$target.dict")
+    printf 'fuzzing %s for %d s\n' "$target" "$seconds" >&2
+    while ((SECONDS < end && findings++ < max_findings)); do
+        "$programs/$target" "${options[@]}" -max_total_time=$((end - SECONDS)) "$(inputs "$target")" > "$log.last" 2>&1 &&
+            finding= || finding=$(sed -n 's/.*Test unit written to //p' "$log.last" | tail -n 1 | grep . || echo "$log")
+        cat "$log.last" >> "$log"
+        [ -n "$finding" ] || break
+        note_finding "$target" "$finding" "$log.last" $((seconds + SECONDS - end))
+    done
+    rm -f "$log.last"
 }
-export -f cargo_fuzz fuzz
 
-# Prints the last number that libFuzzer wrote after a word.
-last() {
-    local number
-    number=$(grep -aoE -- "$2 *[0-9]+" "$1" | tail -n 1 | grep -oE '[0-9]+$' || true)
-    printf '%s' "${number:-0}"
-}
-
-for target in "${targets[@]}"; do
-    if ! cargo_fuzz build "$target" >&2; then
-        printf 'the target %s cannot be built: see above\n' "$target" >&2
-        exit 1
+# Shortens the input of a finding, and lists it with its cause. Takes the target, the input, the log and the time.
+note_finding() {
+    local cause limit
+    # If it is one of the inputs, it would end the next start too.
+    find "$(inputs "$1")" -type f -size "$(wc -c < "$2" | tr -d ' ')c" -exec cmp -s "$2" {} \; -delete
+    cause=$(grep -a -m 1 -A 1 'panicked at' "$3" | tr '\n' ' ' || grep -a -m 1 'ERROR: libFuzzer' "$3" || echo 'it died')
+    cause=${cause#*panicked at }
+    if [[ $2 == */crash-* ]]; then
+        # libFuzzer's own limit counts for each step. The last result stays if the time ends the search.
+        command -v timeout > /dev/null && limit=(timeout 15) || limit=(env)
+        "${limit[@]}" "$programs/$1" -minimize_crash=1 -max_total_time=2 -exact_artifact_path="$2.short" "$2" \
+            > /dev/null 2>&1 || true
+        [ ! -f "$2.short" ] || mv "$2.short" "$2"
     fi
-done
-format='| %-10s | %7s | %11s | %8s | %6s | %9s | %7s | %-6s |\n'
-if ! $json; then
+    printf '%s: after %d s: %s\n' "$2" "$4" "${cause:0:300}" | tee -a "$logs/$1.findings" >&2
+}
+
+# Prints the executions, the executions a second in one process, and the edges from the logs of a target.
+figures() {
+    cat "$logs/$1".*.log 2> /dev/null | awk '
+        /^stat::number_of_executed_units/ { executions += $2 }
+        /^stat::average_exec_per_sec/ { if ($2 > 0) { rates += $2; runs++ } }
+        /^#[0-9]+.* cov: / { for (i = 1; i < NF; i++) if ($i == "cov:" && $(i + 1) > edges) edges = $(i + 1) }
+        END { printf "%d %d %d\n", executions, runs ? rates / runs : 0, edges }' || true
+}
+
+report() {
+    local target executions rate edges findings result format='| %-10s | %11s | %8s | %6s | %8s | %-9s |\n'
     # shellcheck disable=SC2059
-    printf "$format" target seconds executions 'a second' edges features inputs result
-    printf '|---|---|---|---|---|---|---|---|\n'
-fi
-crashed=() ended=0
-while read -r target result; do
-    ended=$((ended + 1))
-    log=fuzz/found/$target.log
-    row=("$target" "$seconds" "$(last "$log" 'number_of_executed_units:')" "$(last "$log" 'average_exec_per_sec:')"
-        "$(last "$log" 'cov:')" "$(last "$log" 'ft:')" "$(last "$log" 'corp:')" "$result")
-    if $json; then
-        printf '{"target":"%s","seconds":%s,"executions":%s,"per_second":%s,"edges":%s,"features":%s,"inputs":%s,"result":"%s"}\n' "${row[@]}"
-    else
-        # shellcheck disable=SC2059
-        printf "$format" "${row[@]}"
-    fi
-    [ "$result" = ok ] || crashed+=("$target")
-done < <(printf '%s\n' "${targets[@]}" | xargs -P "$jobs" -n 1 bash -c 'fuzz "$@"' fuzz "$seconds")
-for target in "${crashed[@]}"; do
-    printf '\n%s: the end of fuzz/found/%s.log\n' "$target" "$target" >&2
-    tail -n 25 "fuzz/found/$target.log" >&2
+    $json || printf "\n$format|---|--:|--:|--:|--:|---|\n" target executions 'a second' edges findings result
+    for target in "${targets[@]}"; do
+        read -r executions rate edges < <(figures "$target")
+        findings=$(cut -d: -f1 "$logs/$target.findings" | sort -u | wc -l)
+        result=ok
+        ((findings == 0)) || result=crash
+        [ -x "$programs/$target" ] || result='not built'
+        if $json; then
+            printf '{"target":"%s","seconds":%d,"executions":%d,"per_second":%d,"edges":%d,"findings":%d,"result":"%s"}\n' \
+                "$target" "$seconds" "$executions" "$rate" "$edges" "$findings" "$result"
+        else
+            # shellcheck disable=SC2059
+            printf "$format" "$target" "$executions" "$rate" "$edges" "$findings" "$result"
+        fi
+        [ "$result" = ok ] || has_failed=true
+    done
+}
+
+build_guided
+mkdir -p "$logs"
+built=()
+for target in "${targets[@]}"; do
+    prepare "$target"
+    [ ! -x "$programs/$target" ] || built+=("$target")
 done
-[ ${#crashed[@]} -eq 0 ] && [ $ended -eq ${#targets[@]} ]
+
+# Some targets get a second process, so that no processor idles in the last round.
+processes=$(((${#built[@]} + jobs - 1) / jobs * jobs))
+printf '%d targets, about %d s\n' "${#built[@]}" $((processes * seconds / jobs)) >&2
+export -f fuzz inputs note_finding
+export fresh logs max_findings programs seconds
+for ((number = 0; number < processes; number++)); do
+    printf '%s %d\n' "${built[number % ${#built[@]}]}" "$number"
+done | xargs -r -P "$jobs" -n 2 bash -o pipefail -c 'fuzz "$@"' fuzz
+
+has_failed=false
+report
+if $has_failed; then
+    printf '\n' >&2
+    sort -u -t: -k1,1 "$logs"/*.findings >&2
+    printf 'hint: "%s/TARGET FILE" replays a finding; the logs are in %s\n' "$programs" "$logs" >&2
+    exit 1
+fi

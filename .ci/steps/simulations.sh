@@ -110,6 +110,5 @@ layers_aggregates() {
 }
 
 fuzz_targets() {
-    # The short form spends most of its time on the build.
-    CARGO_PROFILE_RELEASE_OPT_LEVEL=$(size 1 3) or_skip fuzz/campaign.sh "$(size 10 60)"
+    or_skip fuzz/campaign.sh "$(size 10 60)"
 }

@@ -34,9 +34,9 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install -y etcd-server nats-server nftables qemu-system-arm redis-server strace
-          cargo install --locked cargo-deny cargo-fuzz cargo-semver-checks
+          cargo install --locked cargo-deny cargo-semver-checks
           GOBIN="$HOME/.cargo/bin" go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-          rustup toolchain install 1.85 nightly --profile minimal
+          rustup toolchain install 1.85 --profile minimal
           rustup toolchain install 1.95 --component clippy --target thumbv7m-none-eabi
           rustup default 1.95
       # Network namespaces need root.

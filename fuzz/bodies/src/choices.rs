@@ -11,11 +11,14 @@ use gossip_core::wire::membership::{
     Claim, Coordinate, Join, Notice, Ping, PingReply, PingRequest, Probe, Profile, Record, Suspicion, Welcome,
 };
 use gossip_core::wire::overlay::{Advert, LinkKind, LinkSection};
-use gossip_core::wire::tag;
+use gossip_core::wire::{ClusterKey, tag};
 
+use crate::apart::{self, Aim};
 use crate::input::Input;
 use crate::sections::{Model, Seen};
 
+/// Number of the kinds of sections that the codec reads.
+const KINDS: usize = 51;
 /// Maximum number of items in a list.
 const MAX_ITEMS: usize = 40;
 /// Tags of the sections that are lists of short ids.
@@ -33,7 +36,13 @@ const SHORT_IDS: [u8; 8] = [
 impl<'a> Model<'a> {
     /// Chooses a section. The numbers of the kinds must stay the same, because the corpora rely on them.
     pub(crate) fn choose(input: &mut Input<'a>) -> Self {
-        match input.below(51) {
+        let choice = usize::from(input.byte());
+        if let Some(beyond) = choice.checked_sub(4 * KINDS) {
+            let kind = apart::TAGS[beyond % apart::TAGS.len()];
+            let aim = Aim { short: ClusterKey::new("").short(input.identity()), period: 0 };
+            return Self::Apart(kind, apart::body(kind, aim, input));
+        }
+        match choice % KINDS {
             kind @ (14..=16 | 29..=41 | 48) => Self::broadcast(kind, input),
             kind @ (43..=47 | 49 | 50) => Self::comparison(kind, input),
             kind @ 17..=24 => Self::map_or_direct(kind, input),
@@ -313,4 +322,24 @@ fn seen(input: &mut Input<'_>) -> Seen {
         runs.push((first, first.saturating_add(input.number())));
     }
     Seen { writer, runs }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn each_kind_of_section_has_a_generator() {
+        let source = include_str!("../../../gossip-core/src/wire/mod.rs");
+        let constants = source.split("pub mod tag").nth(1).unwrap().lines();
+        let tags = constants.filter_map(|line| line.split_once(": u8 = ")?.1.strip_suffix(';')?.parse().ok());
+        // The writer makes the list of ids. The target `liar` makes the sections of sealed packets.
+        let mut generated = BTreeSet::from([tag::IDS, tag::KEY, tag::SEEN, tag::SIGNATURES, tag::PAIR]);
+        for bytes in (0..=u16::MAX).map(u16::to_be_bytes) {
+            generated.insert(Model::choose(&mut Input(&bytes)).tag());
+        }
+        assert_eq!(generated, tags.collect());
+    }
 }

@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use gossip_committee::registry::Registry;
-use gossip_committee::{Committee, Faults, KEY, PORT};
+use gossip_committee::{Committee, Faults, KEY, PORT, Put as _};
 use gossip_core::direct::Direct;
 use gossip_core::kv::Scope;
 use gossip_core::{Config, Event, Identity, Instant, KeyPair, Layer, Node, NodeId};
 
 use crate::input::Input;
+use crate::seats::round;
+
+/// Ends a datagram of the present version.
+const VERSION: [u8; 2] = [9, 0];
 
 /// Lets a member found a committee, and hands it the messages of the input.
 ///
@@ -34,9 +38,15 @@ pub fn committee(bytes: &[u8]) {
                 committee = Committee::open(&node, &log).expect("a member can read its own log");
                 committee.set_key_pair(key.clone());
             }
-            _ => {
+            choice => {
                 let from = Identity::new(ids[input.below(ids.len())], 1);
-                let data = [&name, input.bytes(255)].concat();
+                let height = committee.moment().height + 1;
+                let message = match choice {
+                    5 => ask_for_seat(from),
+                    6 | 7 => vote(height, &mut input),
+                    _ => input.bytes(255).to_vec(),
+                };
+                let data = [&name, &message[..]].concat();
                 let direct = Direct { from, port: PORT, data: data.into() };
                 committee.handle_event(&mut node, now, &Event::Direct(direct));
             }
@@ -50,6 +60,24 @@ pub fn committee(bytes: &[u8]) {
         sync(&mut committee, &mut node, now, &mut log);
         while committee.take_news().is_some() {}
     }
+}
+
+/// The first command of a member, which asks for its seat.
+fn ask_for_seat(from: Identity) -> Vec<u8> {
+    [&[0], &from.id.as_bytes()[..], &[1, 1, 1, 3, 2, 1, 1], &VERSION].concat()
+}
+
+/// A vote without a signature, for a round around some limit.
+fn vote(height: u64, input: &mut Input<'_>) -> Vec<u8> {
+    let bits = input.below(4) as u8;
+    let mut out = vec![2, bits];
+    out.put_integer(height);
+    out.put_integer(round(input));
+    out.push(input.below(4) as u8);
+    if bits < 2 {
+        out.extend([input.byte() % 2; 32]);
+    }
+    [&out[..], &[0], &VERSION].concat()
 }
 
 /// Writes the log.

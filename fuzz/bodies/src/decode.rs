@@ -5,8 +5,10 @@ use std::net::SocketAddr;
 use gossip_core::wire::average::Average;
 use gossip_core::wire::broadcast::MAX_INTERESTS;
 use gossip_core::wire::progress::Progress;
+use gossip_core::wire::relay::Carried;
 use gossip_core::wire::{
-    ClusterKey, List, Packet, Section, Sender, Writer, broadcast, bulk, direct, kv, membership, section_sizes, tag,
+    ClusterKey, List, Packet, Section, Sender, Writer, broadcast, bulk, direct, kv, membership, section_sizes,
+    streamed, tag,
 };
 use gossip_core::{Identity, NodeId, Peer};
 
@@ -155,6 +157,16 @@ fn read_section<P: Peer>(section: &Section<'_, P>) -> usize {
 fn read_apart(tag: u8, body: &[u8]) {
     if let (tag::PROGRESS, Ok(progress)) = (tag, Progress::read(body)) {
         _ = progress.reports.iter().count();
+    }
+    match (tag, streamed::Section::read(tag, body)) {
+        (tag::BODY_STATUS, Ok(streamed::Section::Status(_, ids))) => _ = ids.iter().count(),
+        (tag::BODY_ORDER, Ok(streamed::Section::Orders(orders))) => {
+            assert!(orders.iter().all(|order| order.first.max(order.count) <= bulk::MAX_PARTS));
+        }
+        _ => {}
+    }
+    if let Some(Carried { piece: Some(piece), bytes, .. }) = Carried::read(body) {
+        assert!(piece.offset + bytes.len() <= piece.total);
     }
     if let (tag::AVERAGE_ASK | tag::AVERAGE_ANSWER, Ok(average)) = (tag, Average::read(body)) {
         let (mut ids, mut buf) = (Vec::new(), vec![0; body.len() + 64]);

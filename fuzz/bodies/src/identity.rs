@@ -150,7 +150,7 @@ fn model_of<'a>(section: &Section<'a, u64>) -> Model<'a> {
             kv::Section::Part(part) => Model::KvPart(*part),
             kv::Section::Fetch(fetch) => Model::Fetch(*fetch),
         },
-        Section::Unknown(tag, _) => panic!("tag {tag} was not written"),
+        Section::Unknown(tag, body) => Model::Apart(*tag, body.to_vec()),
     }
 }
 

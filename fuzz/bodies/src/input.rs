@@ -65,4 +65,28 @@ impl<'a> Input<'a> {
     pub(crate) fn identity(&mut self) -> Identity {
         Identity::new(self.id(), self.number())
     }
+
+    /// Returns at most `max` bytes as text.
+    pub(crate) fn text(&mut self, max: usize) -> String {
+        String::from_utf8_lossy(self.bytes(max)).into_owned()
+    }
+
+    /// Returns any number. Small ones and those at a limit are more likely.
+    pub(crate) fn float(&mut self) -> f64 {
+        const LIMITS: [f64; 10] = [-0.0, -1.0, 4.0, -4.0, 1e-300, 1e150, -1e150, 4e150, 4e300, f64::NAN];
+        match self.byte() {
+            small @ 0..160 => f64::from(small) / 40.0,
+            limit @ 160..250 => LIMITS[usize::from(limit) % LIMITS.len()],
+            _ => f64::from_be_bytes(self.array()),
+        }
+    }
+
+    /// Returns a place in a list of this length, unless that is empty.
+    pub(crate) fn place(&mut self, len: usize) -> Option<usize> {
+        (len > 0).then(|| self.below(len))
+    }
+
+    pub(crate) fn pick<'l, T>(&mut self, list: &'l [T]) -> Option<&'l T> {
+        list.get(self.place(list.len())?)
+    }
 }

@@ -2,19 +2,31 @@
 //! `fuzz/targets`, the inputs that `cargo test` replays in `fuzz/corpus`. See `fuzz/README.md` for how to run them.
 #![warn(missing_docs)]
 
+mod aggregates;
+mod apart;
 mod choices;
 mod committee;
 #[cfg(feature = "agent")]
 mod config;
 mod crdt;
 mod decode;
+mod disk;
 mod frames;
+#[cfg(feature = "agent")]
+mod http;
 mod identity;
+#[cfg(feature = "agent")]
+mod imports;
 mod input;
+#[cfg(feature = "agent")]
+mod invite;
 mod liar;
 mod limits;
 mod member;
+mod network;
 mod node;
+mod payloads;
+mod queries;
 mod reconcile;
 mod restore;
 mod scenario;
@@ -25,16 +37,28 @@ mod sections;
 mod snapshot;
 mod tasks;
 
+pub use aggregates::aggregates;
 pub use committee::committee;
 #[cfg(feature = "agent")]
 pub use config::config;
 pub use crdt::crdt;
 pub use decode::{Packets, decode};
+#[cfg(unix)]
+pub use disk::files;
+pub use disk::{backup, stored};
 pub use frames::frames;
+#[cfg(feature = "agent")]
+pub use http::http;
 pub use identity::identity;
+#[cfg(feature = "agent")]
+pub use imports::imports;
+#[cfg(feature = "agent")]
+pub use invite::invite;
 pub use liar::liar;
 pub use member::member;
 pub use node::node;
+pub use payloads::payloads;
+pub use queries::queries;
 pub use reconcile::reconcile;
 pub use restore::restore;
 pub use scenario::scenario;

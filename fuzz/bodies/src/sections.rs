@@ -87,6 +87,8 @@ pub(crate) enum Model<'a> {
     },
     KvPart(KvPart<'a>),
     Fetch(Fetch),
+    /// Section that is read apart from its packet, with its tag.
+    Apart(u8, Vec<u8>),
 }
 
 /// Sequence numbers that were seen of a writer, as runs with gaps between them.
@@ -144,7 +146,7 @@ impl<'a> Model<'a> {
             Self::Context { .. } => tag::KV_CONTEXT,
             Self::Delta { .. } => tag::KV_DELTA,
             Self::Question(_) | Self::Answer(_) => tag::KV_RECEIPT,
-            Self::Comparison(tag, _) => *tag,
+            Self::Comparison(tag, _) | Self::Apart(tag, _) => *tag,
             Self::States { .. } => tag::KV_STATES,
             Self::KvPart(_) => tag::KV_PART,
             Self::Fetch(_) => tag::KV_FETCH,
@@ -241,6 +243,7 @@ impl<'a> Model<'a> {
             Self::States { wants_answer, entries } => w.u8(u8::from(*wants_answer)).and_then(|()| all(w, entries)),
             Self::KvPart(part) => w.item(part),
             Self::Fetch(fetch) => w.item(fetch),
+            Self::Apart(_, bytes) => w.bytes(bytes),
         }
     }
 }

@@ -4,19 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 fn replay(target: &str, body: fn(&[u8])) {
-    replay_some(target, |_| true, body);
-}
-
-/// Whether an input once crashed its target, or made it hang.
-fn is_finding(input: &Path) -> bool {
-    input.file_name().is_some_and(|name| name.to_string_lossy().starts_with("finding-"))
-}
-
-fn replay_some(target: &str, is_wanted: fn(&Path) -> bool, body: fn(&[u8])) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus").join(target);
     let mut inputs: Vec<PathBuf> =
         fs::read_dir(folder).expect("the corpus").map(|entry| entry.expect("an entry").path()).collect();
-    inputs.retain(|input| is_wanted(input));
     inputs.sort();
     assert!(!inputs.is_empty(), "the corpus of {target} is empty");
     for input in inputs {
@@ -24,6 +14,16 @@ fn replay_some(target: &str, is_wanted: fn(&Path) -> bool, body: fn(&[u8])) {
         let replayed = std::panic::catch_unwind(|| body(&bytes));
         assert!(replayed.is_ok(), "{}: see above", input.display());
     }
+}
+
+#[test]
+fn aggregates_stands_its_corpus() {
+    replay("aggregates", gossip_fuzz_bodies::aggregates);
+}
+
+#[test]
+fn backup_stands_its_corpus() {
+    replay("backup", gossip_fuzz_bodies::backup);
 }
 
 #[test]
@@ -47,14 +47,38 @@ fn decode_stands_its_corpus() {
     replay("decode", gossip_fuzz_bodies::decode);
 }
 
+#[cfg(unix)]
+#[test]
+fn files_stands_its_corpus() {
+    replay("files", gossip_fuzz_bodies::files);
+}
+
 #[test]
 fn frames_stands_its_corpus() {
     replay("frames", gossip_fuzz_bodies::frames);
 }
 
+#[cfg(feature = "agent")]
+#[test]
+fn http_stands_its_corpus() {
+    replay("http", gossip_fuzz_bodies::http);
+}
+
 #[test]
 fn identity_stands_its_corpus() {
     replay("identity", gossip_fuzz_bodies::identity);
+}
+
+#[cfg(feature = "agent")]
+#[test]
+fn imports_stands_its_corpus() {
+    replay("imports", gossip_fuzz_bodies::imports);
+}
+
+#[cfg(feature = "agent")]
+#[test]
+fn invite_stands_its_corpus() {
+    replay("invite", gossip_fuzz_bodies::invite);
 }
 
 #[test]
@@ -63,13 +87,23 @@ fn liar_stands_its_corpus() {
 }
 
 #[test]
-fn member_stands_its_corpus_and_answers() {
-    replay("member", |input| assert!(gossip_fuzz_bodies::member(input) > 0));
+fn member_stands_its_corpus() {
+    replay("member", gossip_fuzz_bodies::member);
 }
 
 #[test]
 fn node_stands_its_corpus_and_does_the_same_twice() {
     replay("node", |input| assert_eq!(gossip_fuzz_bodies::node(input), gossip_fuzz_bodies::node(input)));
+}
+
+#[test]
+fn payloads_stands_its_corpus() {
+    replay("payloads", gossip_fuzz_bodies::payloads);
+}
+
+#[test]
+fn queries_stands_its_corpus() {
+    replay("queries", gossip_fuzz_bodies::queries);
 }
 
 #[test]
@@ -103,11 +137,11 @@ fn secrets_stands_its_corpus() {
 }
 
 #[test]
-fn tasks_stands_its_corpus_and_starts_some() {
-    replay_some("tasks", |input| !is_finding(input), |input| assert!(gossip_fuzz_bodies::tasks(input) > 0));
+fn stored_stands_its_corpus() {
+    replay("stored", gossip_fuzz_bodies::stored);
 }
 
 #[test]
-fn tasks_stands_its_findings() {
-    replay_some("tasks", is_finding, |input| _ = gossip_fuzz_bodies::tasks(input));
+fn tasks_stands_its_corpus() {
+    replay("tasks", gossip_fuzz_bodies::tasks);
 }

@@ -241,7 +241,11 @@ impl Cluster {
             }
         }
         (0..HONEST).for_each(|at| self.poll(at));
-        self.run(Duration::from_secs(3));
+        for _ in 0..30 {
+            if self.greetings < HONEST * HONEST {
+                self.run(Duration::from_millis(100));
+            }
+        }
         assert_eq!(self.greetings, HONEST * HONEST, "messages between honest members are missing");
     }
 }

@@ -29,7 +29,8 @@ pub fn liar(bytes: &[u8]) {
         }
         let at = input.below(HONEST);
         match input.below(16) {
-            0 | 1 => cluster.run(Duration::from_millis(40) * input.byte().into()),
+            0 => cluster.run(Duration::from_millis(40) * input.byte().into()),
+            1 => cluster.run(Duration::from_millis(2) * input.byte().into()),
             2 => cluster.deliver(input.below(16)),
             3 => cluster.crash(at),
             4 => cluster.restart(at),

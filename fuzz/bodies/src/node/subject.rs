@@ -106,9 +106,11 @@ impl Subject {
     }
 
     /// Handles all deadlines and takes all packets that are due. The next deadline must then be later.
-    pub(crate) fn tick(&mut self, now: Instant, each: impl FnMut(u64, &[u8])) {
+    pub(crate) fn tick(&mut self, now: Instant, mut each: impl FnMut(u64, &[u8])) {
         self.newest = self.newest.max(now);
         self.run(|node| node.handle_timeout(now));
+        self.drain(now, &mut each);
+        // A frame for a relay may have become datagrams. The node then has a deadline, so that it is polled again.
         self.drain(now, each);
         let (next, newest) = (self.node.poll_timeout(), self.newest);
         assert!(

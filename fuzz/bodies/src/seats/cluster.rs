@@ -127,9 +127,11 @@ impl Cluster {
         let is_busy = |cluster: &mut Self| (0..cluster.members.len()).filter(|at| cluster.turn(*at)).count() > 0;
         assert!((0..MAX_TURNS).any(|_| !is_busy(self)), "the members never come to rest");
 
+        let liar = self.members[LIAR].key.id();
         for seat in &self.members[WRITER..STRANGER] {
             let Moment { height, clock } = seat.committee.moment();
             assert_eq!(*self.clocks.entry(height).or_insert(clock), clock, "two decisions at height {height}");
+            assert!(seat.committee.proofs().iter().all(|proof| proof.by == liar), "an honest seat is accused");
             assert!(seat.log.len() < SLACK + 4 * self.decided_bytes, "a log has {} bytes", seat.log.len());
         }
         let waited = self.asked.front().map(|at| self.now.since(*at));

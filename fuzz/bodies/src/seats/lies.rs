@@ -42,7 +42,10 @@ pub(super) fn tell(cluster: &mut Cluster, input: &mut Input<'_>) {
     let from = if is_trusting || input.flag() { STRANGER } else { LIAR };
     cluster.is_liar_silent |= from == LIAR;
     let receivers = input.byte();
-    let kind = input.below(GENERATORS.len() + 3);
+    let kind = match input.byte() {
+        u8::MAX if !is_trusting => return vote_twice(cluster, receivers),
+        other => usize::from(other) % (GENERATORS.len() + 3),
+    };
     match kind.checked_sub(GENERATORS.len()) {
         Some(0) => flood_with_state(cluster, from, receivers),
         Some(1) if !is_trusting => lead_without_work(cluster, input),
@@ -76,6 +79,18 @@ fn flood_with_rounds(cluster: &mut Cluster, receivers: u8) {
         let round = 1_000_000 + 4 * turn + (4 - place) % 4;
         let fields = signed_proposal(cluster, [next(cluster), round + 1, 0], &batch(id(cluster, LIAR), 0, &commands));
         send(cluster, LIAR, receivers, &[&[1], &fields[..]].concat());
+    }
+}
+
+/// Votes for two values in one round. The honest seats then agree on the proof.
+fn vote_twice(cluster: &mut Cluster, receivers: u8) {
+    for value in [1, 2] {
+        let mut fields = vec![0];
+        fields.put_integer(next(cluster));
+        fields.extend([1, LIAR as u8]);
+        fields.extend([value; 32]);
+        let signature = sign(cluster, LIAR, &[b"vote", &fields[..]].concat());
+        send(cluster, LIAR, receivers, &[&[2], &fields[..], &[1], &signature].concat());
     }
 }
 
@@ -154,7 +169,7 @@ fn height(cluster: &Cluster, input: &mut Input<'_>) -> u64 {
 }
 
 /// A round plus one: mostly an early one, or one around the highest.
-fn round(input: &mut Input<'_>) -> u64 {
+pub(crate) fn round(input: &mut Input<'_>) -> u64 {
     match input.byte() {
         early @ 0..192 => u64::from(early % 6),
         late => (1_u64 << (28 + late % 5)) + u64::from(late / 8 % 4) - 2,

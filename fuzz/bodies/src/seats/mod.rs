@@ -8,6 +8,7 @@ use std::time::Duration;
 use gossip_committee::Faults;
 
 use self::cluster::Cluster;
+pub(crate) use self::lies::round;
 use crate::input::Input;
 
 /// Maximum number of steps of an input.

@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# Builds the fuzz targets for ClusterFuzzLite and OSS-Fuzz, and puts each one into $OUT with its corpus and dictionary.
+# It runs in the root of the repository, with a nightly compiler and cargo-fuzz.
+set -euo pipefail
+
+sanitizer=${SANITIZER:-address}
+# A coverage build gets its flags through RUSTFLAGS.
+[ "$sanitizer" != coverage ] || sanitizer=none
+cargo fuzz build --release --debug-assertions --features agent --sanitizer "$sanitizer"
+
+programs=${CARGO_TARGET_DIR:-fuzz/target}/$(rustc -vV | sed -n 's/^host: //p')/release
+for target in $(cargo fuzz list); do
+    cp "$programs/$target" "$OUT/"
+    zip -qj "$OUT/${target}_seed_corpus.zip" "fuzz/corpus/$target"/*
+    [ ! -f "fuzz/dictionaries/$target.dict" ] || cp "fuzz/dictionaries/$target.dict" "$OUT/"
+    printf '[libfuzzer]\nlen_control = 0\nmax_len = 2048\n' > "$OUT/$target.options"
+done

@@ -1,0 +1,140 @@
+//! Bodies of the sections that are read apart from their packet. They are written by the page on the wire format.
+
+use gossip_collections::varint;
+use gossip_core::wire::bulk::MAX_PARTS;
+use gossip_core::wire::tag;
+
+use crate::input::Input;
+
+/// The tags of these sections.
+pub(crate) const TAGS: [u8; 14] = [
+    tag::BODY_STATUS,
+    tag::BODY_ORDER,
+    tag::BODY_SPAN,
+    tag::PROGRESS,
+    tag::AVERAGE_ASK,
+    tag::AVERAGE_ANSWER,
+    tag::KV_JOINING,
+    tag::CLUSTER,
+    tag::SEEN_AT,
+    tag::PADDING,
+    tag::RELAY,
+    tag::RELAYED,
+    tag::PATH,
+    tag::VIA,
+];
+
+/// Values that a section must have to concern its receiver.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Aim {
+    /// The short id of a message, or the short name of a member.
+    pub(crate) short: u32,
+    /// The present period of averages.
+    pub(crate) period: u64,
+}
+
+/// Returns the body of a section with one of the [`TAGS`].
+pub(crate) fn body(kind: u8, aim: Aim, input: &mut Input<'_>) -> Vec<u8> {
+    let short = if input.byte() < 224 { aim.short } else { input.u32() };
+    let mut out = Vec::new();
+    match kind {
+        tag::BODY_STATUS => {
+            out.push(input.below(6) as u8);
+            (0..input.below(3)).for_each(|_| out.extend(short.to_be_bytes()));
+        }
+        tag::BODY_ORDER => {
+            for _ in 0..=input.below(3) {
+                out.extend(short.to_be_bytes());
+                out.extend(varint::encode(part(input).into()));
+                out.extend(varint::encode(part(input).into()));
+            }
+        }
+        tag::BODY_SPAN => {
+            out.extend(short.to_be_bytes());
+            out.extend(varint::encode(part(input).into()));
+            out.resize(out.len() + input.below(8) * input.below(256), 0);
+        }
+        tag::PROGRESS => progress(short, input, &mut out),
+        tag::AVERAGE_ASK | tag::AVERAGE_ANSWER => average(aim.period, input, &mut out),
+        tag::CLUSTER => {
+            out.push(input.below(4) as u8);
+            out.extend(input.number().to_be_bytes());
+        }
+        tag::SEEN_AT => address(input, &mut out),
+        tag::PADDING => out.resize(input.below(256), 0),
+        tag::RELAY | tag::RELAYED => carried(short, input, &mut out),
+        tag::PATH => {
+            out.push(input.below(16) as u8);
+            (0..2).for_each(|_| out.extend((input.number() as u32).to_be_bytes()));
+            address(input, &mut out);
+        }
+        tag::VIA => out.extend(short.to_be_bytes()),
+        _ => {}
+    }
+    out
+}
+
+/// Returns the number of a part: mostly a low one, or one around the highest.
+pub(crate) fn part(input: &mut Input<'_>) -> u32 {
+    match input.byte() {
+        low @ 0..240 => low.into(),
+        high => MAX_PARTS - 2 + u32::from(high % 4),
+    }
+}
+
+fn address(input: &mut Input<'_>, out: &mut Vec<u8>) {
+    out.push(8);
+    out.extend(input.number().to_be_bytes());
+}
+
+fn progress(member: u32, input: &mut Input<'_>, out: &mut Vec<u8>) {
+    out.extend(varint::encode(input.number()));
+    for _ in 0..input.below(4) {
+        out.extend(member.to_be_bytes());
+        (0..3).for_each(|_| out.extend(varint::encode(input.number())));
+    }
+}
+
+fn carried(other: u32, input: &mut Input<'_>, out: &mut Vec<u8>) {
+    let flags = input.below(8) as u8;
+    out.extend(other.to_be_bytes());
+    out.push(flags);
+    if flags & 2 != 0 {
+        out.extend([0, input.below(4) as u8]);
+        (0..2).for_each(|_| out.extend(varint::encode(input.number())));
+    }
+    out.extend(input.bytes(255));
+}
+
+fn average(period: u64, input: &mut Input<'_>, out: &mut Vec<u8>) {
+    let period = if input.byte() < 224 { period } else { period.wrapping_add(input.number()) };
+    out.extend(varint::encode(period));
+    out.extend([1, b'a' + input.below(2) as u8]);
+    out.extend(varint::encode(input.number()));
+
+    out.push(input.flag().into());
+    out.extend(varint::encode(input.number()));
+    let highest = [0, 1, 2, 10, 11][input.below(5)];
+    out.push(highest);
+    for _ in 0..highest {
+        out.extend(input.float().to_be_bytes());
+        out.extend(input.id().as_bytes());
+    }
+    if highest > 0 {
+        out.extend(input.float().to_be_bytes());
+    }
+    let hashes = [0, 1, 2, 64, 65][input.below(5)];
+    let step = input.u32() / 64;
+    out.push(hashes);
+    (0..u32::from(hashes)).for_each(|at| out.extend(at.wrapping_mul(step).to_be_bytes()));
+
+    (0..3).for_each(|_| out.extend(input.float().to_be_bytes()));
+    let buckets = [0, 1, 2, 96, 97][input.below(5)];
+    let first = i16::from_be_bytes(input.array());
+    let count = input.float() as f32;
+    out.extend([input.below(17) as u8, buckets]);
+    for at in 0..i16::from(buckets) {
+        out.extend(first.wrapping_add(at).to_be_bytes());
+        out.extend(count.to_be_bytes());
+    }
+}

@@ -1,0 +1,47 @@
+# shellcheck shell=bash
+# Functions of the scripts in this folder. They run in the root of the repository.
+
+fuzz_builds=${CARGO_TARGET_DIR:-fuzz/target}
+# The counters by which libFuzzer sees new paths.
+guided='-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=3'
+guided+=' -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table'
+
+# Ends the script with an exit code and a message.
+fail() {
+    printf 'error: %s\n' "$2" >&2
+    exit "$1"
+}
+
+# Sets the array `targets` to the arguments, or to all targets.
+choose_targets() {
+    local known target
+    known=$(basename -s .rs fuzz/targets/*.rs)
+    for target in "$@"; do
+        grep -qx -- "$target" <<< "$known" || fail 2 "there is no fuzz target '$target'; there are: ${known//$'\n'/ }"
+    done
+    targets=("$@")
+    [ $# -gt 0 ] || mapfile -t targets <<< "$known"
+}
+
+# Builds the targets. Takes the name of the build, and the flags for the code under test. Sets `programs` to their
+# folder. A target that does not build has no program there.
+build() {
+    local target cargo=(cargo build --release --locked --keep-going --features agent --manifest-path fuzz/Cargo.toml)
+    cargo+=(--target-dir "$fuzz_builds/$1")
+    command -v cargo > /dev/null || fail 3 "cargo is missing: install Rust from https://rustup.rs"
+    command -v "${CXX:-c++}" > /dev/null ||
+        fail 3 "libFuzzer needs a C++ compiler: apt-get install g++, dnf install gcc-c++, or xcode-select --install"
+    programs=$fuzz_builds/$1/release
+    for target in "${targets[@]}"; do
+        cargo+=(--bin "$target")
+    done
+    local -x RUSTC_WRAPPER=$PWD/fuzz/instrument FUZZ_FLAGS="-Cdebug-assertions -Coverflow-checks $2"
+    "${cargo[@]}" >&2 && return
+    # A program of an earlier build must not stand in for one that has failed.
+    rm -f "${targets[@]/#/$programs/}"
+    "${cargo[@]}" > /dev/null 2>&1 || true
+}
+
+build_guided() {
+    build guided "$guided"
+}
