@@ -5,9 +5,11 @@
 #     --fresh   begins with random inputs, and ignores the corpora
 # FUZZ_JOBS processes run side by side, by default one for each processor.
 # Exit codes: 0, nothing was found. 1, a target crashed, hung or did not build. 2, wrong usage. 3, a tool is missing.
+# 130, it was interrupted.
 # Findings are in fuzz/artifacts. Logs and new inputs are in fuzz/found. Neither folder is committed.
+# shellcheck disable=SC2329 # xargs calls the exported functions.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$(realpath "$0")")/.."
 source fuzz/common.sh
 
 json=false
@@ -16,14 +18,14 @@ while [[ ${1-} == -* ]]; do
     case $1 in
         --json) json=true ;;
         --fresh) fresh=true ;;
-        -h | --help) sed -n '2,/^set /s/^# //p' "fuzz/${0##*/}" && exit ;;
+        -h | --help) sed -n '/shellcheck/q; 2,$s/^# //p' fuzz/campaign.sh && exit ;;
         *) fail 2 "there is no option '$1'; see --help" ;;
     esac
     shift
 done
 seconds=${1-60}
 jobs=${FUZZ_JOBS:-$(getconf _NPROCESSORS_ONLN)}
-[[ $seconds =~ ^[1-9][0-9]{0,8}$ ]] || fail 2 "'$seconds' is no number of seconds; see --help"
+[[ $seconds =~ ^[1-9][0-9]{0,8}$ ]] || fail 2 "'$seconds' is no number of seconds; write them first, as in: 60 tasks"
 [[ $jobs =~ ^[1-9][0-9]{0,3}$ ]] || fail 2 "FUZZ_JOBS must be a number above 0, not '$jobs'"
 choose_targets "${@:2}"
 
@@ -54,7 +56,7 @@ prepare() {
 
 # Runs one process of a target until its time is over. It starts again after a finding.
 fuzz() {
-    local target=$1 log=$logs/$1.$2.log end=$((SECONDS + seconds)) findings=0 finding
+    local target=$1 end=$((SECONDS + seconds)) findings=0 finding log
     local options=(-len_control=0 -entropic=0 -timeout=10 -print_final_stats=1 -artifact_prefix="fuzz/artifacts/$1/")
     case $target in
         # A few bytes make a step of a cluster, and each run repeats its edges another number of times.
@@ -64,13 +66,11 @@ fuzz() {
     [ ! -f "fuzz/dictionaries/$target.dict" ] || options+=(-dict="fuzz/dictionaries/$target.dict")
     printf 'fuzzing %s for %d s\n' "$target" "$seconds" >&2
     while ((SECONDS < end && findings++ < max_findings)); do
-        "$programs/$target" "${options[@]}" -max_total_time=$((end - SECONDS)) "$(inputs "$target")" > "$log.last" 2>&1 &&
-            finding= || finding=$(sed -n 's/.*Test unit written to //p' "$log.last" | tail -n 1 | grep . || echo "$log")
-        cat "$log.last" >> "$log"
-        [ -n "$finding" ] || break
-        note_finding "$target" "$finding" "$log.last" $((seconds + SECONDS - end))
+        log=$logs/$target.$2-$findings.log
+        "$programs/$target" "${options[@]}" -max_total_time=$((end - SECONDS)) "$(inputs "$target")" > "$log" 2>&1 && break
+        finding=$(sed -n 's/.*Test unit written to //p' "$log" | tail -n 1)
+        note_finding "$target" "${finding:-$log}" "$log" $((seconds + SECONDS - end))
     done
-    rm -f "$log.last"
 }
 
 # Shortens the input of a finding, and lists it with its cause. Takes the target, the input, the log and the time.
@@ -107,6 +107,7 @@ report() {
         read -r executions rate edges < <(figures "$target")
         findings=$(cut -d: -f1 "$logs/$target.findings" | sort -u | wc -l)
         result=ok
+        ((executions > 0 || exit_code == 0)) || result='not run'
         ((findings == 0)) || result=crash
         [ -x "$programs/$target" ] || result='not built'
         if $json; then
@@ -116,7 +117,7 @@ report() {
             # shellcheck disable=SC2059
             printf "$format" "$target" "$executions" "$rate" "$edges" "$findings" "$result"
         fi
-        [ "$result" = ok ] || has_failed=true
+        [[ $result == ok || $result == 'not run' ]] || has_failed=true
     done
 }
 
@@ -135,7 +136,19 @@ export -f fuzz inputs note_finding
 export fresh logs max_findings programs seconds
 for ((number = 0; number < processes; number++)); do
     printf '%s %d\n' "${built[number % ${#built[@]}]}" "$number"
-done | xargs -r -P "$jobs" -n 2 bash -o pipefail -c 'fuzz "$@"' fuzz
+done > "$logs/plan"
+
+# The processes get a group of their own, so that a signal to this script can end all of them.
+set -m
+xargs -r -P "$jobs" -n 2 bash -o pipefail -c 'fuzz "$@"' fuzz < "$logs/plan" &
+group=$!
+set +m
+exit_code=0
+tries=0
+trap 'exit_code=130; kill -- -$group 2> /dev/null' HUP INT TERM
+wait "$group" || true
+# After a signal each fuzzer still writes its figures.
+while kill -0 -- -$group 2> /dev/null && ((tries++ < 20)); do sleep 0.1; done
 
 has_failed=false
 report
@@ -145,3 +158,4 @@ if $has_failed; then
     printf 'hint: "%s/TARGET FILE" replays a finding; the logs are in %s\n' "$programs" "$logs" >&2
     exit 1
 fi
+exit "$exit_code"

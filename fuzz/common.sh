@@ -17,10 +17,10 @@ choose_targets() {
     local known target
     known=$(basename -s .rs fuzz/targets/*.rs)
     for target in "$@"; do
-        grep -qx -- "$target" <<< "$known" || fail 2 "there is no fuzz target '$target'; there are: ${known//$'\n'/ }"
+        [[ $target != -* ]] || fail 2 "'$target' is no option here; the usage is at the top of $0"
+        grep -Fqx -- "$target" <<< "$known" || fail 2 "there is no fuzz target '$target'; there are: ${known//$'\n'/ }"
     done
-    targets=("$@")
-    [ $# -gt 0 ] || mapfile -t targets <<< "$known"
+    mapfile -t targets < <(printf '%s\n' "${@:-$known}" | awk '!seen[$0]++')
 }
 
 # Builds the targets. Takes the name of the build, and the flags for the code under test. Sets `programs` to their
@@ -29,8 +29,9 @@ build() {
     local target cargo=(cargo build --release --locked --keep-going --features agent --manifest-path fuzz/Cargo.toml)
     cargo+=(--target-dir "$fuzz_builds/$1")
     command -v cargo > /dev/null || fail 3 "cargo is missing: install Rust from https://rustup.rs"
-    command -v "${CXX:-c++}" > /dev/null ||
-        fail 3 "libFuzzer needs a C++ compiler: apt-get install g++, dnf install gcc-c++, or xcode-select --install"
+    local compiler=${CXX:-c++}
+    command -v "${compiler%% *}" > /dev/null ||
+        fail 3 "libFuzzer needs a C++ compiler, and '$compiler' is missing: set CXX, or apt-get install g++, dnf install gcc-c++, or xcode-select --install"
     programs=$fuzz_builds/$1/release
     for target in "${targets[@]}"; do
         cargo+=(--bin "$target")

@@ -25,6 +25,7 @@ done
 [ -x "$llvm/llvm-cov" ] ||
     fail 3 "llvm-cov is missing: rustup component add llvm-tools, or apt-get install llvm-$version"
 
+# shellcheck disable=SC2119
 choose_targets
 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 build coverage -Cinstrument-coverage
 rm -rf "$out"

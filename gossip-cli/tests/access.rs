@@ -208,6 +208,8 @@ fn the_socket_for_applications_does_their_work_and_no_operators() {
         &["snapshot", "restore", &snapshot],
         &["set", "_committee", "x"],
         &["delete", "_committee"],
+        &["set", "--own", "_gossip/opinions", "x"],
+        &["delete", "@a/_gossip/opinions"],
         &["set", "--agreed", "_committee", "x"],
     ] {
         run(refused).refused(2, &["socket for applications"]);

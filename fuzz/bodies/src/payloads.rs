@@ -150,6 +150,7 @@ impl Host for Member {
             self.has_last |= message.topic() == LAST;
         }
         let held = self.node.broadcasts().bulk_bytes();
-        assert!(held <= BULK_BYTES, "payloads take {held} bytes");
+        // One payload of another member may exceed the limit, and a payload takes half of it at most.
+        assert!(held <= BULK_BYTES + BULK_BYTES / 2, "payloads take {held} bytes");
     }
 }

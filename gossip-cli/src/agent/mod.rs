@@ -58,7 +58,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     let mut hangups = Signals::new(&[Signal::SIGHUP])?;
     // Bind the socket first: an agent that is started twice by mistake fails here, before it disturbs anything.
     let listener = api::Listener::bind(&socket, args.socket_mode)?;
-    let app_listener = args.app_socket.as_ref().map(|path| api::Listener::bind(path, SocketMode::Group)).transpose()?;
+    let app_listener = args.app_socket.as_deref().map(bind_app_socket).transpose()?;
     let http = settings.http.bind(&api::HttpSettings::default())?;
     let mesh = builder.start().await.map_err(setup::refused)?;
     // The agent writes its report there, also after the member has ended by itself.
@@ -148,4 +148,9 @@ async fn stop(servers: Vec<api::Server>, reloader: Reloader, handlers: JoinHandl
         server.stop().await;
     }
     supervisor::all_ended().await;
+}
+
+fn bind_app_socket(path: &std::path::Path) -> Result<api::Listener, Failure> {
+    let hint = "--app-socket needs a short path of its own, in a folder that the agent may write to";
+    api::Listener::bind(path, SocketMode::Group).map_err(|failure| failure.hint(hint))
 }

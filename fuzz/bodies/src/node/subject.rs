@@ -110,8 +110,11 @@ impl Subject {
         self.newest = self.newest.max(now);
         self.run(|node| node.handle_timeout(now));
         self.drain(now, &mut each);
-        // A frame for a relay may have become datagrams. The node then has a deadline, so that it is polled again.
-        self.drain(now, each);
+        if self.node.poll_timeout().is_some_and(|next| next <= self.newest) {
+            // Relays come last. They may ask for a join, or cut a frame into datagrams. That takes one more turn.
+            self.run(|node| node.handle_timeout(now));
+            self.drain(now, each);
+        }
         let (next, newest) = (self.node.poll_timeout(), self.newest);
         assert!(
             next.is_none_or(|next| next > newest),

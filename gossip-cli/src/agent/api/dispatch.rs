@@ -61,15 +61,15 @@ pub(super) async fn answer(
         Withdraw(request) => aggregates::withdraw(state, request.name)?,
         GetKey(request) => plain::get(state, &request)?,
         SetKey(request) => {
-            guard.check_key(&request.key)?;
+            guard.check_key(&request.key, request.own, state.me)?;
             plain::set(state, request).await?
         },
         ChangeKey(request) => {
-            guard.check_key(&request.key)?;
+            guard.check_key(&request.key, request.own, state.me)?;
             typed::change(state, request).await?
         },
         DeleteKey(request) => {
-            guard.check_key(&request.key)?;
+            guard.check_key(&request.key, request.own, state.me)?;
             plain::delete(state, request).await?
         },
         ListKeys(request) => listing::list(state, request),

@@ -1,12 +1,13 @@
 //! What the socket for applications refuses: all that shows the cluster's key, or changes members, seats or the agent.
 
 use gossip_api::{LaterOperation, Operation, Route};
-use gossip_core::kv::Scope;
+use gossip_core::NodeId;
 use gossip_member::{is_internal_agreed, is_internal_key};
 use hyper::StatusCode;
 
 use super::guard::Guard;
 use crate::agent::api::error::ApiError;
+use crate::agent::keyname;
 
 impl Guard {
     pub(super) fn check_route(self, route: &Route) -> Result<(), ApiError> {
@@ -25,9 +26,11 @@ impl Guard {
         self.refuse_if(is_for_operators, || format!("{} {}", route.method, route.path))
     }
 
-    /// Checks a write of a shared key. The committee is found by an internal one.
-    pub(crate) fn check_key(self, key: &str) -> Result<(), ApiError> {
-        self.refuse_if(is_internal_key(Scope::Shared, key.as_bytes()), || format!("the internal key {key:?}"))
+    /// Checks a write of a key, as a user wrote it. Internal ones name the committee, and hold opinions on workers.
+    pub(crate) fn check_key(self, key: &str, is_own: bool, me: NodeId) -> Result<(), ApiError> {
+        let parsed = keyname::parse(key, is_own, me);
+        let is_internal = parsed.is_ok_and(|(scope, name)| is_internal_key(scope, name.as_bytes()));
+        self.refuse_if(is_internal, || format!("the internal key {key:?}"))
     }
 
     /// Checks a write of an agreed key. Internal ones choose the seats, and permit tasks.
