@@ -150,10 +150,11 @@ impl Estimates {
     fn ranked(&self) -> impl Iterator<Item = (f64, usize)> + '_ {
         let Extremes { lowest, top, .. } = &self.averaged.extremes;
         let highest = top.first().map_or(f64::INFINITY, |(number, _)| *number);
-        self.averaged.sums.shares().scan(0.0, move |sum, (number, share)| {
+        self.averaged.sums.shares().scan((0.0, 0), move |(sum, rank), (number, share)| {
             *sum += share;
-            let rank = (*sum * self.count as f64 + 0.5).clamp(0.0, self.count as f64) as usize;
-            Some((number.clamp(*lowest, highest.max(*lowest)), rank))
+            // A share may be negative, but ranks never fall.
+            *rank = (*rank).max((*sum * self.count as f64 + 0.5).clamp(0.0, self.count as f64) as usize);
+            Some((number.clamp(*lowest, highest.max(*lowest)), *rank))
         })
     }
 }

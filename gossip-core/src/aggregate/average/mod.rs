@@ -71,6 +71,18 @@ pub(crate) struct Averaged {
     pub(crate) gap: f64,
 }
 
+impl Averaged {
+    /// Whether it can be the average of any numbers. A faulty member may have sent sums that belong to none.
+    fn is_possible(&self) -> bool {
+        let [count, sum, squares] = self.sums.totals;
+        let Extremes { lowest, top, .. } = &self.extremes;
+        count > 0.0
+            && (sum / count).is_finite()
+            && (squares / count).is_finite()
+            && top.first().is_some_and(|(highest, _)| lowest <= highest)
+    }
+}
+
 /// State of the protocol that averages numbers.
 #[derive(Debug)]
 pub(crate) struct Averages<P> {
@@ -159,7 +171,10 @@ impl<P: Peer> Averages<P> {
             let gap = run.exchange.gap();
             if is_next && gap <= MAX_GAP && run.extremes.is_new {
                 let sums = run.exchange.estimate().clone();
-                self.results.insert(name, Averaged { sums, extremes: run.extremes, gap });
+                let averaged = Averaged { sums, extremes: run.extremes, gap };
+                if averaged.is_possible() {
+                    self.results.insert(name, averaged);
+                }
             }
         }
         // A node that has just started has no former period, and others may still count its former generation in this

@@ -83,7 +83,9 @@ impl Sums {
         let middle = |bucket: i16| {
             let from = u64::from(bucket.max(-1 - bucket) as u16) << (IGNORED_BITS + u32::from(self.merges));
             let width = 1_u64 << (IGNORED_BITS + u32::from(self.merges));
-            let middle = f64::midpoint(f64::from_bits(from), f64::from_bits(from + width));
+            // A faulty member may name a bucket beyond all numbers.
+            let number = |bits: u64| f64::from_bits(bits.min(f64::MAX.to_bits()));
+            let middle = f64::midpoint(number(from), number(from.saturating_add(width)));
             if bucket < 0 {
                 -middle
             } else if from == 0 {
