@@ -22,9 +22,8 @@ struct Cluster {
 impl Cluster {
     fn new() -> Self {
         let mut cluster = Self { agents: BTreeMap::new(), site: Site::new(), tasks: Vec::new(), token: 0 };
-        for key in ["old", "new"] {
-            gossip(&["keygen", &cluster.site.arg(key)]).ok();
-        }
+        gossip(&["keygen", &cluster.site.arg("old")]).ok();
+        crate::sealed::key_beside(&cluster.site, "new", &fs::read_to_string(cluster.site.path("old")).unwrap());
         for name in SEATS {
             cluster.write_keyring(name, &["old"]);
             cluster.start(name, &[]);

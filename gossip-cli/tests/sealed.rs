@@ -16,6 +16,17 @@ fn key(site: &Site, name: &str) -> String {
     fs::read_to_string(site.path(name)).unwrap()
 }
 
+/// Creates a keyring whose key can stand beside another one. One key in 256 cannot, because their ids begin alike.
+pub(crate) fn key_beside(site: &Site, name: &str, other: &str) -> String {
+    loop {
+        let line = key(site, name);
+        if Keyring::parse(&[line.as_str(), other].concat()).is_ok() {
+            return line;
+        }
+        fs::remove_file(site.path(name)).unwrap();
+    }
+}
+
 /// Writes a keyring that only its owner can read.
 fn keyring(site: &Site, name: &str, lines: &[&str]) -> String {
     let file = site.file(name, lines.concat());
@@ -35,7 +46,8 @@ fn wait_for_step(agent: &Agent, step: &str) {
 #[test]
 fn a_running_cluster_begins_to_seal_and_changes_its_key() {
     let site = Site::new();
-    let (one, two) = (key(&site, "one"), key(&site, "two"));
+    let one = key(&site, "one");
+    let two = key_beside(&site, "two", &one);
     let plain = site.start("old", &[]);
     let names = ["a", "b", "c"];
     let agents = names.map(|name| {
@@ -71,7 +83,8 @@ fn a_running_cluster_begins_to_seal_and_changes_its_key() {
 fn eight_agents_change_keys_in_any_order_under_load_and_loss() {
     let (site, relay) = (Site::new(), Relay::lossy(8, 0.05));
     site.file("gossip.toml", "preset = \"lan\"\n");
-    let (one, two) = (key(&site, "one"), key(&site, "two"));
+    let one = key(&site, "one");
+    let two = key_beside(&site, "two", &one);
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let start = |(at, name)| relay.start_one(&site, at, name, &["--keyring", &keyring(&site, name, &[&one])]);
     let mut agents: Vec<_> = names.into_iter().enumerate().map(start).collect();
