@@ -1,4 +1,4 @@
-//! Fuzz target for committees: any messages from other members, in any order, with restarts between them.
+//! Fuzz target for committees: any bytes, votes and requests for seats, in any order, with restarts between them.
 
 use std::time::Duration;
 

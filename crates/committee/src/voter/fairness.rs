@@ -22,7 +22,7 @@ const SPAN: Duration = Duration::from_secs(10);
 /// The speeds of two clocks differ by less than one part of so many.
 const DRIFT: u32 = 50;
 
-/// What this seat has seen since the present leader took over.
+/// The present leader's conduct since it took over, as this seat has seen it.
 #[derive(Debug)]
 pub(super) struct Tenure {
     leader: NodeId,

@@ -10,7 +10,7 @@ use crate::tasks::Tasks;
 pub const LARGE: usize = 60_000;
 /// Large data counts this many times, because it is copied on its way to the disk and to clients.
 const WEIGHT: usize = 3;
-/// Time for which the origin keeps a result from large data, so that its submitter can take it.
+/// Time for which the origin keeps a result although large data needs its room, so that the submitter can take it.
 const FRESH: Duration = Duration::from_secs(2);
 
 /// The memory that an input or result counts for.

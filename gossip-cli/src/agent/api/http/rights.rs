@@ -1,4 +1,4 @@
-//! What the socket for applications refuses: all that shows the cluster's key, or changes members, seats or the agent.
+//! The rights of the socket for applications. It refuses to show the cluster's key, and to change members, seats or the agent.
 
 use gossip_api::{LaterOperation, Operation, Route};
 use gossip_core::NodeId;
