@@ -215,6 +215,7 @@ fn the_socket_for_applications_does_their_work_and_no_operators() {
         run(refused).refused(2, &["socket for applications"]);
     }
     assert_eq!(agent.ask(&["committee"])["mode"], "normal");
+    assert_eq!(agent.ask(&["info"])["http_refused"]["app_socket"], 12);
 }
 
 #[test]
@@ -227,5 +228,5 @@ fn a_request_far_above_a_limit_gets_its_refusal() {
     let tasks = vec![r#"{"can":"x"}"#; 200_000].join(",");
     let mut client = crate::support::client::Client::new(&site.path("a.sock")).unwrap();
     let (status, answer) = client.send("POST", "/v1/tasks/batch", &format!(r#"{{"tasks":[{tasks}]}}"#)).unwrap();
-    assert!(status == 400 && answer.to_string().contains("values"), "{status}: {answer}");
+    assert!(status == 413 && answer.to_string().contains("values"), "{status}: {answer}");
 }

@@ -124,7 +124,7 @@ impl Client {
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => Failure::no_agent(format!("no agent at {socket}"))
                 .hint("start one with `gossip agent`, or name its socket with --socket or GOSSIP_SOCKET"),
             ErrorKind::PermissionDenied => Failure::failed(format!("the agent at {socket} belongs to another user"))
-                .hint("run the command as that user, or in the socket's group if the agent has --socket-mode 660"),
+                .hint("run the command as that user, or in the socket's group if the agent has --app-socket or --socket-mode 660"),
             _ => Failure::failed(format!("cannot reach the agent at {socket}: {error}")),
         }
     }

@@ -61,15 +61,15 @@ pub(super) async fn answer(
         Withdraw(request) => aggregates::withdraw(state, request.name)?,
         GetKey(request) => plain::get(state, &request)?,
         SetKey(request) => {
-            guard.check_key(&request.key, request.own, state.me)?;
+            guard.check_key(state, &request.key, request.own)?;
             plain::set(state, request).await?
         },
         ChangeKey(request) => {
-            guard.check_key(&request.key, request.own, state.me)?;
+            guard.check_key(state, &request.key, request.own)?;
             typed::change(state, request).await?
         },
         DeleteKey(request) => {
-            guard.check_key(&request.key, request.own, state.me)?;
+            guard.check_key(state, &request.key, request.own)?;
             plain::delete(state, request).await?
         },
         ListKeys(request) => listing::list(state, request),
@@ -97,11 +97,11 @@ pub(super) async fn answer(
         ListDecisions(request) => votes::decisions(state, request).await?,
         GetAgreed(request) => agreed::get(state, request).await?,
         SetAgreed(request) => {
-            guard.check_agreed_key(&request.key)?;
+            guard.check_agreed_key(state, &request.key)?;
             agreed::set(state, request).await?
         },
         DeleteAgreed(request) => {
-            guard.check_agreed_key(&request.key)?;
+            guard.check_agreed_key(state, &request.key)?;
             agreed::delete(state, request).await?
         },
         ListAgreed(request) => agreed::list(state, request).await?,

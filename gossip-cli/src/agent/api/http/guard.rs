@@ -70,15 +70,17 @@ pub(crate) enum Refusal {
     Token,
     /// The read-only port does not have this route.
     ReadOnly,
+    /// The socket for applications got a request that is for operators.
+    Application,
 }
 
 impl Refusal {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Origin, Self::Host, Self::Unmarked, Self::TooMany, Self::Token, Self::ReadOnly];
+    pub(crate) const ALL: [Self; 7] =
+        [Self::Origin, Self::Host, Self::Unmarked, Self::TooMany, Self::Token, Self::ReadOnly, Self::Application];
 
-    /// Whether only an agent with a token or a read-only port refuses for this reason.
+    /// Whether only an agent with a token, a read-only port or a socket for applications refuses for this reason.
     pub(crate) const fn needs_option(self) -> bool {
-        matches!(self, Self::Token | Self::ReadOnly)
+        matches!(self, Self::Token | Self::ReadOnly | Self::Application)
     }
 
     pub(crate) const fn name(self) -> &'static str {
@@ -89,11 +91,22 @@ impl Refusal {
             Self::TooMany => "too_many_connections",
             Self::Token => "token",
             Self::ReadOnly => "read_only",
+            Self::Application => "app_socket",
         }
     }
 
     fn error(self) -> ApiError {
-        let (message, hint) = match self {
+        self.error_with(self.message_and_hint().0.into())
+    }
+
+    /// The error with a message that names what was refused.
+    pub(super) fn error_with(self, message: String) -> ApiError {
+        let status = if self == Self::Token { StatusCode::UNAUTHORIZED } else { StatusCode::FORBIDDEN };
+        ApiError::input(message).with_status(status).hint(self.message_and_hint().1)
+    }
+
+    fn message_and_hint(self) -> (&'static str, &'static str) {
+        match self {
             Self::Origin => {
                 ("requests from web pages are refused", "this API is for programs, which send no header `Origin`")
             }
@@ -114,9 +127,10 @@ impl Refusal {
                 "this port only serves probes, metrics, status, members, the page and the card",
                 "use the agent's socket, or the port of --http",
             ),
-        };
-        let status = if self == Self::Token { StatusCode::UNAUTHORIZED } else { StatusCode::FORBIDDEN };
-        ApiError::input(message).with_status(status).hint(hint)
+            Self::Application => {
+                ("the socket for applications refuses this", "an operator can do that at the agent's own --socket")
+            }
+        }
     }
 }
 
@@ -140,7 +154,7 @@ impl Access {
         self.add(Refusal::TooMany);
     }
 
-    fn add(&self, refusal: Refusal) {
+    pub(super) fn add(&self, refusal: Refusal) {
         self.refused[refusal as usize].fetch_add(1, Relaxed);
     }
 }

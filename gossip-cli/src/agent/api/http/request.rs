@@ -91,6 +91,7 @@ pub(crate) fn check_values(json: &[u8], max: usize) -> Result<(), ApiError> {
         return Ok(());
     }
     Err(ApiError::input(format!("the request is too long: its JSON may have at most {max} values"))
+        .with_status(StatusCode::PAYLOAD_TOO_LARGE)
         .hint("send fewer items at a time"))
 }
 

@@ -1,16 +1,15 @@
 //! The rights of the socket for applications. It refuses to show the cluster's key, and to change members, seats or the agent.
 
 use gossip_api::{LaterOperation, Operation, Route};
-use gossip_core::NodeId;
 use gossip_member::{is_internal_agreed, is_internal_key};
-use hyper::StatusCode;
 
-use super::guard::Guard;
+use super::guard::{Guard, Refusal};
 use crate::agent::api::error::ApiError;
+use crate::agent::api::state::State;
 use crate::agent::keyname;
 
 impl Guard {
-    pub(super) fn check_route(self, route: &Route) -> Result<(), ApiError> {
+    pub(super) fn check_route(self, state: &State, route: &Route) -> Result<(), ApiError> {
         let is_for_operators = match route.later_operation {
             Some(LaterOperation::GetLiveness | LaterOperation::GetReadiness | LaterOperation::SaveSnapshot) => false,
             Some(_) => true,
@@ -23,26 +22,26 @@ impl Guard {
                     | Operation::SetCommittee
             ),
         };
-        self.refuse_if(is_for_operators, || format!("{} {}", route.method, route.path))
+        self.refuse_if(is_for_operators, state, || format!("{} {}", route.method, route.path))
     }
 
     /// Checks a write of a key, as a user wrote it. Internal ones name the committee, and hold opinions on workers.
-    pub(crate) fn check_key(self, key: &str, is_own: bool, me: NodeId) -> Result<(), ApiError> {
-        let parsed = keyname::parse(key, is_own, me);
+    pub(crate) fn check_key(self, state: &State, key: &str, is_own: bool) -> Result<(), ApiError> {
+        let parsed = keyname::parse(key, is_own, state.me);
         let is_internal = parsed.is_ok_and(|(scope, name)| is_internal_key(scope, name.as_bytes()));
-        self.refuse_if(is_internal, || format!("the internal key {key:?}"))
+        self.refuse_if(is_internal, state, || format!("the internal key {key:?}"))
     }
 
     /// Checks a write of an agreed key. Internal ones choose the seats, and permit tasks.
-    pub(crate) fn check_agreed_key(self, key: &str) -> Result<(), ApiError> {
-        self.refuse_if(is_internal_agreed(key), || format!("the internal key {key:?}"))
+    pub(crate) fn check_agreed_key(self, state: &State, key: &str) -> Result<(), ApiError> {
+        self.refuse_if(is_internal_agreed(key), state, || format!("the internal key {key:?}"))
     }
 
-    fn refuse_if(self, is_for_operators: bool, what: impl FnOnce() -> String) -> Result<(), ApiError> {
+    fn refuse_if(self, is_for_operators: bool, state: &State, what: impl FnOnce() -> String) -> Result<(), ApiError> {
         if self != Self::Application || !is_for_operators {
             return Ok(());
         }
-        let error = ApiError::input(format!("the socket for applications refuses {}", what()));
-        Err(error.with_status(StatusCode::FORBIDDEN).hint("an operator can do that at the agent's own --socket"))
+        state.http.add(Refusal::Application);
+        Err(Refusal::Application.error_with(format!("the socket for applications refuses {}", what())))
     }
 }

@@ -73,7 +73,7 @@ async fn answer(
     let (head, body) = request.into_parts();
     guard.check(&head, &state.http)?;
     let route = route(&head.method, head.uri.path())?;
-    guard.check_route(route)?;
+    guard.check_route(state, route)?;
     if let Some(operation) = route.later_operation {
         let body = request::Body::new(body, guard.max_snapshot(), exchange);
         return dispatch::answer_later(state, operation, head.uri.query().unwrap_or_default(), body).await;
