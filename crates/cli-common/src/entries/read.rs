@@ -142,15 +142,16 @@ impl<'a> Document<'a> {
             Value::String(text) if !is_json(&text) => Ok(Stored::Text(text)),
             Value::Object(_) if is_marked(raw.get()) => {
                 let value = self.read::<Marked<'a>>(raw.get())?.value;
-                if value.get().starts_with('[') {
-                    return self.read(value.get()).map(Stored::Typed);
-                }
-                Ok(match self.read(value.get())? {
-                    Change::Register(bytes) => match String::from_utf8(bytes.into()) {
+                let is_list = value.get().starts_with('[');
+                let changes: Vec<Change> =
+                    if is_list { self.read(value.get())? } else { vec![self.read(value.get())?] };
+                Ok(match <[Change; 1]>::try_from(changes) {
+                    Ok([Change::Register(bytes)]) => match String::from_utf8(bytes.into()) {
                         Ok(text) => Stored::Text(text),
                         Err(error) => Stored::Typed(vec![Change::Register(error.into_bytes().into())]),
                     },
-                    change => Stored::Typed(vec![change]),
+                    Ok(change) => Stored::Typed(change.into()),
+                    Err(changes) => Stored::Typed(changes),
                 })
             }
             _ => Ok(Stored::Text(compact(raw.get()))),
