@@ -92,6 +92,8 @@ pub use membership::{Hearing, Member, Members, Status, Verdict};
 #[cfg(any(feature = "broadcast", feature = "kv"))]
 pub use node::Unconfirmed;
 pub use node::{Node, Transmit};
+#[cfg(feature = "direct")]
+pub use path::StreamHealth;
 pub use peer::{InvalidPeer, Peer};
 pub use relay::{DEFAULT_RELAY_LIMIT, Route};
 #[cfg(feature = "sealed")]

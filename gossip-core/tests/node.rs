@@ -37,6 +37,7 @@ mod ordered;
 mod overlay_hostile;
 mod own_keys;
 mod partition;
+mod paths;
 mod restart;
 mod sealed;
 mod stream_lane;

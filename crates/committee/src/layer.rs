@@ -34,7 +34,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 self.finish(node, now);
                 true
             }
-            Event::Sent { id, result } if self.outbox.settle(now, *id, *result) => {
+            Event::Sent { id, result } if self.outbox.settle(*id) => {
                 self.note_link(node, now, id.to, *result);
                 self.note_mode(node, now);
                 true

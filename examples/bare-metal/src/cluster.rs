@@ -45,7 +45,7 @@ impl Cluster {
         let node = memory::on_account(place, || {
             let me = Identity::new(NodeId::from_bytes([place as u8; 16]), 1);
             // A real node needs a random seed that nobody can guess.
-            let node = Node::new(me, place as u64, config(), [place as u8; 32], now);
+            let node = Node::minimal(me, place as u64, config(), [place as u8; 32], now);
             Box::new(node.expect("the configuration is valid"))
         });
         self.nodes.push(node);

@@ -19,6 +19,7 @@ use crate::error::CommandError;
 use crate::event::Event;
 use crate::identity::NodeId;
 use crate::lane::Lane;
+use crate::membership::Table;
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
@@ -62,6 +63,11 @@ impl<P: Peer> DirectState<P> {
 
     pub(crate) fn facade(&self, config: &Config) -> Directs<'_, P> {
         Directs::new(&self.outbox, max_len(config, Lane::Datagram))
+    }
+
+    pub(crate) fn max_len_to(config: &Config, table: &Table<P>, to: NodeId) -> usize {
+        let lacks_frames = table.find(to).is_some_and(|index| table.row(index).has_no_stream_lane());
+        max_len(config, if lacks_frames { Lane::Datagram } else { Lane::Stream })
     }
 
     pub(crate) fn close_port(&mut self, port: u8) {

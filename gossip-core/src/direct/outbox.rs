@@ -43,8 +43,6 @@ struct Receiver {
     /// Messages in the order of their numbers. One that is settled before an older one leaves a hole.
     messages: VecDeque<Option<Pending>>,
     used: Instant,
-    /// When a message that needs a frame was last answered.
-    frame_answered: Instant,
     last_round: Round,
 }
 
@@ -119,6 +117,9 @@ impl<P: Peer> Outbox<P> {
         receiver.used = cx.now;
         let sequence = receiver.first + receiver.messages.len() as u64;
         let mut message = Pending::new(cx, port, data.into_bytes());
+        if message.needs_frame(cx.config) {
+            cx.table.stream_mut(index).handle_sent(cx.now);
+        }
         if let Some(target) = target {
             message.queued = self.queue.push(cx.stats, target, DirectId { to, sequence }, &mut receiver.last_round);
         }
@@ -136,7 +137,7 @@ impl<P: Peer> Outbox<P> {
         let Some(slot) = receiver.slot(answer.sequence) else { return };
         if answer.taken {
             if slot.take().is_some_and(|message| message.needs_frame(cx.config)) {
-                receiver.frame_answered = cx.now;
+                receiver.report_frame(cx, Ok(()));
             }
             receiver.used = cx.now;
             receiver.trim();
@@ -182,7 +183,9 @@ impl<P: Peer> Outbox<P> {
                 let sequence = receiver.first + at as u64;
                 let Some(message) = &mut receiver.messages[at] else { continue };
                 if let Some(reason) = fate.or_else(|| message.overdue(cx.now)) {
-                    receiver.messages[at] = None;
+                    if receiver.messages[at].take().is_some_and(|message| message.needs_frame(cx.config)) {
+                        receiver.report_frame(cx, Err(reason));
+                    }
                     *len -= 1;
                     settle(cx, DirectId { to: *to, sequence }, Err(reason));
                     continue;
@@ -203,8 +206,8 @@ impl<P: Peer> Outbox<P> {
                 cx.table.signals.raise(Signal::Silent(row));
             }
             // While other frames are answered, this one only waits in a queue.
-            if let Some(row) = cx.table.find(*to).filter(|_| has_lost_frame && receiver.frame_answered + wait <= cx.now)
-            {
+            let answers_frames = |row| cx.table.stream(row).is_some_and(|it| it.has_acknowledged_within(cx.now, wait));
+            if let Some(row) = cx.table.find(*to).filter(|row| has_lost_frame && !answers_frames(*row)) {
                 cx.table.signals.raise(Signal::FrameLost(row));
             }
             receiver.trim();
@@ -228,6 +231,9 @@ impl<P: Peer> Outbox<P> {
     /// Gives up all messages to a member.
     fn give_up(&mut self, cx: &mut Cx<'_, P>, to: NodeId, reason: Undelivered) {
         let Some(receiver) = self.receivers.remove(&to) else { return };
+        if let Some(row) = cx.table.find(to).filter(|_| receiver.has_frames(cx.config)) {
+            cx.table.stream_mut(row).handle_idle();
+        }
         for (at, message) in receiver.messages.iter().enumerate() {
             if message.is_some() {
                 self.len -= 1;
@@ -264,7 +270,7 @@ impl<P: Peer> Outbox<P> {
 /// How long an answer may take before another way is looked for. Relays make the measured waits long and uneven.
 fn usual_wait<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
     let patience = cx.table.patience(index);
-    if cx.table.signals.uses_relays { patience.min(cx.config.membership.probe_timeout) } else { patience }
+    if cx.table.connectivity.uses_relays() { patience.min(cx.config.membership.probe_timeout) } else { patience }
 }
 
 /// Returns where to send a message of this length. `None` if it needs a frame and the member takes none.
@@ -279,21 +285,32 @@ fn target<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex, len: usize) -> Option<Tar
 impl Receiver {
     /// Numbers continue from the highest of all, so that a receiver that was forgotten here never sees one again.
     fn new<P>(to: Identity, cx: &Cx<'_, P>, last: u64) -> Self {
-        Self {
-            to,
-            from: cx.me.generation,
-            first: last + 1,
-            messages: VecDeque::new(),
-            used: cx.now,
-            frame_answered: Instant::ZERO,
-            last_round: 0,
-        }
+        Self { to, from: cx.me.generation, first: last + 1, messages: VecDeque::new(), used: cx.now, last_round: 0 }
     }
 
     /// Returns the entry of a message in flight.
     fn slot(&mut self, sequence: u64) -> Option<&mut Option<Pending>> {
         let at = usize::try_from(sequence.checked_sub(self.first)?).ok()?;
         self.messages.get_mut(at).filter(|slot| slot.is_some())
+    }
+
+    fn has_frames(&self, config: &Config) -> bool {
+        self.messages.iter().flatten().any(|message| message.needs_frame(config))
+    }
+
+    /// Tells the path the outcome of a frame that is no longer in the list.
+    fn report_frame<P: Peer>(&self, cx: &mut Cx<'_, P>, outcome: Result<(), Undelivered>) {
+        let Some(row) = cx.table.find(self.to.id) else { return };
+        let stream = cx.table.stream_mut(row);
+        match outcome {
+            Ok(()) => stream.handle_acknowledged(cx.now),
+            Err(Undelivered::NoAnswer) => stream.handle_lost(cx.now),
+            // The member was gone or busy, which says nothing about its lane.
+            Err(_) => {}
+        }
+        if !self.has_frames(cx.config) {
+            stream.handle_idle();
+        }
     }
 
     /// Removes settled messages at the front.

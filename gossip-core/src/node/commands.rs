@@ -250,6 +250,7 @@ impl<P: Peer> Node<P> {
     /// Changes this node's contributions to aggregates.
     #[cfg(feature = "kv")]
     pub fn aggregates_mut(&mut self, now: Instant) -> AggregatesMut<'_, P> {
+        self.enable_aggregates();
         AggregatesMut::new(self, now)
     }
 
@@ -284,6 +285,23 @@ impl<P: Peer> Node<P> {
     #[cfg(feature = "direct")]
     pub fn directs(&self) -> Directs<'_, P> {
         self.direct.facade(&self.shared.config)
+    }
+
+    /// Whether the direct messages to a member that need a frame arrive. A layer that can also send datagrams chooses by it.
+    #[cfg(feature = "direct")]
+    pub fn stream_health(&self, now: Instant, to: NodeId) -> crate::StreamHealth {
+        let table = &self.shared.table;
+        let has_lane = |row: &_| table.live_row(*row).is_some_and(|row| !row.has_no_stream_lane());
+        match table.find(to).filter(has_lane).filter(|_| self.shared.config.transport.stream.is_some()) {
+            Some(row) => table.stream(row).map_or(crate::StreamHealth::Untested, |stream| stream.health(now)),
+            None => crate::StreamHealth::Absent,
+        }
+    }
+
+    /// Maximum length in bytes of a direct message to one member. It is that of a frame if both have a stream lane.
+    #[cfg(feature = "direct")]
+    pub fn max_direct_len(&self, to: NodeId) -> usize {
+        crate::direct::DirectState::max_len_to(&self.shared.config, &self.shared.table, to)
     }
 
     /// The neighbours in broadcast's overlay: some near members, a random one, and those that chose this node.

@@ -3,6 +3,8 @@
 //! The node is generic, so an optimised build compiles it again in each crate that calls it. Only functions marked
 //! `#[inline(never)]` are taken from a dependency that has them already. So those that reach much code have that mark.
 
+#[cfg(feature = "kv")]
+mod averages;
 mod commands;
 #[cfg(all(feature = "ablation", debug_assertions, not(test)))]
 mod compiled;
@@ -26,7 +28,10 @@ pub use hand_over::Unconfirmed;
 pub use journal::Recovery;
 
 #[cfg(feature = "kv")]
-use crate::aggregate::{self, Renewal, average::Averages};
+use self::averages::AggregateHooks;
+use self::relayed::RelayHooks;
+#[cfg(feature = "kv")]
+use crate::aggregate::{Renewal, average::Averages};
 #[cfg(feature = "broadcast")]
 use crate::broadcast;
 use crate::config::{Config, ConfigError};
@@ -103,6 +108,7 @@ pub struct Node<P: Peer> {
     seal: Option<alloc::boxed::Box<Seal<P>>>,
     membership: Membership<P>,
     relay: Relay<P>,
+    relay_hooks: Option<&'static RelayHooks<P>>,
     #[cfg(feature = "direct")]
     direct: direct::DirectState<P>,
     #[cfg(feature = "broadcast")]
@@ -113,6 +119,8 @@ pub struct Node<P: Peer> {
     renewal: Renewal,
     #[cfg(feature = "kv")]
     averages: Averages<P>,
+    #[cfg(feature = "kv")]
+    aggregate_hooks: Option<&'static AggregateHooks<P>>,
     #[cfg(feature = "kv")]
     monitor: MonitorState,
     #[cfg(any(feature = "broadcast", feature = "kv"))]
@@ -172,6 +180,23 @@ impl<P: Peer> Node<P> {
     /// If a field of the configuration is invalid; the error names it.
     #[inline(never)]
     pub fn new(me: Identity, addr: P, config: Config, seed: [u8; 32], now: Instant) -> Result<Self, ConfigError> {
+        let mut node = Self::minimal(me, addr, config, seed, now)?;
+        node.relay_hooks = Some(RelayHooks::ALL);
+        #[cfg(feature = "kv")]
+        node.enable_aggregates();
+        Ok(node)
+    }
+
+    /// As [`Node::new`], for a device with little flash. A program that has only such nodes does not link the code of
+    /// relays, nor that of aggregates unless it uses them.
+    ///
+    /// The node neither uses relays nor is one. So it must reach all members directly, and be reached by them at its address.
+    /// It takes no part in averages, and renews no contribution, before the first call of `aggregates_mut`.
+    ///
+    /// # Errors
+    /// As [`Node::new`].
+    #[inline(never)]
+    pub fn minimal(me: Identity, addr: P, config: Config, seed: [u8; 32], now: Instant) -> Result<Self, ConfigError> {
         config.validate()?;
         let now = now.min(Instant::LAST);
         let key = ClusterKey::new(&config.cluster);
@@ -181,6 +206,7 @@ impl<P: Peer> Node<P> {
             seal: None,
             membership: Membership::new(now, &config.membership, &mut rng),
             relay: Relay::new(),
+            relay_hooks: None,
             #[cfg(feature = "direct")]
             direct: direct::DirectState::new(&config),
             #[cfg(feature = "broadcast")]
@@ -191,6 +217,8 @@ impl<P: Peer> Node<P> {
             renewal: Renewal::default(),
             #[cfg(feature = "kv")]
             averages: Averages::new(now),
+            #[cfg(feature = "kv")]
+            aggregate_hooks: None,
             #[cfg(feature = "kv")]
             monitor: MonitorState::new(now),
             #[cfg(any(feature = "broadcast", feature = "kv"))]
@@ -288,13 +316,9 @@ impl<P: Peer> Node<P> {
         {
             self.kv.handle_timeout(cx);
             self.monitor.check_if_due(cx, &self.kv);
-            if self.membership.has_left() {
-                self.averages = Averages::new(cx.now);
-            } else {
-                let newer = self.averages.handle_timeout(cx, &self.kv);
-                aggregate::write_newer(self, now, &newer);
+            if let Some(hooks) = self.aggregate_hooks {
+                (hooks.handle_timeout)(self, now);
             }
-            aggregate::renew_if_due(self, now);
             #[cfg(feature = "identities")]
             self.repair_own_keys(now);
         }
@@ -317,7 +341,10 @@ impl<P: Peer> Node<P> {
         self.kv.exchange(cx, &mut self.broadcast);
         self.membership.settle(cx, from);
         if !cx.table.signals.is_empty() {
-            self.relay.settle(cx);
+            match self.relay_hooks {
+                Some(hooks) => (hooks.settle_relay)(self, now),
+                None => cx.table.signals.clear(),
+            }
         }
         if self.membership.is_handing_over() {
             self.say_goodbye_if_done(now);
@@ -398,9 +425,9 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "kv")]
             self.kv.poll_timeout(),
             #[cfg(feature = "kv")]
-            self.renewal.poll_timeout(),
+            self.aggregate_hooks.and(self.renewal.poll_timeout()),
             #[cfg(feature = "kv")]
-            self.averages.poll_timeout(),
+            self.aggregate_hooks.and(self.averages.poll_timeout()),
             #[cfg(any(feature = "broadcast", feature = "kv"))]
             self.hand_over.as_ref().and_then(|hand_over| hand_over.round_at),
             self.next_transmit(),

@@ -43,9 +43,9 @@ impl<P: Peer> Node<P> {
         stats.bytes_received += packet.len() as u64;
         let handled = self.handle_sections(now, lane, from, packet, None);
         self.count_dropped(handled);
-        if self.relay.delivery.is_some() {
+        if let (Some(_), Some(hooks)) = (self.relay.delivery, self.relay_hooks) {
             // The relay is not to blame for the packet that it carries.
-            let carried = self.deliver(now);
+            let carried = (hooks.deliver)(self, now);
             self.count_dropped(carried);
         }
         handled
@@ -116,7 +116,8 @@ impl<P: Peer> Node<P> {
         let proof = self.membership.judge(cx, &packet, sender, row, proof)?;
         let mut is_home = row.is_some_and(|row| cx.table.row(row).addr == *from);
         let (mut from, home) = (from, &mut None);
-        if !is_home || self.relay.is_active() || packet.is_detoured() || lane == Lane::Stream {
+        let may_be_detoured = !is_home || self.relay.is_active() || packet.is_detoured() || lane == Lane::Stream;
+        if let Some(hooks) = self.relay_hooks.filter(|_| may_be_detoured) {
             let row = row.filter(|row| Some(cx.table.row(*row).member) == sender);
             if relayed.is_some_and(|(named, _)| row != Some(named)) {
                 return Err(PacketError::UnknownSender);
@@ -126,7 +127,7 @@ impl<P: Peer> Node<P> {
             #[cfg(not(feature = "sealed"))]
             let origin = Origin::Claimed;
             let relay = relayed.map(|(_, relay)| relay);
-            match self.receive(now, &Received { packet: &packet, len, from, lane, relay, row, origin }) {
+            match (hooks.receive)(self, now, &Received { packet: &packet, len, from, lane, relay, row, origin }) {
                 Rest::Nothing => return Ok(()),
                 Rest::AsItCame => (),
                 Rest::From(addr) => (from, is_home) = (home.insert(addr), true),
@@ -249,7 +250,9 @@ impl<P: Peer> Node<P> {
             }
             #[cfg(feature = "kv")]
             Section::Unknown(tag @ (tag::AVERAGE_ASK | tag::AVERAGE_ANSWER), body) if worth.known => {
-                self.averages.handle(cx, &self.kv, source, tag, body);
+                if let Some(hooks) = self.aggregate_hooks {
+                    (hooks.handle)(&mut self.averages, cx, &self.kv, source, tag, body);
+                }
             }
             _ => (),
         }

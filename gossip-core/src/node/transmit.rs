@@ -93,25 +93,23 @@ impl<P: Peer> Node<P> {
             if lane == Lane::Datagram && self.next_question().is_some_and(|at| at <= self.shared.now) {
                 self.membership.measure_queue_again(&mut self.shared.cx(now));
             }
-            let relays = self.relay.is_active();
-            if relays {
-                if let Some(transmit) = self.poll_queued(lane, buf, false) {
-                    return Some(transmit);
-                }
+            let relay = self.active_relay();
+            if let Some(transmit) = relay.and_then(|hooks| (hooks.poll_queued)(self, lane, buf, false)) {
+                return Some(transmit);
             }
             let Some((mut target, purpose)) = self.poll_purpose(lane) else {
-                return if relays { self.poll_queued(lane, buf, true) } else { None };
+                return (relay?.poll_queued)(self, lane, buf, true);
             };
-            let detour =
-                if relays { self.plan(&mut target, purpose.is_for_address(), purpose.asks_profiles()) } else { None };
+            let detour = relay
+                .and_then(|hooks| (hooks.plan)(self, &mut target, purpose.is_for_address(), purpose.asks_profiles()));
             let can_wait = !matches!(&purpose, Purpose::Membership(intent) if intent.rank() == 0);
             let mut ids = core::mem::take(&mut self.shared.ids);
             let len = self.write_packet(now, &target, purpose, detour.as_ref(), buf, &mut ids);
             self.shared.ids = ids;
             let Some(len) = len else { continue };
             let mut elsewhere = None;
-            if let Some(detour) = detour {
-                let Some(addr) = self.divert(detour, lane, &buf[..len]) else { continue };
+            if let (Some(detour), Some(hooks)) = (detour, relay) {
+                let Some(addr) = (hooks.divert)(self, detour, lane, &buf[..len]) else { continue };
                 elsewhere = Some(addr);
             }
             self.count_sent(lane, len);
@@ -361,7 +359,9 @@ impl<P: Peer> Node<P> {
             }
             #[cfg(feature = "kv")]
             Purpose::Average(intent) => {
-                self.averages.write(&intent, packet);
+                if let Some(hooks) = self.aggregate_hooks {
+                    (hooks.write)(&self.averages, &intent, packet);
+                }
                 &mut cx.stats.aggregate_bytes
             }
         };

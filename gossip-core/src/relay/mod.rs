@@ -43,6 +43,7 @@ pub(crate) use self::route::{Arrival, Way};
 pub(crate) use self::signal::{Signal, Signals};
 use crate::lane::Lane;
 use crate::membership::{MemberIndex, Membership};
+use crate::path::connectivity::Observation;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
@@ -223,7 +224,11 @@ impl<P: Peer> Relay<P> {
                     self.forget_relays(cx, since);
                     self.deaf_until = cx.now + cx.config.membership.probe_timeout;
                 }
-                Signal::Advert => (self.active, self.knows_hidden, cx.table.signals.uses_relays) = (true, true, true),
+                Signal::Advert => {
+                    self.active = true;
+                    self.knows_hidden = true;
+                    cx.table.connectivity.observe(Observation::RelayNeeded);
+                }
             }
         }
     }

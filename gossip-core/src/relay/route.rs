@@ -11,6 +11,7 @@ use super::{Relay, SWEEP, put_first};
 use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status, Table};
+use crate::path::connectivity::Observation;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -208,7 +209,7 @@ impl<P: Peer> Relay<P> {
             return Way::At(table.row(row).addr.clone(), lane);
         }
         // A node that has nothing to do with relays keeps to the stream lane, as those of 0.1 do.
-        let has_pieces = (self.limit > 0 || table.signals.uses_relays) && ways.is_some_and(Ways::takes_pieces);
+        let has_pieces = (self.limit > 0 || table.connectivity.uses_relays()) && ways.is_some_and(Ways::takes_pieces);
         match self.leg(table, now, row, wanted) {
             (_, Lane::Datagram) if lane == Lane::Stream && has_pieces => Way::Via(row),
             (_, Lane::Datagram) if lane == Lane::Stream => Way::At(table.row(row).addr.clone(), lane),
@@ -297,7 +298,7 @@ impl<P: Peer> Relay<P> {
 
     /// Remembers a relay that worked.
     pub(super) fn favour(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
-        cx.table.signals.uses_relays = true;
+        cx.table.connectivity.observe(Observation::RelayNeeded);
         self.remember(relay);
     }
 

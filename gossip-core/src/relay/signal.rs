@@ -35,26 +35,11 @@ pub(crate) struct Signals<P> {
     pub(super) raised: Vec<Signal<P>>,
     /// Members that have let this node join, and the addresses at which they did, the last one first.
     pub(super) contacts: Vec<(NodeId, P)>,
-    /// Whether this node has reached a member through a relay, or knows one that needs relays.
-    pub(crate) uses_relays: bool,
-    /// Number of questions to contacts since this node had company.
-    pub(crate) lonely_joins: u8,
-    /// Whether datagrams of this node seem to get no answers.
-    pub(crate) lacks_datagrams: bool,
-    /// Whether this node heard nobody when it last asked a contact.
-    pub(crate) joins_deaf: bool,
 }
 
 impl<P> Signals<P> {
     pub(crate) fn new() -> Self {
-        Self {
-            raised: Vec::new(),
-            contacts: Vec::new(),
-            uses_relays: false,
-            lonely_joins: 0,
-            lacks_datagrams: false,
-            joins_deaf: false,
-        }
+        Self { raised: Vec::new(), contacts: Vec::new() }
     }
 
     pub(crate) fn raise(&mut self, signal: Signal<P>) {
@@ -70,6 +55,10 @@ impl<P> Signals<P> {
 
     pub(crate) fn contacts(&self) -> &[(NodeId, P)] {
         &self.contacts
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.raised.clear();
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use gossip_core::direct::{DirectId, Undelivered};
-use gossip_core::{CommandError, Instant, Node, NodeId, Peer};
+use gossip_core::direct::DirectId;
+use gossip_core::{CommandError, Instant, Node, NodeId, Peer, StreamHealth};
 
 use crate::committee::{Committee, Item, PORT};
 use crate::links::versions::{LARGE_BATCH, Version};
@@ -12,7 +12,7 @@ use crate::machine::Machine;
 use crate::wire::bytes::{Put, Reader};
 use crate::wire::message::Message;
 
-use super::pieces::{self, Lanes, Pieces};
+use super::pieces::{self, Pieces};
 
 /// Length of a message from which on nothing more is added.
 const FULL: usize = 1000;
@@ -30,7 +30,6 @@ pub(crate) struct Outbox {
     prompt: Vec<(NodeId, Message)>,
     /// Messages in flight, with the checksums of their content.
     sent: BTreeMap<DirectId, u64>,
-    lanes: Lanes,
     pieces: Pieces,
 }
 
@@ -40,13 +39,9 @@ impl Outbox {
         self.prompt.push((to, message));
     }
 
-    /// Notes the outcome of a message. Returns false if another protocol sent it.
-    pub(crate) fn settle(&mut self, now: Instant, id: DirectId, result: Result<(), Undelivered>) -> bool {
-        let is_ours = self.sent.remove(&id).is_some();
-        if is_ours {
-            self.lanes.settled(now, id, result);
-        }
-        is_ours
+    /// Notes that a message has an outcome. Returns false if another protocol sent it.
+    pub(crate) fn settle(&mut self, id: DirectId) -> bool {
+        self.sent.remove(&id).is_some()
     }
 
     /// The number of messages to a member that have this checksum, and no outcome yet.
@@ -58,7 +53,6 @@ impl Outbox {
     /// Stops waiting for outcomes, which may be among events that are lost.
     pub(crate) fn forget_sent(&mut self) {
         self.sent.clear();
-        self.lanes = Lanes::default();
     }
 
     /// Drops the messages to a committee that is gone.
@@ -178,7 +172,7 @@ impl<M: Machine> Committee<M> {
             }
         }
         let is_long = bytes.len() > node.directs().max_len();
-        let is_blocked = is_long && self.outbox.lanes.is_blocked(now, to);
+        let is_blocked = is_long && matches!(node.stream_health(now, to), StreamHealth::Stalled | StreamHealth::Failed);
         // A member that may be of version 0.1.1 takes no pieces, so a frame is its only chance.
         let tries_whole = !is_blocked || !self.versions.is_new(to);
         if tries_whole && self.transmit(node, now, to, &bytes) {
@@ -220,9 +214,6 @@ impl<M: Machine> Committee<M> {
         let sent = node.send_to(now, to, PORT, bytes);
         if let Ok(id) = sent {
             self.outbox.sent.insert(id, content);
-            if is_frame {
-                self.outbox.lanes.sent(now, id);
-            }
         }
         !matches!(sent, Err(CommandError::TooLarge { .. }))
     }

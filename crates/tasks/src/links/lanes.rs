@@ -1,14 +1,14 @@
-//! The length of messages to each member. Many tasks share a frame of the stream lane, but only after a probe has shown
-//! that frames arrive: a firewall that drops streams must not cost a task a try.
+//! The length of messages to each member. Many tasks share a frame of the stream lane, but only after the node has seen
+//! frames arrive: a firewall that drops streams must not cost a task a try.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::BTreeSet;
 use alloc::vec;
-use core::time::Duration;
 
-use gossip_core::{Instant, Node, NodeId, Peer};
+use gossip_core::{Node, NodeId, Peer, StreamHealth};
 
 use crate::links::outbox::Sent;
 use crate::store::memory::LARGE;
+use crate::tasks::PORT;
 use crate::tasks::Tasks;
 use crate::wire::PROBE;
 
@@ -16,14 +16,6 @@ use crate::wire::PROBE;
 const FRAME: usize = 32 << 10;
 /// Room for the headers of a frame.
 const HEADERS: usize = 128;
-/// Time from one probe of a member, or from a message that was lost, to the next probe.
-const PROBE_INTERVAL: Duration = Duration::from_secs(60);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lane {
-    Frames,
-    DatagramsUntil(Instant),
-}
 
 #[derive(Debug)]
 pub(crate) struct Lanes {
@@ -32,7 +24,10 @@ pub(crate) struct Lanes {
     frame: usize,
     /// Length of the longest input or result that fits into one message.
     pub(crate) whole: usize,
-    members: BTreeMap<NodeId, Lane>,
+    /// The members whose frames arrive, as the node has said.
+    framed: BTreeSet<NodeId>,
+    /// The members that the node has to be asked about.
+    wanted: BTreeSet<NodeId>,
 }
 
 impl Lanes {
@@ -44,38 +39,47 @@ impl Lanes {
             datagram,
             frame: longest.min(FRAME).max(datagram),
             whole: LARGE.max(longest.saturating_sub(2 * HEADERS)),
-            members: BTreeMap::new(),
+            framed: BTreeSet::new(),
+            wanted: BTreeSet::new(),
         }
     }
 
     /// The length up to which a message to this member is filled.
     pub(crate) fn room(&self, to: NodeId) -> usize {
-        if self.members.get(&to) == Some(&Lane::Frames) { self.frame } else { self.datagram }
+        if self.framed.contains(&to) { self.frame } else { self.datagram }
     }
 
     pub(crate) fn probe_arrived(&mut self, to: NodeId) {
-        self.members.insert(to, Lane::Frames);
+        self.framed.insert(to);
     }
 
-    /// Notes that a message has not arrived. The stream lane may be the reason.
-    pub(crate) fn doubt(&mut self, now: Instant, to: NodeId) {
-        if let Some(lane @ Lane::Frames) = self.members.get_mut(&to) {
-            *lane = Lane::DatagramsUntil(now + PROBE_INTERVAL);
-        }
-    }
-
+    /// Fills no frames for this member until the node has been asked again.
     pub(crate) fn forget(&mut self, member: NodeId) {
-        self.members.remove(&member);
+        self.framed.remove(&member);
     }
 }
 
 impl Tasks {
     /// Notes that a message to this member had too little room.
     pub(crate) fn want_frames(&mut self, to: NodeId) {
-        let is_due = |lane: &Lane| matches!(lane, Lane::DatagramsUntil(until) if *until <= self.now);
-        if self.lanes.frame > self.lanes.datagram && self.lanes.members.get(&to).is_none_or(is_due) {
-            self.lanes.members.insert(to, Lane::DatagramsUntil(self.now + PROBE_INTERVAL));
-            self.outbox.notes.push_back((to, vec![PROBE; self.lanes.frame], Sent::Probe));
+        if self.lanes.frame > self.lanes.datagram && !self.lanes.framed.contains(&to) {
+            self.lanes.wanted.insert(to);
+        }
+    }
+
+    /// Asks the node about the members for which frames are wanted. Those with an untested lane get a probe.
+    pub(crate) fn choose_lanes<P: Peer>(&mut self, node: &mut Node<P>) {
+        while let Some(to) = self.lanes.wanted.pop_first() {
+            match node.stream_health(self.now, to) {
+                StreamHealth::Working => _ = self.lanes.framed.insert(to),
+                StreamHealth::Untested => {
+                    // If the node has no room for it, the next message that is too short asks again.
+                    if let Ok(id) = node.send_to(self.now, to, PORT, &vec![PROBE; self.lanes.frame]) {
+                        self.outbox.sent.insert(id, Sent::Probe);
+                    }
+                }
+                _ => {}
+            }
         }
     }
 }

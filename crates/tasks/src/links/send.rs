@@ -67,6 +67,7 @@ impl Tasks {
             self.send_parts();
             self.send_copies(node);
             self.send_long(node);
+            self.choose_lanes(node);
             let failed = self.send_notes(node);
             if failed.is_empty() && !self.owner.has_offers() && !core::mem::take(&mut self.transfers.has_new) {
                 break;
@@ -214,7 +215,7 @@ impl Tasks {
                 self.outbox.sent_copies(self.now, id, ids);
             }
             Err(CommandError::TooManyPending { .. }) => self.outbox.retry = Some(self.now + PAUSE),
-            Err(CommandError::TooLarge { .. }) if room > self.lanes.datagram => self.lanes.doubt(self.now, to),
+            Err(CommandError::TooLarge { .. }) if room > self.lanes.datagram => self.lanes.forget(to),
             Err(error) => {
                 self.outbox.copied(to, &ids, false);
                 if matches!(error, CommandError::TooLarge { .. }) {
@@ -285,7 +286,7 @@ impl Tasks {
 
     pub(crate) fn undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
         if matches!(failure, Failure::Silent | Failure::TooLarge) {
-            self.lanes.doubt(self.now, to);
+            self.lanes.forget(to);
         }
         // Several items have shared a frame, and each may fit into a datagram.
         let is_shared = match &sent {

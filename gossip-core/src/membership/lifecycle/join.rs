@@ -83,6 +83,19 @@ pub(in crate::membership) struct Joining<P> {
     stranger: Option<Stranger<P>>,
     /// The address of the last member that was asked because this node has missed its restart.
     restarted: Option<P>,
+    pub(in crate::membership) company: Company,
+}
+
+/// The other live members of this node, when it last asked a contact.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::membership) enum Company {
+    /// There were none, at so many questions in a row.
+    None {
+        questions: u8,
+    },
+    /// None of them was heard.
+    Unheard,
+    Heard,
 }
 
 /// An unknown node that probes this one.
@@ -96,7 +109,15 @@ struct Stranger<P> {
 
 impl<P: Peer> Joining<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { contacts: Vec::new(), turn: 0, next: None, questions: 0, stranger: None, restarted: None }
+        Self {
+            contacts: Vec::new(),
+            turn: 0,
+            next: None,
+            questions: 0,
+            stranger: None,
+            restarted: None,
+            company: Company::None { questions: 0 },
+        }
     }
 
     pub(in crate::membership) fn add(

@@ -1,18 +1,13 @@
 //! Members that can be reached over the stream lane. Each packet says whether its sender takes frames, and the
 //! transport reports addresses that it could not reach.
 
-use core::time::Duration;
-
 use crate::membership::Membership;
 use crate::membership::table::Table;
 use crate::membership::table::row::{Frames, MemberIndex};
+use crate::path::Stream;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
-
-/// How long a member gets datagrams after the transport could not reach it over the stream lane. Direct messages that
-/// fit no datagram have no other way, so they do not pause.
-const STREAM_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 impl<P: Peer> Membership<P> {
     /// Notes whether a member takes frames, as a packet says. The packet counts only from the member's own address.
@@ -28,8 +23,8 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn no_stream(&self, cx: &mut Cx<'_, P>, addr: &P) {
         if let Some(index) = cx.table.find_addr(addr) {
             if cx.table.row(index).frames != Frames::No {
-                cx.table.row_mut(index).frames = Frames::Again;
-                cx.table.notes_mut(index).trouble_mut().frames_again = cx.now + STREAM_RETRY_DELAY;
+                cx.table.row_mut(index).frames = Frames::Yes;
+                cx.table.stream_mut(index).handle_refused(cx.now);
             }
         }
     }
@@ -38,10 +33,14 @@ impl<P: Peer> Membership<P> {
 impl<P: Peer> Table<P> {
     /// Whether large packets can go to this member as frames.
     pub(crate) fn takes_frames(&self, index: MemberIndex, now: Instant) -> bool {
-        match self.row(index).frames {
-            Frames::Unheard | Frames::No => false,
-            Frames::Yes => true,
-            Frames::Again => self.notes(index).trouble().is_none_or(|trouble| trouble.frames_again <= now),
-        }
+        self.row(index).frames == Frames::Yes && self.stream(index).is_none_or(|stream| !stream.is_refused(now))
+    }
+
+    pub(crate) fn stream(&self, index: MemberIndex) -> Option<&Stream> {
+        self.notes(index).trouble().map(|trouble| &trouble.stream)
+    }
+
+    pub(crate) fn stream_mut(&mut self, index: MemberIndex) -> &mut Stream {
+        &mut self.notes_mut(index).trouble_mut().stream
     }
 }

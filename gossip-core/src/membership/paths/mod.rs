@@ -3,16 +3,15 @@
 #[cfg_attr(not(feature = "coordinates"), path = "coordinates_off.rs")]
 pub(super) mod coordinates;
 pub(super) mod frames;
-mod lag;
 pub(super) mod narrow;
 mod relayed;
 
 use core::time::Duration;
 
-use self::lag::{Answer, Lag};
 use crate::membership::table::Table;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::path::RoundTrip;
+use crate::path::lag::{self, Answer, Lag};
 use crate::peer::Peer;
 use crate::time::Instant;
 

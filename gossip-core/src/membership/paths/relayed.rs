@@ -4,6 +4,7 @@ use gossip_collections::SmallVec;
 
 use crate::identity::NodeId;
 use crate::lane::Lane;
+use crate::membership::lifecycle::join::Company;
 use crate::membership::table::row::{Frames, MemberIndex, Row};
 use crate::membership::{Intent, ME, Membership, Status, Table};
 use crate::peer::Peer;
@@ -51,7 +52,9 @@ impl<P: Peer> Membership<P> {
 
     /// Whether a join is for any generation at an address. A sealed packet for a former one cannot be opened.
     pub(crate) fn joins_any_life(&self, table: &Table<P>, contact: &P) -> bool {
-        table.signals.lacks_datagrams || table.signals.joins_deaf || self.joining.has_restarted(contact)
+        table.connectivity.lacks_datagrams()
+            || self.joining.company == Company::Unheard
+            || self.joining.has_restarted(contact)
     }
 
     pub(crate) fn awaits_cookie(&self, contact: &P) -> bool {
@@ -60,12 +63,21 @@ impl<P: Peer> Membership<P> {
 
     /// Repeats the question to a contact over the stream lane, if datagrams may not pass.
     pub(in crate::membership) fn join_by_stream(&mut self, cx: &mut Cx<'_, P>, contact: &P) {
-        let (is_alone, has_stream) = (cx.table.live().len() == 1, cx.config.transport.stream.is_some());
-        let is_deaf = has_stream && !is_alone && self.is_deaf(cx);
-        let signals = &mut cx.table.signals;
-        signals.lonely_joins = if is_alone { signals.lonely_joins.saturating_add(1) } else { 0 };
-        signals.joins_deaf = is_deaf;
-        if has_stream && (signals.lonely_joins > DATAGRAM_JOINS || signals.lacks_datagrams || is_deaf) {
+        let has_stream = cx.config.transport.stream.is_some();
+        self.joining.company = match self.joining.company {
+            Company::None { questions } if cx.table.live().len() == 1 => {
+                Company::None { questions: questions.saturating_add(1) }
+            }
+            _ if cx.table.live().len() == 1 => Company::None { questions: 1 },
+            _ if has_stream && self.is_deaf(cx) => Company::Unheard,
+            _ => Company::Heard,
+        };
+        let doubts_datagrams = match self.joining.company {
+            Company::None { questions } => questions > DATAGRAM_JOINS,
+            Company::Unheard => true,
+            Company::Heard => false,
+        };
+        if has_stream && (doubts_datagrams || cx.table.connectivity.lacks_datagrams()) {
             let to = Target { lane: Lane::Stream, ..Target::to(contact.clone()) };
             self.intents.push(cx.stats, to, Intent::Join { cookie: 0 });
         }

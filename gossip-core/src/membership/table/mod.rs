@@ -15,11 +15,13 @@ use gossip_collections::{HashTable, SmallVec};
 
 use self::buckets::{Bucket, LOG_BUCKETS};
 use self::notes::Notes;
-use self::row::{Frames, ME, MemberIndex, NONE, Row};
+use self::row::{ME, MemberIndex, NONE, Row};
 use crate::identity::{Identity, NodeId};
 use crate::membership::detection::loss::Loss;
 use crate::membership::paths::Typical;
 use crate::membership::{Claim, Record, Status};
+use crate::path::Stream;
+use crate::path::connectivity::Connectivity;
 use crate::peer::Peer;
 use crate::random::{MapHasher, Rng};
 use crate::relay::Signals;
@@ -63,6 +65,7 @@ pub(crate) struct Table<P> {
     /// A member that long packets may not reach.
     pub(super) doubted_path: Option<MemberIndex>,
     pub(crate) signals: Signals<P>,
+    pub(crate) connectivity: Connectivity,
 }
 
 impl<P: Peer> Table<P> {
@@ -90,6 +93,7 @@ impl<P: Peer> Table<P> {
             recent_at: 0,
             doubted_path: None,
             signals: Signals::new(),
+            connectivity: Connectivity::default(),
         };
         table.insert(&Record { member: me, incarnation: 0, claim: Claim::Alive, addr, profile: 0 }, Status::Alive);
         table
@@ -138,9 +142,11 @@ impl<P: Peer> Table<P> {
             }
         }
         let known = self.row(index);
-        if known.frames == Frames::Again && (known.member != record.member || !known.status.is_live()) {
-            // The member could not be reached because it was away.
-            self.row_mut(index).frames = Frames::Yes;
+        if known.member != record.member || !known.status.is_live() {
+            // Frames may have failed because the member was away.
+            if let Some(trouble) = self.notes_mut(index).trouble_mut_if() {
+                trouble.stream = Stream::default();
+            }
         }
         let known = self.row(index);
         let short = if known.member == record.member { known.short } else { self.key.short(record.member) };

@@ -10,7 +10,7 @@ use crate::membership::detection::allowance::Allowance;
 use crate::membership::detection::checks;
 use crate::membership::detection::lenience::Lenience;
 use crate::membership::paths::coordinates::PackedCoordinate;
-use crate::path::RoundTrip;
+use crate::path::{RoundTrip, Stream};
 use crate::time::Instant;
 
 /// Metadata, hints and zone of a member.
@@ -59,8 +59,8 @@ pub(in crate::membership) struct Trouble {
     pub(in crate::membership) suspicions: Allowance,
     /// When the member last answered although others reported it down.
     pub(in crate::membership) dismissed: Option<Instant>,
-    /// When frames are sent to the member again.
-    pub(in crate::membership) frames_again: Instant,
+    /// The stream lane to the member, once it was refused or has carried a direct message.
+    pub(in crate::membership) stream: Stream,
     /// Why the member is down.
     pub(in crate::membership) verdict: Option<Box<Verdict>>,
 }

@@ -56,7 +56,7 @@ pub struct Verdict {
     pub at: Instant,
 }
 
-/// Whether a member can be reached over the stream lane.
+/// Whether a member says that it has a stream lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::membership) enum Frames {
     /// No packet has arrived from the member yet.
@@ -65,8 +65,6 @@ pub(in crate::membership) enum Frames {
     No,
     /// The member takes frames, as far as is known.
     Yes,
-    /// The member takes frames, but the transport could not reach it. Its notes say when the next attempt is due.
-    Again,
 }
 
 /// A member. The row fits into one cache line if addresses are short.

@@ -1,8 +1,10 @@
 //! Packets that take another way than the address in their member's record. `relay/` chooses the way. This file
 //! unpacks those that arrive, and `send` packs and queues those that leave.
 
+mod hooks;
 mod send;
 
+pub(super) use self::hooks::RelayHooks;
 pub(super) use self::send::{Detour, ENVELOPE, write_via};
 use super::Node;
 use crate::error::PacketError;
@@ -67,6 +69,9 @@ impl<P: Peer> Node<P> {
     /// Tests the direct path to a live member now. If it works, it replaces a relay. The member notes the test even if
     /// its answer is lost: see [`Node::tested_by`].
     pub fn test_direct_path(&mut self, now: Instant, id: NodeId) {
+        if self.relay_hooks.is_none() {
+            return;
+        }
         let cx = &mut self.shared.cx(now);
         if let Some(row) = cx.table.find(id).filter(|row| *row != ME && cx.table.live_row(*row).is_some()) {
             self.relay.test_addresses(cx, row, 0, true);
@@ -84,17 +89,31 @@ impl<P: Peer> Node<P> {
         self.relay.is_guest(addr)
     }
 
+    /// The calls of the relay layer, if it has any state.
+    #[inline]
+    pub(super) fn active_relay(&self) -> Option<&'static RelayHooks<P>> {
+        self.relay_hooks.filter(|_| self.relay.is_active())
+    }
+
     #[inline]
     pub(super) fn run_relay(&mut self, now: Instant) {
-        if self.relay.is_active() {
-            self.shared.advance(now);
-            let has_room = self.has_room();
-            self.relay.handle_timeout(&mut self.shared.cx(now), &mut self.membership, has_room);
+        if let Some(hooks) = self.active_relay() {
+            (hooks.handle_relay_timeout)(self, now);
         }
     }
 
+    fn handle_relay_timeout(&mut self, now: Instant) {
+        self.shared.advance(now);
+        let has_room = self.has_room();
+        self.relay.handle_timeout(&mut self.shared.cx(now), &mut self.membership, has_room);
+    }
+
+    fn settle_relay(&mut self, now: Instant) {
+        self.relay.settle(&mut self.shared.cx(now));
+    }
+
     /// Reads the sections of this layer, and learns the way back to the sender.
-    pub(super) fn receive(&mut self, now: Instant, received: &Received<'_, P>) -> Rest<P> {
+    fn receive(&mut self, now: Instant, received: &Received<'_, P>) -> Rest<P> {
         let Received { packet, len, from, lane, relay, row, origin } = *received;
         let cx = &mut self.shared.cx(now);
         if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
@@ -189,7 +208,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Handles the packet that was inside the last one.
-    pub(super) fn deliver(&mut self, now: Instant) -> Result<(), PacketError> {
+    fn deliver(&mut self, now: Instant) -> Result<(), PacketError> {
         let Some((row, relay, lane)) = self.relay.delivery.take() else { return Ok(()) };
         let (from, mut inner) = (self.shared.table.row(row).addr.clone(), core::mem::take(&mut self.relay.inner));
         let handled = self.handle_sections(now, lane, &from, &mut inner, Some((row, relay)));

@@ -29,12 +29,7 @@ pub(in crate::node) struct Detour<P> {
 
 impl<P: Peer> Node<P> {
     /// Chooses the way for a packet. `None` means that it goes as it would without this layer.
-    pub(in crate::node) fn plan(
-        &mut self,
-        to: &mut Target<P>,
-        is_join: bool,
-        asks_profiles: bool,
-    ) -> Option<Detour<P>> {
+    pub(super) fn plan(&mut self, to: &mut Target<P>, is_join: bool, asks_profiles: bool) -> Option<Detour<P>> {
         let cx = &mut self.shared.cx(Instant::ZERO);
         let at_hand = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
         let mut row = at_hand.or_else(|| cx.table.find_addr(&to.addr)).filter(|row| *row != ME && !is_join);
@@ -58,7 +53,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Sends a finished packet by its way. Returns the address if it can leave now, on the lane that it was made for.
-    pub(in crate::node) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
+    pub(super) fn divert(&mut self, detour: Detour<P>, lane: Lane, packet: &[u8]) -> Option<P> {
         match (detour.way, detour.row) {
             (Way::At(addr, taken), _) if taken == lane => return Some(addr),
             (Way::At(addr, taken), _) => self.queue(addr, taken, packet),
@@ -197,7 +192,7 @@ impl<P: Peer> Node<P> {
 
     /// Takes a queued packet. Long datagrams for others wait for the uplink, and take turns with this node's own
     /// packets unless it `is_idle`.
-    pub(in crate::node) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
+    pub(super) fn poll_queued(&mut self, lane: Lane, buf: &mut [u8], is_idle: bool) -> Option<Transmit<P>> {
         while let Some(test) = self.relay.tests.pop_front() {
             self.send_test(test);
         }

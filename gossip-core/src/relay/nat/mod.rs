@@ -12,6 +12,7 @@ use super::{Relay, put_first};
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership, Table};
+use crate::path::connectivity::Observation;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::{Instant, earliest};
@@ -198,7 +199,12 @@ impl<P: Peer> Relay<P> {
         nat.relays.sort_by_key(Kept::rank);
         nat.relays.iter_mut().take(RELAYS).for_each(|relay| relay.wanted = cx.now);
         let is_lost = nat.relays.is_empty() && nat.look.is_some_and(|(round, _)| round >= DATAGRAM_ROUNDS);
-        cx.table.signals.lacks_datagrams = nat.is_stream_only || nat.is_hidden && is_lost;
+        let lacks_datagrams = nat.is_stream_only || nat.is_hidden && is_lost;
+        cx.table.connectivity.observe(if lacks_datagrams {
+            Observation::DatagramsFail
+        } else {
+            Observation::DatagramsPass
+        });
         if nat.publish_at.take_if(|at| *at <= cx.now).is_some() {
             self.publish(cx, membership);
         }
@@ -319,7 +325,8 @@ impl<P: Peer> Relay<P> {
         if lane == Lane::Stream && !was_stream_only {
             self.routes.values_mut().for_each(|ways| (ways.is_direct, ways.bound[0]) = (false, None));
         }
-        (self.knows_hidden, cx.table.signals.uses_relays) = (true, true);
+        self.knows_hidden = true;
+        cx.table.connectivity.observe(Observation::RelayNeeded);
         self.wake(now);
     }
 

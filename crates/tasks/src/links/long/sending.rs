@@ -201,7 +201,7 @@ impl Tasks {
                 }
                 refused => {
                     if let Some(Err(CommandError::TooLarge { .. })) = refused {
-                        self.lanes.doubt(self.now, to);
+                        self.lanes.forget(to);
                     }
                     self.transfers.retry = Some(self.now + PAUSE);
                     return;

@@ -6,16 +6,16 @@ use core::time::Duration;
 use crate::time::Instant;
 
 /// Shortest round trip that may be a lag. The timeouts that follow from shorter ones do no harm.
-pub(super) const LATE: Duration = Duration::from_secs(1);
+pub(crate) const LATE: Duration = Duration::from_secs(1);
 /// Number of late answers in a row that make a lag. They cover a turn of the observers, so slow members are no lag.
 const LATE_ANSWERS: u8 = 6;
 /// Number of answers in a row that end a lag, and how many times faster each must be than all answers during it.
 const EARLY_ANSWERS: u8 = 3;
-pub(super) const SPEEDUP: u32 = 4;
+pub(crate) const SPEEDUP: u32 = 4;
 
 /// The meaning of an answer for the estimates of paths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(crate) enum Answer {
     Current,
     /// The answer was delayed by a lag that seems to be over.
     Outdated,
@@ -24,7 +24,7 @@ pub(super) enum Answer {
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Lag {
+pub(crate) struct Lag {
     /// Number of late answers since the last full run of them, and their shortest round trip.
     late: u8,
     shortest: Duration,
@@ -39,7 +39,7 @@ pub(super) struct Lag {
 }
 
 impl Lag {
-    pub(super) fn answered(&mut self, now: Instant, rtt: Duration) -> Answer {
+    pub(crate) fn answered(&mut self, now: Instant, rtt: Duration) -> Answer {
         let sent = now.saturating_sub(rtt);
         // A node that catches up reads a burst of ever younger answers. Only later pings measure the paths.
         if rtt * SPEEDUP < self.delay && sent >= self.heard {

@@ -1,0 +1,40 @@
+//! How this node is connected to its cluster. The relay layer observes it, and all protocols read it.
+
+/// The means by which this node reaches others.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Connectivity {
+    /// No relay was ever needed.
+    #[default]
+    Direct,
+    /// This node has used a relay, or knows a member that needs one.
+    Relayed,
+    /// Its datagrams get no answers, so it has only the stream lane.
+    StreamOnly,
+}
+
+/// An observation of the relay layer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Observation {
+    RelayNeeded,
+    DatagramsFail,
+    DatagramsPass,
+}
+
+impl Connectivity {
+    /// Makes a transition. None leads back to `Direct`: a network that needed relays once may need them again.
+    pub(crate) fn observe(&mut self, observation: Observation) {
+        *self = match (*self, observation) {
+            (_, Observation::DatagramsFail) => Self::StreamOnly,
+            (Self::Direct, Observation::RelayNeeded) | (Self::StreamOnly, Observation::DatagramsPass) => Self::Relayed,
+            (unchanged, _) => unchanged,
+        };
+    }
+
+    pub(crate) fn uses_relays(self) -> bool {
+        self != Self::Direct
+    }
+
+    pub(crate) fn lacks_datagrams(self) -> bool {
+        self == Self::StreamOnly
+    }
+}
