@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures_lite::future::or;
 use gossip_committee::Answer;
 use gossip_committee::registry::{ClaimId, Held, Lock, Name, Reply};
 use gossip_core::Peer;
@@ -34,14 +35,15 @@ impl State {
         self.lease.and_then(|lease| lease.until.checked_sub(suspended.saturating_sub(lease.suspended)))
     }
 
-    fn held(&self, suspended: Duration) -> Held {
-        let is_valid = self.valid_until(suspended).is_some_and(|until| until > Instant::now());
+    fn held(&self, now: Instant, suspended: Duration) -> Held {
+        let is_valid = self.valid_until(suspended).is_some_and(|until| until > now);
         if matches!(self.held, Held::Granted(_)) && !is_valid { Held::Ended } else { self.held }
     }
 
-    /// Returns whether there is news. The lease is none for a waiter: each command of this member renews it. A claim that has ended stays so: its holder may have given up already.
-    pub(crate) fn update(&mut self, held: Held, lease: Option<Lease>) -> bool {
-        let held = if self.held(suspended()) == Held::Ended { Held::Ended } else { held };
+    /// Returns whether there is news. The lease is no news for a waiter: each command of this member renews it. A claim
+    /// that has ended stays so: its holder may have given up already.
+    pub(crate) fn update(&mut self, now: Instant, held: Held, lease: Option<Lease>) -> bool {
+        let held = if self.held(now, suspended()) == Held::Ended { Held::Ended } else { held };
         let lease = lease.filter(|lease| self.lease.is_none_or(|old| old.end != lease.end));
         self.lease = lease.or(self.lease);
         std::mem::replace(&mut self.held, held) != held || lease.is_some() && held != Held::Waiting
@@ -85,7 +87,7 @@ impl<P: Peer> CommitteeHandle<P> {
 impl<P: Peer> Claim<P> {
     /// The state of the claim. Once the lease of this member is over, the claim has ended.
     pub fn state(&self) -> Held {
-        self.state.borrow().held(suspended())
+        self.state.borrow().held(self.committee.shared.clock.now(), suspended())
     }
 
     /// The fencing token, while the claim has the lock or the role. Storage that refuses lower tokens than it has seen is
@@ -100,9 +102,21 @@ impl<P: Peer> Claim<P> {
         self.state.borrow().valid_until(suspended())
     }
 
-    /// Waits until [`Self::state`] has changed, or the [`Self::valid_until`] of a holder. Cancel safe.
+    /// Waits until [`Self::state`] has changed, or the [`Self::valid_until`] of a holder. The end of a lease comes in
+    /// time even if the tasks of the member do not run. Cancel safe.
     pub async fn changed(&mut self) {
-        _ = self.state.changed().await;
+        self.changed_since(self.state()).await;
+    }
+
+    /// Takes the state that the caller has seen, because the lease may have ended since.
+    async fn changed_since(&mut self, seen: Held) {
+        let clock = &self.committee.shared.clock;
+        let end = self.valid_until().filter(|_| matches!(seen, Held::Granted(_)));
+        let news = async { _ = self.state.changed().await };
+        match end {
+            Some(end) => or(news, clock.sleep(end.saturating_duration_since(clock.now()))).await,
+            None => news.await,
+        }
     }
 
     /// Waits until the claim has the lock or the role, and returns its token. `None` if the claim ended first. Cancel safe.
@@ -115,8 +129,8 @@ impl<P: Peer> Claim<P> {
 
     /// Waits until the claim has ended. Cancel safe.
     pub async fn ended(&mut self) {
-        while self.state() != Held::Ended {
-            self.changed().await;
+        while let seen @ (Held::Waiting | Held::Granted(_)) = self.state() {
+            self.changed_since(seen).await;
         }
     }
 
@@ -151,7 +165,8 @@ mod tests {
         let (second, end) = (Duration::from_secs(1), gossip_core::Instant::ZERO);
         let lease = Lease { end, until: Instant::now() + 600 * second, suspended: 5 * second };
         let state = State { held: Held::Granted(4), lease: Some(lease) };
-        assert_eq!((state.held(5 * second), state.held(605 * second)), (Held::Granted(4), Held::Ended));
+        assert_eq!(state.held(Instant::now(), 5 * second), Held::Granted(4));
+        assert_eq!(state.held(Instant::now(), 605 * second), Held::Ended);
         assert_eq!(state.valid_until(7 * second), Some(lease.until - 2 * second));
     }
 }

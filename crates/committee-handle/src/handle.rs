@@ -12,6 +12,7 @@ use gossip_handle::Handle;
 use gossip_store::Log;
 use tokio::sync::watch;
 
+use crate::clock::{LeaseClock, SystemClock};
 use crate::error::Error;
 use crate::shared::Shared;
 use crate::worker::run;
@@ -62,7 +63,15 @@ impl<P: Peer> CommitteeHandle<P> {
     ///
     /// `host` locks client and node, and calls its argument once, also after the node is closed.
     pub fn hosted(host: impl Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync + 'static) -> Self {
-        Self { shared: Arc::new(Shared::new(Box::new(host))) }
+        Self::hosted_with_clock(host, SystemClock)
+    }
+
+    /// As [`Self::hosted`], for a node that runs in virtual time.
+    pub fn hosted_with_clock(
+        host: impl Fn(&mut dyn FnMut(&mut Client, &mut Node<P>, Instant)) + Send + Sync + 'static,
+        clock: impl LeaseClock,
+    ) -> Self {
+        Self { shared: Arc::new(Shared::new(Box::new(host), Box::new(clock))) }
     }
 
     /// Hands news of a [hosted](Self::hosted) client to those that wait for them. The client must not be locked.

@@ -2,12 +2,14 @@
 
 mod calls;
 mod claim;
+mod clock;
 mod error;
 mod handle;
 mod shared;
 mod worker;
 
 pub use claim::Claim;
+pub use clock::{LeaseClock, SystemClock};
 pub use error::Error;
 pub use gossip_committee::registry::Held;
 pub use gossip_handle::suspended;

@@ -10,6 +10,7 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 use tokio::sync::{oneshot, watch};
 
 use crate::claim::{Lease, State};
+use crate::clock::LeaseClock;
 use crate::error::Error;
 use crate::suspended;
 
@@ -18,6 +19,7 @@ type Outcome = Result<Answer<Reply>, Error>;
 
 pub(crate) struct Shared<P: Peer> {
     host: Box<Host<P>>,
+    pub(crate) clock: Box<dyn LeaseClock>,
     pub(crate) me: NodeId,
     /// Changes with each decision. False once the handle is closed.
     pub(crate) changed: watch::Sender<bool>,
@@ -43,11 +45,11 @@ impl Callers {
 }
 
 impl<P: Peer> Shared<P> {
-    pub(crate) fn new(host: Box<Host<P>>) -> Self {
+    pub(crate) fn new(host: Box<Host<P>>, clock: Box<dyn LeaseClock>) -> Self {
         let mut me = NodeId::from_bytes([0; 16]);
         host(&mut |_, node, _| me = node.identity().id);
         let (callers, told) = (Mutex::new(Some(Callers::default())), Mutex::new(suspended()));
-        Self { host, me, changed: watch::Sender::new(true), callers, told }
+        Self { host, clock, me, changed: watch::Sender::new(true), callers, told }
     }
 
     pub(crate) fn with<R>(&self, f: impl FnOnce(&mut Client, &mut Node<P>, Instant) -> R) -> R {
@@ -97,20 +99,21 @@ impl<P: Peer> Shared<P> {
             return;
         }
         // Read before the node's clock, so that the lease can only come out shorter.
-        let (before, suspended) = (std::time::Instant::now(), suspended());
+        let before = self.clock.now();
+        let suspended = suspended();
         let (held, lease): (Vec<Held>, _) = self.with(|client, _, now| {
             let lease = client.valid_until().map(|end| Lease { end, until: before + end.since(now), suspended });
             (callers.claims.keys().map(|number| client.held(*number, now)).collect(), lease)
         });
         for (to, held) in callers.claims.values().zip(held) {
-            to.send_if_modified(|state| state.update(held, lease));
+            to.send_if_modified(|state| state.update(self.clock.now(), held, lease));
         }
     }
 
     /// Ends all waiting, because there will be no more news.
     pub(crate) fn close(&self) {
         for to in lock(&self.callers).take().unwrap_or_default().claims.values() {
-            to.send_if_modified(|state| state.update(Held::Ended, None));
+            to.send_if_modified(|state| state.update(self.clock.now(), Held::Ended, None));
         }
         self.changed.send_replace(false);
     }

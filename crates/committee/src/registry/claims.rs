@@ -19,6 +19,9 @@ const RENEWAL: Duration = Duration::from_millis(LEASE_MS / 3);
 const MAX_LEAD: Duration = Duration::from_millis(LEASE_MS / 4);
 /// The numbers of claims begin at a multiple of this in each generation that inherits a session.
 const NUMBERS: u64 = 1 << 32;
+/// Number of undecided claims that were given up, from which on further claims wait before they are asked for. Without
+/// a majority, a caller that claims and gives up in a loop would otherwise fill the queue of commands.
+const MAX_ABANDONED: usize = 16;
 
 /// The state of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +68,8 @@ pub(super) struct Claims {
     /// Claims to give up, by the time from which on that is allowed and their number in the registry.
     /// Later claims go first, so that a release does not hand the lock to one of them.
     releases: BTreeMap<(Instant, Reverse<u64>), Name>,
+    /// Claims that were given up while their command was in flight.
+    abandoned: BTreeSet<u64>,
     /// Once the member stops: the claims that have no place in a queue any more. They wait until the end.
     withdrawn: Option<BTreeSet<u64>>,
     /// Whether a [`Command::Renew`] is in flight. Other commands renew the lease too, but may wait behind writes.
@@ -92,6 +97,7 @@ impl Claims {
             open: BTreeMap::new(),
             unasked: VecDeque::new(),
             releases: BTreeMap::new(),
+            abandoned: BTreeSet::new(),
             withdrawn: None,
             is_renewing: false,
             renew_at: now,
@@ -179,6 +185,9 @@ impl Claims {
             return self.unasked.remove(index).map(|(_, ticket, _)| ticket);
         }
         self.releases.insert((now, Reverse(self.id(number)?.number)), open.name);
+        if !open.is_placed {
+            self.abandoned.insert(number);
+        }
         None
     }
 
@@ -226,6 +235,9 @@ impl Claims {
             let release = Command::Release { life, number, name: first.get().clone() };
             return ask(&release, renewal).then(|| first.remove()).is_some();
         }
+        if self.abandoned.len() >= MAX_ABANDONED {
+            return false;
+        }
         let Some((own, ticket, note)) = self.unasked.front() else { return false };
         let (Some(id), Some(open)) = (self.id(*own), self.open.get(own)) else { return false };
         let claim = Command::Claim { life, number: id.number, name: open.name.clone(), note: note.clone() };
@@ -256,6 +268,7 @@ impl Claims {
             self.until = self.until.max(Some(renewal.at + VALID));
         }
         let Some((number, _)) = renewal.claim else { return };
+        self.abandoned.remove(&number);
         if is_done == Some(false) {
             self.end(number);
         } else if let Some(open) = self.open.get_mut(&number) {
@@ -297,6 +310,7 @@ impl Claims {
         let asked = self.open.keys().filter(|number| self.unasked.iter().all(|(other, ..)| other != *number));
         asked.copied().collect::<Vec<_>>().into_iter().for_each(|number| self.end(number));
         self.releases.clear();
+        self.abandoned.clear();
         (self.session, self.until) = (None, None);
     }
 

@@ -105,6 +105,8 @@ pub enum ClientNews {
     Holding,
     /// The state, the seats, the mode or the lease have changed.
     Changed,
+    /// The state was replaced as a whole. No [`Self::Decided`] tells what has changed.
+    Restored,
 }
 
 impl Client {
@@ -450,8 +452,14 @@ impl Client {
                 changes.iter().for_each(|change| self.claims.apply(change));
                 self.news.push_back(ClientNews::Decided(moment, changes));
             }
-            News::Restored => self.compare(now),
-            News::Replaced => self.claims.end_all(),
+            News::Restored => {
+                self.compare(now);
+                self.news.push_back(ClientNews::Restored);
+            }
+            News::Replaced => {
+                self.claims.end_all();
+                self.news.push_back(ClientNews::Restored);
+            }
             News::Mode(_) => {}
         }
     }
