@@ -37,7 +37,7 @@ impl Runtime for Tokio {
     }
 
     fn timer(&self, at: Instant) -> SleepUntil {
-        SleepUntil(Box::pin(sleep_until(at.into())))
+        SleepUntil { at, sleep: Box::pin(sleep_until(by_tokio_clock(at))) }
     }
 
     fn spawn(&self, work: Work) {
@@ -100,14 +100,27 @@ impl Stream for Connection {
     }
 }
 
-pub(crate) struct SleepUntil(Pin<Box<Sleep>>);
+pub(crate) struct SleepUntil {
+    at: Instant,
+    sleep: Pin<Box<Sleep>>,
+}
+
+/// Converts a deadline of the system's clock. tokio's clock runs ahead of it in a test with paused time, and a deadline
+/// that kept its value would always be due there.
+fn by_tokio_clock(at: Instant) -> tokio::time::Instant {
+    let rest = at.saturating_duration_since(Instant::now());
+    tokio::time::Instant::now() + rest
+}
 
 impl Timer for SleepUntil {
     fn reset(&mut self, at: Instant) {
-        self.0.as_mut().reset(at.into());
+        if at != self.at || self.sleep.is_elapsed() {
+            self.at = at;
+            self.sleep.as_mut().reset(by_tokio_clock(at));
+        }
     }
 
     fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.0.as_mut().poll(cx)
+        self.sleep.as_mut().poll(cx)
     }
 }
