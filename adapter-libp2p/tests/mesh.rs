@@ -8,6 +8,18 @@ mod transport;
 #[path = "../../gossip-mesh/tests/program.rs"]
 mod program;
 
+use std::time::Duration;
+
+use futures_lite::StreamExt as _;
+use gossip_mesh::BoxError;
+use libp2p::core::transport::MemoryTransport;
+use libp2p::core::upgrade::Version;
+use libp2p::identity::Keypair;
+use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
+use libp2p::{Multiaddr, PeerId, Swarm, Transport as _, identify, noise, yamux};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
 mod imports {
     pub(super) use super::transport::{Mesh, OverLibp2p};
 }
@@ -15,4 +27,84 @@ mod imports {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_program_of_the_other_transports_runs_with_other_imports() {
     program::program().await.unwrap();
+}
+
+#[derive(NetworkBehaviour)]
+struct Protocols {
+    mesh: transport::Behaviour,
+    identify: identify::Behaviour,
+}
+
+/// A member in a swarm whose transport is in memory.
+struct Application {
+    mesh: transport::Mesh,
+    address: Multiaddr,
+    /// The peers that the swarm's other protocol has identified.
+    identified: mpsc::UnboundedReceiver<PeerId>,
+    dials: mpsc::UnboundedSender<Multiaddr>,
+    swarm: JoinHandle<()>,
+}
+
+async fn application(name: &str, contacts: &[&Multiaddr]) -> Result<Application, BoxError> {
+    let key = Keypair::generate_ed25519();
+    let settings = gossip_mesh::Mesh::builder(name).join(contacts);
+    let (mesh, behaviour) = transport::start_in_swarm(settings, key.public().to_peer_id()).await?;
+
+    let memory = MemoryTransport::new().upgrade(Version::V1).authenticate(noise::Config::new(&key)?);
+    let identify = identify::Behaviour::new(identify::Config::new("/shop/1".into(), key.public()));
+    let mut swarm = Swarm::new(
+        memory.multiplex(yamux::Config::default()).boxed(),
+        Protocols { mesh: behaviour, identify },
+        key.public().to_peer_id(),
+        libp2p::swarm::Config::with_tokio_executor(),
+    );
+    swarm.listen_on("/memory/0".parse()?)?;
+    let address = loop {
+        if let Some(SwarmEvent::NewListenAddr { address, .. }) = swarm.next().await {
+            break address;
+        }
+    };
+
+    let (identified_tx, identified) = mpsc::unbounded_channel();
+    let (dials, mut to_dial) = mpsc::unbounded_channel::<Multiaddr>();
+    let swarm = tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                Some(address) = to_dial.recv() => swarm.dial(address).unwrap(),
+                event = swarm.next() => {
+                    if let Some(SwarmEvent::Behaviour(ProtocolsEvent::Identify(identify::Event::Received { peer_id, .. }))) = event {
+                        _ = identified_tx.send(peer_id);
+                    }
+                }
+            }
+        }
+    });
+    Ok(Application { mesh, address, identified, dials, swarm })
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_runs_in_the_swarm_of_the_application() {
+    let test = async {
+        let mut a = application("a", &[]).await?;
+        let b = application("b", &[&a.address]).await?;
+        let c = application("c", &[&b.address]).await?;
+        c.mesh.ready().await?;
+        a.mesh.work("upper", 1, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
+        assert_eq!(c.mesh.submit("upper", "x").await?.result().await?, "X");
+        a.mesh.found_committee(["a", "b", "c"]).await?;
+        drop(c.mesh.lock("backup").await?);
+
+        // The swarm outlives its member.
+        a.mesh.leave().await;
+        let d = application("d", &[]).await?;
+        let newcomer = PeerId::from(d.mesh.members().list()[0].addr);
+        a.dials.send(d.address)?;
+        while a.identified.recv().await != Some(newcomer) {}
+
+        // A member does not outlive its swarm.
+        b.swarm.abort();
+        assert!(b.mesh.stopped().await.is_err());
+        Ok::<(), BoxError>(())
+    };
+    tokio::time::timeout(Duration::from_secs(120), test).await.unwrap().unwrap();
 }

@@ -15,7 +15,18 @@ pub(crate) fn failure(error: Error) -> Failure {
         _ => Failure::failed(error.message),
     };
     let failure = if error.cause == Some(Cause::OwnAddress) { failure.of_kind(Kind::OwnAddress) } else { failure };
-    Failure { hint: error.hint, ..failure }
+    Failure { hint: error.cause.and_then(hint_with_flags).map(String::from).or(error.hint), ..failure }
+}
+
+/// The library knows no flags, so its hints are less exact than these.
+fn hint_with_flags(cause: Cause) -> Option<&'static str> {
+    match cause {
+        Cause::DirectoryInUse => Some("stop it, or give each agent its own folder with --data-dir"),
+        Cause::OtherName => Some("leave --name out, or give each member its own folder"),
+        Cause::NoKeyring => Some("`gossip invite --new HOST` begins a cluster with a key; `--join` enters one without"),
+        Cause::NoKeyPair => Some("give the agent a key pair by --identity FILE"),
+        _ => None,
+    }
 }
 
 /// Parses `IP` or `IP:PORT`. `flag` is the name of the option in errors.

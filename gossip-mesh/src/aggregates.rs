@@ -1,6 +1,7 @@
 //! Sums, means and quantiles over a value of each live member.
 
-use gossip_core::aggregate::{Aggregate, AggregateError, Contribution};
+pub use gossip_core::aggregate::Aggregate;
+use gossip_core::aggregate::{AggregateError, Contribution};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
@@ -8,6 +9,15 @@ use crate::transport::Address;
 
 impl<P: Address> Mesh<P> {
     /// Sets this member's number in an aggregate. It counts while the member is live.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// mesh.contribute("load", 0.25)?;
+    /// other.contribute("load", 0.75)?;
+    /// println!("{:?}", mesh.aggregate("load"));
+    /// # Ok(()) });
+    /// ```
     ///
     /// # Errors
     /// If the name or the number is invalid, or other members contribute texts.
@@ -32,6 +42,7 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// See [`AggregateError`].
+    #[doc(hidden)]
     pub fn try_contribute(&self, name: &str, value: Option<&Contribution>) -> Result<(), AggregateError> {
         self.handle().with(|node, now| match value {
             Some(value) => node.aggregates_mut(now).contribute(name, value),
@@ -60,5 +71,5 @@ fn refused(name: &str, error: AggregateError) -> Error {
         AggregateError::OtherType => ErrorKind::Conflict,
         _ => ErrorKind::Invalid,
     };
-    Error::new(kind, format!("the aggregate {name:?}: {error}"))
+    Error::new(kind, format!("the aggregate {name:?}: {error}")).with_source(error)
 }

@@ -1,4 +1,4 @@
-//! The settings of a member, and its start.
+//! The settings of a member.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,19 +6,18 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use gossip_core::Config;
 use gossip_core::config::TransportConfig;
-use gossip_core::{Config, Instant, Node, NodeId};
 #[cfg(feature = "encryption")]
 use gossip_core::{KeyPair, Keyring, Roster};
-use gossip_handle::{Events, Handle};
-use gossip_member::{Letter, Member, OpenError, Profile, Services, Settings, Stored};
+use gossip_member::Profile;
+use tracing::Instrument as _;
 
-use crate::disk::{Files, Opened};
-use crate::error::{Error, ErrorKind, Result};
-use crate::mesh::{Mesh, Shared};
+use crate::error::{Error, Result};
+use crate::mesh::Mesh;
 #[cfg(feature = "encryption")]
 use crate::secrets::Secrets;
-use crate::transport::{Address, Link, Plan, Runtime, Transport, Udp};
+use crate::transport::{Plan, Runtime, Start, Transport, Udp};
 
 /// The settings of a member, from [`Mesh::builder`]. [`Builder::start`] checks all of them.
 #[derive(Debug)]
@@ -29,22 +28,23 @@ pub struct Builder<T = Udp> {
 }
 
 #[derive(Debug)]
-struct Wishes {
-    name: String,
-    prefers_stored_name: bool,
-    tags: BTreeMap<String, String>,
-    plan: Plan,
+pub(crate) struct Wishes {
+    pub(crate) name: String,
+    pub(crate) prefers_stored_name: bool,
+    pub(crate) tags: BTreeMap<String, String>,
+    pub(crate) plan: Plan,
     cluster: Option<String>,
     is_bound: bool,
     has_stream_lane: bool,
-    has_inbox: bool,
-    relay_limit: u64,
+    pub(crate) has_inbox: bool,
+    pub(crate) has_own_thread: bool,
+    pub(crate) relay_limit: u64,
     #[cfg(feature = "encryption")]
-    secrets: Secrets,
+    pub(crate) secrets: Secrets,
     #[cfg(feature = "tasks")]
-    tasks: gossip_tasks::TasksConfig,
+    pub(crate) tasks: gossip_tasks::TasksConfig,
     #[cfg(feature = "committee")]
-    committee: Option<gossip_member::Declared>,
+    pub(crate) committee: Option<gossip_member::Declared>,
 }
 
 impl Mesh<SocketAddr> {
@@ -52,6 +52,19 @@ impl Mesh<SocketAddr> {
     /// digits, `.`, `_` and `-`.
     pub fn builder(name: impl Into<String>) -> Builder {
         Builder::new(name, Udp)
+    }
+}
+
+#[cfg(any(feature = "tokio", feature = "smol"))]
+impl Builder<Udp> {
+    /// Runs the member on a thread of its own. It then answers probes and renews its locks while the application blocks,
+    /// and it needs no runtime of the application: see [`blocking`](crate::blocking).
+    ///
+    /// Async handlers still run on the runtime that calls [`Builder::start`]. Others cannot tell that the application
+    /// hangs, so it keeps its locks and its tasks. Give tasks a time limit, and end a process that hangs.
+    pub fn own_thread(mut self) -> Self {
+        self.wishes.has_own_thread = true;
+        self
     }
 }
 
@@ -75,6 +88,7 @@ impl<T: Transport> Builder<T> {
             is_bound: false,
             has_stream_lane: true,
             has_inbox: false,
+            has_own_thread: false,
             relay_limit: gossip_core::DEFAULT_RELAY_LIMIT,
             #[cfg(feature = "encryption")]
             secrets: Secrets::default(),
@@ -84,6 +98,13 @@ impl<T: Transport> Builder<T> {
             committee: None,
         };
         Self { transport, wishes }
+    }
+
+    /// Replaces the transport, and keeps the settings. The new transport chooses the runtime, so `own_thread` no longer
+    /// counts.
+    pub fn transport<U: Transport>(mut self, transport: U) -> Builder<U> {
+        self.wishes.has_own_thread = false;
+        Builder { transport, wishes: self.wishes }
     }
 
     /// Adds a tag, which all members see.
@@ -217,20 +238,33 @@ impl<T: Transport> Builder<T> {
     /// # Errors
     /// If a setting is invalid, or the data directory or a socket cannot be opened. Nothing runs then.
     pub async fn start(self) -> Result<Mesh<T::Address>> {
-        let start = self.wishes.prepare(self.transport.runtime()?).await?;
-        self.transport.start(start).await
+        #[cfg(any(feature = "tokio", feature = "smol"))]
+        if self.wishes.has_own_thread {
+            return self.start_on(Arc::new(crate::transport::OwnThread::start()?)).await;
+        }
+        let runtime = self.transport.runtime()?;
+        self.start_on(runtime).await
+    }
+
+    pub(crate) async fn start_on(mut self, runtime: Arc<dyn Runtime>) -> Result<Mesh<T::Address>> {
+        self.wishes.check()?;
+        let start = Start::new(self.wishes, runtime).await?;
+        let span = start.span.clone();
+        self.transport.start(start).instrument(span).await
     }
 }
 
 impl Wishes {
-    /// Checks the settings, and opens the data directory.
-    async fn prepare(mut self, runtime: Arc<dyn Runtime>) -> Result<Start> {
+    /// Completes the node's configuration, and checks all settings.
+    fn check(&mut self) -> Result<()> {
         self.plan.binds_like_contact &= !self.is_bound;
         let config = &mut self.plan.config;
         config.cluster = self.cluster.take().unwrap_or_else(|| config.cluster.clone());
         config.transport.stream =
             config.transport.stream.or(Some(TransportConfig::FRAME)).filter(|_| self.has_stream_lane);
-        config.validate().map_err(|error| Error::invalid(format!("invalid configuration: {error}")))?;
+        config
+            .validate()
+            .map_err(|error| Error::invalid(format!("invalid configuration: {error}")).with_source(error))?;
         Profile::new(&self.name, self.tags.clone()).map_err(Error::of_profile)?;
         #[cfg(feature = "encryption")]
         self.secrets.check()?;
@@ -239,145 +273,6 @@ impl Wishes {
             let max = gossip_committee::MAX_SEATS;
             return Err(Error::invalid(format!("a committee has 1 to {max} members, and no name twice")));
         }
-
-        let mut disk = None;
-        let mut unread = Vec::new();
-        if let Some(folder) = self.plan.data_dir.clone() {
-            let (name, is_binding, unix_ms) = (self.name.clone(), !self.prefers_stored_name, runtime.unix_ms());
-            let inbox_folder = folder.clone();
-            let opened = runtime.unblock(move || Files::open(&folder, name, is_binding, unix_ms)).await??;
-            if self.has_inbox {
-                unread = runtime.unblock(move || Files::read_inbox(&inbox_folder)).await??;
-            }
-            self.name.clone_from(&opened.name);
-            disk = Some(opened);
-        }
-        Ok(Start { inbox: self.has_inbox.then_some(unread), wishes: self, runtime, disk, has_fixed_address: false })
-    }
-}
-
-/// A member that waits for its address. A [`Transport`] gets it.
-#[derive(Debug)]
-pub struct Start {
-    wishes: Wishes,
-    runtime: Arc<dyn Runtime>,
-    disk: Option<Opened>,
-    inbox: Option<Vec<Letter>>,
-    pub(crate) has_fixed_address: bool,
-}
-
-impl Start {
-    /// The settings that concern the transport. The data directory exists by now.
-    pub fn plan(&self) -> &Plan {
-        &self.wishes.plan
-    }
-
-    /// The result of [`Transport::runtime`].
-    pub fn runtime(&self) -> &Arc<dyn Runtime> {
-        &self.runtime
-    }
-
-    pub(crate) fn is_encrypted(&self) -> bool {
-        #[cfg(feature = "encryption")]
-        return self.wishes.secrets.keyring.is_some();
-        #[cfg(not(feature = "encryption"))]
-        false
-    }
-
-    /// Creates the node with its keys and all that was stored. `id` is for a transport that derives it from the address.
-    /// `seed` must be unpredictable.
-    ///
-    /// # Errors
-    /// If the node refuses the settings or the stored data.
-    pub fn open<P: Address>(
-        self,
-        addr: P,
-        id: Option<NodeId>,
-        seed: [u8; 32],
-        now: Instant,
-    ) -> Result<(Node<P>, Layers<P>)> {
-        let Self { wishes, runtime, disk, inbox, has_fixed_address } = self;
-        let generation = disk.as_ref().map_or_else(|| runtime.unix_ms(), |disk| disk.generation);
-        let (files, stored): (Option<Files>, Option<Stored>) = disk.map(|disk| (disk.files, disk.stored)).unzip();
-        let profile = Profile::new(&wishes.name, wishes.tags).map_err(Error::of_profile)?;
-        let mut settings = Settings::new(profile, generation, addr, wishes.plan.config, runtime.unix_ms());
-        settings.has_fixed_address = has_fixed_address;
-        (settings.id, settings.contacts) = (id, wishes.plan.contacts);
-        settings.inbox = inbox;
-        settings.host = runtime.host();
-        #[cfg(feature = "committee")]
-        {
-            settings.committee = wishes.committee;
-        }
-        #[cfg(feature = "encryption")]
-        {
-            (settings.keyring, settings.signing) = (wishes.secrets.keyring.transpose()?, wishes.secrets.signing);
-        }
-        #[cfg(feature = "tasks")]
-        {
-            settings.tasks = wishes.tasks;
-        }
-        let opened = match files.as_ref().zip(stored) {
-            Some((files, stored)) => {
-                files.read(|keys| Member::open_in_pieces(settings, Some((stored, keys)), seed, now))?
-            }
-            None => Member::open(settings, None, seed, now),
-        };
-        let Member { mut node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
-        node.set_relay_limit(wishes.relay_limit);
-        Ok((node, Layers { name: wishes.name, services, files, runtime }))
-    }
-}
-
-fn refused(error: OpenError, files: Option<&Files>) -> Error {
-    match (files.and_then(|files| files.damage(&error)), error) {
-        (Some(damage), _) => damage,
-        (_, OpenError::Profile(error)) => Error::of_profile(error),
-        (_, OpenError::Certificate) => Error::invalid("the pass in the identity file is for another member or cluster")
-            .hint("`gossip admit --cluster LABEL FILE ID` makes a new one"),
-        (_, error @ (OpenError::Config(_) | OpenError::OtherId)) => Error::invalid(error),
-        (_, error) => Error::new(ErrorKind::Other, error),
-    }
-}
-
-/// The parts of a member above its node, from [`Start::open`].
-#[derive(Debug)]
-pub struct Layers<P: Address> {
-    name: String,
-    services: Services<P>,
-    files: Option<Files>,
-    runtime: Arc<dyn Runtime>,
-}
-
-impl<P: Address> Layers<P> {
-    /// Attaches the layers to their node. Call it before the node handles its first packet.
-    ///
-    /// # Panics
-    /// If the node has a layer or an inbox at one of the reserved ports.
-    pub fn attach(mut self, handle: &Handle<P>) -> Ready<P> {
-        if let Some(inbox) = self.services.inbox() {
-            handle.delegate_port(crate::inbox::PORT, inbox.room()).expect("a new node has no inbox");
-        }
-        let services = handle.attach(self.services).expect("a new node has no layers");
-        Ready {
-            events: handle.events(),
-            shared: Shared::new(self.name, handle.clone(), services, self.files, self.runtime),
-        }
-    }
-}
-
-/// A member that waits for its running transport, from [`Layers::attach`].
-pub struct Ready<P: Address> {
-    shared: Shared<P>,
-    events: Events<P>,
-}
-
-impl<P: Address> Ready<P> {
-    /// Starts the member's tasks.
-    pub fn run(self, link: impl Link<P>) -> Mesh<P> {
-        let mesh = Mesh { shared: Arc::new(self.shared), link: Arc::new(link) };
-        mesh.set_handler_limits(64, 256);
-        crate::pump::spawn(&mesh, self.events);
-        mesh
+        Ok(())
     }
 }

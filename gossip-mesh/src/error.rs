@@ -1,6 +1,8 @@
 //! The one error of this crate.
 
 use std::fmt::{self, Display};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
 
 use gossip_core::broadcast::BroadcastError;
 use gossip_core::kv::KvError;
@@ -24,7 +26,26 @@ pub struct Error {
     pub hint: Option<String>,
     /// The cause, where a program may want to know more than the kind.
     pub cause: Option<Cause>,
+    /// The key whose value has another type, without the prefix of its map.
+    pub key: Option<String>,
+    pub(crate) source: Source,
 }
+
+/// The error of a lower layer. Comparisons leave it out.
+#[derive(Clone)]
+pub(crate) struct Source(Option<Arc<dyn std::error::Error + Send + Sync>>);
+
+impl PartialEq for Source {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Source {}
+
+// It is only read.
+impl UnwindSafe for Source {}
+impl RefUnwindSafe for Source {}
 
 /// The cause of an [`Error`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +57,14 @@ pub enum Cause {
     OwnAddress,
     /// The call was under way, and its outcome is lost. It may have taken effect.
     Unconfirmed,
+    /// Another member has the data directory open.
+    DirectoryInUse,
+    /// The data directory belongs to a member of another name.
+    OtherName,
+    /// The member has no keyring.
+    NoKeyring,
+    /// The member has no key pair.
+    NoKeyPair,
 }
 
 /// The kind of an [`Error`].
@@ -75,7 +104,18 @@ pub enum ErrorKind {
 impl Error {
     /// Creates an error without a hint.
     pub fn new(kind: ErrorKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string(), hint: None, cause: None }
+        Self { kind, message: message.to_string(), hint: None, cause: None, key: None, source: Source(None) }
+    }
+
+    /// Sets the error of a lower layer that has led to this one.
+    #[must_use]
+    pub fn with_source(self, source: impl Into<BoxError>) -> Self {
+        Self { source: Source(Some(source.into().into())), ..self }
+    }
+
+    /// Creates an error with the message of its source.
+    pub(crate) fn of(kind: ErrorKind, source: impl std::error::Error + Send + Sync + 'static) -> Self {
+        Self::new(kind, &source).with_source(source)
     }
 
     /// Sets the hint.
@@ -109,7 +149,7 @@ impl Error {
     }
 
     pub(crate) fn of_profile(error: ProfileError) -> Self {
-        Self::invalid(error.message).hint(error.hint)
+        Self::invalid(&error.message).hint(error.hint).with_source(error)
     }
 
     pub(crate) fn of_key(key: &str, error: KvError) -> Self {
@@ -120,18 +160,19 @@ impl Error {
             KvError::Leaving => ErrorKind::Stopped,
             _ => ErrorKind::Invalid,
         };
-        Self::new(kind, format!("the key {key:?}: {error}"))
+        Self::new(kind, format!("the key {key:?}: {error}")).with_source(error)
     }
 
     pub(crate) fn of_broadcast(message: impl Display, error: BroadcastError) -> Self {
-        match error {
+        let refusal = match error {
             BroadcastError::Busy { .. } => Self::new(ErrorKind::Busy, message).hint("try again a little later"),
             BroadcastError::Disabled => {
                 Self::new(ErrorKind::Other, message).hint("set broadcast.enabled in the configuration")
             }
             BroadcastError::Leaving => Self::new(ErrorKind::Stopped, message),
             _ => Self::invalid(message),
-        }
+        };
+        refusal.with_source(error)
     }
 }
 
@@ -149,4 +190,8 @@ impl fmt::Debug for Error {
     }
 }
 
-impl std::error::Error for Error {}
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(&**self.source.0.as_ref()?)
+    }
+}

@@ -39,6 +39,7 @@ impl<P: Address> Mesh<P> {
 
     /// As [`Mesh::events`], and begins with the recent messages, the oldest first. They include those from before this
     /// member joined, and those that it received before a restart.
+    #[doc(hidden)]
     pub fn events_with_history(&self) -> Subscription<Event<P>> {
         Subscription::new(Events::new(&self.shared, true))
     }

@@ -35,6 +35,15 @@ pub struct QueryStats {
 
 impl<P: Address> Mesh<P> {
     /// Everything that is wrong with this member or its cluster, as `gossip status` shows it. Empty if all parts work.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// for problem in mesh.problems() {
+    ///     eprintln!("{}; next: {}", problem.message, problem.next);
+    /// }
+    /// # Ok(()) });
+    /// ```
     pub fn problems(&self) -> Vec<Problem> {
         self.shared.with_room(|services, node, now| services.problems(node, now))
     }
@@ -60,6 +69,14 @@ impl<P: Address> Mesh<P> {
 
     /// All metrics of the member, under the names that an agent gives them. [`Metrics::into_text`] returns the page for
     /// Prometheus, after the application has added its own.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// let page: String = mesh.metrics().into_text();
+    /// assert!(page.contains("gossip_members"));
+    /// # Ok(()) });
+    /// ```
     pub fn metrics(&self) -> Metrics {
         let mut page = Metrics::default();
         self.handle().with(|node, _| page.node(node));

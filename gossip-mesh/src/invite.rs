@@ -68,6 +68,7 @@ impl Invite {
 
     /// Logs the warning of [`Invite::from_env`], for a program that sets up its log later. A missing secret often leaves
     /// the variable empty.
+    #[doc(hidden)]
     pub fn warn_if_variable_is_empty() {
         if std::env::var_os(Self::VARIABLE).is_some_and(|value| value.is_empty()) {
             tracing::warn!("GOSSIP_INVITE is set but empty, so it gives this member neither contacts nor a key");
@@ -164,7 +165,8 @@ impl<P: Address> Mesh<P> {
         self.handle().with(|node, _| {
             let keyring = node.keyring().filter(|keyring| keyring.ids().any(|id| id.is_some())).ok_or_else(|| {
                 Error::invalid("this member has no key, so it cannot invite others")
-                    .hint("`gossip invite --new HOST` begins a cluster with a key; `--join` enters one without")
+                    .hint("start it with a keyring or an invite")
+                    .caused_by(crate::Cause::NoKeyring)
             })?;
             let contacts = choose_contacts(configured, member_addresses(node));
             Ok(Invite { cluster: node.config().cluster.clone(), ..Invite::new(keyring.clone(), contacts) })

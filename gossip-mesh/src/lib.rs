@@ -5,12 +5,16 @@
 extern crate self as gossip_mesh;
 
 mod aggregates;
+pub mod blocking;
 mod builder;
+mod codec;
 #[cfg(feature = "committee")]
 pub mod committee;
 mod disk;
 mod error;
 mod events;
+mod executor;
+mod handler;
 pub mod health;
 pub mod inbox;
 #[cfg(feature = "encryption")]
@@ -28,13 +32,17 @@ mod pump;
 pub mod queries;
 #[cfg(feature = "encryption")]
 pub mod secrets;
+mod start;
 mod subscription;
 #[cfg(feature = "tasks")]
 pub mod tasks;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod transport;
+#[cfg(feature = "serde")]
+pub mod typed;
 
+pub use aggregates::Aggregate;
 pub use builder::Builder;
 pub use bytes::Bytes;
 pub use error::{BoxError, Cause, Error, ErrorKind, Result};
@@ -43,6 +51,9 @@ pub use futures_lite::Stream;
 /// The node's own types, for [`Config`], [`Mesh::handle`] and [`Mesh::write`].
 pub use gossip_core as node;
 pub use gossip_core::{Config, NodeId};
+pub use gossip_handle::Handle;
+#[doc(hidden)]
+pub use gossip_member::Services;
 #[cfg(feature = "encryption")]
 pub use invite::Invite;
 pub use lifecycle::{Awaited, Owed, Phase};

@@ -12,15 +12,18 @@ use tokio::sync::watch;
 
 use crate::disk::{Disk, Files};
 use crate::error::{Error, Result};
+use crate::executor::Executor;
 use crate::keys::ChangeLog;
 use crate::messages::{Past, Topics};
 use crate::queries;
-use crate::transport::{Address, Link, Runtime};
+use crate::transport::{Address, Link};
 
 /// A running member of a cluster. Cheap to clone, and callable from any thread.
 ///
 /// [`Mesh::leave`] ends it in good order. It also stops when the last clone is dropped, which looks like a crash to the
-/// others. Maps, topics and locks count as clones, and so does a clone inside a handler.
+/// others. Maps, topics and locks count as clones, and so does a clone inside a handler. Subscriptions and workers do not.
+///
+/// The member logs through `tracing`, in a span `member` with its `name`.
 #[derive(Clone)]
 pub struct Mesh<P: Address = SocketAddr> {
     pub(crate) shared: Arc<Shared<P>>,
@@ -33,7 +36,7 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) id: NodeId,
     pub(crate) handle: Handle<P>,
     pub(crate) services: Attached<P, Services<P>>,
-    pub(crate) runtime: Arc<dyn Runtime>,
+    pub(crate) runtime: Executor,
     pub(crate) phase: watch::Sender<Phase>,
     /// The reason why the node has ended by itself.
     pub(crate) fault: Mutex<Option<Error>>,
@@ -51,6 +54,8 @@ pub(crate) struct Shared<P: Address> {
     pub(crate) tasks: Mutex<crate::tasks::Clients>,
     #[cfg(feature = "committee")]
     pub(crate) committee: gossip_committee_handle::CommitteeHandle<P>,
+    #[cfg(feature = "committee")]
+    pub(crate) agreed_watchers: crate::committee::Watchers,
 }
 
 /// The steps of the member's tasks, in their order.
@@ -73,10 +78,16 @@ impl<P: Address> Shared<P> {
         handle: Handle<P>,
         services: Attached<P, Services<P>>,
         mut files: Option<Files>,
-        runtime: Arc<dyn Runtime>,
+        runtime: Executor,
     ) -> Self {
         #[cfg(feature = "committee")]
-        let host = services.clone();
+        let committee = {
+            let services = services.clone();
+            gossip_committee_handle::CommitteeHandle::hosted_with_clock(
+                move |f| services.with(|services, node, now| f(services.committee(), node, now)),
+                runtime.lease_clock(),
+            )
+        };
         let (id, history) = handle.with(|node, _| (node.identity().id, node.config().broadcast.history_bytes));
         Self {
             past: Mutex::new(Past::new(files.as_mut().and_then(Files::take_seen), history)),
@@ -97,9 +108,9 @@ impl<P: Address> Shared<P> {
             #[cfg(feature = "tasks")]
             tasks: Mutex::default(),
             #[cfg(feature = "committee")]
-            committee: gossip_committee_handle::CommitteeHandle::hosted(move |f| {
-                host.with(|services, node, now| f(services.committee(), node, now));
-            }),
+            committee,
+            #[cfg(feature = "committee")]
+            agreed_watchers: crate::committee::Watchers::default(),
         }
     }
 
@@ -140,6 +151,14 @@ impl<P: Address> Mesh<P> {
 
     /// Replaces the tags of this member.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.set_tags([("role".into(), "db".into())].into())?;
+    /// # assert_eq!(mesh.members().list()[0].tags["role"], "db");
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// If a key is invalid, or name and tags are longer than `membership.max_metadata`.
     pub fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<()> {
@@ -168,6 +187,7 @@ impl<P: Address> Mesh<P> {
 
     /// Keeps other members out of the data directory until the result is dropped, also after this one has ended. It is
     /// for an application that has files of its own there.
+    #[doc(hidden)]
     pub fn hold_data_dir(&self) -> impl Send + Sync + use<P> {
         self.shared.disk.files()
     }
@@ -180,6 +200,7 @@ impl<P: Address> Mesh<P> {
 
     /// Locks the member's state machine, for everything that has no method here. `f` must be quick, must not call this
     /// member, and must leave [`Services::poll`] to it.
+    #[doc(hidden)]
     pub fn with<R>(&self, f: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> R) -> R {
         self.shared.services.with(f)
     }

@@ -60,25 +60,39 @@ struct Pump<P: Address> {
 struct End<P: Address>(Arc<Shared<P>>);
 
 pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
-    let (shared, runtime) = (|| Arc::clone(&mesh.shared), &mesh.shared.runtime);
-    let ((done, outcomes), (listening, listened)) = (mpsc::unbounded_channel(), oneshot::channel());
-    let (link, refused, unresolved) = (Arc::downgrade(&mesh.link), BTreeSet::new(), BTreeSet::new());
-    let (pump, end) =
-        (Pump { shared: shared(), link, done, writing: BTreeSet::new(), refused, unresolved }, End(shared()));
-    runtime.spawn(Box::pin(listen(shared(), events, listening)));
+    let shared = &mesh.shared;
+    let runtime = &shared.runtime;
+
+    let (listening, listened) = oneshot::channel();
+    runtime.spawn(Box::pin(listen(Arc::clone(shared), events, listening)));
+
+    let (done, outcomes) = mpsc::unbounded_channel();
+    let pump = Pump {
+        shared: Arc::clone(shared),
+        link: Arc::downgrade(&mesh.link),
+        done,
+        writing: BTreeSet::new(),
+        refused: BTreeSet::new(),
+        unresolved: BTreeSet::new(),
+    };
+    let end = End(Arc::clone(shared));
     runtime.spawn(Box::pin(async move {
         pump.run(outcomes).await;
         _ = listened.await;
         drop(end);
     }));
-    let (early, time) = (Arc::downgrade(&mesh.shared), runtime.sleep(FIRST_SUBSCRIPTION));
+
+    let weak = Arc::downgrade(shared);
+    let first_subscriptions = runtime.sleep(FIRST_SUBSCRIPTION);
     runtime.spawn(Box::pin(async move {
-        time.await;
-        early.upgrade().inspect(|shared| shared.topics.drop_unclaimed());
+        first_subscriptions.await;
+        if let Some(shared) = weak.upgrade() {
+            shared.topics.drop_unclaimed();
+        }
     }));
-    runtime.spawn(Box::pin(log::problems(shared())));
+    runtime.spawn(Box::pin(log::problems(Arc::clone(shared))));
     #[cfg(feature = "encryption")]
-    runtime.spawn(Box::pin(crate::secrets::remind(shared())));
+    runtime.spawn(Box::pin(crate::secrets::remind(Arc::clone(shared))));
 }
 
 async fn listen<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P>, _listening: oneshot::Sender<()>) {
@@ -136,7 +150,10 @@ impl<P: Address> Pump<P> {
                 Output::Ready => _ = shared.enter(Phase::Running),
                 Output::HandedOver => _ = shared.enter(Phase::HandedOver),
                 #[cfg(feature = "committee")]
-                Output::Committee(news) => shared.committee.deliver(news),
+                Output::Committee(news) => {
+                    shared.agreed_watchers.note(&news);
+                    shared.committee.deliver(news);
+                }
                 #[cfg(feature = "tasks")]
                 Output::Task(news) => lock(&shared.tasks).deliver(news),
                 #[cfg(feature = "tasks")]

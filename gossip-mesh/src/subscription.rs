@@ -27,6 +27,11 @@ impl<T: 'static> Subscription<T> {
         Self { stream: Mutex::new(Box::pin(stream.fuse())) }
     }
 
+    #[cfg(feature = "serde")]
+    pub(crate) fn convert<U>(self, convert: impl FnMut(T) -> U + Send + 'static) -> Subscription<U> {
+        Subscription { stream: Mutex::new(Box::pin(self.map(convert))) }
+    }
+
     /// Waits for the next item, without a trait to import. Cancel safe.
     pub async fn next(&mut self) -> Option<T> {
         futures_lite::StreamExt::next(self).await

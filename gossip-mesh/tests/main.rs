@@ -1,6 +1,8 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
+mod agreed;
 mod committee;
+mod errors;
 mod inbox;
 mod invites;
 mod keys;
@@ -13,6 +15,9 @@ mod runtimes;
 mod seats;
 mod snapshots;
 mod tasks;
+mod test_kit;
+mod threads;
+mod typed;
 
 use std::time::Duration;
 

@@ -81,3 +81,19 @@ fn a_query_asks_the_members_with_its_tags() {
         Ok(())
     });
 }
+
+#[test]
+fn an_answer_of_max_output_arrives_and_a_longer_one_does_not() {
+    Network::check(1, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        let without_frames = net.member("c").stream_lane(false).start().await?;
+        without_frames.ready().await?;
+        net.sleep(5 * S).await;
+        b.serve("page", |request| async move { Ok(vec![0; request.max_output + request.input.len()]) })?;
+        for (asker, least) in [(&a, 60_000), (&without_frames, 1000)] {
+            assert!(asker.request("b", "page", "").await?.len() > least);
+            assert_eq!(asker.request("b", "page", "x").await.unwrap_err().kind, ErrorKind::Remote);
+        }
+        Ok(())
+    });
+}

@@ -183,7 +183,7 @@ impl DataDir {
             let folder = self.folder.display();
             let message = format!("the data directory {folder} belongs to `{}`, not to `{name}`", last.name);
             return Err(Error::new(ErrorKind::WrongName, &self.folder, message)
-                .hint("leave --name out, or give each member its own folder"));
+                .hint("use that name, or give each member its own data directory"));
         }
         Ok(last)
     }
@@ -297,8 +297,9 @@ fn lock(folder: &Path) -> Result<Lock, Error> {
         let holder = holder.trim();
         let process = if holder.is_empty() { String::new() } else { format!(" (process {holder})") };
         let message = format!("another agent{process} uses the data directory {}", folder.display());
-        return Err(Error::new(ErrorKind::InUse, folder, message)
-            .hint("stop it, or give each agent its own folder with --data-dir"));
+        return Err(
+            Error::new(ErrorKind::InUse, folder, message).hint("stop it, or give each member its own data directory")
+        );
     }
     let process = std::process::id();
     file.set_len(0)

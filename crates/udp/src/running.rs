@@ -24,7 +24,7 @@ impl Running {
     pub(crate) fn start(runtime: &impl Runtime, task: impl Future<Output = ()> + Send + 'static) -> Self {
         let (aborted, ended) = (Arc::<Signal>::default(), Ended::default());
         let running = Self { aborted: Arc::clone(&aborted), ended: Arc::clone(&ended.0) };
-        runtime.spawn(Box::pin(async move {
+        let work = async move {
             // Dropped last, after the task has closed its sockets.
             let _ended = ended;
             let mut task = pin!(task);
@@ -33,7 +33,8 @@ impl Running {
                 Poll::Pending => task.as_mut().poll(cx),
             })
             .await;
-        }));
+        };
+        runtime.spawn(Box::pin(tracing::Instrument::in_current_span(work)));
         running
     }
 

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 
-use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::filter::{LevelFilter, filter_fn};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, fmt, reload};
@@ -26,8 +26,10 @@ pub(super) fn init(level: LogLevel, format: LogFormat) -> Control {
     let is_json = format == LogFormat::Json;
     let json = is_json.then(|| fmt::layer().event_format(JsonLines).with_writer(writer.clone()));
     let text = (!is_json).then(|| fmt::layer().with_writer(writer).with_ansi(colour).with_target(false));
+    // An agent is one member, so its lines need no span with the member's name.
+    let no_spans = filter_fn(|metadata| !metadata.is_span());
     // A second subscriber in one process is only possible in tests.
-    let _ = tracing_subscriber::registry().with(filter).with(json).with(text).try_init();
+    let _ = tracing_subscriber::registry().with(filter).with(no_spans).with(json).with(text).try_init();
     Control(handle)
 }
 

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use gossip_committee::registry::{Command, Condition, Reply};
 
-use super::PATIENCE;
+use super::{AgreedMap, PATIENCE};
+use crate::codec::Codec;
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
@@ -13,26 +14,57 @@ use crate::transport::Address;
 /// The keys that the committee agrees on, from [`Mesh::agreed`]. Each call needs a majority. After ten seconds without one
 /// it ends with [`ErrorKind::Timeout`], and a write may still be made later.
 #[derive(Clone, Debug)]
-pub struct AgreedKeys<P: Address = SocketAddr>(Mesh<P>);
+pub struct AgreedKeys<P: Address = SocketAddr>(pub(super) Mesh<P>);
 
 /// The value of an agreed key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Agreed {
+pub struct Agreed<T = Bytes> {
     /// The value.
-    pub value: Bytes,
+    pub value: T,
     /// A number that rises with each write.
     pub version: u64,
 }
 
 impl<P: Address> Mesh<P> {
     /// The keys that the committee agrees on.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// # mesh.found_committee(["a"]).await?;
+    /// let version = mesh.agreed().set("release", "v1").await?;
+    /// mesh.agreed().set_if("release", version, "v2").await?;
+    /// assert_eq!(mesh.agreed().get("release").await?.unwrap().value, "v2");
+    /// # Ok(()) });
+    /// ```
     pub fn agreed(&self) -> AgreedKeys<P> {
         AgreedKeys(self.clone())
     }
 }
 
 impl<P: Address> AgreedKeys<P> {
+    /// The agreed keys with a prefix, whose values are bytes.
+    pub fn keys(&self, prefix: &str) -> AgreedMap<Bytes, P> {
+        AgreedMap::new(self.clone(), prefix, Codec::BYTES)
+    }
+
+    /// The agreed keys with a prefix, whose values are stored as JSON.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// # mesh.found_committee(["a"]).await?;
+    /// let shards = mesh.agreed().map::<u32>("shards/");
+    /// shards.set("users", 8).await?;
+    /// assert_eq!(shards.list().await?["users"].value, 8);
+    /// # Ok(()) });
+    /// ```
+    #[cfg(feature = "serde")]
+    pub fn map<T: serde::Serialize + serde::de::DeserializeOwned + 'static>(&self, prefix: &str) -> AgreedMap<T, P> {
+        AgreedMap::new(self.clone(), prefix, Codec::JSON)
+    }
+
     /// Reads a key, with every write that was answered before this call.
     ///
     /// # Errors

@@ -4,17 +4,23 @@ use std::net::SocketAddr;
 
 use futures_lite::future::or;
 use gossip_committee::registry::{Kind, Name};
-use gossip_committee_handle::Claim;
+use gossip_committee_handle::{Changes, Claim};
+use gossip_core::NodeId;
+use gossip_member::Profile;
 
-use super::{PATIENCE, failure};
+use super::{Committee, PATIENCE, failure};
 use crate::error::Result;
 use crate::mesh::Mesh;
+use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
 /// A lock or a role that this member holds. Dropping it gives it to the next one that waits.
 ///
 /// It is a lease: a holder that reaches no majority of the committee loses it. So race the work against [`Lock::ending`], or
 /// let the storage check [`Lock::token`].
+///
+/// **A lock does not protect a [`Map`](crate::keys::Map).** It can pass on before the holder's write has reached the next
+/// holder. Keep such state in [agreed keys](super::AgreedMap), whose `update` needs no lock.
 #[derive(Debug)]
 #[must_use = "the lock is released when this is dropped"]
 pub struct Lock<P: Address = SocketAddr> {
@@ -23,16 +29,58 @@ pub struct Lock<P: Address = SocketAddr> {
     mesh: Mesh<P>,
 }
 
+/// The member that has a role, from [`Mesh::watch_leader`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Leader {
+    /// The name of the member.
+    pub name: String,
+    /// The id of the member.
+    pub id: NodeId,
+    /// The fencing token of its term.
+    pub token: u64,
+}
+
 impl<P: Address> Mesh<P> {
     /// Takes a lock, after all that came earlier. It waits without a time limit. Dropping the future gives up the place.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// # mesh.found_committee(["a"]).await?;
+    /// # async fn back_up(_: u64) {}
+    /// let mut lock = mesh.lock("backup").await?;
+    /// let token = lock.token();
+    /// tokio::select! {
+    ///     () = back_up(token) => {}
+    ///     () = lock.ending() => eprintln!("the backup was stopped, because its lease ends"),
+    /// }
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
-    /// If this member hears of no committee in ten seconds, or the name is longer than 256 bytes.
+    /// If this member hears of no committee in ten seconds, or the name is longer than 256 bytes. `Busy` if 256 of its
+    /// commands wait for the committee.
     pub async fn lock(&self, name: &str) -> Result<Lock<P>> {
         self.obtain(Kind::Lock, name).await
     }
 
     /// Stands for election to a role, and returns once this member leads. Dropping the result resigns.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// # mesh.found_committee(["a"]).await?;
+    /// # async fn schedule() {}
+    /// loop {
+    ///     let mut term = mesh.elect("scheduler").await?;
+    ///     tokio::select! {
+    ///         () = schedule() => break,
+    ///         () = term.ending() => eprintln!("no longer the leader"),
+    ///     }
+    /// }
+    /// # Ok(()) });
+    /// ```
     ///
     /// # Errors
     /// As [`Mesh::lock`].
@@ -51,6 +99,25 @@ impl<P: Address> Mesh<P> {
             .read(PATIENCE, |registry, _| Some(registry.locks.get(&name)?.claims.front()?.id.member))
             .await?;
         Ok(leader.flatten().map(|id| self.shared.name_of(id)))
+    }
+
+    /// Reports the leader of a role, and then each change. `None` means that nobody leads. A slow reader skips leaders.
+    /// A member that is cut off hears of no change.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// # mesh.found_committee(["a"]).await?;
+    /// let mut leaders = mesh.watch_leader("scheduler");
+    /// assert_eq!(leaders.next().await, Some(None));
+    /// let _term = mesh.elect("scheduler").await?;
+    /// assert_eq!(leaders.next().await.flatten().unwrap().name, "a");
+    /// # Ok(()) });
+    /// ```
+    pub fn watch_leader(&self, role: &str) -> Subscription<Option<Leader>> {
+        let committee = self.committee();
+        let role = Name { kind: Kind::Role, text: role.into() };
+        Subscription::new(LeaderWatch { changes: committee.changes(), committee, role, reported: None })
     }
 
     async fn obtain(&self, kind: Kind, name: &str) -> Result<Lock<P>> {
@@ -85,12 +152,44 @@ impl<P: Address> Lock<P> {
             if time_to_work.is_zero() || !self.is_held() {
                 return;
             }
-            or(self.mesh.sleep(time_to_work), self.claim.changed()).await;
+            or(self.mesh.shared.runtime.alarm(time_to_work), self.claim.changed()).await;
         }
     }
 
-    /// Waits until the lease is over. That is before anybody else gets the lock. Cancel safe.
+    /// Waits until the lease is over. That is before anybody else gets the lock, also if the member's runtime is blocked.
+    /// Cancel safe.
     pub async fn lost(&mut self) {
         self.claim.ended().await;
+    }
+}
+
+struct LeaderWatch<P: Address> {
+    committee: Committee<P>,
+    changes: Changes,
+    role: Name,
+    /// The last item, if there was one.
+    reported: Option<Option<Leader>>,
+}
+
+impl<P: Address> Source for LeaderWatch<P> {
+    type Item = Option<Leader>;
+
+    async fn next(&mut self) -> Option<Option<Leader>> {
+        self.committee.await_cluster().await.ok()?;
+        loop {
+            let known = self.committee.known(|registry, members| {
+                let lock = registry.locks.get(&self.role)?;
+                let id = lock.claims.front()?.id.member;
+                Some(Leader { name: Profile::of(members, id).name, id, token: lock.token })
+            });
+            let leader = known.await.ok()?.flatten();
+            if self.reported.as_ref() != Some(&leader) {
+                self.reported = Some(leader.clone());
+                return Some(leader);
+            }
+            if !self.changes.next().await {
+                return None;
+            }
+        }
     }
 }

@@ -4,6 +4,8 @@
 //! with data directories are best. Without a majority nothing is decided.
 
 mod agreed;
+mod agreed_map;
+mod agreed_watch;
 mod lock;
 mod seats;
 mod snapshot;
@@ -14,9 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_committee::Refused;
-use gossip_committee::registry::{self, Command, Name, Registry, Reply};
+pub use gossip_committee::registry::{self, Command, Name, Registry, Reply};
 pub use gossip_committee::{Faults, Mode};
-use gossip_committee_handle::{Claim, CommitteeHandle, Error as Refusal};
+use gossip_committee_handle::Error as Refusal;
+pub use gossip_committee_handle::{Claim, CommitteeHandle};
 use gossip_core::{Members, Node};
 pub use gossip_member::{Declared, Growth, TIME_TO_STOP};
 
@@ -24,9 +27,12 @@ use crate::error::{Cause, Error, ErrorKind, Result};
 use crate::mesh::{Mesh, Shared};
 use crate::transport::Address;
 pub use agreed::{Agreed, AgreedKeys};
+pub use agreed_map::AgreedMap;
+pub(crate) use agreed_watch::Watchers;
+#[doc(hidden)]
 pub use gossip_member::is_internal_agreed;
 pub use gossip_member::snapshot::{SavedCommittee, Snapshot};
-pub use lock::Lock;
+pub use lock::{Leader, Lock};
 pub use snapshot::Restored;
 
 /// Time for a decision, and for the news that a committee exists.
@@ -78,9 +84,27 @@ impl<P: Address> Committee<P> {
 
     /// Gives a joining member a moment to hear of the committee. Returns whether it knows if there is one.
     async fn await_news(&self, timeout: Duration) -> bool {
-        let has_news =
-            self.until(|services, _| services.committee().committee().exists() || !services.awaits_committee());
-        matches!(self.0.runtime.timeout(timeout.min(JOIN_WAIT), has_news).await, Some(Ok(())))
+        matches!(self.0.runtime.timeout(timeout.min(JOIN_WAIT), self.await_cluster()).await, Some(Ok(())))
+    }
+
+    /// Waits until this member knows whether there is a committee.
+    async fn await_cluster(&self) -> Result<()> {
+        self.until(|services, _| services.committee().committee().exists() || !services.awaits_committee()).await
+    }
+
+    /// Waits until a majority has confirmed that this member's state has all earlier decisions.
+    async fn await_current(&self) -> Result<()> {
+        self.exists().await?;
+        let confirmed = async {
+            while !self.0.handle.is_closed() {
+                if self.catch_up().await {
+                    return Ok(());
+                }
+                self.0.runtime.sleep(SEARCH_PAUSE).await;
+            }
+            Err(Error::stopped())
+        };
+        self.0.runtime.timeout(PATIENCE, confirmed).await.ok_or_else(|| self.late())?
     }
 
     /// Asks for a decision, and waits for it.
@@ -95,6 +119,7 @@ impl<P: Address> Committee<P> {
     ///
     /// # Errors
     /// If there is no committee, or no majority answers in time.
+    #[doc(hidden)]
     pub async fn get_within(&self, key: &str, timeout: Duration) -> Result<Option<registry::Agreed>> {
         self.within(timeout, self.get(key)).await
     }
@@ -103,12 +128,14 @@ impl<P: Address> Committee<P> {
     ///
     /// # Errors
     /// As [`Committee::decide`].
+    #[doc(hidden)]
     pub async fn claim_for(&self, name: Name, note: String, timeout: Duration) -> Result<Claim<P>> {
         self.within(timeout, self.claim(name, note)).await
     }
 
     /// Calls `look` with this member's part in the committee, while the member is locked. It must be quick, and must not
     /// call this member.
+    #[doc(hidden)]
     pub fn inspect<R>(&self, look: impl FnOnce(&gossip_committee::Committee<Registry>, &Node<P>) -> R) -> R {
         self.with(|layer, node, _| look(layer, node))
     }
@@ -165,7 +192,7 @@ impl<P: Address> Committee<P> {
 
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn failure(error: Refusal) -> Error {
-    let of = |kind| Error::new(kind, &error);
+    let of = |kind| Error::of(kind, error.clone());
     match error {
         Refusal::Refused(Refused::NoCommittee) => of(ErrorKind::NotFound).hint(
             "create one with `gossip committee NAME NAME NAME`, best with three or five members; \
@@ -176,7 +203,7 @@ fn failure(error: Refusal) -> Error {
                 .hint("`gossip committee` shows it; run this command again to change its members")
         }
         Refusal::Refused(Refused::NoKey) => {
-            of(ErrorKind::Other).hint("give the member a key pair, an agent by --identity FILE")
+            of(ErrorKind::Other).hint("give the member a key pair").caused_by(Cause::NoKeyPair)
         }
         Refusal::Refused(Refused::Members | Refused::TooLong) => of(ErrorKind::Invalid),
         Refusal::Refused(Refused::Busy) => of(ErrorKind::Busy).hint("try again a little later"),

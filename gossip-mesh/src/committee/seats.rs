@@ -22,6 +22,13 @@ impl<P: Address> Mesh<P> {
     /// It returns when the seats are taken, and this member votes if it should. That part of the wait has an end, also
     /// without a majority. [`Mesh::problems`] then tells what is missing.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, _b, _c] = net.start(["a", "b", "c"]).await?;
+    /// mesh.found_committee(["a", "b", "c"]).await?;
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// If the names are too few or too many, or this member stops first.
     pub async fn found_committee(&self, names: impl IntoIterator<Item: AsRef<str>>) -> Result<()> {

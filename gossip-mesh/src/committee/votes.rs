@@ -36,7 +36,7 @@ impl<P: Address> Committee<P> {
             // A member that came back with a new key pair has its name twice.
             let Some((id, ..)) = named.max_by_key(|(_, is_live, _)| *is_live) else {
                 return Err(Error::new(ErrorKind::NotFound, format!("no member {name:?} is known"))
-                    .hint("`gossip members --all` shows names and ids"));
+                    .hint("name it as the list of members does"));
             };
             voters.insert(*id);
         }

@@ -14,7 +14,7 @@ use gossip_member::{Batch, Letter, OpenError, Pieces, Stored, Write};
 use gossip_store::{DataDir, Journal, Log, Part, Seen};
 
 use super::Opened;
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Cause, Error, ErrorKind, Result};
 use crate::lock;
 
 /// Size of the pieces of the snapshot that are read under one lock of the node, in bytes.
@@ -42,8 +42,9 @@ impl Files {
         }
         let (tasks, saved) = Part::open(folder, "tasks").map_err(failure)?;
         let (committee, logged) = Log::open(folder).map_err(failure)?;
-        let before = Seen::read(folder)
-            .map_err(|error| Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display())))?;
+        let before = Seen::read(folder).map_err(|error| {
+            Error::new(ErrorKind::Disk, format!("cannot read {}: {error}", folder.display())).with_source(error)
+        })?;
         let seen = Some(SeenFile { folder: folder.into(), before, file: None, has_failed: false });
         let read = |batch: gossip_store::Batch| Batch { stamp: batch.generation, bytes: batch.writes };
         let stored = Stored {
@@ -162,8 +163,12 @@ impl SeenFile {
 }
 
 fn failure(error: gossip_store::Error) -> Error {
-    let kind = if error.kind == gossip_store::ErrorKind::WrongName { ErrorKind::Invalid } else { ErrorKind::Disk };
-    Error { hint: error.hint, ..Error::new(kind, error.message) }
+    let (kind, cause) = match error.kind {
+        gossip_store::ErrorKind::WrongName => (ErrorKind::Invalid, Some(Cause::OtherName)),
+        gossip_store::ErrorKind::InUse => (ErrorKind::Disk, Some(Cause::DirectoryInUse)),
+        _ => (ErrorKind::Disk, None),
+    };
+    Error { hint: error.hint.clone(), cause, ..Error::of(kind, error) }
 }
 
 fn entries(batches: Vec<Batch>) -> Vec<gossip_store::Batch> {

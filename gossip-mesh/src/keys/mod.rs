@@ -16,10 +16,12 @@ use gossip_core::NodeId;
 pub use gossip_core::kv::Version;
 use gossip_core::kv::{Scope, Typed, WriteOptions};
 
+use crate::codec::{Codec, other_type};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::subscription::Subscription;
 use crate::transport::Address;
+#[doc(hidden)]
 pub use change_log::{ChangeLog, Page, Tip};
 pub use watch::Change;
 pub use write::Written;
@@ -33,14 +35,13 @@ const LOGGED_KEYS: usize = 16_384;
 pub struct Map<T, P: Address = SocketAddr> {
     mesh: Mesh<P>,
     view: View<T>,
-    encode: fn(&T) -> Result<Bytes, String>,
 }
 
 /// The part of the store that a map shows.
 struct View<T> {
     scope: Scope,
     prefix: String,
-    decode: fn(Bytes) -> Result<T, String>,
+    codec: Codec<T>,
 }
 
 /// A number that all members can add to at the same time, from [`Mesh::counter`].
@@ -51,31 +52,58 @@ pub struct Counter<P: Address = SocketAddr> {
 }
 
 /// Whether lists and watches leave a key out: the notice of the committee, and a member's opinions on workers.
+#[doc(hidden)]
 pub fn is_hidden(scope: Scope, key: &[u8]) -> bool {
     gossip_member::is_internal_key(scope, key)
 }
 
 impl<P: Address> Mesh<P> {
     /// The shared keys with a prefix, whose values are bytes.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// let files = mesh.keys("file/");
+    /// files.set("motd", gossip_mesh::Bytes::from("hello")).await?;
+    /// assert_eq!(files.get("motd")?.unwrap(), "hello");
+    /// # Ok(()) });
+    /// ```
     pub fn keys(&self, prefix: &str) -> Map<Bytes, P> {
-        let view = View { scope: Scope::Shared, prefix: prefix.into(), decode: Ok };
-        Map { mesh: self.clone(), view, encode: |value| Ok(value.clone()) }
+        Map { mesh: self.clone(), view: View { scope: Scope::Shared, prefix: prefix.into(), codec: Codec::BYTES } }
     }
 
     /// The shared keys with a prefix, whose values are stored as JSON. So `gossip get` and `gossip set` work with them.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// let ports = mesh.map::<u16>("port/");
+    /// ports.set("web", 8080).await?;
+    /// assert_eq!(ports.get("web")?, Some(8080));
+    /// assert_eq!(ports.list()?.len(), 1);
+    /// assert!(ports.delete("web").await?);
+    /// # Ok(()) });
+    /// ```
     #[cfg(feature = "serde")]
     pub fn map<T: serde::Serialize + serde::de::DeserializeOwned>(&self, prefix: &str) -> Map<T, P> {
-        let decode = |bytes: Bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string());
-        let encode = |value: &T| serde_json::to_vec(value).map(Bytes::from).map_err(|error| error.to_string());
-        Map { mesh: self.clone(), view: View { scope: Scope::Shared, prefix: prefix.into(), decode }, encode }
+        Map { mesh: self.clone(), view: View { scope: Scope::Shared, prefix: prefix.into(), codec: Codec::JSON } }
     }
 
     /// The counter at a shared key.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.counter("visits").add(2).await?;
+    /// assert_eq!(mesh.counter("visits").get(), 2);
+    /// # Ok(()) });
+    /// ```
     pub fn counter(&self, key: &str) -> Counter<P> {
         Counter { mesh: self.clone(), key: key.into() }
     }
 
     /// The log of changes, which begins with the first call or the first watch.
+    #[doc(hidden)]
     pub fn change_log(&self) -> &Arc<ChangeLog<P>> {
         self.shared.changes.get_or_init(|| ChangeLog::spawn(&*self.shared.runtime, self.handle(), LOGGED_KEYS))
     }
@@ -101,14 +129,41 @@ impl<T: 'static, P: Address> Map<T, P> {
     /// Reads all keys.
     ///
     /// # Errors
-    /// If a value has another type.
+    /// If a value has another type. [`Map::entries`] reads the others.
     pub fn list(&self) -> Result<BTreeMap<String, T>> {
+        self.entries().into_iter().map(|(key, value)| Ok((key, value?))).collect()
+    }
+
+    /// Reads all keys, each with its value or the reason why it has another type. So a member with another schema spoils
+    /// only its own keys.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.map::<u16>("port/").set("web", 8080).await?;
+    /// mesh.map::<String>("port/").set("db", "none".to_owned()).await?;
+    /// let ports = mesh.map::<u16>("port/").entries();
+    /// assert!(ports["web"] == Ok(8080) && ports["db"].is_err());
+    /// # Ok(()) });
+    /// ```
+    pub fn entries(&self) -> BTreeMap<String, Result<T>> {
         let keys: Vec<String> = self.mesh.handle().with(|node, _| self.view.keys(node.kv()).collect());
-        keys.into_iter().filter_map(|key| self.get(&key).transpose().map(|value| Ok((key, value?)))).collect()
+        keys.into_iter().filter_map(|key| self.get(&key).transpose().map(|value| (key, value))).collect()
     }
 
     /// Lists the keys, and then reports changes. A slow reader skips values, and always arrives at the present ones.
-    /// A value of another type is an [`ErrorKind::Decode`], after which the watch goes on.
+    /// A value of another type is an [`ErrorKind::Decode`] with [`Error::key`], after which the watch goes on.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// use gossip_mesh::keys::Change;
+    ///
+    /// let mut changes = mesh.map::<u16>("port/").watch();
+    /// other.map::<u16>("port/").set("db", 5432).await?;
+    /// assert_eq!(changes.next().await, Some(Ok(Change::Set("db".into(), 5432))));
+    /// # Ok(()) });
+    /// ```
     pub fn watch(&self) -> Subscription<Result<Change<T>>> {
         Subscription::new(watch::Watch::new(&self.mesh, self.view.clone()))
     }
@@ -116,22 +171,42 @@ impl<T: 'static, P: Address> Map<T, P> {
     /// Sets a key. With a data directory, the write is on disk when this returns.
     ///
     /// # Errors
-    /// If key or value are too long, or the store or the disk is full.
+    /// If key or value are too long, or the store or the disk is full. If JSON cannot hold the value, as with NaN.
     pub async fn set(&self, key: &str, value: impl Borrow<T>) -> Result<Version> {
+        self.mesh.shared.runtime.cooperate().await;
         let written = self.put(key, value.borrow(), None)?;
         written.saved().await
     }
 
     /// Sets a key that is deleted after a time, unless it is set again.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// # let minute = std::time::Duration::from_secs(60);
+    /// let sessions = mesh.map::<u32>("session/");
+    /// sessions.set_for("f3a1", 17, minute).await?;
+    /// mesh.sleep(2 * minute).await;
+    /// assert_eq!(sessions.get("f3a1")?, None);
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// As [`Map::set`].
     pub async fn set_for(&self, key: &str, value: impl Borrow<T>, time: Duration) -> Result<Version> {
+        self.mesh.shared.runtime.cooperate().await;
         let written = self.put(key, value.borrow(), Some(time))?;
         written.saved().await
     }
 
     /// Sets many keys, with one sync of the disk and few messages. Other members may see some of them before the others.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.map::<u16>("port/").set_many([("web", 8080), ("db", 5432)]).await?;
+    /// # Ok(()) });
+    /// ```
     ///
     /// # Errors
     /// As [`Map::set`]. A key or a value that is too long is found before the first write. If the store or the disk gets
@@ -139,6 +214,7 @@ impl<T: 'static, P: Address> Map<T, P> {
     pub async fn set_many<K: AsRef<str>>(&self, entries: impl IntoIterator<Item = (K, impl Borrow<T>)>) -> Result<()> {
         let entries = entries.into_iter().map(|(key, value)| self.encoded(key.as_ref(), value.borrow()));
         let (scope, entries) = (self.view.scope, entries.collect::<Result<Vec<_>>>()?);
+        self.mesh.shared.runtime.cooperate().await;
         self.mesh.handle().with(|node, now| {
             let kv = node.kv_mut(now);
             entries.iter().try_for_each(|(key, value)| {
@@ -158,6 +234,7 @@ impl<T: 'static, P: Address> Map<T, P> {
     /// # Errors
     /// If the disk refuses the write.
     pub async fn delete(&self, key: &str) -> Result<bool> {
+        self.mesh.shared.runtime.cooperate().await;
         let (scope, key) = (self.view.scope, self.view.whole(key));
         let deleted = self.mesh.write(|node, now| {
             node.kv_mut(now).delete(scope, key.as_bytes()).map_err(|error| Error::of_key(&key, error))
@@ -171,7 +248,7 @@ impl<T: 'static, P: Address> Map<T, P> {
     /// Returns the whole key, and the bytes of its value.
     fn encoded(&self, key: &str, value: &T) -> Result<(String, Bytes)> {
         let key = self.view.whole(key);
-        let value = (self.encode)(value).map_err(|error| Error::invalid(format!("the key {key:?}: {error}")))?;
+        let value = self.view.codec.encode(value, || format!("the key {key:?}"))?;
         Ok((key, value))
     }
 
@@ -209,12 +286,12 @@ impl<T> View<T> {
     }
 
     fn decode(&self, key: &str, value: Option<Bytes>) -> Result<T> {
-        value.ok_or_else(|| "it holds a counter, a set or the like".into()).and_then(self.decode).map_err(|reason| {
-            Error::new(
-                ErrorKind::Decode,
-                format!("the key {:?} has a value of another type: {reason}", self.whole(key)),
-            )
-        })
+        let subject = || format!("the key {:?}", self.whole(key));
+        let decoded = match value {
+            Some(bytes) => self.codec.decode(bytes, subject),
+            None => Err(other_type(&subject(), "it holds a counter, a set or the like")),
+        };
+        decoded.map_err(|error| Error { key: Some(key.into()), ..error })
     }
 }
 
@@ -224,6 +301,7 @@ impl<P: Address> Counter<P> {
     /// # Errors
     /// As [`Map::set`].
     pub async fn add(&self, amount: i64) -> Result<Version> {
+        self.mesh.shared.runtime.cooperate().await;
         let written = self.mesh.write(|node, now| {
             let added = node
                 .kv_mut(now)
@@ -249,7 +327,7 @@ impl<T> Clone for View<T> {
 
 impl<T, P: Address> Clone for Map<T, P> {
     fn clone(&self) -> Self {
-        Self { mesh: self.mesh.clone(), view: self.view.clone(), encode: self.encode }
+        Self { mesh: self.mesh.clone(), view: self.view.clone() }
     }
 }
 

@@ -26,7 +26,7 @@ impl<P: Address> Mesh<P> {
     /// under the node's lock, and returns the version that it has written.
     ///
     /// # Errors
-    /// Those of `change` and of [`Mesh::check_writable`].
+    /// Those of `change`, and if the disk is full or has refused the last write.
     pub fn write<E: From<Error>>(
         &self,
         change: impl FnOnce(&mut Node<P>, Instant) -> Result<Version, E>,
@@ -76,6 +76,7 @@ impl<P: Address> Mesh<P> {
 
     /// Calls `check` with the store under the node's lock, for its methods `check` and `check_update`. A write here would
     /// not wait for the disk: make it by [`Mesh::write`].
+    #[doc(hidden)]
     pub fn check_writes<R>(&self, check: impl FnOnce(&mut KvMut<'_, P>) -> R) -> R {
         self.handle().with(|node, now| check(&mut node.kv_mut(now)))
     }
@@ -84,6 +85,7 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// If it is full, or has refused the last write.
+    #[doc(hidden)]
     pub fn check_writable(&self) -> Result<()> {
         self.shared.with_room(|services, _, _| check_disk(services))
     }

@@ -60,6 +60,17 @@ impl<P: Address> Member<P> {
 
 impl<P: Address> Mesh<P> {
     /// The live members.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// let db = mesh.members().wait_for("db-1").await?;
+    /// for member in mesh.members().list() {
+    ///     println!("{} at {}, with the tags {:?}", member.name, member.addr, member.tags);
+    /// }
+    /// # assert_eq!(db.id, other.id());
+    /// # Ok(()) });
+    /// ```
     pub fn members(&self) -> Members<P> {
         Members(self.clone())
     }
@@ -151,6 +162,24 @@ impl<P: Address> Members<P> {
 
     /// Lists the live members as [`MemberChange::Up`], and then reports changes. A slow reader skips states, and always
     /// arrives at the present one.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// use gossip_mesh::members::MemberChange;
+    ///
+    /// let mut changes = mesh.members().watch();
+    /// # other.leave().await;
+    /// # let mut changes = futures_lite::StreamExt::take(changes, 1);
+    /// # use futures_lite::StreamExt as _;
+    /// while let Some(change) = changes.next().await {
+    ///     match change {
+    ///         MemberChange::Up(member) | MemberChange::Updated(member) => println!("use {}", member.addr),
+    ///         MemberChange::Down(member) | MemberChange::Left(member) => println!("drop {}", member.addr),
+    ///     }
+    /// }
+    /// # Ok(()) });
+    /// ```
     pub fn watch(&self) -> Subscription<MemberChange<P>> {
         let mut events = Events::new(&self.0.shared, false);
         events.repeat_members();

@@ -34,7 +34,7 @@ const MAX_SENDERS: usize = 1024;
 /// A received message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Message {
+pub struct Message<T = Bytes> {
     /// The unique id, which has the id of the sender.
     pub id: MessageId,
     /// The name of the sender.
@@ -42,7 +42,7 @@ pub struct Message {
     /// The topic.
     pub topic: Bytes,
     /// The content.
-    pub payload: Bytes,
+    pub payload: T,
 }
 
 /// A topic, from [`Mesh::topic`].
@@ -54,6 +54,16 @@ pub struct Topic<P: Address = SocketAddr> {
 
 impl<P: Address> Mesh<P> {
     /// The topic with this name, which must not begin with `@gossip/`.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// let mut deploys = other.topic("deploy").subscribe();
+    /// mesh.topic("deploy").publish("v2").await?;
+    /// let message = deploys.next().await.unwrap()?;
+    /// assert!(message.from == "web-1" && message.payload == "v2");
+    /// # Ok(()) });
+    /// ```
     pub fn topic(&self, name: impl AsRef<[u8]>) -> Topic<P> {
         Topic { mesh: self.clone(), name: Bytes::copy_from_slice(name.as_ref()) }
     }
@@ -63,6 +73,7 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// See [`BroadcastError`].
+    #[doc(hidden)]
     pub fn try_publish(
         &self,
         options: SendOptions<'_>,
@@ -78,6 +89,7 @@ impl<P: Address> Mesh<P> {
     /// # Errors
     /// If the first payload is refused. See [`BroadcastError`].
     #[allow(clippy::needless_pass_by_value, reason = "the same arguments as `try_publish`")]
+    #[doc(hidden)]
     pub fn try_publish_many(
         &self,
         options: SendOptions<'_>,
@@ -125,6 +137,7 @@ impl<P: Address> Topic<P> {
     /// As [`Topic::publish`].
     pub async fn publish_with(&self, options: SendOptions<'_>, payload: impl Into<Bytes>) -> Result<MessageId> {
         let payload = payload.into();
+        self.mesh.shared.runtime.cooperate().await;
         loop {
             match self.mesh.try_publish(options, self.name.clone(), payload.clone()) {
                 Err(BroadcastError::Busy { .. }) => self.mesh.sleep(RETRY_PAUSE).await,

@@ -72,6 +72,15 @@ impl<P: Address> Mesh<P> {
     /// Asks one member by name, and waits five seconds for the output of its handler. It runs at most once. Input and
     /// output may have about 64 kB, or one datagram without a stream lane.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// # other.serve("load", |_| async { Ok("0.25") })?;
+    /// let load = mesh.request("db-1", "load", "").await?;
+    /// assert_eq!(load, "0.25");
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// [`ErrorKind::NotFound`] without such a member or handler, [`ErrorKind::Remote`] if the handler has failed or was
     /// not reached, and [`ErrorKind::Timeout`].
@@ -100,6 +109,19 @@ impl<P: Address> Mesh<P> {
     }
 
     /// Asks all live members with the query's tags, this one included. Question and answers must each fit one datagram.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// use gossip_mesh::queries::Query;
+    ///
+    /// # other.serve("load", |_| async { Ok("0.25") })?;
+    /// let mut replies = mesh.query(Query::new("load", ""))?;
+    /// while let Some(answer) = replies.next().await {
+    ///     println!("{}: {:?}", answer.from, answer.output);
+    /// }
+    /// # Ok(()) });
+    /// ```
     ///
     /// # Errors
     /// If the query is invalid or too long, or 64 others are in flight.
@@ -141,6 +163,7 @@ impl<P: Address> Replies<P> {
     }
 
     /// Waits for the next reply of any kind, such as an acknowledgement. The last news has their numbers. Cancel safe.
+    #[doc(hidden)]
     pub async fn news(&mut self) -> Option<News> {
         self.news.recv().await
     }

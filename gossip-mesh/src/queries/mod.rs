@@ -8,11 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+#[doc(hidden)]
 pub use gossip_member::query::{Counts, News, Reply};
 pub use gossip_member::reach::Findings;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::{Error, Result};
+use crate::handler::Handler;
 use crate::lock;
 pub use ask::{Answer, Query, Replies};
 pub use serve::Request;
@@ -27,7 +29,7 @@ pub(crate) struct Waiting {
     callers: Mutex<BTreeMap<u64, mpsc::UnboundedSender<News>>>,
     /// The caller of a reachability test, and its round.
     tester: Mutex<Option<(u64, oneshot::Sender<Findings>)>>,
-    handlers: Mutex<BTreeMap<String, serve::Handler>>,
+    handlers: Mutex<BTreeMap<String, Handler<Request>>>,
     refused: AtomicU64,
 }
 
@@ -56,6 +58,7 @@ impl Waiting {
 ///
 /// # Errors
 /// If it has another form.
+#[doc(hidden)]
 pub fn check_name(name: &str) -> Result<()> {
     let allowed = |c: char| c.is_alphanumeric() || "._-".contains(c);
     if (1..=MAX_NAME).contains(&name.len()) && name.chars().all(allowed) {

@@ -1,33 +1,33 @@
 //! Runs the handlers of questions.
 
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_lite::FutureExt as _;
-use gossip_member::query::{self, Limits, News, Question};
+use gossip_member::query::{Limits, News, Question};
 
 use super::check_name;
 use crate::error::{BoxError, Result};
+use crate::handler::Handler;
 use crate::lock;
 use crate::mesh::{Mesh, Phase, Shared};
-use crate::transport::{Address, Work};
+use crate::transport::Address;
 
 /// Time after the deadline in which a handler may end by itself. Then its future is dropped.
 const GRACE: Duration = Duration::from_secs(5);
-
-pub(super) type Handler = Arc<dyn Fn(Request) -> Work<Result<Bytes, BoxError>> + Send + Sync>;
+/// Maximum number of threads in one blocking handler, with those whose caller no longer waits.
+const MAX_THREADS: usize = 256;
 
 /// A question for a handler, from [`Mesh::request`], [`Mesh::query`] or `gossip query`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Request {
+pub struct Request<T = Bytes> {
     /// The name of the member that asks.
     pub from: String,
     /// The input.
-    pub input: Bytes,
+    pub input: T,
     /// The time for which the other member still waits.
     pub time_left: Duration,
     /// The length in bytes above which an answer is a failure.
@@ -38,6 +38,14 @@ impl<P: Address> Mesh<P> {
     /// Answers the requests and queries of a name from now on, in place of an earlier handler. An error or a panic of the
     /// handler goes to the member that asked.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// other.serve("shout", |request| async move { Ok(request.input.to_ascii_uppercase()) })?;
+    /// assert_eq!(mesh.request("db-1", "shout", "hi").await?, "HI");
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// If the name is invalid.
     pub fn serve<F, T>(&self, name: &str, handler: impl Fn(Request) -> F + Send + Sync + 'static) -> Result<()>
@@ -45,11 +53,31 @@ impl<P: Address> Mesh<P> {
         F: Future<Output = Result<T, BoxError>> + Send + 'static,
         T: Into<Bytes>,
     {
+        self.set_handler(name, Handler::new(handler))
+    }
+
+    /// As [`Mesh::serve`], for a handler that blocks. Each call has a thread of its own, and runs to its end even if its
+    /// time is over.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.serve_blocking("motd", |_| Ok(std::fs::read("/etc/motd")?))?;
+    /// # Ok(()) });
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Mesh::serve`].
+    pub fn serve_blocking<T: Into<Bytes>>(
+        &self,
+        name: &str,
+        handler: impl Fn(Request) -> Result<T, BoxError> + Send + Sync + 'static,
+    ) -> Result<()> {
+        self.set_handler(name, Handler::blocking(MAX_THREADS, handler))
+    }
+
+    fn set_handler(&self, name: &str, handler: Handler<Request>) -> Result<()> {
         check_name(name)?;
-        let handler: Handler = Arc::new(move |request| {
-            let output = handler(request);
-            Box::pin(async { output.await.map(Into::into) })
-        });
         let former = lock(&self.shared.queries.handlers).insert(name.into(), handler);
         drop(former);
         Ok(())
@@ -100,16 +128,13 @@ impl<P: Address> Shared<P> {
 
     async fn answer(self: Arc<Self>, mut question: Question) {
         let handler = lock(&self.queries.handlers).get(&question.name).cloned();
-        let (time_left, max_output) = self.handle.with(|node, now| {
-            let frame = node.config().transport.stream.filter(|_| question.is_request);
-            (question.deadline.since(now), frame.unwrap_or_else(|| query::max_answer(node)))
-        });
+        let (time_left, max_output) =
+            self.handle.inspect(|node, now| (question.deadline.since(now), question.max_answer(node)));
         let input = std::mem::take(&mut question.data).into();
         let request = Request { from: self.name_of(question.from), input, time_left, max_output };
         let run = async {
             let handler = handler.ok_or("the handler was removed")?;
-            let output = AssertUnwindSafe(async { handler(request).await }).catch_unwind().await;
-            output.map_err(|_| "the handler panicked")?.map(Vec::from).map_err(|error| error.to_string())
+            handler.call(&self.runtime, request).await.map(Vec::from).map_err(|failure| failure.describe("handler"))
         };
         let closed = async {
             self.reached(Phase::Closed).await;

@@ -22,11 +22,17 @@ use gossip_tasks::{State, SubmitError};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
+#[doc(hidden)]
 pub use batch::{Batch, Update};
 pub(crate) use clients::Clients;
+#[doc(hidden)]
 pub use clients::{Order, Queue, Watch};
-pub use parts::{Cursor, Part, Parts};
+#[doc(hidden)]
+pub use parts::Cursor;
+pub use parts::{Part, Parts};
+#[doc(hidden)]
 pub use runs::{Run, RunError};
+#[doc(hidden)]
 pub use view::View;
 pub use worker::{Job, Worker};
 
@@ -45,6 +51,15 @@ impl<P: Address> Mesh<P> {
     /// have its copies. A member that is cut off accepts it all the same: [`Submitted::copies`] tells. The task waits until
     /// there is such a worker, and is tried three times.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// # other.work("upper", 1, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
+    /// let task = mesh.submit("upper", "hello").await?;
+    /// assert_eq!(task.result().await?, "HELLO");
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// If the skill is invalid, the input is too long, or too many tasks wait. [`ErrorKind::Timeout`] if a live member or
     /// the disk has not taken the task after 20 s. It runs all the same.
@@ -54,6 +69,17 @@ impl<P: Address> Mesh<P> {
 
     /// As [`Mesh::submit`], with a priority, time limits or another number of retries.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// use gossip_mesh::tasks::Task;
+    ///
+    /// let mut task = Task::new("resize".parse()?, b"photo-17");
+    /// task.timeout = Some(std::time::Duration::from_secs(60));
+    /// mesh.submit_task(task).await?;
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// As [`Mesh::submit`]. A task that needs a permit also needs a committee.
     pub async fn submit_task(&self, task: Task) -> Result<Submitted<P>> {
@@ -62,7 +88,7 @@ impl<P: Address> Mesh<P> {
 
     /// Submits many tasks, each with further settings such as an idempotency key. They share their messages and their write
     /// to the disk. Returns an outcome for each, as [`Mesh::submit_task`]. The tasks behind a refused one get its error.
-    /// An idempotency key makes the call wait in the first seconds of a member: see [`Queue::await_original`].
+    /// An idempotency key makes the call wait in the first seconds of a member, until it has heard of the others' tasks.
     pub async fn submit_all(&self, tasks: impl IntoIterator<Item = (Task, Extras)>) -> Vec<Result<Submitted<P>>> {
         let tasks: Vec<_> = tasks.into_iter().collect();
         let count = tasks.len();
@@ -91,6 +117,15 @@ impl<P: Address> Mesh<P> {
 
     /// Finds a task by the text of its id, for example after a restart or on another member.
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// # other.work("upper", 1, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
+    /// let id = mesh.submit("upper", "hello").await?.id().to_string();
+    /// assert_eq!(other.task(&id)?.result().await?, "HELLO");
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// If the text is no id. Whether the task exists shows in [`Submitted::result`].
     pub fn task(&self, id: &str) -> Result<Submitted<P>> {
@@ -104,6 +139,7 @@ impl<P: Address> Mesh<P> {
     }
 
     /// The steps of tasks one by one.
+    #[doc(hidden)]
     pub fn task_queue(&self) -> Queue<P> {
         Queue(Arc::clone(&self.shared))
     }
@@ -188,7 +224,7 @@ fn refused(error: SubmitError) -> Error {
     }
 }
 
-fn parse_skill(text: &str) -> Result<Skill> {
+pub(crate) fn parse_skill(text: &str) -> Result<Skill> {
     text.parse().map_err(|error| Error::invalid(format!("{text:?}: {error}")))
 }
 

@@ -28,6 +28,14 @@ impl<P: Address> Mesh<P> {
     }
 
     /// The live members in the order in which they own a key. Members that see the same members agree on it.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// let owner = mesh.owners("user/17").remove(0);
+    /// assert_eq!(owner, other.owners("user/17")[0]);
+    /// # Ok(()) });
+    /// ```
     pub fn owners(&self, key: &str) -> Vec<Member<P>> {
         let mut members = self.members().list();
         members.sort_by_cached_key(|member| Reverse(rank_for_key(key.as_bytes(), member.id)));

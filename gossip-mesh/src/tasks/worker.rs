@@ -1,10 +1,10 @@
-//! Runs tasks as async functions.
+//! Runs tasks as functions of the application.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
 use futures_lite::FutureExt as _;
@@ -14,27 +14,48 @@ use tokio::sync::{mpsc, oneshot};
 use super::load::Meter;
 use super::{Order, Queue, Run, parse_skill};
 use crate::error::{BoxError, Error, Result};
+use crate::handler::{Failure, Handler};
 use crate::mesh::Mesh;
-use crate::transport::{Address, Work};
-
-type Handler = Arc<dyn Fn(Job) -> Work<Result<Bytes, BoxError>> + Send + Sync>;
+use crate::transport::Address;
 
 type PartSink = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 
 /// One run of a task.
 #[derive(Clone)]
-pub struct Job {
+pub struct Job<T = Bytes> {
     /// The id of the task. It is the same in each attempt.
     pub id: TaskId,
     /// The number of this attempt, from 1.
     pub attempt: u32,
     /// The input.
-    pub input: Bytes,
+    pub input: T,
     progress: Arc<dyn Fn(&str) + Send + Sync>,
     part: PartSink,
+    is_stopped: Arc<AtomicBool>,
 }
 
-impl Job {
+/// Tells a job that its run is over when it is dropped.
+struct StopOnDrop(Arc<AtomicBool>);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
+impl<T> Job<T> {
+    /// Whether the run is over: it was cancelled or is out of time, or its member has stopped. A blocking handler should
+    /// ask now and then, and return.
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Relaxed)
+    }
+
+    #[cfg(feature = "serde")]
+    pub(crate) fn with_input<U>(self, input: U) -> Job<U> {
+        let Self { id, attempt, progress, part, is_stopped, .. } = self;
+        Job { id, attempt, input, progress, part, is_stopped }
+    }
+
     /// Reports the progress in up to 200 bytes, which `gossip tasks` shows.
     pub fn progress(&self, text: &str) {
         (self.progress)(text);
@@ -78,6 +99,14 @@ impl<P: Address> Mesh<P> {
     /// Runs the tasks of a skill from now on, up to `slots` at a time. An error or a panic of the handler fails the attempt.
     /// Its future is dropped when the task is cancelled or out of time, and five seconds after [`Mesh::leave`].
     ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.work("upper", 4, |job| async move { Ok(job.input.to_ascii_uppercase()) })?;
+    /// # assert_eq!(mesh.submit("upper", "x").await?.result().await?, "X");
+    /// # Ok(()) });
+    /// ```
+    ///
     /// # Errors
     /// If the skill is invalid, or there is no slot.
     pub fn work<F, T>(
@@ -90,22 +119,58 @@ impl<P: Address> Mesh<P> {
         F: Future<Output = Result<T, BoxError>> + Send + 'static,
         T: Into<Bytes>,
     {
+        self.start_worker(skill, slots, Handler::new(handler))
+    }
+
+    /// As [`Mesh::work`], for a handler that blocks. Each call has a thread of its own, which cannot be stopped: see
+    /// [`Job::is_stopped`]. Further tasks wait while `slots` threads run.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.work_blocking("count", 2, |job| {
+    ///     let mut sum = 0_u64;
+    ///     for chunk in job.input.chunks(4096).take_while(|_| !job.is_stopped()) {
+    ///         sum += chunk.iter().copied().map(u64::from).sum::<u64>();
+    ///     }
+    ///     Ok(sum.to_string())
+    /// })?;
+    /// # assert_eq!(mesh.submit("count", "a").await?.result().await?, "97");
+    /// # Ok(()) });
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Mesh::work`].
+    pub fn work_blocking<T: Into<Bytes>>(
+        &self,
+        skill: &str,
+        slots: u16,
+        handler: impl Fn(Job) -> Result<T, BoxError> + Send + Sync + 'static,
+    ) -> Result<Worker<P>> {
+        self.start_worker(skill, slots, Handler::blocking(slots.into(), handler))
+    }
+
+    fn start_worker(&self, skill: &str, slots: u16, handler: Handler<Job>) -> Result<Worker<P>> {
         if slots == 0 {
             return Err(Error::invalid("a worker needs at least one slot"));
         }
-        let handler: Handler = Arc::new(move |job| {
-            let output = handler(job);
-            Box::pin(async { output.await.map(Into::into) })
-        });
         let queue = self.task_queue();
         let (seat, orders) =
             queue.work(&[parse_skill(skill)?], Some(slots)).map_err(|error| Error::of_key("work", error))?;
-        self.shared.runtime.spawn(Box::pin(take_orders(queue.clone(), orders, handler)));
+        self.shared.runtime.spawn(Box::pin(take_orders(Runner { queue: queue.clone(), seat, handler }, orders)));
         Ok(Worker { queue, seat })
     }
 }
 
-async fn take_orders<P: Address>(queue: Queue<P>, mut orders: mpsc::UnboundedReceiver<Order>, handler: Handler) {
+/// Everything that the runs of one worker need.
+#[derive(Clone)]
+struct Runner<P: Address> {
+    queue: Queue<P>,
+    seat: u64,
+    handler: Handler<Job>,
+}
+
+async fn take_orders<P: Address>(runner: Runner<P>, mut orders: mpsc::UnboundedReceiver<Order>) {
     // A run ends when its sender is dropped.
     let mut runs: BTreeMap<TaskId, oneshot::Sender<()>> = BTreeMap::new();
     while let Some(order) = orders.recv().await {
@@ -114,39 +179,49 @@ async fn take_orders<P: Address>(queue: Queue<P>, mut orders: mpsc::UnboundedRec
                 let (stop, stopped) = oneshot::channel();
                 runs.retain(|_, stop| !stop.is_closed());
                 runs.insert(id, stop);
-                let run = run(queue.clone(), Arc::clone(&handler), id, start, task);
-                queue.0.runtime.spawn(Box::pin(async { _ = stopped.await }.or(run)));
+                let run = runner.clone().run(id, start, task);
+                runner.queue.0.runtime.spawn(Box::pin(async { _ = stopped.await }.or(run)));
             }
             Order::Stop(id) => _ = runs.remove(&id),
         }
     }
 }
 
-async fn run<P: Address>(queue: Queue<P>, handler: Handler, id: TaskId, attempt: u32, task: Task) {
-    let reporter = queue.clone();
-    let run = Run { id, attempt: Some(attempt) };
-    // The progress of a run that is over matters to nobody.
-    let progress = Arc::new(move |text: &str| _ = reporter.progress(run, text));
-    let streamer = queue.clone();
-    let part = Arc::new(move |part: &[u8]| streamer.add_part(run, part).is_ok());
-    let job = Job { id, attempt, input: Bytes::from_owner(task.payload), progress, part };
-    let output = async {
-        let output = AssertUnwindSafe(async { handler(job).await }).catch_unwind().await;
-        output.map_err(|_| "the worker panicked".to_string())?.map_err(|error| error.to_string())
-    };
-    let output = match task.timeout {
-        Some(limit) => queue
-            .0
-            .runtime
-            .timeout(limit, output)
-            .await
-            .unwrap_or_else(|| Err(format!("it took longer than {limit:?}"))),
-        None => output.await,
-    };
-    queue.end_all(&[(run, output.as_deref().map_err(String::as_str))]).await;
+impl<P: Address> Runner<P> {
+    async fn run(self, id: TaskId, attempt: u32, task: Task) {
+        let Self { queue, seat, handler } = self;
+        let runtime = &queue.0.runtime;
+        let run = Run { id, attempt: Some(attempt) };
+
+        // The progress of a run that is over matters to nobody.
+        let reporter = queue.clone();
+        let progress = Arc::new(move |text: &str| _ = reporter.progress(run, text));
+        let streamer = queue.clone();
+        let part = Arc::new(move |part: &[u8]| streamer.add_part(run, part).is_ok());
+        let stop = StopOnDrop(Arc::default());
+        let input = Bytes::from_owner(task.payload);
+        let job = Job { id, attempt, input, progress, part, is_stopped: Arc::clone(&stop.0) };
+
+        let call = handler.call(runtime, job);
+        let output = match task.timeout {
+            Some(limit) => {
+                let late = || Err(Failure::Error(format!("it took longer than {limit:?}")));
+                runtime.timeout(limit, call).await.unwrap_or_else(late)
+            }
+            None => call.await,
+        };
+        drop(stop);
+
+        if matches!(output, Err(Failure::NoRuntime)) {
+            tracing::warn!("a worker is removed, because its runtime has ended");
+            return queue.stop_work(seat);
+        }
+        let output = output.map_err(|failure| failure.describe("worker"));
+        queue.end_all(&[(run, output.as_deref().map_err(String::as_str))]).await;
+    }
 }
 
-impl fmt::Debug for Job {
+impl<T> fmt::Debug for Job<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Job").field("id", &self.id).field("attempt", &self.attempt).finish_non_exhaustive()
     }

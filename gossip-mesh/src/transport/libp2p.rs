@@ -1,30 +1,63 @@
-//! A member in a libp2p swarm on tokio, over TCP, Noise and Yamux. Only the imports of a program change:
+//! A member over libp2p, on tokio. Agents do not speak this transport.
+//!
+//! # In the application's swarm
+//! [`start_in_swarm`] returns the member and a [`Behaviour`], which goes into a swarm with any transports and other
+//! behaviours. The application listens, and polls its swarm, as it always does.
+//!
+//! ```no_run
+//! use futures_lite::StreamExt as _;
+//! use libp2p::{SwarmBuilder, identity::Keypair, noise, tcp, yamux};
+//!
+//! # async fn example() -> Result<(), gossip_mesh::BoxError> {
+//! let key = Keypair::generate_ed25519();
+//! let settings = gossip_mesh::Mesh::builder("web-1").join(["/ip4/10.0.0.1/tcp/4001"]);
+//! let (mesh, behaviour) = gossip_mesh::libp2p::start_in_swarm(settings, key.public().to_peer_id()).await?;
+//!
+//! let mut swarm = SwarmBuilder::with_existing_identity(key)
+//!     .with_tokio()
+//!     .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
+//!     // Or a struct with `#[derive(NetworkBehaviour)]` that has it as a field.
+//!     .with_behaviour(|_| behaviour)?
+//!     .build();
+//! swarm.listen_on("/ip4/0.0.0.0/tcp/4001".parse()?)?;
+//! tokio::spawn(async move { while swarm.next().await.is_some() {} });
+//! mesh.ready().await?;
+//! # Ok(()) }
+//! ```
+//!
+//! # In a swarm of its own
+//! This one has TCP, Noise and Yamux. Only the imports of a program change:
 //!
 //! ```text
 //! use gossip_mesh::libp2p::{Mesh, OverLibp2p as _};
 //! ```
 //!
 //! The id of the member follows from its libp2p key, which the data directory keeps as `libp2p.key`. Without a data
-//! directory each start has a new key. Contacts may also be multiaddresses. Agents do not speak this transport.
+//! directory each start has a new key. Contacts may also be multiaddresses.
 
-use std::collections::HashMap;
+#[path = "libp2p/behaviour.rs"]
+mod behaviour;
+#[path = "libp2p/link.rs"]
+mod link;
+
+use std::future::poll_fn;
 use std::io::{self, Write as _};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::task::Poll;
 
+pub use behaviour::Behaviour;
 use futures_lite::StreamExt as _;
-use futures_lite::future::or;
 pub use gossip_adapter_libp2p::Libp2pPeer;
-use gossip_adapter_libp2p::{Behaviour, Config, Event, Handle};
-use gossip_mesh::transport::{Contact, DEFAULT_PORT, Link, Runtime, Start, Tokio, Transport, Work, parse_address};
+use gossip_mesh::transport::{Contact, DEFAULT_PORT, Ready, Runtime, Start, Tokio, Transport, parse_address};
 use gossip_mesh::{Builder, Error, ErrorKind, Result};
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
-use libp2p::swarm::dial_opts::DialOpts;
-use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
-use libp2p::{Multiaddr, Swarm, SwarmBuilder, noise, tcp, yamux};
-use tokio::sync::{mpsc, oneshot};
+use libp2p::swarm::SwarmEvent;
+use libp2p::{Multiaddr, PeerId, Swarm, SwarmBuilder, noise, tcp, yamux};
+use link::SwarmLink;
+use tokio::sync::oneshot;
 use zeroize::Zeroizing;
 
 /// A running member over libp2p.
@@ -47,8 +80,40 @@ pub struct Libp2p {
     pub key: Option<Keypair>,
 }
 
-/// An address to dial, and the caller that waits for its peer. None is this member itself.
-type Dial = (Multiaddr, oneshot::Sender<Result<Option<Libp2pPeer>>>);
+/// Starts a member for the application's swarm, whose local peer id is `me`. The member's id follows from that, so a
+/// member with a data directory needs the same key at each start.
+///
+/// The settings `bind` and `advertise` do not count: the member announces the addresses of the swarm. A contact is a
+/// multiaddress of any transport, `HOST:PORT` for TCP, or `/p2p/ID` for a peer that another behaviour can find. The member
+/// runs while the swarm is polled, and [`leave`](gossip_mesh::Mesh::leave) needs that, too. The swarm must keep new
+/// connections for a few seconds, as it does by default.
+///
+/// # Errors
+/// As [`Builder::start`].
+pub async fn start_in_swarm(settings: Builder<impl Transport>, me: PeerId) -> Result<(Mesh, Behaviour)> {
+    let (behaviour_tx, mut behaviour_rx) = oneshot::channel();
+    let mesh = settings.transport(InSwarm { me, behaviour_tx }).start().await?;
+    Ok((mesh, behaviour_rx.try_recv().expect("a start sends the behaviour")))
+}
+
+struct InSwarm {
+    me: PeerId,
+    behaviour_tx: oneshot::Sender<Behaviour>,
+}
+
+impl Transport for InSwarm {
+    type Address = Libp2pPeer;
+
+    fn runtime(&self) -> Result<Arc<dyn Runtime>> {
+        Ok(Arc::new(Tokio::current()?))
+    }
+
+    async fn start(self, start: Start) -> Result<Mesh> {
+        let (ready, link, behaviour) = open(start, self.me)?;
+        _ = self.behaviour_tx.send(behaviour);
+        Ok(ready.run(link))
+    }
+}
 
 impl Transport for Libp2p {
     type Address = Libp2pPeer;
@@ -58,40 +123,50 @@ impl Transport for Libp2p {
     }
 
     async fn start(self, start: Start) -> Result<Mesh> {
-        let (plan, runtime) = (start.plan().clone(), Arc::clone(start.runtime()));
+        let plan = start.plan();
         let bind = parse_address(&plan.bind, DEFAULT_PORT)?;
         let advertise = plan.advertise.as_deref().map(|text| parse_address(text, 0)).transpose()?;
-        plan.contacts
-            .iter()
-            .filter(|text| text.parse::<Multiaddr>().is_err())
-            .try_for_each(|text| Contact::parse(text).map(drop))?;
         let key = match (self.key, &plan.data_dir) {
             (Some(key), _) => key,
             (None, Some(folder)) => stored_key(&folder.join("libp2p.key"))?,
             (None, None) => Keypair::generate_ed25519(),
         };
-        let (me, config, clock) = (key.public().to_peer_id(), Config::new(plan.config), gossip_handle::clock());
-        let peer = Libp2pPeer::try_from(me).map_err(|error| Error::new(ErrorKind::Invalid, error))?;
-        let (node, layers) = start.open(peer, Some(peer.node_id()), config.seed, clock.now())?;
-        let behaviour = Behaviour::with_node(me, &config, node, clock);
-        let (handle, ready) = (behaviour.handle().clone(), layers.attach(behaviour.handle()));
+        let runtime = Arc::clone(start.runtime());
+        let (ready, mut link, behaviour) = open(start, key.public().to_peer_id())?;
 
         let Ok(swarm) = SwarmBuilder::with_existing_identity(key)
             .with_tokio()
             .with_tcp(tcp::Config::default().nodelay(true), noise::Config::new, yamux::Config::default)
-            .map_err(|error| Error::new(ErrorKind::Other, format!("cannot set libp2p up: {error}")))?
+            .map_err(|error| Error::new(ErrorKind::Other, format!("cannot set libp2p up: {error}")).with_source(error))?
             .with_behaviour(|_| behaviour);
         let mut swarm = swarm.build();
         let bound = listen(&mut swarm, bind).await?;
+        link.bound = Some(bound);
         if let Some(addr) = advertise {
-            swarm.add_external_address(multiaddr(
-                (addr.ip(), if addr.port() == 0 { bound.port() } else { addr.port() }).into(),
-            ));
+            let port = if addr.port() == 0 { bound.port() } else { addr.port() };
+            swarm.add_external_address(multiaddr((addr.ip(), port).into()));
         }
-        let (dials, to_dial) = mpsc::unbounded_channel();
-        runtime.spawn(Box::pin(drive(swarm, to_dial)));
-        Ok(ready.run(Running { bound, handle, dials, runtime }))
+
+        runtime.spawn(Box::pin(drive(swarm)));
+        Ok(ready.run(link))
     }
+}
+
+/// Creates the node, and the two ends between member and swarm.
+fn open(start: Start, me: PeerId) -> Result<(Ready<Libp2pPeer>, SwarmLink, Behaviour)> {
+    for contact in start.plan().contacts.iter().filter(|text| text.parse::<Multiaddr>().is_err()) {
+        Contact::parse(contact)?;
+    }
+    let peer = Libp2pPeer::try_from(me).map_err(|error| Error::new(ErrorKind::Invalid, error))?;
+    let config = gossip_adapter_libp2p::Config::new(start.plan().config.clone());
+    let runtime = Arc::clone(start.runtime());
+    let clock = gossip_mesh::transport::clock();
+
+    let (node, layers) = start.open(peer, Some(peer.node_id()), config.seed, clock.now())?;
+    let node = gossip_adapter_libp2p::Behaviour::with_node(me, &config, node, clock);
+    let ready = layers.attach(node.handle());
+    let (link, requests) = SwarmLink::new(me, node.handle().clone(), runtime);
+    Ok((ready, link, Behaviour::new(node, requests)))
 }
 
 /// Reads the key of a data directory, or creates it.
@@ -145,79 +220,11 @@ async fn listen(swarm: &mut Swarm<Behaviour>, bind: SocketAddr) -> Result<Socket
     }
 }
 
-/// Drives the swarm until the node has left or its link is dropped. The peer at an address is found by dialling it.
-async fn drive(mut swarm: Swarm<Behaviour>, mut to_dial: mpsc::UnboundedReceiver<Dial>) {
-    let mut dialling: HashMap<ConnectionId, Dial> = HashMap::new();
-    let unreached = |address, error| Error::new(ErrorKind::Network, format!("cannot join through {address}: {error}"));
-    while let Some(next) = or(async { to_dial.recv().await.map(Err) }, async { swarm.next().await.map(Ok) }).await {
-        match next {
-            Err((address, to)) => {
-                let dial = DialOpts::unknown_peer_id().address(address.clone()).allocate_new_port().build();
-                let connection = dial.connection_id();
-                match swarm.dial(dial) {
-                    Ok(()) => _ = dialling.insert(connection, (address, to)),
-                    Err(error) => _ = to.send(Err(unreached(address, error))),
-                }
-            }
-            Ok(SwarmEvent::ConnectionEstablished { peer_id, connection_id, .. }) => {
-                if let Some((_, to)) = dialling.remove(&connection_id) {
-                    _ = to.send(Ok(Libp2pPeer::try_from(peer_id).ok()));
-                }
-            }
-            Ok(SwarmEvent::OutgoingConnectionError { connection_id, error, .. }) => {
-                match (dialling.remove(&connection_id), error) {
-                    (Some((_, to)), DialError::LocalPeerId { .. }) => _ = to.send(Ok(None)),
-                    (Some((address, to)), error) => _ = to.send(Err(unreached(address, error))),
-                    (None, _) => {}
-                }
-            }
-            Ok(SwarmEvent::Behaviour(Event::Node(gossip_core::Event::Left))) => return,
-            Ok(_) => {}
-        }
-    }
-}
-
-struct Running {
-    bound: SocketAddr,
-    handle: Handle<Libp2pPeer>,
-    dials: mpsc::UnboundedSender<Dial>,
-    runtime: Arc<dyn Runtime>,
-}
-
-impl Link<Libp2pPeer> for Running {
-    fn local_addr(&self) -> SocketAddr {
-        self.bound
-    }
-
-    fn resolve(&self, contact: &str) -> Work<Result<Vec<Libp2pPeer>>> {
-        let (contact, dials, runtime) = (contact.to_string(), self.dials.downgrade(), Arc::clone(&self.runtime));
-        Box::pin(async move {
-            // TCP dials both families, whatever it listens on.
-            let any = SocketAddr::new(IpAddr::from([0; 16]), 0);
-            let addresses: Vec<Multiaddr> = match contact.parse() {
-                Ok(address) => vec![address],
-                Err(_) => Contact::parse(&contact)?.resolve(&*runtime, any).await?.into_iter().map(multiaddr).collect(),
-            };
-            let dial = |address| {
-                let (to, peer) = oneshot::channel();
-                dials.upgrade()?.send((address, to)).ok().map(|()| peer)
-            };
-            let (mut peers, mut refusal) = (Vec::new(), None);
-            for peer in addresses.into_iter().filter_map(dial).collect::<Vec<_>>() {
-                match peer.await {
-                    Ok(Ok(peer)) => peers.extend(peer),
-                    failed => refusal = failed.ok().and_then(Result::err),
-                }
-            }
-            refusal.filter(|_| peers.is_empty()).map_or(Ok(peers), Err)
-        })
-    }
-
-    fn leave(&self) -> Work {
-        let (handle, dials) = (self.handle.clone(), self.dials.clone());
-        Box::pin(async move {
-            handle.leave().await;
-            dials.closed().await;
-        })
-    }
+/// Drives a swarm of this crate until its member has ended.
+async fn drive(mut swarm: Swarm<Behaviour>) {
+    poll_fn(|cx| {
+        while swarm.poll_next(cx).is_ready() {}
+        if swarm.behaviour().has_ended() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
 }

@@ -1,7 +1,9 @@
 //! The ways in which members reach each other. Applications need this module only for a transport of their own.
 //!
-//! A [`Transport`] opens its sockets, gets the node from [`Start::open`], and runs it with a [`gossip_handle::Driver`].
+//! A [`Transport`] opens its sockets, gets the node from [`Start::open`], and runs it with a [`Driver`].
 
+#[cfg(any(feature = "tokio", feature = "smol"))]
+mod own_thread;
 mod runtime;
 mod udp;
 
@@ -11,10 +13,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use gossip_core::{Config, Peer};
+pub use gossip_handle::{Driver, Turn, clock};
 
-pub use crate::builder::{Layers, Ready, Start};
 use crate::error::Result;
 use crate::mesh::Mesh;
+pub use crate::start::{Layers, Ready, Start};
+#[cfg(any(feature = "tokio", feature = "smol"))]
+pub(crate) use own_thread::OwnThread;
 #[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
 pub use runtime::Tokio;
 pub use runtime::{Runtime, Work};

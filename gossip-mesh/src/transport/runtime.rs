@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 use std::pin::Pin;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_lite::future::or;
 use tokio::sync::oneshot;
@@ -22,6 +22,37 @@ pub trait Runtime: Debug + Send + Sync + 'static {
 
     /// Returns a future that ends after a time, counted from this call.
     fn sleep(&self, time: Duration) -> Work;
+
+    /// As [`Runtime::sleep`], but the future also ends while this runtime is blocked. Leases need that.
+    fn alarm(&self, time: Duration) -> Work {
+        Box::pin(futures_timer::Delay::new(time))
+    }
+
+    /// Returns a future that lets other tasks, sockets and timers have a turn.
+    fn yield_now(&self) -> Work {
+        Box::pin(futures_lite::future::yield_now())
+    }
+
+    /// The runtime of the application's async handlers, if it is another one.
+    fn handlers(&self) -> Option<&dyn Runtime> {
+        None
+    }
+
+    /// Runs a blocking handler of the application. It gets a thread of its own, so that it cannot delay the disk.
+    ///
+    /// # Errors
+    /// If the system refuses another thread.
+    fn spawn_blocking_handler(&self, call: Box<dyn FnOnce() + Send>) -> std::io::Result<()> {
+        std::thread::Builder::new().name("gossip-handler".into()).spawn(call).map(drop)
+    }
+
+    /// Learns that a handler of the application has panicked.
+    fn handle_panic(&self, _message: &str) {}
+
+    /// The time on a clock that does not go back.
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
 
     /// The Unix time in milliseconds.
     fn unix_ms(&self) -> u64 {
@@ -58,7 +89,7 @@ impl dyn Runtime {
 /// A tokio runtime with I/O and time enabled.
 #[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
 #[derive(Clone, Debug)]
-pub struct Tokio(tokio::runtime::Handle);
+pub struct Tokio(pub(super) tokio::runtime::Handle);
 
 #[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
 impl Tokio {
@@ -69,8 +100,15 @@ impl Tokio {
     pub fn current() -> Result<Self> {
         tokio::runtime::Handle::try_current().map(Self).map_err(|_| {
             Error::invalid("the member must be started inside a tokio runtime")
-                .hint("for any other executor, turn the feature `smol` of gossip-mesh on")
+                .hint("call `own_thread` before `start`, or turn the feature `smol` of gossip-mesh on")
         })
+    }
+
+    /// The runtime's own time, also on other threads.
+    #[cfg(feature = "testing")]
+    pub(crate) fn virtual_now(&self) -> tokio::time::Instant {
+        let _inside = self.0.enter();
+        tokio::time::Instant::now()
     }
 }
 
@@ -88,17 +126,27 @@ impl Runtime for Tokio {
         let _inside = self.0.enter();
         Box::pin(tokio::time::sleep(time))
     }
+
+    fn yield_now(&self) -> Work {
+        Box::pin(tokio::task::yield_now())
+    }
 }
 
-/// smol's global executor, which has a thread of its own.
+/// An executor of smol.
 #[cfg(feature = "smol")]
 #[derive(Debug)]
-pub(crate) struct Smol;
+pub(crate) enum Smol {
+    Global,
+    Own(std::sync::Arc<smol::Executor<'static>>),
+}
 
 #[cfg(feature = "smol")]
 impl Runtime for Smol {
     fn spawn(&self, work: Work) {
-        smol::spawn(work).detach();
+        match self {
+            Self::Global => smol::spawn(work).detach(),
+            Self::Own(executor) => executor.spawn(work).detach(),
+        }
     }
 
     fn spawn_blocking(&self, call: Box<dyn FnOnce() + Send>) {

@@ -7,7 +7,7 @@ use gossip_core::direct::DirectId;
 use gossip_core::reserved::port;
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use super::message::{Head, MAX_TIMEOUT_MS, Reply, max_answer};
+use super::message::{Head, MAX_TIMEOUT_MS, REPLY_OVERHEAD, Reply, max_answer};
 use super::{Dropped, MAX_NEWS, News, Queries};
 
 /// A question for this member.
@@ -27,6 +27,13 @@ pub struct Question {
     /// Whether this member alone is asked. Then the answer may be as long as a frame.
     pub is_request: bool,
     query: u64,
+}
+
+impl Question {
+    /// Maximum length of the answer, in bytes.
+    pub fn max_answer<P: Peer>(&self, node: &Node<P>) -> usize {
+        if self.is_request { node.max_direct_len(self.from).saturating_sub(REPLY_OVERHEAD) } else { max_answer(node) }
+    }
 }
 
 /// Limits of the handlers.

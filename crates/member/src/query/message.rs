@@ -19,7 +19,7 @@ pub(super) const MAX_TIMEOUT_MS: u64 = 3_600_000;
 /// The first byte of a request. It is no kind of a reply.
 pub(super) const REQUEST: u8 = 5;
 /// Length of a reply without its answer, in bytes.
-const REPLY_OVERHEAD: usize = 9;
+pub(super) const REPLY_OVERHEAD: usize = 9;
 /// Difference between two clocks up to which a question in time is not taken for an old one.
 const CLOCK_TOLERANCE_MS: u64 = 30_000;
 

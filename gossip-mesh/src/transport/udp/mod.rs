@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use gossip_core::{Identity, NodeId};
 use gossip_udp::{BindError, Bound, Handle, Options, UdpNode};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, oneshot};
+use tracing::Instrument as _;
 
 use super::{Link, Runtime, Start, Transport, Work};
 use crate::error::{Cause, Error, ErrorKind, Result};
@@ -24,21 +25,24 @@ pub use contact::Contact;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Udp;
 
-type Open = fn(SocketAddr, &Options) -> Result<Bound, BindError>;
+type Open = fn(SocketAddr, &Options, &Arc<dyn Runtime>) -> Result<Bound, BindError>;
 
 /// Chooses the runtime, and the adapter for it.
 fn adapter() -> Result<(Arc<dyn Runtime>, Open)> {
     #[cfg(not(feature = "tokio"))]
     let found = Err(Error::invalid("UDP needs a runtime").hint("turn the feature `tokio` or `smol` of gossip-mesh on"));
     #[cfg(feature = "tokio")]
-    let found = super::Tokio::current()
-        .map(|tokio| (Arc::new(tokio) as Arc<dyn Runtime>, gossip_adapter_tokio_udp::open as Open));
+    let found = super::Tokio::current().map(|tokio| {
+        let open: Open = |addr, options, _| gossip_adapter_tokio_udp::open(addr, options);
+        (Arc::new(tokio) as Arc<dyn Runtime>, open)
+    });
     #[cfg(feature = "smol")]
     if found.is_err() {
-        use super::runtime::Smol;
-        let open: Open =
-            |addr, options| gossip_adapter_async_std::open(addr, options, Arc::new(|work| Smol.spawn(work)));
-        return Ok((Arc::new(Smol), open));
+        let open: Open = |addr, options, runtime| {
+            let runtime = Arc::clone(runtime);
+            gossip_adapter_async_std::open(addr, options, Arc::new(move |work| runtime.spawn(work)))
+        };
+        return Ok((Arc::new(super::runtime::Smol::Global), open));
     }
     found
 }
@@ -51,8 +55,17 @@ impl Transport for Udp {
     }
 
     fn start(self, start: Start) -> impl Future<Output = Result<Mesh>> + Send {
-        launch(start)
+        if start.has_own_thread() { launch_on_own_thread(start) } else { launch(start) }
     }
+}
+
+/// Sockets belong to the runtime in which they are opened.
+fn launch_on_own_thread(start: Start) -> Work<Result<Mesh>> {
+    let (mesh_tx, mesh_rx) = oneshot::channel();
+    let runtime = Arc::clone(start.runtime());
+    let span = start.span.clone();
+    runtime.spawn(Box::pin(async { _ = mesh_tx.send(launch(start).await) }.instrument(span)));
+    Box::pin(async { mesh_rx.await.map_err(|_| Error::stopped())? })
 }
 
 /// Boxed, so that this crate compiles the member, and not each application.
@@ -79,9 +92,10 @@ fn launch(mut start: Start) -> Work<Result<Mesh>> {
         let mut options = Options::new(Identity::new(NodeId::from_bytes([0; 16]), 1), plan.config.clone());
         (options.config.transport, options.advertise) = (plan.config.transport.clone(), advertised.addr);
         let open = adapter()?.1;
-        let bound = open(bind, &options)
-            .or_else(|error| if like.is_some() { open(SocketAddr::new(bind.ip(), 0), &options) } else { Err(error) })
-            .map_err(|error| unbound(&error))?;
+        let open = |addr| open(addr, &options, &runtime);
+        let bound = open(bind)
+            .or_else(|error| if like.is_some() { open(SocketAddr::new(bind.ip(), 0)) } else { Err(error) })
+            .map_err(unbound)?;
         start.has_fixed_address = bind.port() != 0;
         let (node, layers) = start.open(bound.advertised(), None, options.seed, bound.now())?;
         let (udp, ready) = bound.start(node, |handle| layers.attach(handle));
@@ -102,16 +116,17 @@ fn launch(mut start: Start) -> Work<Result<Mesh>> {
     })
 }
 
-fn unbound(error: &BindError) -> Error {
-    let refusal = match error {
+fn unbound(error: BindError) -> Error {
+    let kind = match &error {
         BindError::Socket { source, .. } | BindError::Listener { source, .. }
             if source.kind() == io::ErrorKind::AddrInUse =>
         {
-            Error::new(ErrorKind::AddressInUse, error)
+            ErrorKind::AddressInUse
         }
-        _ => Error::new(ErrorKind::Network, error),
+        _ => ErrorKind::Network,
     };
-    if matches!(error, BindError::Listener { .. }) { refusal.caused_by(Cause::StreamLane) } else { refusal }
+    let cause = matches!(error, BindError::Listener { .. }).then_some(Cause::StreamLane);
+    Error { cause, ..Error::of(kind, error) }
 }
 
 /// The state of look-ups, which may outlive the node.

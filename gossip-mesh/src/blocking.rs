@@ -1,0 +1,48 @@
+//! Calls from plain threads, without an async runtime.
+//!
+//! Start the member with [`Builder::own_thread`](crate::Builder::own_thread), and write `.wait()` in place of `.await`.
+//! [`Mesh::serve_blocking`](crate::Mesh::serve_blocking) and `Mesh::work_blocking` take handlers that block.
+//!
+//! ```
+//! use gossip_mesh::Mesh;
+//! use gossip_mesh::blocking::Wait;
+//!
+//! let mesh = Mesh::builder("a").bind("127.0.0.1:0").own_thread().start().wait()?;
+//! mesh.serve_blocking("shout", |request| Ok(request.input.to_ascii_uppercase()))?;
+//! assert_eq!(mesh.request("a", "shout", "hi").wait()?, "HI");
+//!
+//! let mut changes = mesh.keys("config/").watch();
+//! mesh.keys("config/").set("colour", gossip_mesh::Bytes::from("blue")).wait()?;
+//! if let Some(change) = changes.next().wait() {
+//!     println!("{change:?}");
+//! }
+//! mesh.leave().wait();
+//! # Ok::<(), gossip_mesh::BoxError>(())
+//! ```
+
+use std::time::Duration;
+
+use futures_lite::future::{block_on, or};
+use futures_timer::Delay;
+
+/// Longest time limit. A longer one might overflow the clock.
+const MAX_TIMEOUT: Duration = Duration::from_secs(1 << 30);
+
+/// Blocks the calling thread until a call has ended. Async code must not use it: it would stop its own runtime.
+pub trait Wait: Future + Sized {
+    /// Waits without a time limit.
+    fn wait(self) -> Self::Output {
+        block_on(self)
+    }
+
+    /// Waits for at most this time. After that it drops the call, and returns `None`.
+    fn wait_timeout(self, time: Duration) -> Option<Self::Output> {
+        let over = async {
+            Delay::new(time.min(MAX_TIMEOUT)).await;
+            None
+        };
+        block_on(or(async { Some(self.await) }, over))
+    }
+}
+
+impl<F: Future> Wait for F {}

@@ -1,0 +1,176 @@
+//! The steps of a start: the data directory, the node, its layers, and the tasks. A transport takes them in turn.
+
+use std::sync::Arc;
+
+use gossip_core::{Instant, Node, NodeId};
+use gossip_handle::{Events, Handle};
+use gossip_member::{Letter, Member, OpenError, Profile, Services, Settings, Stored};
+use tracing::Span;
+
+use crate::builder::Wishes;
+use crate::disk::{Files, Opened};
+use crate::error::{Error, ErrorKind, Result};
+use crate::executor::Executor;
+use crate::mesh::{Mesh, Shared};
+use crate::transport::{Address, Link, Plan, Runtime};
+
+/// A member that waits for its address. A [`Transport`] gets it.
+#[derive(Debug)]
+pub struct Start {
+    wishes: Wishes,
+    runtime: Arc<dyn Runtime>,
+    /// The span of everything that the member logs.
+    pub(crate) span: Span,
+    disk: Option<Opened>,
+    inbox: Option<Vec<Letter>>,
+    pub(crate) has_fixed_address: bool,
+}
+
+impl Start {
+    /// Opens the data directory.
+    pub(crate) async fn new(mut wishes: Wishes, runtime: Arc<dyn Runtime>) -> Result<Self> {
+        let mut disk = None;
+        let mut unread = Vec::new();
+        if let Some(folder) = wishes.plan.data_dir.clone() {
+            let name = wishes.name.clone();
+            let is_binding = !wishes.prefers_stored_name;
+            let unix_ms = runtime.unix_ms();
+            let inbox_folder = folder.clone();
+            let opened = runtime.unblock(move || Files::open(&folder, name, is_binding, unix_ms)).await??;
+            if wishes.has_inbox {
+                unread = runtime.unblock(move || Files::read_inbox(&inbox_folder)).await??;
+            }
+            wishes.name.clone_from(&opened.name);
+            disk = Some(opened);
+        }
+
+        // The level keeps the span on for subscribers that show only warnings or errors.
+        let span = tracing::error_span!(parent: None, "member", name = %wishes.name);
+        Ok(Self { inbox: wishes.has_inbox.then_some(unread), wishes, runtime, span, disk, has_fixed_address: false })
+    }
+
+    /// The settings that concern the transport. The data directory exists by now.
+    pub fn plan(&self) -> &Plan {
+        &self.wishes.plan
+    }
+
+    /// The result of [`Transport::runtime`].
+    pub fn runtime(&self) -> &Arc<dyn Runtime> {
+        &self.runtime
+    }
+
+    pub(crate) fn has_own_thread(&self) -> bool {
+        self.wishes.has_own_thread
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        #[cfg(feature = "encryption")]
+        return self.wishes.secrets.keyring.is_some();
+        #[cfg(not(feature = "encryption"))]
+        false
+    }
+
+    /// Creates the node with its keys and all that was stored. `id` is for a transport that derives it from the address.
+    /// `seed` must be unpredictable.
+    ///
+    /// # Errors
+    /// If the node refuses the settings or the stored data.
+    pub fn open<P: Address>(
+        self,
+        addr: P,
+        id: Option<NodeId>,
+        seed: [u8; 32],
+        now: Instant,
+    ) -> Result<(Node<P>, Layers<P>)> {
+        let Self { wishes, runtime, span, disk, inbox, has_fixed_address } = self;
+        let generation = disk.as_ref().map_or_else(|| runtime.unix_ms(), |disk| disk.generation);
+        let (files, stored): (Option<Files>, Option<Stored>) = disk.map(|disk| (disk.files, disk.stored)).unzip();
+        let profile = Profile::new(&wishes.name, wishes.tags).map_err(Error::of_profile)?;
+        let mut settings = Settings::new(profile, generation, addr, wishes.plan.config, runtime.unix_ms());
+        settings.has_fixed_address = has_fixed_address;
+        (settings.id, settings.contacts) = (id, wishes.plan.contacts);
+        settings.inbox = inbox;
+        settings.host = runtime.host();
+        #[cfg(feature = "committee")]
+        {
+            settings.committee = wishes.committee;
+        }
+        #[cfg(feature = "encryption")]
+        {
+            (settings.keyring, settings.signing) = (wishes.secrets.keyring.transpose()?, wishes.secrets.signing);
+        }
+        #[cfg(feature = "tasks")]
+        {
+            settings.tasks = wishes.tasks;
+        }
+        let opened = match files.as_ref().zip(stored) {
+            Some((files, stored)) => {
+                files.read(|keys| Member::open_in_pieces(settings, Some((stored, keys)), seed, now))?
+            }
+            None => Member::open(settings, None, seed, now),
+        };
+        let Member { mut node, services } = opened.map_err(|error| refused(error, files.as_ref()))?;
+        node.set_relay_limit(wishes.relay_limit);
+        Ok((node, Layers { name: wishes.name, services, files, runtime, span }))
+    }
+}
+
+fn refused(error: OpenError, files: Option<&Files>) -> Error {
+    match (files.and_then(|files| files.damage(&error)), error) {
+        (Some(damage), _) => damage,
+        (_, OpenError::Profile(error)) => Error::of_profile(error),
+        (_, OpenError::Certificate) => Error::invalid("the pass in the identity file is for another member or cluster")
+            .hint("`gossip admit --cluster LABEL FILE ID` makes a new one"),
+        (_, error @ (OpenError::Config(_) | OpenError::OtherId)) => Error::of(ErrorKind::Invalid, error),
+        (_, error) => Error::of(ErrorKind::Other, error),
+    }
+}
+
+/// The parts of a member above its node, from [`Start::open`].
+#[derive(Debug)]
+pub struct Layers<P: Address> {
+    name: String,
+    services: Services<P>,
+    files: Option<Files>,
+    runtime: Arc<dyn Runtime>,
+    span: Span,
+}
+
+impl<P: Address> Layers<P> {
+    /// Attaches the layers to their node. Call it before the node handles its first packet.
+    ///
+    /// # Panics
+    /// If the node has a layer or an inbox at one of the reserved ports.
+    pub fn attach(mut self, handle: &Handle<P>) -> Ready<P> {
+        if let Some(inbox) = self.services.inbox() {
+            handle.delegate_port(crate::inbox::PORT, inbox.room()).expect("a new node has no inbox");
+        }
+        let services = handle.attach(self.services).expect("a new node has no layers");
+        Ready {
+            events: handle.events(),
+            shared: Shared::new(
+                self.name,
+                handle.clone(),
+                services,
+                self.files,
+                Executor::new(self.runtime, self.span),
+            ),
+        }
+    }
+}
+
+/// A member that waits for its running transport, from [`Layers::attach`].
+pub struct Ready<P: Address> {
+    shared: Shared<P>,
+    events: Events<P>,
+}
+
+impl<P: Address> Ready<P> {
+    /// Starts the member's tasks.
+    pub fn run(self, link: impl Link<P>) -> Mesh<P> {
+        let mesh = Mesh { shared: Arc::new(self.shared), link: Arc::new(link) };
+        mesh.set_handler_limits(64, 256);
+        crate::pump::spawn(&mesh, self.events);
+        mesh
+    }
+}

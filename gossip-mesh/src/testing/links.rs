@@ -1,0 +1,138 @@
+//! The hosts of a simulated network, and the fate of their packets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip_core::Lane;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
+
+use super::TICK;
+use super::runtime::Pause;
+use crate::transport::DEFAULT_PORT;
+
+#[derive(Debug)]
+pub(super) struct Links {
+    /// Every name that was ever started. Its place gives its address.
+    hosts: Vec<Host>,
+    /// Senders and receivers between which no packet passes.
+    cuts: BTreeSet<(usize, usize)>,
+    /// The arrival of the last frame from a sender to a receiver. Frames keep their order.
+    last_frames: BTreeMap<(usize, usize), Instant>,
+    pub(super) latency: Duration,
+    pub(super) jitter: Duration,
+    pub(super) loss: f64,
+    pub(super) random: fastrand::Rng,
+}
+
+#[derive(Debug)]
+pub(super) struct Host {
+    pub(super) name: String,
+    /// Hosts reach each other if this is equal.
+    pub(super) side: usize,
+    pub(super) inbox: mpsc::UnboundedSender<Packet>,
+    pub(super) stop: Arc<Notify>,
+    pub(super) pause: Pause,
+}
+
+#[derive(Debug)]
+pub(super) struct Packet {
+    pub(super) arrival: Instant,
+    pub(super) from: SocketAddr,
+    pub(super) lane: Lane,
+    pub(super) bytes: Vec<u8>,
+}
+
+impl Links {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            hosts: Vec::new(),
+            cuts: BTreeSet::new(),
+            last_frames: BTreeMap::new(),
+            latency: TICK,
+            jitter: Duration::ZERO,
+            loss: 0.0,
+            random: fastrand::Rng::with_seed(seed),
+        }
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.hosts.iter().map(|host| host.name.as_str())
+    }
+
+    pub(super) fn find(&self, name: &str) -> Option<usize> {
+        self.names().position(|other| other == name)
+    }
+
+    fn place(&self, name: &str) -> usize {
+        self.find(name).unwrap_or_else(|| panic!("no member has the name {name}"))
+    }
+
+    pub(super) fn host(&self, name: &str) -> &Host {
+        &self.hosts[self.place(name)]
+    }
+
+    /// Adds a host, or replaces a stopped one of its name. Returns its place, or `None` if that name is running.
+    pub(super) fn add(&mut self, host: Host) -> Option<usize> {
+        let Some(place) = self.find(&host.name) else {
+            self.hosts.push(host);
+            return Some(self.hosts.len() - 1);
+        };
+        let former = &mut self.hosts[place];
+        if !former.inbox.is_closed() {
+            return None;
+        }
+        *former = Host { side: former.side, ..host };
+        Some(place)
+    }
+
+    pub(super) fn stop(&self, name: &str) {
+        if let Some(place) = self.find(name) {
+            self.hosts[place].pause.end();
+            self.hosts[place].stop.notify_one();
+        }
+    }
+
+    pub(super) fn partition(&mut self, names: &[&str]) {
+        let side = self.hosts.iter().map(|host| host.side + 1).max().unwrap_or(0);
+        for name in names {
+            let place = self.place(name);
+            self.hosts[place].side = side;
+        }
+    }
+
+    pub(super) fn cut(&mut self, from: &str, to: &str) {
+        self.cuts.insert((self.place(from), self.place(to)));
+    }
+
+    pub(super) fn heal(&mut self) {
+        self.hosts.iter_mut().for_each(|host| host.side = 0);
+        self.cuts.clear();
+    }
+
+    pub(super) fn send(&mut self, from: usize, to: SocketAddr, lane: Lane, bytes: &[u8]) {
+        let is_lost = lane == Lane::Datagram && self.random.f64() < self.loss;
+        let Some(to) = (0..self.hosts.len()).find(|place| address(*place) == to) else { return };
+        if is_lost || self.hosts[to].side != self.hosts[from].side || self.cuts.contains(&(from, to)) {
+            return;
+        }
+
+        let mut arrival = Instant::now() + self.latency;
+        if !self.jitter.is_zero() {
+            arrival += self.jitter.mul_f64(self.random.f64());
+        }
+        if lane == Lane::Stream {
+            let last = self.last_frames.entry((from, to)).or_insert(arrival);
+            arrival = arrival.max(*last);
+            *last = arrival;
+        }
+        // A member that has stopped receives nothing.
+        _ = self.hosts[to].inbox.send(Packet { arrival, from: address(from), lane, bytes: bytes.into() });
+    }
+}
+
+pub(super) fn address(place: usize) -> SocketAddr {
+    (Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + place as u32), DEFAULT_PORT).into()
+}

@@ -1,0 +1,156 @@
+//! The member as part of a swarm: the adapter's behaviour, and the dials that find the peers at contacts.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::task::{Context, Poll};
+
+use gossip_adapter_libp2p::{Event, Libp2pPeer};
+use gossip_mesh::{Error, ErrorKind};
+use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
+use libp2p::multiaddr::Protocol;
+use libp2p::swarm::behaviour::toggle::Toggle;
+use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionId, DialError, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent,
+    THandlerOutEvent, ToSwarm,
+};
+use libp2p::{Multiaddr, PeerId};
+
+use super::link::{Dial, Requests};
+
+/// The node, until its member has ended.
+type Node = Toggle<gossip_adapter_libp2p::Behaviour>;
+
+/// The member's part in a swarm, from [`start_in_swarm`](super::start_in_swarm). It has no events: the member has them.
+///
+/// Dropping it stops the member at once. When the member has ended, it does nothing, and the swarm goes on.
+pub struct Behaviour {
+    node: Node,
+    requests: Requests,
+    dialling: HashMap<ConnectionId, Dial>,
+}
+
+impl Behaviour {
+    pub(super) fn new(node: gossip_adapter_libp2p::Behaviour, requests: Requests) -> Self {
+        Self { node: Some(node).into(), requests, dialling: HashMap::new() }
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        !self.node.is_enabled()
+    }
+
+    fn end(&mut self) {
+        self.node = None.into();
+        self.dialling.clear();
+        self.requests.dials.close();
+        while self.requests.dials.try_recv().is_ok() {}
+    }
+
+    fn dial(&mut self, dial: Dial) -> DialOpts {
+        let opts = DialOpts::unknown_peer_id().address(dial.address.clone()).allocate_new_port().build();
+        self.dialling.insert(opts.connection_id(), dial);
+        opts
+    }
+
+    fn handle_connected(&mut self, connection: ConnectionId, peer: PeerId) {
+        let Some(dial) = self.dialling.remove(&connection) else { return };
+        _ = dial.peer.send(Ok(Libp2pPeer::try_from(peer).ok()));
+    }
+
+    fn handle_dial_failure(&mut self, connection: ConnectionId, error: &DialError) {
+        let Some(Dial { address, peer }) = self.dialling.remove(&connection) else { return };
+        _ = peer.send(match error {
+            DialError::LocalPeerId { .. } => Ok(None),
+            _ => Err(Error::new(ErrorKind::Network, format!("cannot join through {address}: {error}"))),
+        });
+    }
+}
+
+impl NetworkBehaviour for Behaviour {
+    type ConnectionHandler = THandler<Node>;
+    type ToSwarm = Infallible;
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        remote: &Multiaddr,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.node.handle_established_inbound_connection(connection, peer, local, remote)
+    }
+
+    fn handle_pending_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: Option<PeerId>,
+        addresses: &[Multiaddr],
+        role: Endpoint,
+    ) -> Result<Vec<Multiaddr>, ConnectionDenied> {
+        self.node.handle_pending_outbound_connection(connection, peer, addresses, role)
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        connection: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        role: Endpoint,
+        port: PortUse,
+    ) -> Result<THandler<Self>, ConnectionDenied> {
+        self.node.handle_established_outbound_connection(connection, peer, address, role, port)
+    }
+
+    fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
+        match event {
+            FromSwarm::ConnectionEstablished(it) => self.handle_connected(it.connection_id, it.peer_id),
+            FromSwarm::DialFailure(it) => self.handle_dial_failure(it.connection_id, it.error),
+            FromSwarm::NewListenAddr(it) => {
+                self.requests.listens_on.send_modify(|first| *first = first.or(socket_addr(it.addr)));
+            }
+            _ => {}
+        }
+        self.node.on_swarm_event(event);
+    }
+
+    fn on_connection_handler_event(&mut self, peer: PeerId, connection: ConnectionId, event: THandlerOutEvent<Self>) {
+        self.node.on_connection_handler_event(peer, connection, event);
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<Infallible, THandlerInEvent<Self>>> {
+        match self.requests.dials.poll_recv(cx) {
+            Poll::Ready(Some(dial)) => return Poll::Ready(ToSwarm::Dial { opts: self.dial(dial) }),
+            Poll::Ready(None) => self.end(),
+            Poll::Pending => {}
+        }
+        loop {
+            match std::task::ready!(self.node.poll(cx)) {
+                ToSwarm::GenerateEvent(Event::Node(gossip_core::Event::Left)) => self.end(),
+                ToSwarm::GenerateEvent(_) => {}
+                action => return Poll::Ready(action.map_out(|_| unreachable!("events are matched above"))),
+            }
+        }
+    }
+}
+
+fn socket_addr(address: &Multiaddr) -> Option<SocketAddr> {
+    let mut parts = address.iter();
+    let ip = match parts.next()? {
+        Protocol::Ip4(ip) => IpAddr::from(ip),
+        Protocol::Ip6(ip) => IpAddr::from(ip),
+        _ => return None,
+    };
+    match parts.next()? {
+        Protocol::Tcp(port) | Protocol::Udp(port) => Some(SocketAddr::new(ip, port)),
+        _ => None,
+    }
+}
+
+impl fmt::Debug for Behaviour {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Behaviour").field("has_ended", &self.has_ended()).finish_non_exhaustive()
+    }
+}

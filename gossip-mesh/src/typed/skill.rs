@@ -1,0 +1,141 @@
+//! Tasks with types.
+
+use std::borrow::Borrow;
+use std::net::SocketAddr;
+use std::ops::Deref;
+
+use bytes::Bytes;
+
+use super::Value;
+use crate::codec::Codec;
+use crate::error::{BoxError, Result};
+use crate::mesh::Mesh;
+use crate::tasks::{self, Job, Task, Worker, parse_skill};
+use crate::transport::Address;
+
+/// The tasks of one skill, with input `I` and result `O`, from [`Mesh::typed_skill`].
+#[derive(Debug)]
+pub struct Skill<I, O, P: Address = SocketAddr> {
+    mesh: Mesh<P>,
+    name: String,
+    input: Codec<I>,
+    output: Codec<O>,
+}
+
+/// A task with a result of the type `O`. It has the methods of [`tasks::Submitted`], too.
+#[derive(Debug)]
+pub struct Submitted<O, P: Address = SocketAddr> {
+    task: tasks::Submitted<P>,
+    output: Codec<O>,
+}
+
+impl<P: Address> Mesh<P> {
+    /// As [`Mesh::work`] and [`Mesh::submit`], with types.
+    ///
+    /// ```
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh, other] = net.start(["web-1", "db-1"]).await?;
+    /// let words = |mesh: &gossip_mesh::Mesh| mesh.typed_skill::<String, usize>("words");
+    /// words(&other).work(4, |job| async move { Ok(job.input.split_whitespace().count()) })?;
+    /// let task = words(&mesh).submit("to be or not".to_owned()).await?;
+    /// assert_eq!(task.result().await?, 4);
+    /// # Ok(()) });
+    /// ```
+    pub fn typed_skill<I: Value, O: Value>(&self, name: &str) -> Skill<I, O, P> {
+        Skill { mesh: self.clone(), name: name.into(), input: Codec::JSON, output: Codec::JSON }
+    }
+}
+
+impl<I: Value, O: Value, P: Address> Skill<I, O, P> {
+    /// As [`Mesh::work`]. An input of another type fails the attempt without a call of the handler.
+    ///
+    /// # Errors
+    /// If the skill is invalid, or there is no slot.
+    pub fn work<F>(&self, slots: u16, handler: impl Fn(Job<I>) -> F + Send + Sync + 'static) -> Result<Worker<P>>
+    where
+        F: Future<Output = Result<O, BoxError>> + Send + 'static,
+    {
+        self.mesh.work(&self.name, slots, move |job| {
+            let output = decode_job(job).map(&handler);
+            async move { encode_result(&output?.await?) }
+        })
+    }
+
+    /// As [`Mesh::work_blocking`].
+    ///
+    /// # Errors
+    /// As [`Skill::work`].
+    pub fn work_blocking(
+        &self,
+        slots: u16,
+        handler: impl Fn(Job<I>) -> Result<O, BoxError> + Send + Sync + 'static,
+    ) -> Result<Worker<P>> {
+        self.mesh.work_blocking(&self.name, slots, move |job| encode_result(&handler(decode_job(job)?)?))
+    }
+
+    /// As [`Mesh::submit`].
+    ///
+    /// # Errors
+    /// The same, and if JSON cannot hold the input.
+    pub async fn submit(&self, input: impl Borrow<I>) -> Result<Submitted<O, P>> {
+        self.submit_with(input, |_| {}).await
+    }
+
+    /// As [`Skill::submit`]. `adjust` sets the priority, the time limits or the retries of the task.
+    ///
+    /// # Errors
+    /// As [`Mesh::submit_task`].
+    pub async fn submit_with(&self, input: impl Borrow<I>, adjust: impl FnOnce(&mut Task)) -> Result<Submitted<O, P>> {
+        let input = self.input.encode(input.borrow(), || "the input".into())?;
+        let mut task = Task::new(parse_skill(&self.name)?, &input);
+        adjust(&mut task);
+        Ok(Submitted { task: self.mesh.submit_task(task).await?, output: self.output })
+    }
+
+    /// As [`Mesh::task`].
+    ///
+    /// # Errors
+    /// If the text is no id.
+    pub fn task(&self, id: &str) -> Result<Submitted<O, P>> {
+        Ok(Submitted { task: self.mesh.task(id)?, output: self.output })
+    }
+}
+
+impl<O: Value, P: Address> Submitted<O, P> {
+    /// As [`tasks::Submitted::result`].
+    ///
+    /// # Errors
+    /// The same, and [`Decode`](crate::ErrorKind::Decode) for a result of another type.
+    pub async fn result(&self) -> Result<O> {
+        self.output.decode(self.task.result().await?, || format!("the result of {}", self.task.id()))
+    }
+}
+
+fn decode_job<I: Value>(job: Job) -> Result<Job<I>> {
+    let input = Codec::JSON.decode(job.input.clone(), || "the input".into())?;
+    Ok(job.with_input(input))
+}
+
+fn encode_result<O: Value>(output: &O) -> Result<Bytes, BoxError> {
+    Ok(Codec::JSON.encode(output, || "the result".into())?)
+}
+
+impl<O, P: Address> Deref for Submitted<O, P> {
+    type Target = tasks::Submitted<P>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.task
+    }
+}
+
+impl<O, P: Address> Clone for Submitted<O, P> {
+    fn clone(&self) -> Self {
+        Self { task: self.task.clone(), output: self.output }
+    }
+}
+
+impl<I, O, P: Address> Clone for Skill<I, O, P> {
+    fn clone(&self) -> Self {
+        Self { mesh: self.mesh.clone(), name: self.name.clone(), ..*self }
+    }
+}

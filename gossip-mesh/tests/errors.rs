@@ -1,0 +1,65 @@
+//! The things that errors and logs tell.
+
+use std::error::Error as _;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use gossip_mesh::testing::Network;
+use gossip_mesh::{BoxError, Cause, Mesh};
+
+#[tokio::test]
+async fn errors_have_a_source_and_name_no_flag() -> Result<(), BoxError> {
+    let folder = tempfile::tempdir()?;
+    let member = |name| Mesh::builder(name).bind("127.0.0.1:0").data_dir(folder.path());
+    let a = member("a").start().await?;
+
+    let taken = Mesh::builder("b").bind(a.local_addr()).start().await.unwrap_err();
+    let system = taken.source().and_then(|source| source.source()?.downcast_ref::<io::Error>());
+    assert_eq!(system.map(io::Error::kind), Some(io::ErrorKind::AddrInUse));
+
+    let in_use = member("a").start().await.unwrap_err();
+    let no_keyring = a.invite().unwrap_err();
+    a.leave().await;
+    let other_name = member("b").start().await.unwrap_err();
+    for (error, cause) in
+        [(in_use, Cause::DirectoryInUse), (other_name, Cause::OtherName), (no_keyring, Cause::NoKeyring)]
+    {
+        assert!(error.cause == Some(cause) && !error.to_string().contains("--"), "{error}");
+    }
+    Ok(())
+}
+
+#[derive(Clone, Default)]
+struct Lines(Arc<Mutex<Vec<u8>>>);
+
+impl io::Write for Lines {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().unwrap().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// The subscriber is global, because other threads would race with a local one for the interest of each call site.
+#[test]
+fn log_lines_name_their_member() {
+    let lines = Lines::default();
+    let writer = lines.clone();
+    tracing_subscriber::fmt()
+        .with_writer(move || writer.clone())
+        .with_ansi(false)
+        .with_max_level(tracing::Level::WARN)
+        .init();
+    Network::check(1, async |net| {
+        let [stays, crashes] = net.start(["stays", "crashes"]).await?;
+        net.sleep(crate::S).await;
+        net.crash(&crashes).await;
+        net.until(|| stays.members().get("crashes").is_none()).await;
+        net.sleep(crate::S).await;
+        Ok(())
+    });
+    let text = String::from_utf8(lines.0.lock().unwrap().clone()).unwrap();
+    assert!(text.lines().any(|line| line.contains("member{name=stays}") && line.contains("crashes at")), "{text}");
+}

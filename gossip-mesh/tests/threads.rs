@@ -1,0 +1,135 @@
+//! Members beside an application that blocks, and members without a runtime. All use real sockets.
+
+use std::sync::{Mutex, mpsc};
+use std::time::Duration;
+
+use gossip_mesh::blocking::Wait as _;
+use gossip_mesh::keys::Change;
+use gossip_mesh::{BoxError, Builder, Mesh};
+use tokio::runtime::Runtime;
+
+use crate::S;
+
+const LIMIT: Duration = Duration::from_secs(120);
+
+fn one_thread() -> Runtime {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap()
+}
+
+fn on_loopback(name: &str) -> Builder {
+    Mesh::builder(name).bind("127.0.0.1:0").cluster(format!("{:?}", std::thread::current().id()))
+}
+
+/// Blocks the only thread of a runtime until the result is dropped.
+fn block(runtime: &Runtime) -> mpsc::Sender<()> {
+    let (unblock, unblocked) = mpsc::channel();
+    let (began, has_begun) = mpsc::channel();
+    runtime.spawn(async move {
+        began.send(()).unwrap();
+        _ = unblocked.recv();
+    });
+    has_begun.recv().unwrap();
+    unblock
+}
+
+#[test]
+fn a_holder_hears_of_its_loss_in_time_while_its_runtime_is_blocked() -> Result<(), BoxError> {
+    let runtime = one_thread();
+    let a = on_loopback("a").own_thread().start().wait()?;
+    let b = runtime.block_on(on_loopback("b").join([a.local_addr()]).start())?;
+    a.found_committee(["a"]).wait()?;
+    let mut lock = b.lock("job").wait()?;
+
+    let _blocked = block(&runtime);
+    lock.ending().wait_timeout(LIMIT).ok_or("`ending` waits for the runtime")?;
+    lock.lost().wait_timeout(LIMIT).ok_or("`lost` waits for the runtime")?;
+    assert!(a.lock("job").wait()?.token() > lock.token());
+    Ok(())
+}
+
+#[test]
+fn a_member_on_its_own_thread_works_while_the_application_is_blocked() -> Result<(), BoxError> {
+    let runtime = one_thread();
+    let a = on_loopback("a").own_thread().start().wait()?;
+    let b = runtime.block_on(on_loopback("b").join([a.local_addr()]).own_thread().start())?;
+    let application = runtime.handle().id();
+    b.serve("async", move |_| async move { Ok((tokio::runtime::Handle::current().id() == application).to_string()) })?;
+    b.serve_blocking("blocking", |_| Ok("served"))?;
+    b.work("async", 1, |job| async move { Ok(job.input) })?;
+
+    let blocked = block(&runtime);
+    assert_eq!(a.request("b", "blocking", "").wait()?, "served");
+    a.found_committee(["b"]).wait()?;
+    drop(a.lock("job").wait()?);
+    drop(blocked);
+    assert_eq!(a.request("b", "async", "").wait()?, "true");
+
+    // Without its runtime, the worker must not use up the attempts of tasks.
+    drop(runtime);
+    assert!(a.request("b", "async", "").wait().unwrap_err().message.contains("runtime"));
+    let task = b.submit("async", "x").wait()?;
+    while !b.workers_for("async", &Default::default())?.is_empty() {
+        b.sleep(S / 100).wait();
+    }
+    a.work_blocking("async", 1, |job| Ok(job.input))?;
+    assert_eq!(task.result().wait_timeout(LIMIT), Some(Ok("x".into())));
+    Ok(())
+}
+
+#[test]
+fn a_cancelled_blocking_task_hears_of_it_and_keeps_its_slot_until_it_returns() -> Result<(), BoxError> {
+    let a = on_loopback("a").own_thread().start().wait()?;
+    let (report, reports) = mpsc::channel();
+    let (release, released) = mpsc::channel::<()>();
+    let released = Mutex::new(released);
+    a.work_blocking("job", 1, move |job| {
+        report.send(format!("began {}", job.input.len()))?;
+        while job.input.is_empty() && !job.is_stopped() {
+            std::thread::yield_now();
+        }
+        report.send("ending".into())?;
+        _ = released.lock().unwrap().recv();
+        Ok("")
+    })?;
+
+    let first = a.submit("job", "").wait()?;
+    assert_eq!(reports.recv_timeout(LIMIT)?, "began 0");
+    first.cancel();
+    assert_eq!(reports.recv_timeout(LIMIT)?, "ending");
+    let second = a.submit("job", "x").wait()?;
+    assert!(reports.recv_timeout(S).is_err(), "two threads run in one slot");
+    drop(release);
+    second.result().wait()?;
+    Ok(())
+}
+
+#[test]
+fn a_loop_of_writes_lets_its_member_run() -> Result<(), BoxError> {
+    let runtime = one_thread();
+    let a = on_loopback("a").own_thread().start().wait()?;
+    let b = runtime.block_on(on_loopback("b").join([a.local_addr()]).start())?;
+    b.ready().wait()?;
+
+    let mut changes = a.map::<u32>("").watch();
+    let (stop, stopped) = mpsc::channel::<()>();
+    runtime.spawn(async move {
+        while stopped.recv_timeout(S / 1000) == Err(mpsc::RecvTimeoutError::Timeout) {
+            b.map::<u32>("").set("row", 1).await.unwrap();
+        }
+    });
+    let change = changes.next().wait_timeout(LIMIT / 4);
+    drop(stop);
+    assert_eq!(change, Some(Some(Ok(Change::Set("row".into(), 1)))));
+    Ok(())
+}
+
+/// If the member's timer were always due, paused time would pass no faster than the real one.
+#[tokio::test(start_paused = true)]
+async fn paused_time_jumps_beside_a_member_on_real_sockets() -> Result<(), BoxError> {
+    let a = on_loopback("a").start().await?;
+    let _b = on_loopback("b").join([a.local_addr()]).start().await?;
+    let began = std::time::Instant::now();
+    tokio::time::sleep(LIMIT).await;
+    assert!(began.elapsed() < LIMIT / 2);
+    Ok(())
+}
