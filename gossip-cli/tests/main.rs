@@ -17,6 +17,7 @@ mod diff;
 mod direct_messages;
 mod down_members;
 mod durability;
+mod embedded;
 mod events_and_handlers;
 mod exit_codes;
 mod finding_others;
