@@ -39,9 +39,7 @@ fn members_that_pass_a_long_payload_on_are_not_held_down() {
         join = { warm = true }
         event = [{ at = "20s", broadcast = { from = "random", times = 2, every = "6s", bytes = 77000 } }]
     "#;
-    // One member is held down in the first 35 seeds, in seed 1. The cause is not known.
-    let killed = killed(text, crate::size(3, 35));
-    assert!(killed <= 1.0, "{killed}");
+    assert_eq!(killed(text, crate::size(3, 35)), 0.0);
 }
 
 #[test]
