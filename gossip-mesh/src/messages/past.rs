@@ -1,12 +1,12 @@
 //! Decides which messages are new. Other members keep a history of minutes and send it to every member that joins. A new
 //! member hands out only messages sent since it joined. A restarted one skips those that it has received before.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use gossip_core::Instant;
 use gossip_core::broadcast::MessageId;
+use gossip_core::{Instant, NodeId};
 
 use crate::disk::SeenFile;
 
@@ -39,17 +39,41 @@ pub(crate) struct Past {
     /// The newest messages, in order of arrival.
     recent: VecDeque<Kept>,
     /// Ids of the messages in `recent`.
-    ids: HashSet<MessageId>,
+    ids: Ids,
     bytes: usize,
     seen: Option<SeenFile>,
     /// Number of ids in the file: as many as other members can keep messages.
     max_seen: usize,
 }
 
+/// A set of ids, by sender and generation. Numbers come and go at the ends of a sender's set, which stay in the cache.
+#[derive(Default)]
+struct Ids(BTreeMap<(NodeId, u64), BTreeSet<u64>>);
+
+impl Ids {
+    fn contains(&self, id: MessageId) -> bool {
+        let Some(numbers) = self.0.get(&(id.origin, id.generation)) else { return false };
+        numbers.last() >= Some(&id.sequence) && numbers.contains(&id.sequence)
+    }
+
+    fn insert(&mut self, id: MessageId) {
+        self.0.entry((id.origin, id.generation)).or_default().insert(id.sequence);
+    }
+
+    fn remove(&mut self, id: MessageId) {
+        let sender = (id.origin, id.generation);
+        let Some(numbers) = self.0.get_mut(&sender) else { return };
+        numbers.remove(&id.sequence);
+        if numbers.is_empty() {
+            self.0.remove(&sender);
+        }
+    }
+}
+
 impl Past {
     pub(crate) fn new(seen: Option<SeenFile>, history_bytes: usize) -> Self {
         let max_seen = (history_bytes / OVERHEAD).clamp(1024, 1 << 20);
-        Self { joined: None, recent: VecDeque::new(), ids: HashSet::new(), bytes: 0, seen, max_seen }
+        Self { joined: None, recent: VecDeque::new(), ids: Ids::default(), bytes: 0, seen, max_seen }
     }
 
     /// Notes that another member is live, and returns since when.
@@ -64,7 +88,7 @@ impl Past {
     /// while it hands the message out does not repeat it later. Each reader of the node's events may call this.
     pub(crate) fn receive(&mut self, now: Instant, message: &Kept) -> bool {
         let joined = self.join(now);
-        if !self.ids.contains(&message.id) {
+        if !self.ids.contains(message.id) {
             self.seen.iter_mut().for_each(|seen| seen.record(Some(message.id), self.max_seen));
             self.keep(message.clone());
         }
@@ -84,7 +108,7 @@ impl Past {
             && let Some(oldest) = self.recent.pop_front()
         {
             self.bytes -= oldest.size();
-            self.ids.remove(&oldest.id);
+            self.ids.remove(oldest.id);
         }
     }
 
@@ -93,5 +117,28 @@ impl Past {
         let mut recent = Vec::from(self.recent.clone());
         recent.sort_by_key(|message| message.sent);
         recent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_kept_once_and_its_sender_is_forgotten_with_it() {
+        let message = |sender: &str, sequence, len| Kept {
+            id: MessageId { origin: NodeId::from_name(sender), generation: 1, sequence },
+            sent: Instant::ZERO,
+            topic: Bytes::new(),
+            payload: vec![0; len].into(),
+        };
+        let mut past = Past::new(None, 0);
+        for (sender, sequence) in [("a", 2), ("a", 1), ("b", 2), ("a", 2), ("a", 1)] {
+            past.receive(Instant::ZERO, &message(sender, sequence, 0));
+        }
+        assert_eq!(past.recent().len(), 3);
+
+        past.keep(message("c", 1, MAX_BYTES - OVERHEAD));
+        assert_eq!((past.recent().len(), past.ids.0.len()), (1, 1));
     }
 }
