@@ -22,7 +22,7 @@ TRIALS = [*messages.TRIALS, *agreed.TRIALS, *tasks.TRIALS, *keys.TRIALS, *librar
 
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser("compare", description=manual, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("binary", help="the program gossip, as a release build")
+    parser.add_argument("binary", help="the program gossip, as a release build, with gossip-bench-member beside it")
     parser.add_argument("--rows", default="", metavar="REGEX", help="only rows whose names match")
     parser.add_argument("--rounds", type=int, default=5, help="default: 5")
     parser.add_argument("--seconds", type=float, default=1, help="the length of a burst; default: 1")

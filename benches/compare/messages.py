@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 
 from .meters import Step, processor_cost, processor_seconds, repeat
-from .servers import Gossip, Nats
+from .servers import Gossip, Library, Nats
 from .trial import Figure, Row, Trial
 
-Bus = Gossip | Nats
+Bus = Gossip | Library | Nats
 Publish = Callable[[list[bytes]], Awaitable[object]]
 
 # A delivery counts as lost if nothing arrives for this long.
@@ -40,8 +40,33 @@ class Subscribers:
         return 0
 
 
-async def _attach(bus: Bus, member: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack) -> Publish:
+async def _attach_library(
+    bus: Library, member: int, batch: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack
+) -> Publish:
+    batches, subscriber = await bus.client(member)
+    confirmations, publisher = await bus.client(member)
+
+    async def listen() -> None:
+        async for _ in batches:
+            for _message in range(batch):
+                heard()
+
+    async def publish(payloads: list[bytes]) -> None:
+        publisher.write(b"publish %d %d\n" % (len(payloads), len(payloads[0])))
+        await confirmations.readexactly(1)
+
+    subscriber.write(b"subscribe %d\n" % batch)
+    await batches.readexactly(1)
+    stack.callback(asyncio.create_task(listen()).cancel)
+    return publish
+
+
+async def _attach(
+    bus: Bus, member: int, batch: int, heard: Callable[[], None], stack: contextlib.AsyncExitStack
+) -> Publish:
     """Subscribes at a member until the stack ends. Returns a function that publishes there."""
+    if isinstance(bus, Library):
+        return await _attach_library(bus, member, batch, heard, stack)
 
     async def listen(messages: AsyncIterator[object]) -> None:
         async for _ in messages:
@@ -81,7 +106,9 @@ async def _clients(
         return batch * bus.size
 
     async with contextlib.AsyncExitStack() as stack:
-        publishers = [await _attach(bus, member, partial(subscribers.count, member), stack) for member in bus.members]
+        publishers = [
+            await _attach(bus, member, batch, partial(subscribers.count, member), stack) for member in bus.members
+        ]
         # NATS tells the other servers of a subscription after it has confirmed it.
         await asyncio.sleep(0.1)
         yield subscribers, [partial(step, publish) for publish in publishers]
@@ -118,6 +145,17 @@ TRIALS = [
         ],
         "Messages: the time is for one delivery, with a subscriber at each member. A publisher sends 32, 8 or 1 at a "
         "time, in one request or with one flush, and stays at most 512, 128 or 8 messages ahead of the subscribers.",
+    ),
+    Trial(
+        lambda: [Gossip(8, settles=False), Nats(8)],
+        [Row("messages of 100 B, right after the start", "µs", partial(_paced, *_SIZES["100 B"], 1))],
+        "Right after the start: one member publishes as soon as all know each other. Other rows wait two seconds.",
+    ),
+    Trial(
+        lambda: [Library(8), Nats(8)],
+        [Row("messages of 100 B, between library members", "µs", partial(_paced, *_SIZES["100 B"], 1))],
+        "Library members: eight services with gossip-mesh, of which one publishes. Their time includes publishing and "
+        "reading the messages. That of the NATS servers does not include their clients.",
     ),
     Trial(
         lambda: [Gossip(3), Nats(3)],

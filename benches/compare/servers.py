@@ -20,6 +20,8 @@ from gossip_mesh import Error, Mesh
 from nats.aio.client import Client as NatsClient
 
 HOST = "127.0.0.1"
+# Members link up within this time after their join. No route shows that.
+_LINK_UP_SECONDS = 2
 _NOT_YET = (OSError, Error, aetcd.ClientError, nats.errors.Error, redis.RedisError)
 
 
@@ -92,7 +94,8 @@ class Cluster:
                     await wait_until(f"the start of {self.name}", self.is_ready)
                     yield
             except Exception as error:
-                error.add_note(f"the first server's log ends with:\n{(self.folder / '0.log').read_text()[-600:]}")
+                for log in sorted(self.folder.glob("*.log")):
+                    error.add_note(f"{log.name} ends with:\n{log.read_text()[-600:]}")
                 raise
             finally:
                 for process in reversed(self.processes.values()):
@@ -101,7 +104,13 @@ class Cluster:
 
 
 class Gossip(Cluster):
+    """Without `settles`, the first row begins as soon as the members know each other."""
+
     name = "gossip"
+
+    def __init__(self, size: int, *, disks: bool = False, settles: bool = True) -> None:
+        super().__init__(size, disks=disks)
+        self.settles = settles
 
     def socket(self, member: int) -> Path:
         return self.folder / f"{member}.sock"
@@ -126,8 +135,33 @@ class Gossip(Cluster):
             async with Mesh.connect(self.socket(member)) as mesh:
                 if len(await mesh.members()) < self.size:
                     return False
-        # Members link up within two seconds after their join. No route shows that.
-        await asyncio.sleep(2 if self.size > 1 else 0)
+        await asyncio.sleep(_LINK_UP_SECONDS if self.size > 1 and self.settles else 0)
+        return True
+
+
+class Library(Cluster):
+    """Services with `gossip-mesh`. Their program is beside the binary, and describes its commands."""
+
+    name = "gossip-mesh"
+
+    def command(self, member: int) -> list[str]:
+        program = Path(os.environ["GOSSIP_BIN"]).with_name("gossip-bench-member")
+        addresses = [f"{HOST}:{port}" for port in (self.peer_ports[member], self.client_ports[member])]
+        contacts = [f"{HOST}:{self.peer_ports[0]}"] if member else []
+        return [str(program), f"m{member}", self.folder.name, *addresses, *contacts]
+
+    async def client(self, member: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        reader, writer = await asyncio.open_connection(HOST, self.client_ports[member])
+        self.cleanup.callback(writer.close)
+        return reader, writer
+
+    async def is_ready(self) -> bool:
+        for member in self.members:
+            reader, writer = await self.client(member)
+            writer.write(b"members\n")
+            if int(await reader.readline()) < self.size:
+                return False
+        await asyncio.sleep(_LINK_UP_SECONDS)
         return True
 
 
