@@ -263,9 +263,9 @@ impl<P> Events<P> {
     pub(crate) fn push_member(&mut self, event: MemberEvent<P>, place: &mut BatchPlace) {
         let earlier = self.open.get_mut(place.0 as usize).filter(|earlier| earlier.id == event.id);
         if let Some(earlier) = earlier {
-            // A member that came up since the last poll is still reported as `Up` when more is learned about it.
-            let up = earlier.change == MemberChange::Up && event.change == MemberChange::Updated;
-            let change = if up { MemberChange::Up } else { event.change };
+            // That a member came or went is still reported when more is learned about it.
+            let stays = event.change == MemberChange::Updated && earlier.change != MemberChange::Suspect;
+            let change = if stays { earlier.change } else { event.change };
             *earlier = MemberEvent { change, ..event };
         } else if self.has_room() {
             *place = BatchPlace(self.open.len() as u32);
@@ -333,6 +333,17 @@ mod tests {
         assert_eq!(events.poll(&mut 0), Some(Event::Members(vec![member("a", MemberChange::Up)])));
         events.push_member(member("a", MemberChange::Updated), &mut place);
         assert_eq!(events.poll(&mut 0), Some(Event::Members(vec![member("a", MemberChange::Updated)])));
+    }
+
+    #[test]
+    fn a_late_profile_does_not_hide_that_a_member_came_or_went() {
+        for change in [MemberChange::Left, MemberChange::Down, MemberChange::Flapping] {
+            let mut events = Events::new(16);
+            let mut place = BatchPlace::default();
+            events.push_member(member("a", change), &mut place);
+            events.push_member(member("a", MemberChange::Updated), &mut place);
+            assert_eq!(events.poll(&mut 0), Some(Event::Members(vec![member("a", change)])));
+        }
     }
 
     #[test]

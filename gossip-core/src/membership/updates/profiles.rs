@@ -210,6 +210,8 @@ impl<P: Peer> Membership<P> {
         if !self.profiles.is_stale(cx.table, index) {
             self.profiles.unwanted(index);
         }
-        self.tell(cx, index, MemberChange::Updated);
+        if cx.table.row(index).status.is_live() {
+            self.tell(cx, index, MemberChange::Updated);
+        }
     }
 }
