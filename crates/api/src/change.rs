@@ -41,7 +41,7 @@ pub enum Change {
     /// Lowers the value if the number is lower.
     Min(#[serde(deserialize_with = "count::deserialize")] i64),
     /// Records a number in a quantile sketch.
-    Sketch(u64),
+    Sketch(#[serde(deserialize_with = "count::deserialize")] u64),
     /// Changes fields, and removes fields whose change is null.
     Map(BTreeMap<String, Option<Self>>),
 }
