@@ -18,6 +18,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::hash::Hasher as _;
 
+use gossip_collections::Cursor;
 use siphasher::sip::SipHasher24;
 
 #[cfg(feature = "kv")]
@@ -206,26 +207,31 @@ impl<'a, P: Peer> Content<'a, P> {
         if checksum(content) != *sum {
             return Err(SnapshotError::Damaged);
         }
-        let mut map = Reader(body);
+        let mut map = Reader::new(body);
         Ok(Self { members: map.members().ok_or(SnapshotError::Damaged)?, map })
     }
 }
 
 /// Reads fields from the front of a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+pub(crate) struct Reader<'a>(Cursor<'a>);
 
 impl<'a> Reader<'a> {
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+        Self(Cursor::new(bytes))
+    }
+
+    #[cfg(feature = "kv")]
+    pub(crate) fn rest(&self) -> &'a [u8] {
+        self.0.rest()
+    }
+
     pub(crate) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        let (taken, rest) = self.0.split_first_chunk::<N>()?;
-        self.0 = rest;
-        Some(*taken)
+        self.0.array()
     }
 
     pub(crate) fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(taken)
+        self.0.bytes(len)
     }
 
     pub(crate) fn u32(&mut self) -> Option<u32> {

@@ -48,6 +48,23 @@ pub(crate) fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Optio
     (first < Instant::FAR_FUTURE).then_some(first)
 }
 
+/// A token bucket whose tokens are time. Each use costs the time in which its rate earns it again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TokenBucket {
+    full_at: Instant,
+}
+
+impl TokenBucket {
+    /// The time until the bucket is full again. Its user allows a use while that is below the size of a burst.
+    pub(crate) fn debt(self, now: Instant) -> Duration {
+        self.full_at.since(now)
+    }
+
+    pub(crate) fn spend(&mut self, now: Instant, cost: Duration) {
+        self.full_at = self.full_at.max(now) + cost;
+    }
+}
+
 impl Add<Duration> for Instant {
     type Output = Self;
 

@@ -7,12 +7,17 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod backoff;
+mod cursor;
 pub mod map;
 pub mod queue;
 pub mod set;
 pub mod small;
 pub mod table;
 pub mod varint;
+
+pub use backoff::backoff;
+pub use cursor::Cursor;
 
 #[cfg(feature = "fast")]
 pub use alloc::collections::{BTreeMap, BTreeSet, VecDeque};

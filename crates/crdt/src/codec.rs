@@ -13,7 +13,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use gossip_collections::{BTreeMap, varint};
+use gossip_collections::{BTreeMap, Cursor, varint};
 
 /// The reason why a value could not be decoded. Packets and the messages of `gossip-reconcile` have errors of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,12 +86,15 @@ pub trait Codec: Sized {
 
 /// Reads bytes from front to back.
 #[derive(Clone, Copy, Debug)]
-pub struct Reader<'a>(&'a [u8], #[cfg_attr(not(feature = "values"), expect(dead_code, reason = "no value nests"))] u8);
+pub struct Reader<'a>(
+    Cursor<'a>,
+    #[cfg_attr(not(feature = "values"), expect(dead_code, reason = "no value nests"))] u8,
+);
 
 impl<'a> Reader<'a> {
     /// A reader at the start of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes, 0)
+        Self(Cursor::new(bytes), 0)
     }
 
     /// Takes the next `len` bytes.
@@ -99,14 +102,12 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// If fewer bytes are left.
     pub fn bytes(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
-        let (taken, rest) = self.0.split_at_checked(len).ok_or(DecodeError::Truncated)?;
-        self.0 = rest;
-        Ok(taken)
+        self.0.bytes(len).ok_or(DecodeError::Truncated)
     }
 
     /// The bytes not read yet.
     pub fn rest(&self) -> &'a [u8] {
-        self.0
+        self.0.rest()
     }
 
     /// Reads a value nested one level deeper.
@@ -143,9 +144,7 @@ impl Codec for u64 {
     }
 
     fn decode(from: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (value, rest) = varint::decode(from.0).map_err(invalid)?;
-        from.0 = rest;
-        Ok(value)
+        from.0.varint().map_err(invalid)
     }
 }
 

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use gossip_collections::varint;
+use gossip_collections::{Cursor, varint};
 
 use crate::cell::{CELL_BYTES, Cell};
 use crate::range::{BOUND_BYTES, KeyRange};
@@ -115,11 +115,11 @@ fn invalid(error: varint::Invalid) -> DecodeError {
 }
 
 #[derive(Debug)]
-pub(crate) struct Reader<'a>(&'a [u8]);
+pub(crate) struct Reader<'a>(Cursor<'a>);
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
+        Self(Cursor::new(bytes))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -131,15 +131,11 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn bytes(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
-        let (taken, rest) = self.0.split_at_checked(len).ok_or(DecodeError::Truncated)?;
-        self.0 = rest;
-        Ok(taken)
+        self.0.bytes(len).ok_or(DecodeError::Truncated)
     }
 
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(DecodeError::Truncated)?;
-        self.0 = rest;
-        Ok(*taken)
+        self.0.array().ok_or(DecodeError::Truncated)
     }
 
     pub(crate) fn u8(&mut self) -> Result<u8, DecodeError> {
@@ -147,9 +143,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn varint(&mut self) -> Result<u64, DecodeError> {
-        let (value, rest) = varint::decode(self.0).map_err(invalid)?;
-        self.0 = rest;
-        Ok(value)
+        self.0.varint().map_err(invalid)
     }
 
     /// A count or a position, at most 2^32 - 1.

@@ -2,7 +2,7 @@
 //! the members compare their recent messages, then the ranges of each origin, and ask for what they missed
 //! (anti-entropy in the sense of Demers et al., PODC 1987).
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, backoff};
 
 use super::accept::Arrival;
 use super::log::Keeping;
@@ -243,7 +243,7 @@ impl<P: Peer> Broadcast<P> {
         // generation. So members compare less and less often while nothing new comes (Trickle, RFC 6206). Only when all
         // origins were told in vain, the time doubles.
         let round = 1 + (self.log.origins() / MIN_DIGEST_ORIGINS) as u32;
-        let pace = settled_after * (1 << (self.vain / round).min(MAX_DOUBLINGS));
+        let pace = backoff(settled_after, self.vain / round, MAX_DOUBLINGS);
         if cx.now >= self.told_recent + pace / 4 {
             self.tell_recent(cx, from);
         }

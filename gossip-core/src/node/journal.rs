@@ -95,7 +95,7 @@ impl<P: Peer> Recovery<'_, P> {
         let (mut unread, mut sum, mut keys) = (Vec::new(), SnapshotSum::default(), None);
         for piece in pieces {
             unread.extend_from_slice(&piece);
-            let mut reader = Reader(&unread);
+            let mut reader = Reader::new(&unread);
             if keys.is_none() {
                 keys = self.read_head(&mut reader)?;
             }
@@ -104,7 +104,7 @@ impl<P: Peer> Recovery<'_, P> {
             while *left > 0 && self.node.kv.replay_key(cx, &mut self.replay, &mut reader)? {
                 *left -= 1;
             }
-            let read = unread.len() - reader.0.len();
+            let read = unread.len() - reader.rest().len();
             sum.add(&unread[..read]);
             unread.drain(..read);
         }
@@ -147,13 +147,16 @@ impl<P: Peer> Recovery<'_, P> {
         }
         let (content, sum) = record.split_last_chunk::<8>().ok_or(SnapshotError::Format)?;
         let body = content.strip_prefix(MAGIC).ok_or(SnapshotError::Format)?;
-        (checksum(content) == *sum).then(|| self.replay_record(Reader(body))).flatten().ok_or(SnapshotError::Damaged)
+        (checksum(content) == *sum)
+            .then(|| self.replay_record(Reader::new(body)))
+            .flatten()
+            .ok_or(SnapshotError::Damaged)
     }
 
     fn replay_record(&mut self, mut reader: Reader<'_>) -> Option<bool> {
         let position = Position::read(&mut reader)?;
         let members = if reader.array()? == [0] { None } else { Some(reader.members()?) };
-        self.replay.note_date(position, Reader(reader.0));
+        self.replay.note_date(position, Reader::new(reader.rest()));
         if !self.replay.advance(position) {
             return Some(false);
         }

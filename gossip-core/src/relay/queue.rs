@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::membership::MemberIndex;
-use crate::time::Instant;
+use crate::time::{Instant, TokenBucket};
 use crate::wire::relay::{Carried, Piece};
 
 /// Packets up to this length count as probes or answers. They do not wait behind longer ones.
@@ -92,20 +92,17 @@ impl<P> Queue<P> {
 
 /// A token bucket that holds the bytes of one second.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Bucket {
-    /// The bucket is full from this time on.
-    full_at: Instant,
-}
+pub(super) struct Bucket(TokenBucket);
 
 impl Bucket {
     /// Takes the bytes of a packet, if they are there. The last quarter is kept for small packets, so that a large
     /// transfer does not make its members look down.
     pub(super) fn take(&mut self, now: Instant, len: usize, rate: u64) -> bool {
         let reach = Duration::from_millis(if len <= SMALL { 1000 } else { 750 });
-        let has_room = rate > 0 && self.full_at.since(now) < reach;
+        let has_room = rate > 0 && self.0.debt(now) < reach;
         if has_room {
             let cost = Duration::from_micros(len.max(SMALL) as u64 * 1_000_000 / rate);
-            self.full_at = self.full_at.max(now) + cost;
+            self.0.spend(now, cost);
         }
         has_room
     }

@@ -97,7 +97,7 @@ impl<P: Peer> Relay<P> {
             self.doubt_address(cx.now, row);
         }
         // Searches need the budget more.
-        if self.budget.full_at <= cx.now + WIDE_COST * WIDE as u32 && self.test_unproved(cx, row, &[relay], 0) {
+        if self.budget.unproved.debt(cx.now) <= WIDE_COST * WIDE as u32 && self.test_unproved(cx, row, &[relay], 0) {
             if let Some(survey) = &mut self.budget.survey {
                 survey.pause = (survey.pause * 2).min(RETRY_HIDDEN / 4);
                 (survey.at, survey.misses) = (cx.now + survey.pause, survey.misses.saturating_add(1));

@@ -11,7 +11,7 @@ use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::time::{Instant, earliest};
+use crate::time::{Instant, TokenBucket, earliest};
 use crate::wire::relay::flag;
 
 /// Waits after the rounds of a search, in timeouts of a probe.
@@ -64,8 +64,8 @@ impl Search {
 /// Limits on all searches together, and the survey of other relays.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
-    /// The budget for unproved relays is full from this time on.
-    pub(super) full_at: Instant,
+    /// Limits the tests through unproved relays.
+    pub(super) unproved: TokenBucket,
     /// Place in the list of live members at which the next unproved relay is taken.
     cursor: usize,
     /// When the last two searches ended with the path that they began with.
@@ -175,11 +175,11 @@ impl<P: Peer> Relay<P> {
         flags: u8,
     ) -> bool {
         let (live, mut left) = (cx.table.live().len(), WIDE);
-        if self.budget.full_at <= cx.now {
+        if self.budget.unproved.debt(cx.now).is_zero() {
             self.budget.cursor = cx.rng.below(live);
         }
         for _ in 0..live.min(8 * WIDE) {
-            if left == 0 || self.budget.full_at.since(cx.now) >= WIDE_COST * 2 * WIDE as u32 {
+            if left == 0 || self.budget.unproved.debt(cx.now) >= WIDE_COST * 2 * WIDE as u32 {
                 return left < WIDE;
             }
             self.budget.cursor = (self.budget.cursor + 1) % live;
@@ -187,7 +187,7 @@ impl<P: Peer> Relay<P> {
             let is_cut = self.known(cx.table, relay).is_some_and(|ways| ways.via.is_some());
             let fits = cx.table.row(relay).status == Status::Alive && !is_cut && !self.is_hidden(cx.table, relay);
             if fits && relay != ME && relay != row && !tested.contains(&relay) {
-                self.budget.full_at = self.budget.full_at.max(cx.now) + WIDE_COST;
+                self.budget.unproved.spend(cx.now, WIDE_COST);
                 left -= 1;
                 self.test_relay(cx, row, relay, flags);
             }

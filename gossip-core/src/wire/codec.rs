@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use gossip_collections::varint;
+use gossip_collections::{Cursor, varint};
 
 use crate::identity::NodeId;
 use crate::peer::Peer;
@@ -79,7 +79,7 @@ fn invalid(error: varint::Invalid) -> DecodeError {
 /// Reads fields from the front of a section's body.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a> {
-    rest: &'a [u8],
+    rest: Cursor<'a>,
     ids: Ids<'a>,
     /// The highest reference so far. A new one must be the next. [`CHECKED`] means that the packet was checked before.
     referred: u64,
@@ -90,7 +90,7 @@ const CHECKED: u64 = u64::MAX;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(bytes: &'a [u8], ids: Ids<'a>) -> Self {
-        Self { rest: bytes, ids, referred: 0 }
+        Self { rest: Cursor::new(bytes), ids, referred: 0 }
     }
 
     /// A reader of bytes that were checked before, which skips the checks of the packet as a whole.
@@ -110,7 +110,7 @@ impl<'a> Reader<'a> {
     /// A reader of `bytes` that has the same ids and goes on counting references.
     #[inline]
     pub(super) fn over(&self, bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, ..*self }
+        Self { rest: Cursor::new(bytes), ..*self }
     }
 
     pub(super) fn referred(&self) -> u64 {
@@ -123,21 +123,17 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn rest(&self) -> &'a [u8] {
-        self.rest
+        self.rest.rest()
     }
 
     #[inline]
     pub(super) fn bytes(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
-        let (taken, rest) = self.rest.split_at_checked(len).ok_or(DecodeError::Truncated)?;
-        self.rest = rest;
-        Ok(taken)
+        self.rest.bytes(len).ok_or(DecodeError::Truncated)
     }
 
     #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
-        let (taken, rest) = self.rest.split_first_chunk::<N>().ok_or(DecodeError::Truncated)?;
-        self.rest = rest;
-        Ok(*taken)
+        self.rest.array().ok_or(DecodeError::Truncated)
     }
 
     #[inline]
@@ -171,9 +167,7 @@ impl<'a> Reader<'a> {
 
     #[inline]
     pub(crate) fn varint(&mut self) -> Result<u64, DecodeError> {
-        let (value, rest) = varint::decode(self.rest).map_err(invalid)?;
-        self.rest = rest;
-        Ok(value)
+        self.rest.varint().map_err(invalid)
     }
 
     #[cfg_attr(feature = "fast", inline)]

@@ -1,16 +1,16 @@
 //! Reading and writing of fields. Messages, the log and snapshots share these forms.
 
-use gossip_collections::varint;
+use gossip_collections::{Cursor, varint};
 use gossip_core::NodeId;
 
 /// Reads fields from bytes of another member or of the disk. Each method returns `None` if they are not valid.
 #[derive(Clone, Copy, Debug)]
-pub struct Reader<'a>(&'a [u8]);
+pub struct Reader<'a>(Cursor<'a>);
 
 impl<'a> Reader<'a> {
     /// Reads from the start of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
+        Self(Cursor::new(bytes))
     }
 
     /// Whether everything has been read.
@@ -20,7 +20,7 @@ impl<'a> Reader<'a> {
 
     /// Number of bytes that are left.
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.0.rest().len()
     }
 
     /// A single byte.
@@ -35,9 +35,7 @@ impl<'a> Reader<'a> {
 
     /// An integer of variable length.
     pub fn integer(&mut self) -> Option<u64> {
-        let (value, rest) = varint::decode(self.0).ok()?;
-        self.0 = rest;
-        Some(value)
+        self.0.varint().ok()
     }
 
     /// An integer that is counted up later, so it must not be at its end.
@@ -48,17 +46,17 @@ impl<'a> Reader<'a> {
     /// A number of items, each of at least `size` bytes. More than the rest can hold is invalid.
     pub fn count(&mut self, size: usize) -> Option<usize> {
         let count = usize::try_from(self.integer()?).ok()?;
-        (count.checked_mul(size)? <= self.0.len()).then_some(count)
+        (count.checked_mul(size)? <= self.len()).then_some(count)
     }
 
     /// Eight bytes.
     pub fn fixed(&mut self) -> Option<u64> {
-        self.bytes(8)?.try_into().ok().map(u64::from_le_bytes)
+        self.0.array().map(u64::from_le_bytes)
     }
 
     /// The id of a member.
     pub fn node(&mut self) -> Option<NodeId> {
-        self.bytes(16)?.try_into().ok().map(NodeId::from_bytes)
+        self.0.array().map(NodeId::from_bytes)
     }
 
     /// Bytes after their length.
@@ -74,9 +72,7 @@ impl<'a> Reader<'a> {
 
     /// This many bytes.
     pub fn bytes(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(taken)
+        self.0.bytes(len)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use gossip_collections::backoff;
 use gossip_core::Instant;
 
 /// Older experience counts half as much after this time.
@@ -96,7 +97,7 @@ impl Evidence {
 
 /// How long a worker rests after this many failures in a row.
 pub(crate) fn rest(failures: u32) -> Duration {
-    if failures < STREAK { Duration::ZERO } else { REST * (1 << (failures - STREAK).min(6)) }
+    if failures < STREAK { Duration::ZERO } else { backoff(REST, failures - STREAK, 6_u8) }
 }
 
 fn milli(count: u32) -> u32 {

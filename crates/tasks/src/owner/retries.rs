@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
+use gossip_collections::backoff;
 use gossip_core::Instant;
 
 use crate::task::{Permit, State, TaskId};
@@ -42,8 +43,8 @@ impl Tasks {
         if !self.begin_waiting(id) {
             return;
         }
-        let doublings = self.store.get(id).map_or(0, |record| record.starts.saturating_sub(1)).min(16);
-        let pause = (FIRST * (1 << doublings)).min(LONGEST);
+        let retries = self.store.get(id).map_or(0, |record| record.starts.saturating_sub(1));
+        let pause = backoff(FIRST, retries, 16_u8).min(LONGEST);
         // Tasks that failed together should not all come back at one moment.
         let at = self.now + pause + pause / 400 * self.draw(100) as u32;
         self.owner.retries.remove(id);

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::varint;
+use gossip_collections::Cursor;
 use gossip_core::{Identity, Instant, NodeId};
 
 use super::{Begin, CHOOSE_BEST, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
@@ -13,14 +13,14 @@ use crate::task::{MAX_PROGRESS, Moment, Outcome, Record, Skill, State, Task, Tas
 
 /// Reads the parts of a message. Each method returns `None` at an invalid one.
 pub(crate) struct Reader<'a> {
-    rest: &'a [u8],
+    rest: Cursor<'a>,
     now: Instant,
     origin: Option<Identity>,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(now: Instant, bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, now, origin: None }
+        Self { rest: Cursor::new(bytes), now, origin: None }
     }
 
     /// Reads items up to the end.
@@ -33,9 +33,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn u8(&mut self) -> Option<u8> {
-        let (first, rest) = self.rest.split_first()?;
-        self.rest = rest;
-        Some(*first)
+        self.rest.array().map(|[byte]| byte)
     }
 
     pub(super) fn flag(&mut self) -> Option<bool> {
@@ -43,9 +41,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn varint(&mut self) -> Option<u64> {
-        let (value, rest) = varint::decode(self.rest).ok()?;
-        self.rest = rest;
-        Some(value)
+        self.rest.varint().ok()
     }
 
     pub(super) fn u32(&mut self) -> Option<u32> {
@@ -69,9 +65,7 @@ impl<'a> Reader<'a> {
 
     pub(super) fn blob(&mut self) -> Option<&'a [u8]> {
         let len = self.usize()?;
-        let (blob, rest) = self.rest.split_at_checked(len)?;
-        self.rest = rest;
-        Some(blob)
+        self.rest.bytes(len)
     }
 
     pub(super) fn skill(&mut self) -> Option<Skill> {
@@ -79,9 +73,7 @@ impl<'a> Reader<'a> {
     }
 
     fn member(&mut self) -> Option<NodeId> {
-        let (id, rest) = self.rest.split_first_chunk()?;
-        self.rest = rest;
-        Some(NodeId::from_bytes(*id))
+        self.rest.array().map(NodeId::from_bytes)
     }
 
     fn identity(&mut self) -> Option<Identity> {

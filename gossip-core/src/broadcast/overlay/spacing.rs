@@ -4,7 +4,9 @@
 
 use core::time::Duration;
 
-use crate::time::Instant;
+use gossip_collections::backoff;
+
+use crate::time::{Instant, TokenBucket};
 
 /// Interval between messages when changes never end.
 const SUSTAINED: Duration = Duration::from_secs(2);
@@ -13,8 +15,8 @@ const SUSTAINED: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spacing {
     next: Instant,
-    /// Each message moves this time on by [`SUSTAINED`], so its distance from now counts the recent messages.
-    settled: Instant,
+    /// Each message costs [`SUSTAINED`], so the debt counts the recent messages.
+    recent: TokenBucket,
 }
 
 impl Spacing {
@@ -30,10 +32,10 @@ impl Spacing {
             self.next = now + first;
             return;
         }
-        let recent = self.settled.since(now).as_micros().div_ceil(SUSTAINED.as_micros());
-        let doubled = first.saturating_mul(1 << recent.min(16));
+        let recent = self.recent.debt(now).as_micros().div_ceil(SUSTAINED.as_micros());
+        let doubled = backoff(first, u32::try_from(recent).unwrap_or(u32::MAX), 16_u8);
         self.next = now + doubled.min(SUSTAINED.max(first));
-        self.settled = self.settled.max(now) + SUSTAINED;
+        self.recent.spend(now, SUSTAINED);
     }
 }
 

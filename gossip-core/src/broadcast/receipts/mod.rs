@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::time::Duration;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, backoff};
 
 use self::coverage::{Coverage, Survey};
 use super::message::MessagePlace;
@@ -264,7 +264,7 @@ impl Running {
                     break;
                 }
                 now.push(asked.row);
-                asked.due = cx.now + cx.table.patience(asked.row) * (2 << asked.times.min(2));
+                asked.due = cx.now + backoff(cx.table.patience(asked.row) * 2, asked.times, 2_u8);
                 asked.times = asked.times.saturating_add(1);
             }
             self.next = self.next.min(asked.due);

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::VecDeque;
+use gossip_collections::{VecDeque, backoff};
 use gossip_crdt::Dot;
 
 use super::parts::{PART, encode};
@@ -301,7 +301,7 @@ impl<P: Peer> KvState<P> {
         let open = &mut open[at];
         *requests += 1;
         open.request = Request { number: *requests, first, at: (open.tries == 0).then_some(cx.now) };
-        open.due = cx.now + wait * (1 << open.tries.min(MAX_DOUBLINGS));
+        open.due = cx.now + backoff(wait, open.tries, MAX_DOUBLINGS);
         let Dot { writer, counter } = open.wanted.dot;
         while let Some(next) = (first..open.asked).find(|part| !open.has[*part]) {
             let missing = (next..open.asked.min(next + 32)).filter(|part| !open.has[*part]);

@@ -166,7 +166,7 @@ impl<P: Peer> KvState<P> {
         for _ in 0..reader.u32()? {
             self.replay_key(cx, replay, &mut reader).ok()?.then_some(())?;
         }
-        reader.0.is_empty().then_some(())
+        reader.rest().is_empty().then_some(())
     }
 
     /// Replays the context of a snapshot, and returns the number of its keys. Changes nothing if the bytes end early.
@@ -185,7 +185,7 @@ impl<P: Peer> KvState<P> {
         replay: &mut Replay,
         reader: &mut Reader<'_>,
     ) -> Result<bool, SnapshotError> {
-        if skip_item(&mut Reader(reader.0)).is_none() {
+        if skip_item(&mut Reader::new(reader.rest())).is_none() {
             return Ok(false);
         }
         let (key, mut item, ttl) = item(reader).ok_or(SnapshotError::Damaged)?;

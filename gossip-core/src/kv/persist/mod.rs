@@ -32,12 +32,12 @@ pub(crate) struct Persisted {
 impl Persisted {
     /// Reads a map that fills all of the bytes. Without any bytes the store is empty.
     pub(crate) fn read(mut reader: Reader<'_>) -> Option<Self> {
-        if reader.0.is_empty() {
+        if reader.rest().is_empty() {
             return Some(Self { runs: Vec::new(), items: Vec::new() });
         }
         let runs = reader.list(|r| Some((identity(r)?, u64(r)?, u64(r)?)))?;
         let items = reader.list(item)?;
-        reader.0.is_empty().then_some(Self { runs, items })
+        reader.rest().is_empty().then_some(Self { runs, items })
     }
 }
 
@@ -237,8 +237,8 @@ fn blob<'a>(reader: &mut Reader<'a>) -> Option<&'a [u8]> {
 
 /// Reads an item that fills all of the bytes.
 pub(super) fn read_item(bytes: &[u8]) -> Option<(Key, Item, Option<Duration>)> {
-    let mut reader = Reader(bytes);
-    item(&mut reader).filter(|_| reader.0.is_empty())
+    let mut reader = Reader::new(bytes);
+    item(&mut reader).filter(|_| reader.rest().is_empty())
 }
 
 /// Skips an item. Returns `None` if the bytes end before it does.

@@ -6,7 +6,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, backoff};
 use gossip_crdt::Dot;
 use gossip_reconcile::{Found, Session, Slot, Want};
 
@@ -179,7 +179,7 @@ impl<P: Peer> KvState<P> {
             return self.diff_if_due(cx);
         }
         running.retries = running.retries.saturating_add(1);
-        running.due = cx.now + patience(cx, &running.with) * (1 << (running.retries - 1).min(RETRIES));
+        running.due = cx.now + backoff(patience(cx, &running.with), running.retries - 1, RETRIES);
         running.session.retry();
         let to = running.with.clone();
         self.send(cx, to, Intent::Question);

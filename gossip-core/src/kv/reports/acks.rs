@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::{BTreeMap, BTreeSet, SmallVec};
+use gossip_collections::{BTreeMap, BTreeSet, SmallVec, backoff};
 
 use crate::event::Event;
 use crate::identity::{Identity, NodeId};
@@ -211,10 +211,9 @@ impl Awaiting {
         let asked = self.members.get_mut(&id)?;
         asked.open = true;
         let tries = asked.tries.saturating_add(1);
-        let later = 1_u32 << tries.saturating_sub(QUICK_RETRIES).min(16);
         let quick = patience_with(cx, id);
         let most = cx.config.kv.sync_interval.max(quick);
-        self.ask_at(id, cx.now + quick.saturating_mul(later).min(most), tries);
+        self.ask_at(id, cx.now + backoff(quick, tries.saturating_sub(QUICK_RETRIES), 16_u8).min(most), tries);
         Some(id)
     }
 

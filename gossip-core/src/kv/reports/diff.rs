@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_collections::{BTreeMap, BTreeSet};
+use gossip_collections::{BTreeMap, BTreeSet, backoff};
 use gossip_crdt::Dot;
 use gossip_reconcile::{Found, Session, Slot, Want, Way};
 
@@ -316,7 +316,7 @@ impl<P: Peer> KvState<P> {
         }
         report.round.tries += 1;
         let to = running.with.clone();
-        running.due = cx.now + patience(cx, &to) * (1 << report.round.tries.min(TRIES));
+        running.due = cx.now + backoff(patience(cx, &to), report.round.tries, TRIES);
         if report.round.tries <= TRIES && report.round.named < report.round.expected.max(1) {
             let wants = report.round.wants.clone();
             return self.send(cx, to, Intent::Wants(wants));

@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use gossip_collections::backoff;
+
 use crate::config::SuspicionConfig;
 use crate::time::Instant;
 
@@ -35,7 +37,7 @@ impl Lenience {
     }
 
     pub(in crate::membership) fn patience(&self, now: Instant, config: &SuspicionConfig) -> Duration {
-        config.patience * (1 << self.level(now).min(Self::DOUBLINGS))
+        backoff(config.patience, self.level(now), Self::DOUBLINGS)
     }
 
     /// Whether the member recently seemed to fail and then answered.
