@@ -22,13 +22,14 @@
 
 use std::time::Duration;
 
-use futures_lite::future::{block_on, or};
+use futures_lite::future::or;
 use futures_timer::Delay;
 
 /// Longest time limit. A longer one might overflow the clock.
 const MAX_TIMEOUT: Duration = Duration::from_secs(1 << 30);
 
-/// Blocks the calling thread until a call has ended. Async code must not use it: it would stop its own runtime.
+/// Blocks the calling thread until a call has ended. Async code should not use it: it holds up the other tasks of its
+/// thread, and waits for ever if the member is among them.
 pub trait Wait: Future + Sized {
     /// Waits without a time limit.
     fn wait(self) -> Self::Output {
@@ -46,3 +47,12 @@ pub trait Wait: Future + Sized {
 }
 
 impl<F: Future> Wait for F {}
+
+fn block_on<F: Future>(call: F) -> F::Output {
+    // A task of tokio has a budget of calls, which is renewed only when it returns to its runtime.
+    #[cfg(any(feature = "tokio", feature = "libp2p", feature = "testing"))]
+    let call = tokio::task::coop::unconstrained(call);
+    #[cfg(feature = "testing")]
+    let call = crate::testing::refuse_to_wait(call);
+    futures_lite::future::block_on(call)
+}

@@ -60,7 +60,7 @@ impl Builder<Udp> {
     /// Runs the member on a thread of its own. It then answers probes and renews its locks while the application blocks,
     /// and it needs no runtime of the application: see [`blocking`](crate::blocking).
     ///
-    /// Async handlers still run on the runtime that calls [`Builder::start`]. Others cannot tell that the application
+    /// Async handlers still run on the runtime that calls [`Builder::start`], and wait while nothing drives it. Others cannot tell that the application
     /// hangs, so it keeps its locks and its tasks. Give tasks a time limit, and end a process that hangs.
     pub fn own_thread(mut self) -> Self {
         self.wishes.has_own_thread = true;

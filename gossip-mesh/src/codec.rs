@@ -16,7 +16,18 @@ impl Codec<Bytes> {
 
 #[cfg(feature = "serde")]
 impl<T: serde::Serialize + serde::de::DeserializeOwned> Codec<T> {
-    pub(crate) const JSON: Self = Self { encode: to_json, decode: |bytes| Ok(serde_json::from_slice(&bytes)?) };
+    pub(crate) const JSON: Self = Self { encode: to_json, decode: |bytes| from_json(&bytes) };
+    /// Reads no bytes as `null`, which is what a command without input or output means.
+    pub(crate) const JSON_OR_EMPTY: Self =
+        Self { encode: to_json, decode: |bytes| from_json(if bytes.is_empty() { b"null" } else { &bytes }) };
+}
+
+#[cfg(feature = "serde")]
+fn from_json<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, BoxError> {
+    serde_json::from_slice(bytes).map_err(|error| match error.is_data() {
+        true => error.into(),
+        false => format!("it is not JSON, in which a text needs quotes: {error}").into(),
+    })
 }
 
 /// JSON has no NaN and no infinity. They become `null`, which nobody could read as the same type.

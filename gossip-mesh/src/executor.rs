@@ -1,7 +1,7 @@
 //! The runtime of one member.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use tracing::{Instrument as _, Span};
@@ -9,19 +9,26 @@ use tracing::{Instrument as _, Span};
 use crate::lock;
 use crate::transport::{Runtime, Work};
 
-/// Time after which a call that would not wait lets other tasks have a turn.
-const YIELD_INTERVAL: Duration = Duration::from_millis(5);
+/// Time for which a task of the member may wait for its turn before calls yield to it.
+const MAX_DELAY: Duration = Duration::from_millis(5);
 
 /// A runtime whose tasks log in the span of their member.
 pub(crate) struct Executor {
     runtime: Arc<dyn Runtime>,
     pub(crate) span: Span,
-    last_yield: Mutex<Instant>,
+    probe: Mutex<Probe>,
+}
+
+/// A task that does nothing. It shows whether the runtime gets to run tasks.
+struct Probe {
+    spawned: Instant,
+    /// The task holds the other end until it has run.
+    waiting: Weak<()>,
 }
 
 impl Executor {
     pub(crate) fn new(runtime: Arc<dyn Runtime>, span: Span) -> Self {
-        Self { last_yield: Mutex::new(runtime.now()), runtime, span }
+        Self { probe: Mutex::new(Probe { spawned: runtime.now(), waiting: Weak::new() }), runtime, span }
     }
 
     pub(crate) fn spawn(&self, work: Work) {
@@ -32,21 +39,26 @@ impl Executor {
         if self.span.is_disabled() { work } else { Box::pin(work.instrument(self.span.clone())) }
     }
 
-    /// Yields now and then. A loop of calls that never wait would otherwise keep the member from its thread.
+    /// Yields if the member's tasks wait for their turn. A loop of calls that never wait would otherwise keep the member from its thread.
     pub(crate) async fn cooperate(&self) {
-        if self.is_yield_due() {
-            self.runtime.yield_now().await;
+        if self.is_starved() {
+            futures_lite::future::yield_now().await;
         }
     }
 
-    fn is_yield_due(&self) -> bool {
+    fn is_starved(&self) -> bool {
         let now = self.runtime.now();
-        let mut last_yield = lock(&self.last_yield);
-        let is_due = now.saturating_duration_since(*last_yield) >= YIELD_INTERVAL;
-        if is_due {
-            *last_yield = now;
+        let mut probe = lock(&self.probe);
+        if now.saturating_duration_since(probe.spawned) < MAX_DELAY {
+            return false;
         }
-        is_due
+        if probe.waiting.strong_count() > 0 {
+            return true;
+        }
+        let waiting = Arc::new(());
+        *probe = Probe { spawned: now, waiting: Arc::downgrade(&waiting) };
+        self.runtime.spawn(Box::pin(async { drop(waiting) }));
+        false
     }
 
     #[cfg(feature = "committee")]

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_lite::FutureExt as _;
@@ -11,6 +12,9 @@ use tokio::sync::{Semaphore, oneshot};
 use crate::error::BoxError;
 use crate::executor::Executor;
 use crate::transport::Work;
+
+/// Time for which a call of a blocking handler waits until an earlier one has returned.
+const THREAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Output = Result<Bytes, BoxError>;
 /// The output of a handler, or its panic.
@@ -74,6 +78,7 @@ impl<I: Send + 'static> Handler<I> {
         match outcome {
             Ok(output) => output.map_err(|error| Failure::Error(error.to_string())),
             Err(panic) => {
+                tracing::warn!("a handler has panicked: {}", message_of(&*panic));
                 executor.handle_panic(message_of(&*panic));
                 Err(Failure::Panic)
             }
@@ -115,7 +120,8 @@ async fn run_blocking(
     threads: Arc<Semaphore>,
     call: impl FnOnce() -> Output + Send + 'static,
 ) -> Result<Outcome, Failure> {
-    let permit = threads.acquire_owned().await;
+    let permit = executor.timeout(THREAD_TIMEOUT, threads.acquire_owned()).await;
+    let permit = permit.ok_or_else(|| Failure::Error("all threads are still in earlier calls".into()))?;
     let span = executor.span.clone();
     let (outcome_tx, outcome_rx) = oneshot::channel();
     let spawned = executor.spawn_blocking_handler(Box::new(move || {

@@ -22,6 +22,7 @@ use crate::transport::{Address, Link};
 ///
 /// [`Mesh::leave`] ends it in good order. It also stops when the last clone is dropped, which looks like a crash to the
 /// others. Maps, topics and locks count as clones, and so does a clone inside a handler. Subscriptions and workers do not.
+/// After a drop the data directory is free only a moment later, so a restart in the same process should call `leave`.
 ///
 /// The member logs through `tracing`, in a span `member` with its `name`.
 #[derive(Clone)]

@@ -54,6 +54,41 @@ fn updates_of_several_members_lose_no_addition() {
 }
 
 #[test]
+fn an_update_that_is_always_too_slow_gives_up() {
+    Network::check(1, async |net| {
+        let [a, b] = net.start(["a", "b"]).await?;
+        a.found_committee(["a"]).await?;
+        net.set_latency(S / 10);
+        let steady = async {
+            while numbers(&a).update("k", |old| old.unwrap_or(0) + 1).await.is_ok() {
+                net.sleep(S / 50).await;
+            }
+        };
+        let slow = numbers(&b);
+        tokio::select! {
+            () = steady => panic!("the steady writer has failed"),
+            outcome = timeout(20 * S, slow.update("k", |_| 0)) => assert_eq!(outcome?.unwrap_err().kind, ErrorKind::Conflict),
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_leader_that_is_cut_off_does_not_name_itself_after_its_lease() {
+    Network::check(1, async |net| {
+        let [a, b, _c] = net.start(SEATS).await?;
+        a.found_committee(SEATS).await?;
+        let term = b.elect("boss").await?;
+        let mut leaders = b.watch_leader("boss");
+        assert!(leaders.next().await.flatten().is_some());
+        net.partition(&["b"]);
+        assert_eq!(timeout(11 * S, leaders.next()).await?, Some(None));
+        assert_eq!((term.is_held(), b.leader("boss").await?), (false, None));
+        Ok(())
+    });
+}
+
+#[test]
 fn a_list_has_every_answered_write_or_fails() {
     Network::check(1, async |net| {
         let [a, _b, c, d] = net.start(["a", "b", "c", "d"]).await?;

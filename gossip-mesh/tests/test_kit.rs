@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use gossip_mesh::BoxError;
+use gossip_mesh::blocking::Wait as _;
 use gossip_mesh::testing::Network;
 
 use crate::S;
@@ -104,4 +105,16 @@ fn jitter_reorders_messages_and_follows_the_seed() {
     assert!(!order(1).is_sorted());
     assert_eq!(order(1), order(1));
     assert_ne!(order(1), order(2));
+}
+
+#[test]
+#[should_panic(expected = "a blocking handler cannot wait")]
+fn a_blocking_handler_that_waits_fails_the_test_and_does_not_hang() {
+    Network::check(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        let mesh = a.clone();
+        a.serve_blocking("outer", move |_| Ok(mesh.request("a", "inner", "").wait()?))?;
+        a.request("a", "outer", "").await?;
+        Ok(())
+    });
 }

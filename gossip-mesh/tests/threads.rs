@@ -98,8 +98,13 @@ fn a_cancelled_blocking_task_hears_of_it_and_keeps_its_slot_until_it_returns() -
     assert_eq!(reports.recv_timeout(LIMIT)?, "ending");
     let second = a.submit("job", "x").wait()?;
     assert!(reports.recv_timeout(S).is_err(), "two threads run in one slot");
+    let b = on_loopback("b").join([a.local_addr()]).own_thread().start().wait()?;
+    let elsewhere = b.work_blocking("job", 1, |job| Ok(job.attempt.to_string()))?;
+    assert_eq!(second.result().wait_timeout(LIMIT), Some(Ok("1".into())));
+
+    elsewhere.stop();
     drop(release);
-    second.result().wait()?;
+    assert_eq!(a.submit("job", "x").wait()?.result().wait_timeout(LIMIT), Some(Ok("".into())));
     Ok(())
 }
 
@@ -131,5 +136,15 @@ async fn paused_time_jumps_beside_a_member_on_real_sockets() -> Result<(), BoxEr
     let began = std::time::Instant::now();
     tokio::time::sleep(LIMIT).await;
     assert!(began.elapsed() < LIMIT / 2);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_task_of_tokio_can_wait_for_more_calls_than_its_budget_has() -> Result<(), BoxError> {
+    let a = on_loopback("a").own_thread().start().await?;
+    a.serve_blocking("echo", |request| Ok(request.input))?;
+    for _ in 0..300 {
+        a.request("a", "echo", "").wait_timeout(LIMIT / 4).ok_or("the call hangs")??;
+    }
     Ok(())
 }

@@ -54,3 +54,18 @@ fn messages_requests_and_tasks_of_another_type_are_errors() {
         Ok(())
     });
 }
+
+#[test]
+fn floats_keep_every_bit_and_an_empty_payload_is_a_unit() {
+    Network::check(1, async |net| {
+        let [a] = net.start(["a"]).await?;
+        for number in (1..200).map(|step| f64::from(step) * 1.1 * 0.07) {
+            a.map::<f64>("").set("k", number).await?;
+            assert_eq!(a.map::<f64>("").get("k")?, Some(number));
+        }
+        a.typed_service::<(), u8>("load").serve(|_| async { Ok(3) })?;
+        assert_eq!(a.request("a", "load", "").await?, "3");
+        assert!(a.request("a", "load", "now").await.unwrap_err().message.contains("not JSON"));
+        Ok(())
+    });
+}

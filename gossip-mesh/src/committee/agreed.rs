@@ -123,7 +123,10 @@ fn denied(key: &str, reply: &Reply) -> Error {
         Reply::Conflict(0) => (ErrorKind::Conflict, "does not exist".into()),
         Reply::Conflict(version) => (ErrorKind::Conflict, format!("has version {version}")),
         Reply::Full => (ErrorKind::Busy, "does not fit: the committee has too many keys".into()),
-        _ => (ErrorKind::Invalid, "is empty or too long, or its value is too long".into()),
+        _ => (
+            ErrorKind::Invalid,
+            "is empty or too long, or its value is too long: 256 and 8192 bytes are allowed".into(),
+        ),
     };
     Error::new(kind, format!("the agreed key {key:?} {why}"))
 }

@@ -64,6 +64,9 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
     /// Replaces a value by one that follows from it, and returns the new one. No other write comes between the two: if
     /// one tries, `change` is called again with its value.
     ///
+    /// The whole value is written. So a member with an older struct drops the fields that it does not know, unless it keeps
+    /// them in a map with `#[serde(flatten)]`.
+    ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
     /// # let [mesh] = net.start(["a"]).await?;
@@ -76,7 +79,11 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
     ///
     /// # Errors
     /// As [`AgreedMap::get`] and [`AgreedMap::set`]. After a `Timeout` the change may still take effect, once.
+    /// [`ErrorKind::Conflict`] if others were faster for ten seconds: nothing is written then. A member that is nearer to the
+    /// committee can always be faster. Writers that take one [lock](crate::Mesh::lock) around their updates get equal turns.
     pub async fn update(&self, key: &str, mut change: impl FnMut(Option<T>) -> T) -> Result<Agreed<T>> {
+        let shared = &self.keys.0.shared;
+        let deadline = shared.now() + PATIENCE;
         loop {
             let old = self.get(key).await?;
             let old_version = old.as_ref().map_or(0, |old| old.version);
@@ -85,8 +92,12 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
             let bytes = self.view.encode(key, &value)?;
             match self.keys.set_if(&self.view.whole(key), old_version, bytes).await {
                 Ok(version) => return Ok(Agreed { value, version }),
-                Err(error) if error.kind == ErrorKind::Conflict => {}
-                Err(error) => return Err(error),
+                Err(error) if error.kind != ErrorKind::Conflict => return Err(error),
+                Err(_) if shared.now() < deadline => {}
+                Err(_) => {
+                    let message = format!("others have kept changing {} for {PATIENCE:?}", self.view.subject(key));
+                    return Err(Error::new(ErrorKind::Conflict, message).hint("let its writers take one lock"));
+                }
             }
         }
     }

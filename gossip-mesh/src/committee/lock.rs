@@ -1,6 +1,7 @@
 //! Locks and elections.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use futures_lite::future::or;
 use gossip_committee::registry::{Kind, Name};
@@ -14,7 +15,8 @@ use crate::mesh::Mesh;
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
-/// A lock or a role that this member holds. Dropping it gives it to the next one that waits.
+/// A lock or a role that this member holds. Dropping it gives it to the next one that waits. Drop it before
+/// [`Mesh::leave`]: a lock that is still held then passes on only when its lease is over.
 ///
 /// It is a lease: a holder that reaches no majority of the committee loses it. So race the work against [`Lock::ending`], or
 /// let the storage check [`Lock::token`].
@@ -88,7 +90,7 @@ impl<P: Address> Mesh<P> {
         self.obtain(Kind::Role, role).await
     }
 
-    /// The name of the member that leads a role, as far as this one knows.
+    /// The name of the member that leads a role, as far as this one knows. That is never this member after its lease has ended.
     ///
     /// # Errors
     /// If no member of the committee sends its state in ten seconds.
@@ -98,11 +100,12 @@ impl<P: Address> Mesh<P> {
             .committee()
             .read(PATIENCE, |registry, _| Some(registry.locks.get(&name)?.claims.front()?.id.member))
             .await?;
-        Ok(leader.flatten().map(|id| self.shared.name_of(id)))
+        let leader = leader.flatten().filter(|id| *id != self.id() || self.committee().lease_left().is_some());
+        Ok(leader.map(|id| self.shared.name_of(id)))
     }
 
     /// Reports the leader of a role, and then each change. `None` means that nobody leads. A slow reader skips leaders.
-    /// A member that is cut off hears of no change.
+    /// A member that is cut off hears of no change, but for the end of its own lease.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -163,6 +166,13 @@ impl<P: Address> Lock<P> {
     }
 }
 
+impl<P: Address> Committee<P> {
+    /// The rest of this member's lease, if it has not ended.
+    fn lease_left(&self) -> Option<Duration> {
+        self.with_client(|client, _, now| client.valid_until().map(|end| end.since(now))).filter(|time| !time.is_zero())
+    }
+}
+
 struct LeaderWatch<P: Address> {
     committee: Committee<P>,
     changes: Changes,
@@ -183,11 +193,21 @@ impl<P: Address> Source for LeaderWatch<P> {
                 Some(Leader { name: Profile::of(members, id).name, id, token: lock.token })
             });
             let leader = known.await.ok()?.flatten();
+            let is_me = leader.as_ref().is_some_and(|leader| leader.id == self.committee.0.id);
+            let own_lease = self.committee.lease_left().filter(|_| is_me);
+            let leader = leader.filter(|_| !is_me || own_lease.is_some());
             if self.reported.as_ref() != Some(&leader) {
                 self.reported = Some(leader.clone());
                 return Some(leader);
             }
-            if !self.changes.next().await {
+            let lease_over = async {
+                match own_lease {
+                    Some(time) => self.committee.0.runtime.sleep(time).await,
+                    None => std::future::pending().await,
+                }
+                true
+            };
+            if !or(self.changes.next(), lease_over).await {
                 return None;
             }
         }

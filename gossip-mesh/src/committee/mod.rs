@@ -104,7 +104,11 @@ impl<P: Address> Committee<P> {
             }
             Err(Error::stopped())
         };
-        self.0.runtime.timeout(PATIENCE, confirmed).await.ok_or_else(|| self.late())?
+        self.0
+            .runtime
+            .timeout(PATIENCE, confirmed)
+            .await
+            .ok_or_else(|| self.late().hint("read again once a majority is back"))?
     }
 
     /// Asks for a decision, and waits for it.

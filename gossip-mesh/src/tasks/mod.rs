@@ -4,6 +4,7 @@
 mod batch;
 mod cancel;
 mod clients;
+mod lifetime;
 mod load;
 mod parts;
 mod runs;

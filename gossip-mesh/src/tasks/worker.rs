@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
 use futures_lite::FutureExt as _;
+use gossip_core::kv::KvError;
 use gossip_tasks::{Task, TaskId};
 use tokio::sync::{mpsc, oneshot};
 
+use super::lifetime::{Lifetime, Slots};
 use super::load::Meter;
 use super::{Order, Queue, Run, parse_skill};
 use crate::error::{BoxError, Error, Result};
@@ -31,36 +32,30 @@ pub struct Job<T = Bytes> {
     pub input: T,
     progress: Arc<dyn Fn(&str) + Send + Sync>,
     part: PartSink,
-    is_stopped: Arc<AtomicBool>,
-}
-
-/// Tells a job that its run is over when it is dropped.
-struct StopOnDrop(Arc<AtomicBool>);
-
-impl Drop for StopOnDrop {
-    fn drop(&mut self) {
-        self.0.store(true, Relaxed);
-    }
+    lifetime: Arc<Lifetime>,
 }
 
 impl<T> Job<T> {
     /// Whether the run is over: it was cancelled or is out of time, or its member has stopped. A blocking handler should
     /// ask now and then, and return.
     pub fn is_stopped(&self) -> bool {
-        self.is_stopped.load(Relaxed)
+        self.lifetime.is_over()
     }
 
     #[cfg(feature = "serde")]
     pub(crate) fn with_input<U>(self, input: U) -> Job<U> {
-        let Self { id, attempt, progress, part, is_stopped, .. } = self;
-        Job { id, attempt, input, progress, part, is_stopped }
+        let Self { id, attempt, progress, part, lifetime, .. } = self;
+        Job { id, attempt, input, progress, part, lifetime }
     }
 
     /// Reports the progress in up to 200 bytes, which `gossip tasks` shows.
     pub fn progress(&self, text: &str) {
         (self.progress)(text);
     }
+}
 
+/// A typed result is one JSON value, so it has no parts.
+impl Job {
     /// Streams a part of the result, which [`Submitted::parts`](super::Submitted::parts) yields. The result is all parts,
     /// followed by the handler's output.
     ///
@@ -123,7 +118,7 @@ impl<P: Address> Mesh<P> {
     }
 
     /// As [`Mesh::work`], for a handler that blocks. Each call has a thread of its own, which cannot be stopped: see
-    /// [`Job::is_stopped`]. Further tasks wait while `slots` threads run.
+    /// [`Job::is_stopped`]. A thread that outlasts its run keeps its slot, and tasks go to other workers.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -147,7 +142,11 @@ impl<P: Address> Mesh<P> {
         slots: u16,
         handler: impl Fn(Job) -> Result<T, BoxError> + Send + Sync + 'static,
     ) -> Result<Worker<P>> {
-        self.start_worker(skill, slots, Handler::blocking(slots.into(), handler))
+        let on_thread = move |job: Job| {
+            let _thread = job.lifetime.enter_thread().ok_or("the run is over")?;
+            handler(job)
+        };
+        self.start_worker(skill, slots, Handler::blocking(slots.into(), on_thread))
     }
 
     fn start_worker(&self, skill: &str, slots: u16, handler: Handler<Job>) -> Result<Worker<P>> {
@@ -155,11 +154,17 @@ impl<P: Address> Mesh<P> {
             return Err(Error::invalid("a worker needs at least one slot"));
         }
         let queue = self.task_queue();
-        let (seat, orders) =
-            queue.work(&[parse_skill(skill)?], Some(slots)).map_err(|error| Error::of_key("work", error))?;
-        self.shared.runtime.spawn(Box::pin(take_orders(Runner { queue: queue.clone(), seat, handler }, orders)));
+        let (seat, orders) = queue.work(&[parse_skill(skill)?], Some(slots)).map_err(refused)?;
+        let offering = queue.clone();
+        // That fails only if the member is leaving, or its store is full. The slots are right then, but not the advert.
+        let slots = Slots::new(slots, move |usable| _ = offering.set_slots(seat, usable));
+        self.shared.runtime.spawn(Box::pin(take_orders(Runner { queue: queue.clone(), seat, slots, handler }, orders)));
         Ok(Worker { queue, seat })
     }
+}
+
+fn refused(error: KvError) -> Error {
+    if error == KvError::Leaving { Error::stopped() } else { Error::of_key("work", error) }
 }
 
 /// Everything that the runs of one worker need.
@@ -167,6 +172,7 @@ impl<P: Address> Mesh<P> {
 struct Runner<P: Address> {
     queue: Queue<P>,
     seat: u64,
+    slots: Arc<Slots>,
     handler: Handler<Job>,
 }
 
@@ -189,7 +195,7 @@ async fn take_orders<P: Address>(runner: Runner<P>, mut orders: mpsc::UnboundedR
 
 impl<P: Address> Runner<P> {
     async fn run(self, id: TaskId, attempt: u32, task: Task) {
-        let Self { queue, seat, handler } = self;
+        let Self { queue, seat, slots, handler } = self;
         let runtime = &queue.0.runtime;
         let run = Run { id, attempt: Some(attempt) };
 
@@ -198,9 +204,9 @@ impl<P: Address> Runner<P> {
         let progress = Arc::new(move |text: &str| _ = reporter.progress(run, text));
         let streamer = queue.clone();
         let part = Arc::new(move |part: &[u8]| streamer.add_part(run, part).is_ok());
-        let stop = StopOnDrop(Arc::default());
+        let guard = Lifetime::begin(&slots);
         let input = Bytes::from_owner(task.payload);
-        let job = Job { id, attempt, input, progress, part, is_stopped: Arc::clone(&stop.0) };
+        let job = Job { id, attempt, input, progress, part, lifetime: Arc::clone(&guard.0) };
 
         let call = handler.call(runtime, job);
         let output = match task.timeout {
@@ -210,13 +216,16 @@ impl<P: Address> Runner<P> {
             }
             None => call.await,
         };
-        drop(stop);
+        drop(guard);
 
         if matches!(output, Err(Failure::NoRuntime)) {
             tracing::warn!("a worker is removed, because its runtime has ended");
             return queue.stop_work(seat);
         }
         let output = output.map_err(|failure| failure.describe("worker"));
+        if let Err(reason) = &output {
+            tracing::debug!("attempt {attempt} of the task {id} has failed: {reason}");
+        }
         queue.end_all(&[(run, output.as_deref().map_err(String::as_str))]).await;
     }
 }

@@ -39,8 +39,9 @@
 //! The order of a `HashMap`, other threads and the system's clock differ from run to run, too.
 //!
 //! # Limits
-//! - A blocking handler runs on the test's thread and takes no time. It must not wait for a call to a member.
-//! - A crash and a pause do not reach tasks that the application has spawned itself.
+//! - A blocking handler runs on the test's thread and takes no time. It panics if it has to wait for a call to a member.
+//! - A crash and a pause do not reach tasks that the application has spawned itself. A panic in such a task fails the test
+//!   only if the test awaits the task.
 //! - Three members need about a second for a virtual minute in a debug build. `opt-level = 1` under
 //!   `[profile.dev.package."*"]` makes that several times faster.
 
@@ -60,6 +61,7 @@ use crate::error::{BoxError, Result};
 use crate::lock;
 use crate::mesh::Mesh;
 use links::Links;
+pub(crate) use runtime::refuse_to_wait;
 pub use transport::Simulated;
 
 /// Virtual time after which a test is given up.

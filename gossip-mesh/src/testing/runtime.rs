@@ -1,6 +1,8 @@
 //! The runtime of a member in virtual time.
 
+use std::cell::Cell;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -13,6 +15,25 @@ use crate::transport::{Runtime, Tokio, Work};
 
 /// The Unix time at the start, in milliseconds.
 const UNIX_START: u64 = 1_800_000_000_000;
+
+thread_local! {
+    /// Whether this thread runs a blocking handler of a simulated member.
+    static IS_IN_HANDLER: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Panics if a call has to wait inside a blocking handler of a test. Nothing else runs meanwhile, so it would never end.
+pub(crate) async fn refuse_to_wait<F: Future>(call: F) -> F::Output {
+    let mut call = pin!(call);
+    poll_fn(|cx| {
+        let polled = call.as_mut().poll(cx);
+        assert!(
+            polled.is_ready() || !IS_IN_HANDLER.get(),
+            "in the test kit, a blocking handler cannot wait for a call"
+        );
+        polled
+    })
+    .await
+}
 
 /// A runtime whose clocks are virtual, and whose blocking calls take no time.
 #[derive(Debug)]
@@ -82,7 +103,11 @@ impl Runtime for Virtual {
     }
 
     fn spawn_blocking_handler(&self, call: Box<dyn FnOnce() + Send>) -> std::io::Result<()> {
-        self.spawn_blocking(call);
+        self.spawn_blocking(Box::new(|| {
+            IS_IN_HANDLER.set(true);
+            call();
+            IS_IN_HANDLER.set(false);
+        }));
         Ok(())
     }
 

@@ -97,10 +97,6 @@ impl Runtime for OwnThread {
         self.member.sleep(time)
     }
 
-    fn yield_now(&self) -> Work {
-        self.handlers.yield_now()
-    }
-
     fn handlers(&self) -> Option<&dyn Runtime> {
         Some(&*self.handlers)
     }

@@ -28,11 +28,6 @@ pub trait Runtime: Debug + Send + Sync + 'static {
         Box::pin(futures_timer::Delay::new(time))
     }
 
-    /// Returns a future that lets other tasks, sockets and timers have a turn.
-    fn yield_now(&self) -> Work {
-        Box::pin(futures_lite::future::yield_now())
-    }
-
     /// The runtime of the application's async handlers, if it is another one.
     fn handlers(&self) -> Option<&dyn Runtime> {
         None
@@ -125,10 +120,6 @@ impl Runtime for Tokio {
     fn sleep(&self, time: Duration) -> Work {
         let _inside = self.0.enter();
         Box::pin(tokio::time::sleep(time))
-    }
-
-    fn yield_now(&self) -> Work {
-        Box::pin(tokio::task::yield_now())
     }
 }
 

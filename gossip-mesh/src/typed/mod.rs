@@ -2,6 +2,9 @@
 //!
 //! Both ends create the same handle, best by a function that they share. For keys there are [`Mesh::map`](crate::Mesh::map)
 //! and `AgreedKeys::map`.
+//!
+//! A `String` travels with its quotes, so the command line writes `'"text"'`. An empty payload is read as `null`, which fits
+//! `()` and `Option`. JSON has no NaN and no infinity: they are refused, except inside an `Option`, where they become `None`.
 
 mod service;
 #[cfg(feature = "tasks")]

@@ -35,7 +35,13 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     pub fn typed_service<I: Value, O: Value>(&self, name: &str) -> Service<I, O, P> {
-        Service { mesh: self.clone(), name: name.into(), timeout: None, input: Codec::JSON, output: Codec::JSON }
+        Service {
+            mesh: self.clone(),
+            name: name.into(),
+            timeout: None,
+            input: Codec::JSON_OR_EMPTY,
+            output: Codec::JSON_OR_EMPTY,
+        }
     }
 }
 
@@ -85,12 +91,12 @@ impl<I: Value, O: Value, P: Address> Service<I, O, P> {
 
 fn decode_request<I: Value>(request: Request) -> Result<Request<I>> {
     let Request { from, input, time_left, max_output } = request;
-    let input = Codec::JSON.decode(input, || "the request".into())?;
+    let input = Codec::JSON_OR_EMPTY.decode(input, || "the request".into())?;
     Ok(Request { from, input, time_left, max_output })
 }
 
 fn encode_response<O: Value>(output: &O) -> Result<Bytes, BoxError> {
-    Ok(Codec::JSON.encode(output, || "the response".into())?)
+    Ok(Codec::JSON_OR_EMPTY.encode(output, || "the response".into())?)
 }
 
 impl<I, O, P: Address> Clone for Service<I, O, P> {

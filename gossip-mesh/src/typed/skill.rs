@@ -42,7 +42,7 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     pub fn typed_skill<I: Value, O: Value>(&self, name: &str) -> Skill<I, O, P> {
-        Skill { mesh: self.clone(), name: name.into(), input: Codec::JSON, output: Codec::JSON }
+        Skill { mesh: self.clone(), name: name.into(), input: Codec::JSON_OR_EMPTY, output: Codec::JSON_OR_EMPTY }
     }
 }
 
@@ -112,12 +112,12 @@ impl<O: Value, P: Address> Submitted<O, P> {
 }
 
 fn decode_job<I: Value>(job: Job) -> Result<Job<I>> {
-    let input = Codec::JSON.decode(job.input.clone(), || "the input".into())?;
+    let input = Codec::JSON_OR_EMPTY.decode(job.input.clone(), || "the input".into())?;
     Ok(job.with_input(input))
 }
 
 fn encode_result<O: Value>(output: &O) -> Result<Bytes, BoxError> {
-    Ok(Codec::JSON.encode(output, || "the result".into())?)
+    Ok(Codec::JSON_OR_EMPTY.encode(output, || "the result".into())?)
 }
 
 impl<O, P: Address> Deref for Submitted<O, P> {

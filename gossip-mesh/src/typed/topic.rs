@@ -35,7 +35,7 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     pub fn typed_topic<T: Value>(&self, name: &str) -> Topic<T, P> {
-        Topic { topic: self.topic(name), codec: Codec::JSON }
+        Topic { topic: self.topic(name), codec: Codec::JSON_OR_EMPTY }
     }
 }
 
