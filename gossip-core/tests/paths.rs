@@ -1,4 +1,4 @@
-//! What a node tells about the stream lane to a member, and nodes without relays.
+//! The health of the stream lane to a member, and nodes without relays.
 
 #![cfg(all(feature = "direct", feature = "kv"))]
 

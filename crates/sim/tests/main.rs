@@ -1,5 +1,6 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
+mod a_member_that_pauses_is_declared_down_twice_at_most;
 mod a_run_repeats;
 mod a_scenario_is_read_strictly;
 mod ablation;

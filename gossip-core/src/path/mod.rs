@@ -1,4 +1,4 @@
-//! What a node knows about its paths to other members. These rules depend on no protocol. The member table keeps their
+//! The state of a node's paths to other members. These rules depend on no protocol. The member table keeps their
 //! state, and the protocols and the layers above them ask it.
 //!
 //! ```text

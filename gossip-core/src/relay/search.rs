@@ -83,7 +83,8 @@ impl<P: Peer> Relay<P> {
         }
         let (now, pause, nonce) = (cx.now, cx.config.membership.probe_timeout, cx.rng.u64());
         // Where relays have helped before, a failed search says less about the next one.
-        let (patience, ways) = (1 + u8::from(cx.table.connectivity.uses_relays()), self.ways(cx, row));
+        let patience = 1 + u8::from(cx.table.connectivity.uses_relays());
+        let ways = self.ways(cx, row);
         let pause = pause * PAUSES[usize::from(ways.search.failures / patience).min(PAUSES.len() - 1)];
         if ways.search.next.is_none() && ways.search.ended.is_none_or(|at| now.since(at) >= pause) {
             (ways.search.next, ways.search.is_own) = (Some((0, now)), is_own);

@@ -45,6 +45,10 @@ impl Lenience {
         self.level(now) > 0
     }
 
+    pub(in crate::membership) fn was_refuted_after(&self, time: Instant) -> bool {
+        self.refuted > 0 && self.at > time
+    }
+
     /// Whether the member keeps failing and coming back.
     pub(in crate::membership) fn is_flapping(&self, now: Instant) -> bool {
         self.level(now) == Self::MOST

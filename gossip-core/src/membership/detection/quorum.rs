@@ -17,7 +17,6 @@ use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::time::Instant;
 use crate::wire::membership::{Claim, Suspicion};
 
 /// Number of pings that a suspect gets in quick succession. After that it gets one per period.
@@ -246,10 +245,15 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let patience = self.patience(cx, index);
+        let lenience = cx.table.notes(index).lenience();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         // Reports of others account for at most half of the time that the suspect may be silent.
         let age = Duration::from_millis(u64::from(suspicion.age) * 100).min(patience / 2);
-        check.since = check.since.min(Instant::from_micros(cx.now.as_micros().saturating_sub(age.as_micros() as u64)));
+        let silent_since = cx.now.saturating_sub(age);
+        // An accuser that has missed the suspect's last return counts an earlier silence, too.
+        if !lenience.was_refuted_after(silent_since) {
+            check.since = check.since.min(silent_since);
+        }
         let theirs = Duration::from_millis(u64::from(suspicion.patience) * 100);
         // The decision waits for the next ping, because a node that slept reads many old reports at once.
         check.case().accuse(cx.now, cx.table, from.sender.id, theirs);
