@@ -14,7 +14,7 @@ use crate::executor::Executor;
 use crate::mesh::{Mesh, Shared};
 use crate::transport::{Address, Link, Plan, Runtime};
 
-/// A member that waits for its address. A [`Transport`] gets it.
+/// A member that waits for its address. A [`Transport`](crate::transport::Transport) gets it.
 #[derive(Debug)]
 pub struct Start {
     wishes: Wishes,
@@ -54,7 +54,7 @@ impl Start {
         &self.wishes.plan
     }
 
-    /// The result of [`Transport::runtime`].
+    /// The result of [`Transport::runtime`](crate::transport::Transport::runtime).
     pub fn runtime(&self) -> &Arc<dyn Runtime> {
         &self.runtime
     }
