@@ -25,3 +25,9 @@ impl LeaseClock for SystemClock {
         Box::pin(futures_timer::Delay::new(time))
     }
 }
+
+/// The time for which the machine was suspended: see [`gossip_handle::suspended`].
+// The check of interfaces cannot follow a re-export from another crate.
+pub fn suspended() -> Duration {
+    gossip_handle::suspended()
+}

@@ -9,8 +9,7 @@ mod shared;
 mod worker;
 
 pub use claim::Claim;
-pub use clock::{LeaseClock, SystemClock};
+pub use clock::{LeaseClock, SystemClock, suspended};
 pub use error::Error;
 pub use gossip_committee::registry::Held;
-pub use gossip_handle::suspended;
 pub use handle::{Changes, CommitteeHandle};
