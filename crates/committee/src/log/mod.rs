@@ -45,7 +45,7 @@ impl Log {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Creates the part of a member from its log: the content of all [`Write`]s. A torn last write is dropped.
+    /// Creates the part of a member from its log: the content of all [`Write`](crate::Write)s. A torn last write is dropped.
     ///
     /// # Errors
     /// [`Refused::BadLog`]. A member whose log is damaged has to start without one, so that it does not vote before

@@ -13,7 +13,7 @@ use crate::wire::Message;
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Tasks {
-    /// Whether a worker has a [`Trouble::UnreachableWorker`].
+    /// Whether a worker has a [`Trouble::UnreachableWorker`](crate::Trouble::UnreachableWorker).
     pub fn is_unreachable(&self, worker: NodeId) -> bool {
         self.owner.unreachable.contains_key(&worker)
     }
