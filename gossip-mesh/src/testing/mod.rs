@@ -43,7 +43,7 @@
 //! - A crash and a pause do not reach tasks that the application has spawned itself. A panic in such a task fails the test
 //!   only if the test awaits the task.
 //! - Three members need about a second for a virtual minute in a debug build. `opt-level = 1` under
-//!   `[profile.dev.package."*"]` makes that several times faster.
+//!   `[profile.dev.package."*"]` makes that faster.
 
 mod links;
 mod runtime;
