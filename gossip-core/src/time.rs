@@ -3,6 +3,8 @@
 use core::ops::Add;
 use core::time::Duration;
 
+use gossip_collections::TokenBucket;
+
 /// A point in time: microseconds since an epoch that the caller chooses, the same for every call on one node.
 ///
 /// Arithmetic saturates, so no value from the network or the configuration can overflow it.
@@ -50,18 +52,18 @@ pub(crate) fn earliest<const N: usize>(deadlines: [Option<Instant>; N]) -> Optio
 
 /// A token bucket whose tokens are time. Each use costs the time in which its rate earns it again.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct TokenBucket {
-    full_at: Instant,
-}
+pub(crate) struct Throttle(TokenBucket);
 
-impl TokenBucket {
+impl Throttle {
     /// The time until the bucket is full again. Its user allows a use while that is below the size of a burst.
-    pub(crate) fn debt(self, now: Instant) -> Duration {
-        self.full_at.since(now)
+    pub(crate) fn debt(mut self, now: Instant) -> Duration {
+        self.0.refill(now.0, 1);
+        Duration::from_micros(self.0.missing())
     }
 
     pub(crate) fn spend(&mut self, now: Instant, cost: Duration) {
-        self.full_at = self.full_at.max(now) + cost;
+        self.0.refill(now.0, 1);
+        self.0.spend(u64::try_from(cost.as_micros()).unwrap_or(u64::MAX));
     }
 }
 

@@ -8,6 +8,11 @@ pub fn backoff(first: Duration, tries: impl Into<u32>, max_doublings: impl Into<
     first.saturating_mul(1_u32.checked_shl(doublings).unwrap_or(u32::MAX))
 }
 
+/// Returns the wait that follows `last`, for a backoff that keeps its last wait and not its number of tries.
+pub fn doubled(last: Duration, longest: Duration) -> Duration {
+    backoff(last, 1_u8, 1_u8).min(longest)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -17,5 +22,6 @@ mod tests {
         let waits = [0_u8, 1, 2, 3, 200].map(|tries| backoff(Duration::from_secs(3), tries, 2_u8).as_secs());
         assert_eq!(waits, [3, 6, 12, 12, 12]);
         assert_eq!(backoff(Duration::MAX, 99_u8, 99_u8), Duration::MAX);
+        assert_eq!([3, 7].map(|last| doubled(Duration::from_secs(last), Duration::from_secs(9)).as_secs()), [6, 9]);
     }
 }

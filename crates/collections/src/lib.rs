@@ -8,16 +8,20 @@ extern crate alloc;
 extern crate std;
 
 mod backoff;
+mod bucket;
 mod cursor;
 pub mod map;
 pub mod queue;
+mod reassembly;
 pub mod set;
 pub mod small;
 pub mod table;
 pub mod varint;
 
-pub use backoff::backoff;
+pub use backoff::{backoff, doubled};
+pub use bucket::TokenBucket;
 pub use cursor::Cursor;
+pub use reassembly::{Piece, Reassembly, ReassemblyLimits};
 
 #[cfg(feature = "fast")]
 pub use alloc::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -253,7 +253,7 @@ impl<P: Peer> Contacts<P> {
         let alone = is_alone(node);
         if self.lookup_at.take_if(|at| *at <= now).is_some() {
             self.contacts.iter_mut().filter(|contact| alone || contact.has_missing()).for_each(Contact::look_up);
-            self.lookup_pause = (self.lookup_pause * 2).min(MAX_LOOKUP_PAUSE);
+            self.lookup_pause = gossip_collections::doubled(self.lookup_pause, MAX_LOOKUP_PAUSE);
         }
         if self.retry_at.take_if(|at| *at <= now).is_some() {
             self.contacts.iter_mut().for_each(|contact| contact.join(node, now));

@@ -3,44 +3,53 @@
 
 use core::time::Duration;
 
+use gossip_collections::TokenBucket;
+
 use crate::time::Instant;
 
 /// Rates above this one, some terabytes per second, count as this one.
-const MAX_RATE: u64 = i64::MAX as u64 / (2 * BYTE as u64);
-/// The tokens that one byte costs.
-const BYTE: i64 = 1_000_000;
-const SECOND: i64 = BYTE;
+const MAX_RATE: u64 = u64::MAX / (4 * BYTE);
+/// The tokens that one byte costs. With them a rate in bytes per second is also one in tokens per microsecond.
+const BYTE: u64 = 1_000_000;
+/// A second in microseconds.
+const SECOND: u64 = 1_000_000;
 
 #[derive(Debug)]
 pub(crate) struct Pacing {
     /// The configured bytes per second; zero means no limit.
-    configured: i64,
-    /// The current rate in bytes per second, and the size of the bucket in millionths of a byte.
-    rate: i64,
-    depth: i64,
-    /// Tokens left, in millionths of a byte. A packet may overdraw them, and then the next one waits.
-    tokens: i64,
-    at: Instant,
+    configured: u64,
+    /// The current rate in bytes per second.
+    rate: u64,
+    /// The size of the bucket in tokens.
+    depth: u64,
+    /// A packet may overdraw the bucket, and then the next one waits.
+    bucket: TokenBucket,
 }
 
 impl Pacing {
     pub(crate) fn new(now: Instant, rate: u64) -> Self {
-        let rate = rate.min(MAX_RATE) as i64;
-        Self { configured: rate, rate, depth: rate * SECOND, tokens: rate * SECOND, at: now }
+        let rate = rate.min(MAX_RATE);
+        let mut bucket = TokenBucket::default();
+        bucket.refill(now.as_micros(), rate);
+        Self { configured: rate, rate, depth: rate * SECOND, bucket }
     }
 
     /// Sets the limit of the uplink, or removes it if there is none.
     #[inline]
     pub(crate) fn limit(&mut self, uplink: Option<u64>) {
-        let uplink = uplink.map(|rate| rate.min(MAX_RATE) as i64);
+        let uplink = uplink.map(|rate| rate.min(MAX_RATE));
         let uplink = uplink.filter(|rate| self.configured == 0 || *rate < self.configured);
         let rate = uplink.unwrap_or(self.configured);
-        if rate != self.rate {
-            self.depth = rate * if uplink.is_some() { SECOND / 8 } else { SECOND };
-            // Without a limit the bucket was not in use: it starts empty.
-            self.tokens = if self.rate == 0 { 0 } else { self.tokens.min(self.depth) };
-            self.rate = rate;
+        if rate == self.rate {
+            return;
         }
+
+        // The bucket keeps the tokens that fit. Without a limit it was not in use, so it starts empty.
+        let depth = rate * if uplink.is_some() { SECOND / 8 } else { SECOND };
+        let missing = self.bucket.missing().saturating_add(depth).saturating_sub(self.depth);
+        self.bucket.set_missing(if self.rate == 0 { depth } else { missing });
+        self.depth = depth;
+        self.rate = rate;
     }
 
     #[inline]
@@ -48,35 +57,33 @@ impl Pacing {
         if self.rate == 0 {
             return true;
         }
-        let micros = i64::try_from(now.as_micros().saturating_sub(self.at.as_micros())).unwrap_or(i64::MAX);
-        self.tokens = self.tokens.saturating_add(micros.saturating_mul(self.rate)).min(self.depth);
-        self.at = self.at.max(now);
-        self.tokens > 0
+        self.bucket.refill(now.as_micros(), self.rate);
+        self.bucket.missing() < self.depth
     }
 
     /// Takes the tokens for a packet. Returns true if less urgent packets have to wait from now on.
     pub(crate) fn spend(&mut self, bytes: usize) -> bool {
         let before = self.is_short();
         if self.rate > 0 {
-            self.tokens = self.tokens.saturating_sub((bytes as i64).saturating_mul(BYTE));
+            self.bucket.spend((bytes as u64).saturating_mul(BYTE));
         }
         !before && self.is_short()
     }
 
     /// Whether the bucket is less than half full, so that only urgent packets may be sent.
     pub(crate) fn is_short(&self) -> bool {
-        self.rate > 0 && self.tokens < self.depth / 2
+        self.rate > 0 && self.bucket.missing() > self.depth / 2
     }
 
     /// The time at which sending goes on, if it has to wait.
     pub(crate) fn poll_timeout(&self, urgent: bool) -> Option<Instant> {
-        let waits = if urgent { self.rate > 0 && self.tokens <= 0 } else { self.is_short() };
+        let waits = if urgent { self.rate > 0 && self.bucket.missing() >= self.depth } else { self.is_short() };
         if !waits {
             return None;
         }
-        let enough = if urgent { 0 } else { self.depth / 2 };
-        let micros = enough.saturating_sub(self.tokens) / self.rate + 1;
-        Some(self.at + Duration::from_micros(micros.unsigned_abs()))
+        let may_miss = if urgent { self.depth } else { self.depth / 2 };
+        let wait = Duration::from_micros((self.bucket.missing() - may_miss) / self.rate + 1);
+        Some(Instant::from_micros(self.bucket.refilled_at()) + wait)
     }
 }
 

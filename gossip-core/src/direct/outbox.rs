@@ -156,7 +156,7 @@ impl<P: Peer> Outbox<P> {
         message.queued = false;
         message.refused = false;
         message.retry = cx.now + message.patience;
-        message.patience = (message.patience * 2).min(cx.config.membership.probe_interval);
+        message.patience = gossip_collections::doubled(message.patience, cx.config.membership.probe_interval);
         self.timer = earliest([self.timer, Some(message.due())]);
         let wire = Message { to: short, port: message.port, sequence, payload: &message.data };
         // Under a new generation of this node it would be another message. The next timeout gives it up.

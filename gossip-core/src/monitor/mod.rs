@@ -78,7 +78,7 @@ impl MonitorState {
             revision: 0,
             reports: Reports::default(),
             has_news: false,
-            budget: Budget::new(now),
+            budget: Budget::default(),
             has_diverged: false,
         }
     }
@@ -153,7 +153,7 @@ impl MonitorState {
         });
         if written.is_ok() {
             let bytes = packet.len() - before;
-            self.budget.spend(bytes);
+            self.budget.spend(cx.now, bytes);
             cx.stats.monitor_bytes += bytes as u64;
             news.iter().for_each(|(member, _)| self.reports.note_sent(*member));
         }

@@ -8,7 +8,7 @@ use super::Lag;
 use crate::identity::NodeId;
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::time::Instant;
+use crate::time::{Instant, Throttle};
 use crate::wire::progress::Lagging;
 
 /// Number of times that each member passes a report on.
@@ -116,33 +116,23 @@ impl Report {
 }
 
 /// Bytes that may be sent for the monitor.
-#[derive(Debug)]
-pub(super) struct Budget {
-    bytes: usize,
-    at: Instant,
-}
+#[derive(Debug, Default)]
+pub(super) struct Budget(Throttle);
 
 impl Budget {
-    /// Bytes per second.
-    const RATE: u64 = 8;
+    /// Time in which one byte is earned.
+    const BYTE: Duration = Duration::from_millis(125);
     /// Maximum number of bytes that are saved up. The lower half is kept for reports.
     pub(super) const MAX: usize = 240;
 
-    pub(super) fn new(now: Instant) -> Self {
-        Self { bytes: Self::MAX, at: now }
-    }
-
     /// Returns the number of bytes that may be sent now.
-    pub(super) fn at(&mut self, now: Instant) -> usize {
-        let earned = now.since(self.at).as_millis() as u64 * Self::RATE / 1000;
-        if earned > 0 {
-            self.bytes = self.bytes.saturating_add(earned as usize).min(Self::MAX);
-            self.at = now;
-        }
-        self.bytes
+    pub(super) fn at(&self, now: Instant) -> usize {
+        let spent = self.0.debt(now).as_millis().div_ceil(Self::BYTE.as_millis());
+        Self::MAX.saturating_sub(spent as usize)
     }
 
-    pub(super) fn spend(&mut self, bytes: usize) {
-        self.bytes = self.bytes.saturating_sub(bytes);
+    pub(super) fn spend(&mut self, now: Instant, bytes: usize) {
+        let taken = bytes.min(self.at(now));
+        self.0.spend(now, Self::BYTE * taken as u32);
     }
 }

@@ -22,6 +22,7 @@ mod echo;
 mod facade;
 mod frames;
 mod nat;
+mod pieces;
 mod queue;
 mod retry;
 mod route;
@@ -36,7 +37,8 @@ use core::time::Duration;
 pub(crate) use self::advert::Advert;
 pub use self::facade::Route;
 use self::nat::Nat;
-use self::queue::{Bucket, Partials, Queue};
+use self::pieces::Partials;
+use self::queue::{Bucket, Queue};
 pub(crate) use self::queue::{SMALL, Wrapper};
 use self::route::Ways;
 pub(crate) use self::route::{Arrival, Way};
@@ -130,7 +132,7 @@ impl<P: Peer> Relay<P> {
             guest: None,
             limit: 0,
             bucket: Bucket::default(),
-            partials: Partials::default(),
+            partials: Partials::new(),
             deaf_until: Instant::ZERO,
             sweep_at: Instant::ZERO,
             timer: None,

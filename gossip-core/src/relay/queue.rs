@@ -1,12 +1,12 @@
-//! Packets that wait as bytes, the limit on relayed traffic, and packets that arrive in pieces.
+//! Packets that wait as bytes, and the limit on relayed traffic.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::membership::MemberIndex;
-use crate::time::{Instant, TokenBucket};
-use crate::wire::relay::{Carried, Piece};
+use crate::time::{Instant, Throttle};
+use crate::wire::relay::Carried;
 
 /// Packets up to this length count as probes or answers. They do not wait behind longer ones.
 pub(crate) const SMALL: usize = 256;
@@ -14,12 +14,6 @@ pub(crate) const SMALL: usize = 256;
 const MAX_QUEUED: usize = 2 << 20;
 /// Memory that an empty queue keeps.
 const KEPT: usize = 16 << 10;
-/// Maximum number of incomplete packets. At the limit the oldest is dropped.
-const MAX_PARTIAL: usize = 32;
-/// Time after which an incomplete packet is dropped.
-const PARTIAL_LIFE: Duration = Duration::from_secs(5);
-/// Minimum length of all pieces but the last. It bounds their number.
-const MIN_PIECE: usize = 256;
 
 /// The packet around bytes that wait for the uplink. It is sealed only when it leaves. Urgent packets overtake it, and
 /// its receiver would take a number that far behind theirs for a replay.
@@ -92,7 +86,7 @@ impl<P> Queue<P> {
 
 /// A token bucket that holds the bytes of one second.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Bucket(TokenBucket);
+pub(super) struct Bucket(Throttle);
 
 impl Bucket {
     /// Takes the bytes of a packet, if they are there. The last quarter is kept for small packets, so that a large
@@ -105,60 +99,5 @@ impl Bucket {
             self.0.spend(now, cost);
         }
         has_room
-    }
-}
-
-/// Packets of which some pieces have arrived.
-#[derive(Debug, Default)]
-pub(super) struct Partials(Vec<Partial>);
-
-#[derive(Debug, Default)]
-struct Partial {
-    /// The hop and its number for the packet; `None` if the memory is free.
-    name: Option<(MemberIndex, u16)>,
-    begun: Instant,
-    bytes: Vec<u8>,
-    offsets: Vec<usize>,
-    missing: usize,
-}
-
-impl Partials {
-    /// Adds a piece. If it was the last one, swaps the packet into `whole` and returns true.
-    pub(super) fn add(&mut self, now: Instant, hop: MemberIndex, at: Piece, bytes: &[u8], whole: &mut Vec<u8>) -> bool {
-        let (name, end) = (Some((hop, at.number)), at.offset + bytes.len());
-        if bytes.len() < MIN_PIECE && end < at.total {
-            return false;
-        }
-        let known = self.0.iter().position(|partial| partial.name == name && partial.bytes.len() == at.total);
-        let place = known.unwrap_or_else(|| self.begin(now, name, at.total));
-        let partial = &mut self.0[place];
-        if partial.offsets.contains(&at.offset) {
-            return false;
-        }
-        partial.offsets.push(at.offset);
-        partial.bytes[at.offset..end].copy_from_slice(bytes);
-        partial.missing = partial.missing.saturating_sub(bytes.len());
-        if partial.missing == 0 {
-            partial.name = None;
-            core::mem::swap(&mut partial.bytes, whole);
-        }
-        partial.missing == 0
-    }
-
-    fn begin(&mut self, now: Instant, name: Option<(MemberIndex, u16)>, total: usize) -> usize {
-        if self.0.len() < MAX_PARTIAL && self.0.iter().all(|partial| partial.name.is_some()) {
-            self.0.push(Partial::default());
-        }
-        let place = (0..self.0.len()).min_by_key(|at| (self.0[*at].name.is_some(), self.0[*at].begun)).unwrap_or(0);
-        let partial = &mut self.0[place];
-        (partial.name, partial.begun, partial.missing) = (name, now, total);
-        partial.offsets.clear();
-        partial.bytes.clear();
-        partial.bytes.resize(total, 0);
-        place
-    }
-
-    pub(super) fn expire(&mut self, now: Instant) {
-        self.0.retain(|partial| now.since(partial.begun) < PARTIAL_LIFE);
     }
 }

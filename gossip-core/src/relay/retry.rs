@@ -99,7 +99,7 @@ impl<P: Peer> Relay<P> {
         // Searches need the budget more.
         if self.budget.unproved.debt(cx.now) <= WIDE_COST * WIDE as u32 && self.test_unproved(cx, row, &[relay], 0) {
             if let Some(survey) = &mut self.budget.survey {
-                survey.pause = (survey.pause * 2).min(RETRY_HIDDEN / 4);
+                survey.pause = gossip_collections::doubled(survey.pause, RETRY_HIDDEN / 4);
                 (survey.at, survey.misses) = (cx.now + survey.pause, survey.misses.saturating_add(1));
             }
         }

@@ -11,7 +11,7 @@ use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
-use crate::time::{Instant, TokenBucket, earliest};
+use crate::time::{Instant, Throttle, earliest};
 use crate::wire::relay::flag;
 
 /// Waits after the rounds of a search, in timeouts of a probe.
@@ -65,7 +65,7 @@ impl Search {
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     /// Limits the tests through unproved relays.
-    pub(super) unproved: TokenBucket,
+    pub(super) unproved: Throttle,
     /// Place in the list of live members at which the next unproved relay is taken.
     cursor: usize,
     /// When the last two searches ended with the path that they began with.

@@ -79,8 +79,10 @@ impl<M: Machine> Committee<M> {
     /// Handles the messages of a datagram or a frame.
     pub(crate) fn receive(&mut self, now: Instant, from: NodeId, mut reader: Reader<'_>) {
         let mut messages: Vec<Message> = std::iter::from_fn(|| Message::read(&mut reader)).collect();
-        if let [Message::Piece { sum, len, index, bytes }] = &mut messages[..] {
-            let Some(whole) = self.outbox.pieces.add(from, *sum, *len, *index, std::mem::take(bytes)) else { return };
+        if let [Message::Piece { sum, len, index, bytes }] = &messages[..] {
+            let total = usize::try_from(*len).unwrap_or(usize::MAX);
+            let piece = gossip_collections::Piece { message: *sum, total, position: *index, bytes };
+            let Some(whole) = self.outbox.pieces.add(now, from, piece) else { return };
             let mut reader = Reader::new(&whole);
             let is_ours = reader.fixed() == self.id();
             messages = std::iter::from_fn(|| Message::read(&mut reader).filter(|_| is_ours)).collect();

@@ -1,8 +1,7 @@
 //! Long messages in datagrams, for members that no stream lane reaches.
 
-use std::collections::BTreeMap;
-
-use gossip_core::NodeId;
+use gossip_collections::{Piece, Reassembly, ReassemblyLimits};
+use gossip_core::{Instant, NodeId};
 
 use crate::log::record::sum;
 use crate::wire::message::Message;
@@ -11,10 +10,7 @@ use crate::wire::message::Message;
 const HEADER: usize = 32;
 /// Maximum length of a message.
 const MAX_LEN: u64 = 1 << 17;
-/// Maximum number of its pieces.
-const MAX_PIECES: usize = 512;
-/// Maximum number of incomplete messages: of one member, and of all.
-const MAX_OPEN: (usize, usize) = (16, 64);
+const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 64, messages_per_sender: 16, pieces: 512 };
 
 /// Cuts a message into pieces for datagrams of this length.
 pub(crate) fn cut(whole: &[u8], datagram: usize) -> impl Iterator<Item = Message> {
@@ -23,37 +19,21 @@ pub(crate) fn cut(whole: &[u8], datagram: usize) -> impl Iterator<Item = Message
     pieces.map(move |(bytes, index)| Message::Piece { sum, len, index, bytes: bytes.to_vec() })
 }
 
-/// Incomplete messages, the oldest first.
-#[derive(Debug, Default)]
-pub(crate) struct Pieces(Vec<Open>);
-
+/// Incomplete messages. Each is named by its checksum.
 #[derive(Debug)]
-struct Open {
-    from: NodeId,
-    sum: u64,
-    missing: u64,
-    pieces: BTreeMap<u64, Vec<u8>>,
+pub(crate) struct Pieces(Reassembly<NodeId>);
+
+impl Default for Pieces {
+    fn default() -> Self {
+        Self(Reassembly::new(LIMITS))
+    }
 }
 
 impl Pieces {
-    /// Adds a piece. Returns the message if it is complete.
-    pub(crate) fn add(&mut self, from: NodeId, whole: u64, len: u64, index: u64, bytes: Vec<u8>) -> Option<Vec<u8>> {
-        let at = self.0.iter().position(|open| (open.from, open.sum) == (from, whole)).unwrap_or_else(|| {
-            let mut own = self.0.iter().enumerate().filter(|(_, open)| open.from == from).map(|(at, _)| at);
-            let oldest = own.next().filter(|_| own.count() + 1 >= MAX_OPEN.0);
-            oldest.or((self.0.len() >= MAX_OPEN.1).then_some(0)).map(|at| self.0.remove(at));
-            self.0.push(Open { from, sum: whole, missing: len.min(MAX_LEN), pieces: BTreeMap::new() });
-            self.0.len() - 1
-        });
-        let open = &mut self.0[at];
-        if open.pieces.contains_key(&index) || open.pieces.len() >= MAX_PIECES {
-            return None;
-        }
-        open.missing = open.missing.checked_sub(bytes.len() as u64)?;
-        open.pieces.insert(index, bytes);
-        if open.missing > 0 {
-            return None;
-        }
-        Some(self.0.remove(at).pieces.into_values().collect::<Vec<_>>().concat()).filter(|bytes| sum(bytes) == whole)
+    /// Adds a piece. Returns the message if it is complete, and has its checksum.
+    pub(crate) fn add(&mut self, now: Instant, from: NodeId, piece: Piece<'_>) -> Option<Vec<u8>> {
+        let mut whole = Vec::new();
+        let is_complete = piece.total as u64 <= MAX_LEN && self.0.add(now.as_micros(), from, piece, &mut whole);
+        (is_complete && sum(&whole) == piece.message).then_some(whole)
     }
 }

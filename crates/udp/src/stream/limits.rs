@@ -2,31 +2,33 @@
 
 use std::time::{Duration, Instant};
 
+use gossip_collections::TokenBucket;
+
+/// The tokens that one byte costs. With them a rate in bytes per second is also one in tokens per microsecond.
+const BYTE: u64 = 1_000_000;
+
 /// A token bucket that holds the bytes of one second. A read may overdraw it, which delays the next read.
 #[derive(Debug)]
 pub(super) struct Bucket {
     /// Bytes per second, at least 1.
     rate: u64,
-    /// Bytes that may be read. Negative if the bucket is overdrawn.
-    tokens: f64,
-    at: Instant,
+    tokens: TokenBucket,
+    created: Instant,
 }
 
 impl Bucket {
     pub(super) fn new(rate: u64, now: Instant) -> Self {
-        let rate = rate.max(1);
-        Self { rate, tokens: rate as f64, at: now }
+        Self { rate: rate.max(1), tokens: TokenBucket::default(), created: now }
     }
 
     /// Takes `bytes` from the bucket. Returns the time to wait before the next read.
     pub(super) fn spend(&mut self, now: Instant, bytes: usize) -> Duration {
-        let earned = now.saturating_duration_since(self.at).as_secs_f64() * self.rate as f64;
-        self.at = self.at.max(now);
-        self.tokens = (self.tokens + earned).min(self.rate as f64) - bytes as f64;
-        if self.tokens >= 0.0 {
-            return Duration::ZERO;
-        }
-        Duration::try_from_secs_f64(-self.tokens / self.rate as f64).unwrap_or(Duration::MAX)
+        let age = now.saturating_duration_since(self.created);
+        self.tokens.refill(age.as_micros() as u64, self.rate);
+        self.tokens.spend((bytes as u64).saturating_mul(BYTE));
+
+        let until_full = Duration::from_micros(self.tokens.missing() / self.rate);
+        until_full.saturating_sub(Duration::from_secs(1))
     }
 }
 

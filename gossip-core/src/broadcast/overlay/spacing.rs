@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use gossip_collections::backoff;
 
-use crate::time::{Instant, TokenBucket};
+use crate::time::{Instant, Throttle};
 
 /// Interval between messages when changes never end.
 const SUSTAINED: Duration = Duration::from_secs(2);
@@ -16,7 +16,7 @@ const SUSTAINED: Duration = Duration::from_secs(2);
 pub(crate) struct Spacing {
     next: Instant,
     /// Each message costs [`SUSTAINED`], so the debt counts the recent messages.
-    recent: TokenBucket,
+    recent: Throttle,
 }
 
 impl Spacing {

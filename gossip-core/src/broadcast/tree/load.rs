@@ -124,7 +124,7 @@ impl Load {
         let due = self.shift_at.is_some_and(|at| at <= now);
         if due {
             self.shift_at = Some(now + self.wait);
-            self.wait = (self.wait * 2).min(MAX_ROUND_WAIT);
+            self.wait = gossip_collections::doubled(self.wait, MAX_ROUND_WAIT);
         }
         due
     }

@@ -1,0 +1,41 @@
+//! Packets that arrive in pieces.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_collections::{Reassembly, ReassemblyLimits};
+
+use crate::membership::MemberIndex;
+use crate::time::Instant;
+use crate::wire::relay::Piece;
+
+/// One relay may carry the pieces of all senders. [`MIN_PIECE`] limits the number of pieces.
+const LIMITS: ReassemblyLimits = ReassemblyLimits { messages: 32, messages_per_sender: 32, pieces: usize::MAX };
+/// Time after which an incomplete packet is dropped.
+const LIFETIME: Duration = Duration::from_secs(5);
+/// Minimum length of all pieces but the last.
+const MIN_PIECE: usize = 256;
+
+/// Packets of which some pieces have arrived, by the member that made the last hop.
+#[derive(Debug)]
+pub(super) struct Partials(Reassembly<MemberIndex>);
+
+impl Partials {
+    pub(super) fn new() -> Self {
+        Self(Reassembly::new(LIMITS))
+    }
+
+    /// Adds a piece. If it was the last one, puts the packet into `whole` and returns true.
+    pub(super) fn add(&mut self, now: Instant, hop: MemberIndex, at: Piece, bytes: &[u8], whole: &mut Vec<u8>) -> bool {
+        let Piece { number, offset, total } = at;
+        if bytes.len() < MIN_PIECE && offset + bytes.len() < total {
+            return false;
+        }
+        let piece = gossip_collections::Piece { message: number.into(), total, position: offset as u64, bytes };
+        self.0.add(now.as_micros(), hop, piece, whole)
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.0.forget_before(now.saturating_sub(LIFETIME).as_micros());
+    }
+}
