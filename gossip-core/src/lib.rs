@@ -39,7 +39,6 @@ pub mod aggregate;
 #[cfg(feature = "broadcast")]
 pub mod broadcast;
 pub mod config;
-mod congestion;
 #[cfg(feature = "direct")]
 pub mod direct;
 pub mod error;

@@ -16,11 +16,11 @@ use core::time::Duration;
 use gossip_collections::VecDeque;
 
 use crate::config::Config;
-use crate::congestion::uplink::Uplink;
 use crate::event::Events;
 use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::membership::{MemberIndex, Table};
+use crate::path::congestion::uplink::Uplink;
 use crate::peer::Peer;
 use crate::random::Rng;
 use crate::stats::{Fill, Stats};

@@ -54,11 +54,11 @@ use self::topics::Topics;
 use self::topics::fetch::Fetches;
 use self::tree::Tree;
 use crate::config::{BroadcastConfig, BroadcastMode, Config};
-use crate::congestion::pacing::Pacing;
 #[cfg(feature = "kv")]
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
+use crate::path::congestion::pacing::Pacing;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
 use crate::random::Rng;

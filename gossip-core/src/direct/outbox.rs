@@ -11,7 +11,8 @@ use crate::config::Config;
 use crate::error::CommandError;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
-use crate::membership::{MemberIndex, SHORT, Status};
+use crate::membership::{MemberIndex, Status};
+use crate::path::size::SHORT;
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
@@ -270,7 +271,7 @@ impl<P: Peer> Outbox<P> {
 /// How long an answer may take before another way is looked for. Relays make the measured waits long and uneven.
 fn usual_wait<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
     let patience = cx.table.patience(index);
-    if cx.table.connectivity.uses_relays() { patience.min(cx.config.membership.probe_timeout) } else { patience }
+    if cx.table.paths.connectivity.uses_relays() { patience.min(cx.config.membership.probe_timeout) } else { patience }
 }
 
 /// Returns where to send a message of this length. `None` if it needs a frame and the member takes none.

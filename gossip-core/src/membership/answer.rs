@@ -57,7 +57,7 @@ impl<P: Peer> Membership<P> {
             // It told how long the queue of the uplink is.
         } else if self.goodbye_answered(probe.number) {
             // The sender knows that this node leaves.
-        } else if self.path_answered(probe.number) {
+        } else if self.size_prober.handle_answer(probe.number) {
             // It told which packets the path carries.
         } else if let Some((asker, number)) = self.indirect.answered(probe.number, from.sender) {
             let reply = PingReply { number, answered: true };
@@ -84,7 +84,8 @@ impl<P: Peer> Membership<P> {
         if let Some(number) = cx.uplink.backlog.ask(cx.now, patience, cx.rng) {
             // A packet of limited length carries no gossip, which would go to the same member each time.
             // A member that leaves needs each ping to show which writes the others lack.
-            let to = Target { max_len: self.takes_commands().then_some(super::SHORT as u32), ..Target::to(to) };
+            let to =
+                Target { max_len: self.takes_commands().then_some(crate::path::size::SHORT as u32), ..Target::to(to) };
             self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
         }
     }

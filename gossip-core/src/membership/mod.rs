@@ -16,7 +16,6 @@ mod updates;
 
 pub use facade::{Hearing, Member, Members};
 pub(crate) use intent::Intent;
-pub(crate) use paths::narrow::SHORT;
 pub(crate) use table::Table;
 pub(crate) use table::row::{ME, MemberIndex};
 pub use table::row::{Status, Verdict};
@@ -35,7 +34,6 @@ use self::lifecycle::join::{Cookies, Joining};
 use self::lifecycle::leave::Phase;
 use self::lifecycle::namesake::Namesakes;
 use self::paths::coordinates::Coordinates;
-use self::paths::narrow::Narrow;
 use self::updates::apply::{Applied, Tombstone};
 use self::updates::lazy::Lazy;
 use self::updates::profiles::Profiles;
@@ -45,6 +43,7 @@ use self::updates::signing::Signing;
 use crate::config::MembershipConfig;
 use crate::error::CommandError;
 use crate::lane::Lane;
+use crate::path::size::Prober;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target};
 use crate::random::Rng;
@@ -85,8 +84,8 @@ pub(crate) struct Membership<P> {
     joining: Joining<P>,
     absent: Absent<P>,
     cluster: Cluster,
-    narrow: Narrow<P>,
     cookies: Cookies,
+    size_prober: Prober<P>,
     repair: Repair<P>,
     profiles: Profiles,
     signing: Signing,
@@ -120,8 +119,8 @@ impl<P: Peer> Membership<P> {
             joining: Joining::new(),
             absent: Absent::new(),
             cluster: Cluster::default(),
-            narrow: Narrow::new(),
             cookies: Cookies::new(rng),
+            size_prober: Prober::new(),
             repair: Repair::new(now),
             profiles: Profiles::default(),
             signing: Signing::new(),

@@ -31,7 +31,7 @@ impl<P: Peer> Membership<P> {
             self.promises.poll_timeout(),
             self.indirect.poll_timeout(),
             self.joining.poll_timeout(),
-            self.narrow.poll_timeout(),
+            self.size_prober.poll_timeout(),
             self.repair.poll_timeout(),
             self.partition.poll_timeout(),
             self.namesakes.poll_timeout(),

@@ -35,8 +35,6 @@ use crate::aggregate::{Renewal, average::Averages};
 #[cfg(feature = "broadcast")]
 use crate::broadcast;
 use crate::config::{Config, ConfigError};
-use crate::congestion::pacing::Pacing;
-use crate::congestion::uplink::Uplink;
 #[cfg(feature = "direct")]
 use crate::direct;
 use crate::event::{Event, Events};
@@ -46,6 +44,8 @@ use crate::kv;
 use crate::membership::{Membership, Table};
 #[cfg(feature = "kv")]
 use crate::monitor::MonitorState;
+use crate::path::congestion::pacing::Pacing;
+use crate::path::congestion::uplink::Uplink;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol, Source};
 use crate::random::Rng;

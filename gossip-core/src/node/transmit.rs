@@ -293,12 +293,12 @@ impl<P: Peer> Node<P> {
             }
         }
         let pads = matches!(purpose, Purpose::Membership(membership::Intent::PathProbe(_)));
-        if to.lane == Lane::Datagram && !pads && self.membership.is_narrow(cx.now, &to.addr) {
+        if to.lane == Lane::Datagram && !pads && cx.table.paths.sizes.is_narrow(cx.now, &to.addr) {
             #[cfg(feature = "sealed")]
             let tag = if cover.as_ref().is_some_and(Cover::is_sealed) { TAG } else { 0 };
             #[cfg(not(feature = "sealed"))]
             let tag = 0;
-            packet.keep_below(membership::SHORT - tag);
+            packet.keep_below(crate::path::size::SHORT - tag);
         }
         let header = packet.len();
         let probe =

@@ -1,19 +1,54 @@
-//! The state of a node's paths to other members. These rules depend on no protocol. The member table keeps their
-//! state, and the protocols and the layers above them ask it.
+//! What this node knows about its paths to other members. These rules are below all protocols, and depend on none.
+//! The protocols report what they observe, and ask before they send. The layers above the node ask
+//! `Node::stream_health`.
 //!
-//! ```text
-//! round_trip     the smoothed round trip to a member
-//! lag            the end of a time in which this node read all packets late
-//! stream         whether frames reach a member
-//! connectivity   whether this node needs relays, or lacks datagrams
-//! ```
+//! | module | knows | kept |
+//! |---|---|---|
+//! | `round_trip` | the smoothed round trip to a member | for each member, in the member table |
+//! | `stream` | whether frames reach a member | there too, once a protocol has reported on it |
+//! | `size` | whether datagrams to a peer must be short | in [`Paths`], for the few such peers |
+//! | `route` | the address or relay that reaches a member | by the relay layer, for the members that need one |
+//! | `typical` | the round trip to members that were not measured | in [`Paths`] |
+//! | `lag` | the end of a time in which this node read all packets late | in [`Paths`] |
+//! | `connectivity` | whether this node needs relays, or lacks datagrams | in [`Paths`] |
+//! | `congestion` | the queues between this node and its peers | by the sender that each estimator limits |
+//!
+//! A path without trouble thus costs six bytes, which matters at ten thousand members.
 
+pub(crate) mod congestion;
 pub(crate) mod connectivity;
 pub(crate) mod lag;
 mod round_trip;
+pub(crate) mod route;
+pub(crate) mod size;
 mod stream;
+mod typical;
+
+use core::time::Duration;
 
 pub(crate) use round_trip::RoundTrip;
 pub(crate) use stream::Stream;
 #[cfg(feature = "direct")]
 pub use stream::StreamHealth;
+
+use crate::peer::Peer;
+
+/// The state that the paths of a node have in common.
+#[derive(Debug)]
+pub(crate) struct Paths<P> {
+    pub(crate) typical: typical::Typical,
+    pub(crate) lag: lag::Lag,
+    pub(crate) sizes: size::PacketSizes<P>,
+    pub(crate) connectivity: connectivity::Connectivity,
+}
+
+impl<P: Peer> Paths<P> {
+    pub(crate) fn new(probe_timeout: Duration) -> Self {
+        Self {
+            typical: typical::Typical::new(probe_timeout),
+            lag: lag::Lag::default(),
+            sizes: size::PacketSizes::new(),
+            connectivity: connectivity::Connectivity::default(),
+        }
+    }
+}

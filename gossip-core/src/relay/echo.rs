@@ -11,10 +11,11 @@
 use core::time::Duration;
 
 use super::retry::{RETRY, Retry};
-use super::route::{Arrival, Binding, Way, advert};
+use super::route::{Arrival, Way, advert};
 use super::{Relay, Test};
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Membership};
+use crate::path::route::Binding;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::wire::relay::{Path, flag};
@@ -56,7 +57,7 @@ impl<P: Peer> Relay<P> {
         let (own, observed) = (cx.table.row(row).addr.clone(), advert(cx.table, row).and_then(|it| it.observed()));
         let ways = self.ways(cx, row);
         let suggested = ways.seen.clone().or(observed).filter(|addr| all && *addr != own);
-        let bound = ways.bound[0].as_ref().map(|binding| binding.addr.clone());
+        let bound = ways.route.bound[0].as_ref().map(|binding| binding.addr.clone());
         let bound = bound.filter(|addr| Some(addr) != suggested.as_ref());
         for addr in [Some(own), bound, suggested].into_iter().flatten() {
             self.test(cx, row, Way::At(addr, Lane::Datagram), flags);
@@ -133,10 +134,10 @@ impl<P: Peer> Relay<P> {
         }
         let (now, ways) = (cx.now, self.ways(cx, row));
         if core::mem::take(&mut ways.search.is_race) && ways.search.next.is_none() {
-            ways.via = Some(relay);
+            ways.route.via = Some(relay);
         } else if ways.search.next.is_some() {
             ways.choose(now, relay);
-            (ways.bound[0], ways.is_stream_only, ways.proved) = (None, false, None);
+            (ways.route.bound[0], ways.route.is_stream_only, ways.proved) = (None, false, None);
             ways.search.end(now);
             self.favour(cx, relay);
         }
@@ -172,8 +173,12 @@ impl<P: Peer> Relay<P> {
         let (is_hidden, now) = (self.is_hidden(cx.table, row) || path.has(flag::KEEP), cx.now);
         let ways = self.ways(cx, row);
         let is_used = match is_own {
-            true => ways.is_direct || !is_hidden && ways.via.is_none() && !ways.is_stream_only,
-            false => ways.is_bound(from, lane) && ways.leased(now, lane).is_some() && (!is_only || ways.is_stream_only),
+            true => ways.route.is_direct || !is_hidden && ways.route.via.is_none() && !ways.route.is_stream_only,
+            false => {
+                ways.route.is_bound(from, lane)
+                    && ways.route.leased(now, lane).is_some()
+                    && (!is_only || ways.route.is_stream_only)
+            }
         };
         let is_first = path.echo == 0;
         let repeated = if is_first { flag::KEEP | flag::STREAM_ONLY } else { flag::STREAM_ONLY };
@@ -189,23 +194,26 @@ impl<P: Peer> Relay<P> {
     fn prove(&mut self, cx: &mut Cx<'_, P>, row: MemberIndex, addr: &P, lane: Lane, is_only: bool) {
         let is_own = cx.table.row(row).addr == *addr;
         let was_direct = matches!(self.way(cx.table, cx.now, row, lane), Way::At(..));
+        if lane == Lane::Stream {
+            cx.table.stream_mut(row).handle_tested();
+        }
         let (now, ways) = (cx.now, self.ways(cx, row));
         let binding = Binding { addr: addr.clone(), heard: now };
         if lane == Lane::Stream {
-            ways.bound[1] = Some(binding);
-            ways.frames.trust();
+            ways.route.bound[1] = Some(binding);
             if !is_only {
                 return;
             }
-            (ways.is_direct, ways.bound[0]) = (false, None);
-        } else if is_own || !ways.is_direct || ways.search.next.is_some() {
+            (ways.route.is_direct, ways.route.bound[0]) = (false, None);
+        } else if is_own || !ways.route.is_direct || ways.search.next.is_some() {
             // A connection does not outlive a move.
-            if ways.bound[0].as_ref().is_some_and(|old| old.addr != *addr) {
-                ways.bound[1] = None;
+            if ways.route.bound[0].as_ref().is_some_and(|old| old.addr != *addr) {
+                ways.route.bound[1] = None;
             }
-            (ways.is_direct, ways.bound[0]) = (is_own, (!is_own).then_some(binding));
+            (ways.route.is_direct, ways.route.bound[0]) = (is_own, (!is_own).then_some(binding));
         }
-        (ways.is_stream_only, ways.via, ways.proved, ways.retry) = (is_only, None, Some(now), Retry::soon(now));
+        (ways.route.is_stream_only, ways.route.via, ways.proved, ways.retry) =
+            (is_only, None, Some(now), Retry::soon(now));
         if ways.search.end(now) && was_direct && !is_only {
             self.budget.needless = [self.budget.needless[1], Some(now)];
         }
@@ -218,8 +226,8 @@ impl<P: Peer> Relay<P> {
         let is_urgent = told.and_then(|told| cx.table.find_live(told)).is_none_or(|relay| relay == ME);
         let (now, ways) = (cx.now, self.ways(cx, row));
         ways.seen = Some(from.clone());
-        let has_moved = ways.bound[0].take_if(|_| !is_urgent).is_some();
-        if (is_urgent || has_moved) && !ways.is_direct && now.since(ways.asked) >= PAUSE {
+        let has_moved = ways.route.bound[0].take_if(|_| !is_urgent).is_some();
+        if (is_urgent || has_moved) && !ways.route.is_direct && now.since(ways.asked) >= PAUSE {
             self.test(cx, row, Way::At(from.clone(), Lane::Datagram), 0);
         }
     }

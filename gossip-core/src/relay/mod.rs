@@ -229,7 +229,7 @@ impl<P: Peer> Relay<P> {
                 Signal::Advert => {
                     self.active = true;
                     self.knows_hidden = true;
-                    cx.table.connectivity.observe(Observation::RelayNeeded);
+                    cx.table.paths.connectivity.observe(Observation::RelayNeeded);
                 }
             }
         }

@@ -56,7 +56,7 @@ impl<P: Peer> Relay<P> {
 
     /// Tests the direct path that has waited longest, so that a link that has healed is noticed without traffic.
     pub(super) fn retry_oldest(&mut self, cx: &mut Cx<'_, P>) {
-        let due = self.routes.iter().filter(|(_, ways)| ways.via.is_some() && ways.retry.at <= cx.now);
+        let due = self.routes.iter().filter(|(_, ways)| ways.route.via.is_some() && ways.retry.at <= cx.now);
         let cut = due.filter(|(row, _)| !self.is_hidden(cx.table, **row));
         if let Some((row, _)) = cut.min_by_key(|(_, ways)| ways.retry.at) {
             self.retry(cx, *row);
@@ -71,7 +71,7 @@ impl<P: Peer> Relay<P> {
         let pause = (ways.retry.pause * factor).clamp(RETRY, longest);
         ways.retry = Retry { at: now + pause, pause, uses: 0 };
         // The relay that is nearest to the member need not be the best one from here.
-        if ways.via.is_none() && named.iter().any(|relay| *relay != named[0]) {
+        if ways.route.via.is_none() && named.iter().any(|relay| *relay != named[0]) {
             ways.search.is_race = true;
             let others = named.iter().filter(|relay| **relay != named[0]).take(1);
             others.chain(&named[..1]).for_each(|relay| self.test_relay(cx, row, *relay, 0));
@@ -83,7 +83,7 @@ impl<P: Peer> Relay<P> {
 
     /// Looks for a second relay across a cut, at growing intervals.
     pub(super) fn survey(&mut self, cx: &mut Cx<'_, P>) {
-        let cut = |row: MemberIndex| self.known(cx.table, row)?.via.filter(|_| !self.is_hidden(cx.table, row));
+        let cut = |row: MemberIndex| self.known(cx.table, row)?.route.via.filter(|_| !self.is_hidden(cx.table, row));
         let holds = self.budget.survey.as_ref().is_some_and(|survey| cut(survey.row) == Some(survey.relay));
         if !holds {
             let first = self.routes.keys().find_map(|row| Some((*row, cut(*row)?)));
@@ -93,7 +93,7 @@ impl<P: Peer> Relay<P> {
         let Some(survey) = self.budget.survey.as_ref().filter(|survey| survey.at <= cx.now) else { return };
         // If only a connection reaches the relay, this node may get no datagrams at all. Then it needs relays of its own.
         let (row, relay) = (survey.row, survey.relay);
-        if !self.nat.is_hidden() && self.known(cx.table, relay).is_some_and(|ways| ways.is_stream_only) {
+        if !self.nat.is_hidden() && self.known(cx.table, relay).is_some_and(|ways| ways.route.is_stream_only) {
             self.doubt_address(cx.now, row);
         }
         // Searches need the budget more.

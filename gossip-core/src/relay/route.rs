@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::advert::Advert;
-use super::frames::Frames;
+use super::frames::StreamTests;
 use super::queue::Bucket;
 use super::retry::Retry;
 use super::search::Search;
@@ -12,13 +12,11 @@ use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::membership::{ME, MemberIndex, Status, Table};
 use crate::path::connectivity::Observation;
+use crate::path::route::Route;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
 
-/// How long a proved address is used after the last packet from it, for datagrams and for frames. NATs keep a mapping
-/// for 30 s or more, and an idle connection is closed after a minute.
-const LEASES: [Duration; 2] = [Duration::from_secs(12), Duration::from_secs(50)];
 /// How long relayed packets that were on their way do not undo the return to the direct path.
 const HOLD: Duration = Duration::from_secs(2);
 /// Time after which the state for a member is dropped if it holds nothing that is needed.
@@ -51,24 +49,11 @@ pub(crate) struct Arrival<'a, P> {
     pub(crate) unsealed: Option<u32>,
 }
 
-/// An address that the member has proved by an echo, and when it last sent from there.
-#[derive(Debug)]
-pub(super) struct Binding<P> {
-    pub(super) addr: P,
-    pub(super) heard: Instant,
-}
-
 /// All that is known about the ways to one generation of a member.
 #[derive(Debug)]
 pub(super) struct Ways<P> {
     member: Identity,
-    /// Whether datagrams to the address in its record were answered.
-    pub(super) is_direct: bool,
-    /// Proved addresses for datagrams and for frames.
-    pub(super) bound: [Option<Binding<P>>; 2],
-    pub(super) is_stream_only: bool,
-    /// The relay that was found, or that the member uses.
-    pub(super) via: Option<MemberIndex>,
+    pub(super) route: Route<P, MemberIndex>,
     /// When the direct path was given up.
     cut_at: Instant,
     /// The relay that the member named last. Only members behind NAT name one.
@@ -87,40 +72,22 @@ pub(super) struct Ways<P> {
     pub(super) used: Instant,
     pub(super) search: Search,
     pub(super) retry: Retry,
-    pub(super) frames: Frames,
+    pub(super) stream_tests: StreamTests,
     /// Limits the packets that are relayed for this member.
     pub(super) bucket: Bucket,
 }
 
 impl<P: Peer> Ways<P> {
-    /// The proved address for a lane, unless its lease is over.
-    pub(super) fn leased(&self, now: Instant, lane: Lane) -> Option<&P> {
-        let binding = self.bound[lane as usize].as_ref()?;
-        (now.since(binding.heard) < LEASES[lane as usize]).then_some(&binding.addr)
-    }
-
     /// Whether the member is known to put pieces together. Those of 0.1 do not.
     fn takes_pieces(&self) -> bool {
         self.tested.is_some() || self.told.is_some()
     }
 
-    pub(super) fn is_bound(&self, addr: &P, lane: Lane) -> bool {
-        self.bound[lane as usize].as_ref().is_some_and(|binding| binding.addr == *addr)
-    }
-
-    /// Whether packets for a lane are known to arrive without a relay.
-    fn needs_no_relay(&self, now: Instant, lane: Lane) -> bool {
-        self.is_direct
-            || self.leased(now, lane).is_some()
-            || self.is_stream_only && self.leased(now, Lane::Stream).is_some()
-    }
-
     /// Sends through a relay from now on.
     pub(super) fn choose(&mut self, now: Instant, relay: MemberIndex) {
-        if self.via.replace(relay).is_none() && self.told.is_none() {
+        if self.route.use_relay(relay).is_none() && self.told.is_none() {
             (self.retry, self.cut_at) = (Retry::soon(now), now);
         }
-        (self.is_direct, self.bound[Lane::Stream as usize]) = (false, None);
     }
 }
 
@@ -140,10 +107,7 @@ impl<P: Peer> Relay<P> {
             || cx.table.signals.contact_address(member.id).filter(|addr| **addr != cx.table.row(row).addr).cloned();
         let ways = self.routes.entry(row).or_insert_with(|| Ways {
             member,
-            is_direct: false,
-            bound: [None, None],
-            is_stream_only: false,
-            via: None,
+            route: Route::unknown(),
             cut_at: Instant::ZERO,
             told: None,
             version,
@@ -155,11 +119,11 @@ impl<P: Peer> Relay<P> {
             used: cx.now,
             search: Search::default(),
             retry: Retry::default(),
-            frames: Frames::default(),
+            stream_tests: StreamTests::default(),
             bucket: Bucket::default(),
         });
         if core::mem::replace(&mut ways.version, version) != version && is_about_relays(cx.table, row, ways) {
-            (ways.via, ways.told, ways.retry) = (None, None, Retry::default());
+            (ways.route.via, ways.told, ways.retry) = (None, None, Retry::default());
         }
         ways.used = cx.now;
         ways
@@ -188,15 +152,15 @@ impl<P: Peer> Relay<P> {
     /// Whether a member is not behind NAT, or has proved an address.
     pub(super) fn reaches_directly(&self, table: &Table<P>, now: Instant, row: MemberIndex) -> bool {
         !self.is_hidden(table, row)
-            || self.known(table, row).is_some_and(|ways| ways.needs_no_relay(now, Lane::Datagram))
+            || self.known(table, row).is_some_and(|ways| ways.route.needs_no_relay(now, Lane::Datagram))
     }
 
     /// Chooses the way for a packet that was made for a lane.
     pub(crate) fn way(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> Way<P> {
-        let (ways, wanted) = (self.known(table, row), self.lane(table, now, row, lane));
-        if !ways.is_some_and(|ways| ways.needs_no_relay(now, wanted)) {
+        let (ways, wanted) = (self.known(table, row), table.preferred_lane(row, now, lane));
+        if !ways.is_some_and(|ways| ways.route.needs_no_relay(now, wanted)) {
             let own = self.nat.first().filter(|_| self.nat.is_stream_only() && !self.is_hidden(table, row));
-            let relays = || ways.and_then(|ways| ways.via).into_iter().chain(self.named(table, row)).chain(own);
+            let relays = || ways.and_then(|ways| ways.route.via).into_iter().chain(self.named(table, row)).chain(own);
             let status = |relay: &MemberIndex| table.live_row(*relay).filter(|_| *relay != row).map(|row| row.status);
             let doubts = |relay: &MemberIndex| {
                 (status(relay) != Some(Status::Alive), !self.reaches_directly(table, now, *relay))
@@ -209,7 +173,8 @@ impl<P: Peer> Relay<P> {
             return Way::At(table.row(row).addr.clone(), lane);
         }
         // A node that has nothing to do with relays keeps to the stream lane, as those of 0.1 do.
-        let has_pieces = (self.limit > 0 || table.connectivity.uses_relays()) && ways.is_some_and(Ways::takes_pieces);
+        let has_pieces =
+            (self.limit > 0 || table.paths.connectivity.uses_relays()) && ways.is_some_and(Ways::takes_pieces);
         match self.leg(table, now, row, wanted) {
             (_, Lane::Datagram) if lane == Lane::Stream && has_pieces => Way::Via(row),
             (_, Lane::Datagram) if lane == Lane::Stream => Way::At(table.row(row).addr.clone(), lane),
@@ -220,12 +185,12 @@ impl<P: Peer> Relay<P> {
     /// The address and lane by which a member is reached without a relay. `lane` is the preferred one.
     pub(crate) fn leg(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> (P, Lane) {
         let (ways, own) = (self.known(table, row), &table.row(row).addr);
-        let wants_stream = lane == Lane::Stream || ways.is_some_and(|ways| ways.is_stream_only);
-        let stream = ways.and_then(|ways| ways.leased(now, Lane::Stream));
+        let wants_stream = lane == Lane::Stream || ways.is_some_and(|ways| ways.route.is_stream_only);
+        let stream = ways.and_then(|ways| ways.route.leased(now, Lane::Stream));
         if self.nat.is_stream_only() || wants_stream && stream.is_some() {
             return (stream.unwrap_or(own).clone(), Lane::Stream);
         }
-        match ways.filter(|ways| !ways.is_direct).and_then(|ways| ways.bound[0].as_ref()) {
+        match ways.filter(|ways| !ways.route.is_direct).and_then(|ways| ways.route.bound[0].as_ref()) {
             Some(binding) => (binding.addr.clone(), Lane::Datagram),
             // A member behind NAT may answer datagrams at its address, and still accept no connection.
             None if !table.may_take_frames(row, now) || self.is_hidden(table, row) => (own.clone(), Lane::Datagram),
@@ -237,7 +202,7 @@ impl<P: Peer> Relay<P> {
     pub(crate) fn informant(&self, cx: &mut Cx<'_, P>, row: MemberIndex) -> Option<MemberIndex> {
         let table = &*cx.table;
         let is_known = |row| table.hints(row).0 > 0 || self.known(table, row).is_some_and(|ways| ways.told.is_some());
-        let is_bound = self.known(table, row).is_some_and(|ways| ways.needs_no_relay(cx.now, Lane::Datagram));
+        let is_bound = self.known(table, row).is_some_and(|ways| ways.route.needs_no_relay(cx.now, Lane::Datagram));
         if !self.knows_hidden || is_known(row) || is_bound || cx.rng.below(4) == 0 {
             return None;
         }
@@ -248,13 +213,13 @@ impl<P: Peer> Relay<P> {
     /// Notes a datagram from a member's own address that names no relay, though it would if the member had any.
     pub(crate) fn heard_openly(&mut self, row: MemberIndex) {
         if let Some(ways) = self.routes.get_mut(&row).filter(|ways| ways.told.is_some()) {
-            (ways.told, ways.via) = (None, None);
+            (ways.told, ways.route.via) = (None, None);
         }
     }
 
     /// Whether a member has proved that it sends from this address.
     pub(crate) fn is_bound(&self, table: &Table<P>, row: MemberIndex, addr: &P, lane: Lane) -> bool {
-        self.known(table, row).is_some_and(|ways| ways.is_bound(addr, lane))
+        self.known(table, row).is_some_and(|ways| ways.route.is_bound(addr, lane))
     }
 
     /// Learns from a packet how its sender can be answered.
@@ -275,14 +240,14 @@ impl<P: Peer> Relay<P> {
         let (now, ways) = (cx.now, self.ways(cx, row));
         if let Some(told) = told {
             if ways.told.replace(told).is_some_and(|before| before != told) {
-                ways.via = None;
+                ways.route.via = None;
             }
         }
         if let Some(relay) = detour.filter(|_| ways.proved.is_none_or(|at| now.since(at) >= HOLD)) {
             ways.choose(now, relay);
             self.favour(cx, relay);
         } else if relay.is_none() {
-            match ways.bound[lane as usize].as_mut().filter(|binding| binding.addr == *from) {
+            match ways.route.bound[lane as usize].as_mut().filter(|binding| binding.addr == *from) {
                 Some(binding) => binding.heard = now,
                 None if told.is_some() && lane == Lane::Datagram => self.seen_elsewhere(cx, arrival),
                 None => (),
@@ -292,13 +257,13 @@ impl<P: Peer> Relay<P> {
 
     /// Returns to the direct paths that were given up at `since` or later.
     pub(super) fn forget_relays(&mut self, cx: &Cx<'_, P>, since: Instant) {
-        self.routes.values_mut().filter(|ways| ways.cut_at >= since).for_each(|ways| ways.via = None);
+        self.routes.values_mut().filter(|ways| ways.cut_at >= since).for_each(|ways| ways.route.via = None);
         self.check_relays(cx.now);
     }
 
     /// Remembers a relay that worked.
     pub(super) fn favour(&mut self, cx: &mut Cx<'_, P>, relay: MemberIndex) {
-        cx.table.connectivity.observe(Observation::RelayNeeded);
+        cx.table.paths.connectivity.observe(Observation::RelayNeeded);
         self.remember(relay);
     }
 
@@ -308,8 +273,8 @@ impl<P: Peer> Relay<P> {
 
     /// Forgets the connection with an address that the transport has lost.
     pub(crate) fn no_stream(&mut self, now: Instant, addr: &P) {
-        for ways in self.routes.values_mut().filter(|ways| ways.is_bound(addr, Lane::Stream)) {
-            ways.bound[1] = None;
+        for ways in self.routes.values_mut().filter(|ways| ways.route.is_bound(addr, Lane::Stream)) {
+            ways.route.bound[1] = None;
         }
         if self.nat.is_stream_only() && self.nat.has_address(addr) {
             self.check_relays(now);
@@ -321,7 +286,7 @@ impl<P: Peer> Relay<P> {
         let (table, now) = (&*cx.table, cx.now);
         self.routes.retain(|row, ways| {
             let is_hidden = ways.told.is_some() || table.live_row(*row).is_some() && advert(table, *row).is_some();
-            let is_needed = if is_hidden { ways.is_direct } else { ways.via.is_some() };
+            let is_needed = if is_hidden { ways.route.is_direct } else { ways.route.via.is_some() };
             let is_same = table.live_row(*row).is_some_and(|row| row.member == ways.member);
             is_same
                 && (is_needed || ways.search.is_recent(now) || now.since(ways.used) < IDLE * (1 + u32::from(is_hidden)))

@@ -83,7 +83,7 @@ impl<P: Peer> Relay<P> {
         }
         let (now, pause, nonce) = (cx.now, cx.config.membership.probe_timeout, cx.rng.u64());
         // Where relays have helped before, a failed search says less about the next one.
-        let patience = 1 + u8::from(cx.table.connectivity.uses_relays());
+        let patience = 1 + u8::from(cx.table.paths.connectivity.uses_relays());
         let ways = self.ways(cx, row);
         let pause = pause * PAUSES[usize::from(ways.search.failures / patience).min(PAUSES.len() - 1)];
         if ways.search.next.is_none() && ways.search.ended.is_none_or(|at| now.since(at) >= pause) {
@@ -133,8 +133,8 @@ impl<P: Peer> Relay<P> {
         let Some(round) = round.checked_sub(self.lossy_rounds(cx)) else { return };
         let mut relays: SmallVec<[MemberIndex; 8]> = self.named(cx.table, row).collect();
         let is_named = !relays.is_empty();
-        relays.extend(self.ways(cx, row).via);
-        if (!is_named || round > 0) && (round < 2 || cx.table.connectivity.uses_relays()) {
+        relays.extend(self.ways(cx, row).route.via);
+        if (!is_named || round > 0) && (round < 2 || cx.table.paths.connectivity.uses_relays()) {
             relays.extend(self.favourites.iter().copied().chain(self.nat.first()));
         }
         relays.sort_unstable();
@@ -142,7 +142,7 @@ impl<P: Peer> Relay<P> {
         relays.iter().for_each(|relay| self.test_relay(cx, row, *relay, flags));
         if round == 2 {
             // Relays refuse a member that they hold down, and only the direct path tells it so.
-            self.ways(cx, row).via = None;
+            self.ways(cx, row).route.via = None;
         }
         if has_room && !is_named && matches!(round, 1 | 2) {
             self.test_unproved(cx, row, &relays, flags);
@@ -185,7 +185,7 @@ impl<P: Peer> Relay<P> {
             }
             self.budget.cursor = (self.budget.cursor + 1) % live;
             let relay = cx.table.live_at(self.budget.cursor);
-            let is_cut = self.known(cx.table, relay).is_some_and(|ways| ways.via.is_some());
+            let is_cut = self.known(cx.table, relay).is_some_and(|ways| ways.route.via.is_some());
             let fits = cx.table.row(relay).status == Status::Alive && !is_cut && !self.is_hidden(cx.table, relay);
             if fits && relay != ME && relay != row && !tested.contains(&relay) {
                 self.budget.unproved.spend(cx.now, WIDE_COST);

@@ -46,11 +46,11 @@ use self::witnesses::Witnesses;
 use super::message::{Message, MessageId};
 use super::overlay::estimate::Path;
 use super::overlay::slots::LinkSlot;
-use crate::congestion::fetch_window::Window;
 #[cfg(feature = "kv")]
 use crate::identity::NodeId;
 use crate::lane::Lane;
 use crate::membership::MemberIndex;
+use crate::path::congestion::fetch_window::Window;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Intents, Protocol, Source, Target, Urgency};
 use crate::time::{Instant, earliest};

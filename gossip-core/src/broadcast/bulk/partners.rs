@@ -5,10 +5,10 @@ use core::time::Duration;
 use gossip_collections::{BTreeMap, VecDeque};
 
 use crate::broadcast::overlay::estimate::Path;
-use crate::congestion::fetch_window::Window;
 use crate::identity::Identity;
 use crate::membership::{MemberIndex, Table};
 use crate::path::RoundTrip;
+use crate::path::congestion::fetch_window::Window;
 use crate::peer::Peer;
 use crate::protocol::Target;
 use crate::time::Instant;

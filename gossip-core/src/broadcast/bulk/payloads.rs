@@ -74,7 +74,7 @@ impl<P: Peer> Broadcast<P> {
         link.heard = cx.now;
         let orders = &mut self.bulk.neighbours.meet(slot, link.row, &link.addr).orders;
         if from.lane == Lane::Stream {
-            orders.hear(cx.now);
+            orders.hear(cx.now, cx.table.stream_mut(link.row));
         }
         match section {
             streamed::Section::Status(status @ (Status::Confirms | Status::Supplies), _) => {

@@ -6,7 +6,7 @@ use gossip_collections::SmallVec;
 
 use super::Bulk;
 use super::partners::{Asked, Partner, PartnerSlot};
-use crate::congestion::fetch_window::STAMP_MICROS;
+use crate::path::congestion::fetch_window::STAMP_MICROS;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;

@@ -11,7 +11,7 @@ use super::outbox::Passage;
 use super::repeats::Repeats;
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
-use crate::congestion::send_window::{Measured, Window};
+use crate::broadcast::push::send_window::{Measured, Window};
 use crate::stats::Fill;
 use crate::time::{Instant, earliest};
 use crate::wire::broadcast::ShortId;

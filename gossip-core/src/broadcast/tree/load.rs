@@ -10,7 +10,7 @@ use gossip_collections::SmallVec;
 use super::UNIT;
 use crate::broadcast::Broadcast;
 use crate::broadcast::overlay::slots::MAX_LINKS;
-use crate::congestion::copy_time::Uplink;
+use crate::path::congestion::copy_time::Uplink;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::{Instant, earliest};

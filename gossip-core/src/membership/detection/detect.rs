@@ -189,7 +189,7 @@ impl<P: Peer> Membership<P> {
         // The search for another way needs longer than the helpers, and a missing profile may name the only way. The
         // time until a verdict runs meanwhile.
         let relay_asks = if self.profiles.requests() > 0 { ASKS_WITHOUT_PROFILES } else { 2 };
-        if asked < relay_asks && cx.table.connectivity.uses_relays() {
+        if asked < relay_asks && cx.table.paths.connectivity.uses_relays() {
             return self.ask_helpers(cx, index);
         }
         if heard || alone {

@@ -1,6 +1,7 @@
 //! Members that can be reached over the stream lane. Each packet says whether its sender takes frames, and the
 //! transport reports addresses that it could not reach.
 
+use crate::lane::Lane;
 use crate::membership::Membership;
 use crate::membership::table::Table;
 use crate::membership::table::row::{Frames, MemberIndex};
@@ -42,5 +43,11 @@ impl<P: Peer> Table<P> {
 
     pub(crate) fn stream_mut(&mut self, index: MemberIndex) -> &mut Stream {
         &mut self.notes_mut(index).trouble_mut().stream
+    }
+
+    /// The lane to prefer for a packet to this member that was made for `lane`.
+    pub(crate) fn preferred_lane(&self, index: MemberIndex, now: Instant, lane: Lane) -> Lane {
+        let is_doubted = || self.stream(index).is_some_and(|stream| stream.is_doubted(now));
+        if lane == Lane::Stream && is_doubted() { Lane::Datagram } else { lane }
     }
 }

@@ -1,9 +1,9 @@
-//! Round trips to members. All protocols derive their timeouts and retries from them.
+//! Connects [`crate::path`] to the member table. Membership measures the paths, and all protocols ask the table for them.
 
 #[cfg_attr(not(feature = "coordinates"), path = "coordinates_off.rs")]
 pub(super) mod coordinates;
-pub(super) mod frames;
-pub(super) mod narrow;
+mod frames;
+mod narrow;
 mod relayed;
 
 use core::time::Duration;
@@ -11,49 +11,14 @@ use core::time::Duration;
 use crate::membership::table::Table;
 use crate::membership::table::row::{ME, MemberIndex};
 use crate::path::RoundTrip;
-use crate::path::lag::{self, Answer, Lag};
+use crate::path::lag::{self, Answer};
 use crate::peer::Peer;
 use crate::time::Instant;
-
-/// Round trip to a typical member.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Typical {
-    /// Measured over the answers of all members.
-    measured: RoundTrip,
-    /// The same for the faster half of the members: those that often stop or read late hardly count.
-    prompt: RoundTrip,
-    /// Used until an answer was measured.
-    start: RoundTrip,
-    /// How much the round trips to one member differ, as the mean over all members.
-    variation: Duration,
-    /// Number of samples in that mean, of which the last 16 count.
-    varied: u32,
-    lag: Lag,
-}
-
-impl Typical {
-    /// Before any measurement, an answer is awaited for the configured timeout.
-    pub(super) fn new(probe_timeout: Duration) -> Self {
-        let (measured, start) = (RoundTrip::default(), RoundTrip::new(probe_timeout / 3));
-        Self { measured, prompt: measured, start, variation: Duration::ZERO, varied: 0, lag: Lag::default() }
-    }
-
-    fn sample(&mut self, rtt: Duration) {
-        self.measured.sample(rtt);
-        // A high sample counts as less than the timeout, so the estimate rises only if many answers in a row are slow.
-        let most = self.prompt.smoothed().map(|usual| usual + self.prompt.timeout().saturating_sub(usual) * 2 / 5);
-        self.prompt.sample(most.map_or(rtt, |most| rtt.min(most)));
-    }
-
-    fn path(&self) -> &RoundTrip {
-        if self.measured.is_measured() { &self.measured } else { &self.start }
-    }
-}
 
 impl<P: Peer> Table<P> {
     /// Takes in the round trip of an answer from this member. Returns whether it ends a lag of this node.
     pub(super) fn measured(&mut self, now: Instant, index: MemberIndex, rtt: Duration) -> bool {
-        let answer = self.typical.lag.answered(now, rtt);
+        let answer = self.paths.lag.answered(now, rtt);
         if let Answer::Recovered(longest) = answer {
             self.forget_lag(longest);
         }
@@ -65,8 +30,7 @@ impl<P: Peer> Table<P> {
 
     /// Drops the estimates that a lag made too long for answers within `rtt`. It scans all members, once for each lag.
     fn forget_lag(&mut self, rtt: Duration) {
-        let typical = RoundTrip::new(rtt);
-        (self.typical.measured, self.typical.prompt) = (typical, typical);
+        self.paths.typical.reset(rtt);
         for index in (0..self.peak() as u32).map(MemberIndex) {
             let own = &mut self.notes_mut(index).rtt;
             if own.timeout() > lag::LATE.max(rtt * lag::SPEEDUP) {
@@ -76,28 +40,19 @@ impl<P: Peer> Table<P> {
     }
 
     fn sample_path(&mut self, index: MemberIndex, rtt: Duration) {
-        let typical = self.typical.measured;
-        self.typical.sample(rtt);
-        let own = &mut self.notes_mut(index).rtt;
-        let Some(usual) = own.smoothed() else {
-            *own = RoundTrip::of_length(rtt);
-            return;
-        };
-        *own = own.like(typical);
-        own.sample(rtt);
-        let Typical { variation, varied, .. } = &mut self.typical;
-        *varied = (*varied + 1).min(16);
-        *variation = (*variation * (*varied - 1) + rtt.abs_diff(usual).min(usual)) / *varied;
+        let mut own = self.notes(index).rtt;
+        self.paths.typical.sample(&mut own, rtt);
+        self.notes_mut(index).rtt = own;
     }
 
     /// How much the round trips to one member differ: the jitter of a typical path.
     pub(crate) fn variation(&self) -> Duration {
-        self.typical.variation
+        self.paths.typical.jitter()
     }
 
     /// Best estimate of the path to a member: its own round trips, a certain coordinate, or else the typical path.
     fn path(&self, index: MemberIndex) -> RoundTrip {
-        self.path_like(index, *self.typical.path())
+        self.path_like(index, self.paths.typical.round_trip())
     }
 
     fn path_like(&self, index: MemberIndex, typical: RoundTrip) -> RoundTrip {
@@ -123,20 +78,19 @@ impl<P: Peer> Table<P> {
     /// Like [`Self::patience`], for a member that others report down. If it was hardly measured, the paths to the
     /// faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
     pub(super) fn patience_with_accused(&self, index: MemberIndex) -> Duration {
-        let prompt = self.typical.prompt;
-        self.path_like(index, if prompt.is_measured() { prompt } else { self.typical.start }).timeout()
+        self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }
 
     /// Like [`Self::round_trip`], for a node that is not in the table.
     #[allow(dead_code, reason = "not every protocol is built in")]
     pub(crate) fn typical_round_trip(&self) -> Duration {
-        self.typical.path().smoothed().unwrap_or(Duration::from_micros(1))
+        self.paths.typical.round_trip().smoothed().unwrap_or(Duration::from_micros(1))
     }
 
     /// Like [`Self::patience`], for a node that is not in the table.
     #[allow(dead_code, reason = "not every protocol is built in")]
     pub(crate) fn typical_patience(&self) -> Duration {
-        self.typical.path().timeout()
+        self.paths.typical.round_trip().timeout()
     }
 }
 
@@ -168,21 +122,5 @@ mod tests {
         (0..50).for_each(|_| table.sample_path(b, Duration::from_micros(100)));
         assert_eq!(table.round_trip(b), Duration::from_micros(100));
         assert_eq!(table.round_trip(a), Duration::from_millis(900));
-    }
-
-    #[test]
-    fn members_that_stop_now_and_then_do_not_delay_the_news_of_others() {
-        let mut typical = Typical::new(Duration::from_millis(300));
-        let mut timeouts = |slow: u64| {
-            for answer in 0..200 {
-                let rtt = if answer % 10 < slow { 8_000 } else { 40 + answer % 7 };
-                typical.sample(Duration::from_millis(rtt));
-            }
-            [typical.prompt, typical.measured].map(|path| path.timeout().as_millis())
-        };
-        assert!(timeouts(0).into_iter().all(|timeout| timeout < 100));
-        let [prompt, measured] = timeouts(2);
-        assert!(prompt < 100 && measured > 500, "{prompt} and {measured} ms");
-        assert!(timeouts(10)[0] > 8_000, "a path that became slow is followed");
     }
 }

@@ -52,7 +52,7 @@ impl<P: Peer> Membership<P> {
 
     /// Whether a join is for any generation at an address. A sealed packet for a former one cannot be opened.
     pub(crate) fn joins_any_life(&self, table: &Table<P>, contact: &P) -> bool {
-        table.connectivity.lacks_datagrams()
+        table.paths.connectivity.lacks_datagrams()
             || self.joining.company == Company::Unheard
             || self.joining.has_restarted(contact)
     }
@@ -77,7 +77,7 @@ impl<P: Peer> Membership<P> {
             Company::Unheard => true,
             Company::Heard => false,
         };
-        if has_stream && (doubts_datagrams || cx.table.connectivity.lacks_datagrams()) {
+        if has_stream && (doubts_datagrams || cx.table.paths.connectivity.lacks_datagrams()) {
             let to = Target { lane: Lane::Stream, ..Target::to(contact.clone()) };
             self.intents.push(cx.stats, to, Intent::Join { cookie: 0 });
         }

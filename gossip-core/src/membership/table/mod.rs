@@ -18,10 +18,8 @@ use self::notes::Notes;
 use self::row::{ME, MemberIndex, NONE, Row};
 use crate::identity::{Identity, NodeId};
 use crate::membership::detection::loss::Loss;
-use crate::membership::paths::Typical;
 use crate::membership::{Claim, Record, Status};
-use crate::path::Stream;
-use crate::path::connectivity::Connectivity;
+use crate::path::{Paths, Stream};
 use crate::peer::Peer;
 use crate::random::{MapHasher, Rng};
 use crate::relay::Signals;
@@ -56,7 +54,7 @@ pub(crate) struct Table<P> {
     revised: [u32; REVISIONS as usize],
     /// Loss of first pings, as a measure of the network.
     pub(crate) loss: Loss,
-    pub(super) typical: Typical,
+    pub(crate) paths: Paths<P>,
     /// Highest weight of all members; 0 until a weight is set.
     pub(super) heaviest: u16,
     /// Ring buffer of the rows that changed last.
@@ -65,7 +63,6 @@ pub(crate) struct Table<P> {
     /// A member that long packets may not reach.
     pub(super) doubted_path: Option<MemberIndex>,
     pub(crate) signals: Signals<P>,
-    pub(crate) connectivity: Connectivity,
 }
 
 impl<P: Peer> Table<P> {
@@ -87,13 +84,12 @@ impl<P: Peer> Table<P> {
             revision: 0,
             revised: [NONE; REVISIONS as usize],
             loss: Loss::default(),
-            typical: Typical::new(probe_timeout),
+            paths: Paths::new(probe_timeout),
             heaviest: 0,
             recent: [NONE; RECENT],
             recent_at: 0,
             doubted_path: None,
             signals: Signals::new(),
-            connectivity: Connectivity::default(),
         };
         table.insert(&Record { member: me, incarnation: 0, claim: Claim::Alive, addr, profile: 0 }, Status::Alive);
         table

@@ -59,7 +59,7 @@ pub(in crate::membership) struct Trouble {
     pub(in crate::membership) suspicions: Allowance,
     /// When the member last answered although others reported it down.
     pub(in crate::membership) dismissed: Option<Instant>,
-    /// The stream lane to the member, once it was refused or has carried a direct message.
+    /// The stream lane to the member, once a protocol has reported on it.
     pub(in crate::membership) stream: Stream,
     /// Why the member is down.
     pub(in crate::membership) verdict: Option<Box<Verdict>>,

@@ -3,8 +3,9 @@
 use alloc::vec::Vec;
 
 use crate::lane::Lane;
-use crate::membership::{ME, MemberIndex, SHORT};
+use crate::membership::{ME, MemberIndex};
 use crate::node::{Node, Transmit};
+use crate::path::size::SHORT;
 use crate::peer::Peer;
 use crate::protocol::Target;
 use crate::relay::{SMALL, Test, Way, Wrapper};
@@ -67,7 +68,7 @@ impl<P: Peer> Node<P> {
         let (tag, other) = if relay == row { (tag::RELAYED, ME) } else { (tag::RELAY, row) };
         self.shared.stats.relay_sent += u64::from(relay != row);
         let other = self.shared.table.row(other).short();
-        let avoids_streams = self.relay.lane(&self.shared.table, self.shared.now, row, lane) != lane;
+        let avoids_streams = self.shared.table.preferred_lane(row, self.shared.now, lane) != lane;
         self.carry(relay, tag, Carried { other, lane, avoids_streams, piece: None, bytes }, lane == Lane::Stream);
     }
 
@@ -77,7 +78,7 @@ impl<P: Peer> Node<P> {
         let wanted =
             if self.config().transport.stream.is_some() && !whole.avoids_streams { whole.lane } else { Lane::Datagram };
         let (addr, lane) = self.relay.leg(&self.shared.table, now, hop, wanted);
-        let is_narrow = lane == Lane::Datagram && self.membership.is_narrow(now, &addr);
+        let is_narrow = lane == Lane::Datagram && self.shared.table.paths.sizes.is_narrow(now, &addr);
         let longest = if is_narrow { SHORT } else { self.config().longest(lane) };
         let total = whole.bytes.len();
         let count = if total + ENVELOPE <= longest { 1 } else { total.div_ceil(longest - PIECE_ENVELOPE) };

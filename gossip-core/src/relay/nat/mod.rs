@@ -200,7 +200,7 @@ impl<P: Peer> Relay<P> {
         nat.relays.iter_mut().take(RELAYS).for_each(|relay| relay.wanted = cx.now);
         let is_lost = nat.relays.is_empty() && nat.look.is_some_and(|(round, _)| round >= DATAGRAM_ROUNDS);
         let lacks_datagrams = nat.is_stream_only || nat.is_hidden && is_lost;
-        cx.table.connectivity.observe(if lacks_datagrams {
+        cx.table.paths.connectivity.observe(if lacks_datagrams {
             Observation::DatagramsFail
         } else {
             Observation::DatagramsPass
@@ -229,7 +229,7 @@ impl<P: Peer> Relay<P> {
 
     fn keep_open(&mut self, cx: &mut Cx<'_, P>, at: usize) {
         let ways = self.known(cx.table, self.nat.relays[at].row);
-        let has_stream = ways.is_some_and(|ways| ways.leased(cx.now, Lane::Stream).is_some());
+        let has_stream = ways.is_some_and(|ways| ways.route.leased(cx.now, Lane::Stream).is_some());
         let relay = &mut self.nat.relays[at];
         if core::mem::replace(&mut relay.has_stream, has_stream) != has_stream {
             self.nat.publish_at.get_or_insert(cx.now + PUBLISH_DELAY);
@@ -323,10 +323,10 @@ impl<P: Peer> Relay<P> {
         nat.relays.sort_by_key(Kept::rank);
         nat.publish_at.get_or_insert(now + PUBLISH_DELAY);
         if lane == Lane::Stream && !was_stream_only {
-            self.routes.values_mut().for_each(|ways| (ways.is_direct, ways.bound[0]) = (false, None));
+            self.routes.values_mut().for_each(|ways| (ways.route.is_direct, ways.route.bound[0]) = (false, None));
         }
         self.knows_hidden = true;
-        cx.table.connectivity.observe(Observation::RelayNeeded);
+        cx.table.paths.connectivity.observe(Observation::RelayNeeded);
         self.wake(now);
     }
 

@@ -12,6 +12,7 @@ use crate::broadcast::bulk::pushed::is_pushed;
 use crate::broadcast::bulk::room::{IDLE, MAX_FETCHING, patience};
 use crate::broadcast::overlay::slots::LinkSlot;
 use crate::lane::Lane;
+use crate::path::Stream;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::time::Instant;
@@ -33,8 +34,6 @@ const MAX_LATE: u8 = 4;
 /// Time without a frame after which the orders are given up, in units of [`patience`]: before the first frame, and later.
 const FIRST_WAITS: u32 = 5;
 const STALL_WAITS: u32 = 20;
-/// Time without orders to a neighbour whose frames did not come.
-const PAUSE: Duration = Duration::from_secs(30);
 
 /// An order that is not filled yet.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +63,6 @@ pub(in crate::broadcast::bulk) struct Orders {
     /// Whether any frame came, and since when the next one is awaited.
     has_flowed: bool,
     waits_since: Instant,
-    paused_until: Instant,
 }
 
 impl Orders {
@@ -80,7 +78,6 @@ impl Orders {
             last: None,
             has_flowed: false,
             waits_since: Instant::ZERO,
-            paused_until: Instant::ZERO,
         }
     }
 
@@ -89,13 +86,14 @@ impl Orders {
         self.open.iter().map(|open| open.rest.body).chain(self.wanted.iter().map(|(short, _)| *short))
     }
 
-    /// Notes that a frame came.
-    pub(in crate::broadcast::bulk) fn hear(&mut self, now: Instant) {
+    /// Notes that a frame came over this stream lane.
+    pub(in crate::broadcast::bulk) fn hear(&mut self, now: Instant, stream: &mut Stream) {
         if !self.has_flowed || self.window == MAX_WINDOW {
             // The lane was slow to open, or a process was held up.
-            self.paused_until = Instant::ZERO;
+            stream.handle_heard();
         }
-        (self.has_flowed, self.waits_since) = (true, now);
+        self.has_flowed = true;
+        self.waits_since = now;
     }
 
     /// Whether enough of the window is free for a frame with orders.
@@ -134,10 +132,11 @@ impl<P: Peer> Bulk<P> {
 
     pub(in crate::broadcast::bulk) fn may_order(&self, cx: &Cx<'_, P>, slot: LinkSlot) -> bool {
         self.neighbours.get(slot).is_some_and(|neighbour| {
-            let Orders { are_taken, is_near, paused_until, .. } = neighbour.orders;
+            let Orders { are_taken, is_near, .. } = neighbour.orders;
             let has_lane = streams(cx.config) && cx.table.takes_frames(neighbour.row, cx.now);
+            let is_fit = cx.table.stream(neighbour.row).is_none_or(|stream| stream.is_fit_for_payloads(cx.now));
             // TCP takes loss for congestion, and partners do not.
-            are_taken && is_near && has_lane && !cx.table.loss.is_high() && cx.now >= paused_until
+            are_taken && is_near && has_lane && is_fit && !cx.table.loss.is_high()
         })
     }
 
@@ -246,7 +245,8 @@ impl<P: Peer> Bulk<P> {
             self.orphans.extend(orders.bodies());
             orders.open.clear();
             orders.wanted.clear();
-            (orders.open_bytes, orders.paused_until) = (0, cx.now + PAUSE);
+            orders.open_bytes = 0;
+            cx.table.stream_mut(neighbour.row).handle_silence(cx.now);
             return false;
         }
         // A single frame is lost if the transport's queue is full, or the connection is replaced.

@@ -11,7 +11,7 @@
 //! |---|---|---|---|
 //! | `uplink::backlog` | how late a ping is answered behind known bytes | all datagrams but probes, to a queue of 0.3 s | a burst delays probes, and live members are declared down |
 //! | `uplink` | a delay of all peers' answers that stays | the rate of both lanes, through `pacing` | uplinks below 200 kbit/s lose messages |
-//! | `send_window` | how late messages are acknowledged | unacknowledged messages, to a queue of 25 ms | a fast sender repeats messages that only wait |
+//! | `broadcast::push::send_window` | how late messages are acknowledged | unacknowledged messages, to a queue of 25 ms | a fast sender repeats messages that only wait |
 //! | `copy_time` | how much later each further copy of a message is acknowledged | the number of children in the tree | a slow member relays more than it can carry |
 //! | `fetch_window` | the one-way delay of parts, at the receiver | parts requested from one partner, to a queue of 10 ms | urgent messages wait behind large payloads |
 //!
@@ -39,6 +39,4 @@ pub(crate) mod copy_time;
 #[cfg(feature = "broadcast")]
 pub(crate) mod fetch_window;
 pub(crate) mod pacing;
-#[cfg(feature = "broadcast")]
-pub(crate) mod send_window;
 pub(crate) mod uplink;

@@ -1,0 +1,168 @@
+//! Paths that do not carry datagrams of the usual length, such as a tunnel within a tunnel. The operating system may
+//! report this, or the datagrams may vanish. If long packets to a member stay unacknowledged, a ping of full length
+//! probes the path (packetization layer path MTU discovery, RFC 8899, with two lengths). A short ping goes with
+//! each probe, so that an outage is not taken for a narrow path.
+
+use core::time::Duration;
+
+use gossip_collections::BTreeMap;
+
+use crate::peer::Peer;
+use crate::time::Instant;
+
+/// Maximum length of datagrams on such a path, where possible. It is the minimum of `transport.datagram_mtu`.
+pub(crate) const SHORT: usize = 508;
+/// Time after which longer datagrams are tried again on a path (RFC 8899, section 5.1.1: PMTU_RAISE_TIMER).
+const LIFE: Duration = Duration::from_secs(600);
+/// Maximum number of paths remembered. At the limit the oldest one is forgotten.
+const MAX: usize = 256;
+
+/// Known narrow paths. They go by address, since a contact is no member yet.
+#[derive(Debug)]
+pub(crate) struct PacketSizes<P> {
+    /// Peers at the other ends of narrow paths, and since when that is known.
+    narrow: BTreeMap<P, Instant>,
+}
+
+/// Probes one path at a time.
+#[derive(Debug)]
+pub(crate) struct Prober<P> {
+    probe: Option<Probe<P>>,
+}
+
+/// Probe of one path with pings of full length.
+#[derive(Debug)]
+struct Probe<P> {
+    to: P,
+    /// Number of the long pings. The short ones have the next numbers.
+    number: u32,
+    sent: u32,
+    /// Number of short pings that were answered, and the try of the last one.
+    passed: u32,
+    last_passed: u32,
+    due: Instant,
+}
+
+/// The next step of a probe.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Step<P> {
+    /// Send a ping of full length and a short one, with these numbers.
+    Ping { to: P, long: u32, short: u32 },
+    /// Only short pings were answered.
+    Narrow(P),
+    /// The probe has ended without a result.
+    Undecided,
+}
+
+impl<P: Peer> PacketSizes<P> {
+    pub(super) fn new() -> Self {
+        Self { narrow: BTreeMap::new() }
+    }
+
+    /// Notes a narrow path. Returns whether it is new.
+    pub(crate) fn mark_narrow(&mut self, now: Instant, peer: &P) -> bool {
+        if self.narrow.len() >= MAX && !self.narrow.contains_key(peer) {
+            let oldest = self.narrow.iter().min_by_key(|(_, since)| **since).map(|(peer, _)| peer.clone());
+            oldest.map(|oldest| self.narrow.remove(&oldest));
+        }
+        self.narrow.insert(peer.clone(), now).is_none()
+    }
+
+    /// Whether datagrams to this peer have to be [`SHORT`].
+    pub(crate) fn is_narrow(&mut self, now: Instant, peer: &P) -> bool {
+        if self.narrow.is_empty() {
+            return false;
+        }
+        let is_narrow = self.narrow.get(peer).is_some_and(|since| now < *since + LIFE);
+        if !is_narrow {
+            self.narrow.remove(peer);
+        }
+        is_narrow
+    }
+}
+
+impl<P: Peer> Prober<P> {
+    pub(crate) fn new() -> Self {
+        Self { probe: None }
+    }
+
+    /// Begins a probe, unless one is under way.
+    pub(crate) fn begin(&mut self, now: Instant, to: P, number: impl FnOnce() -> u32) {
+        if self.probe.is_none() {
+            self.probe = Some(Probe { to, number: number(), sent: 0, passed: 0, last_passed: 0, due: now });
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.probe.as_ref().map(|probe| probe.due)
+    }
+
+    /// Returns the peer whose probe is due for a [`Self::step`].
+    pub(crate) fn due(&self, now: Instant) -> Option<&P> {
+        self.probe.as_ref().filter(|probe| probe.due <= now).map(|probe| &probe.to)
+    }
+
+    /// Continues the probe. The path is narrow once `enough` short pings were answered, and no long one. `deadline` is
+    /// the time for the next step, or `None` if the peer is gone.
+    pub(crate) fn step(&mut self, enough: u32, deadline: Option<Instant>) -> Step<P> {
+        let Some(mut probe) = self.probe.take() else { return Step::Undecided };
+        if probe.passed >= enough {
+            return Step::Narrow(probe.to);
+        }
+        let Some(deadline) = deadline.filter(|_| probe.sent < 2 * enough) else { return Step::Undecided };
+
+        probe.sent += 1;
+        probe.due = deadline;
+        let ping =
+            Step::Ping { to: probe.to.clone(), long: probe.number, short: probe.number.wrapping_add(probe.sent) };
+        self.probe = Some(probe);
+        ping
+    }
+
+    /// Handles the answer to a ping. Returns whether the ping probed a path.
+    pub(crate) fn handle_answer(&mut self, number: u32) -> bool {
+        let Some(probe) = &mut self.probe else { return false };
+        match number.wrapping_sub(probe.number) {
+            0 => self.probe = None,
+            at if probe.last_passed < at && at <= probe.sent => {
+                probe.passed += 1;
+                probe.last_passed = at;
+            }
+            _ => return false,
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_is_narrow_for_a_while_and_as_many_are_known_as_may_be() {
+        let at = |seconds: u64| Instant::from_micros(seconds * 1_000_000);
+        let mut narrow = PacketSizes::new();
+        (0..=MAX as u64).for_each(|peer| assert!(narrow.mark_narrow(at(peer), &peer)));
+        assert!(!narrow.is_narrow(at(300), &0) && narrow.is_narrow(at(300), &1));
+        assert!(!narrow.is_narrow(at(601), &1) && narrow.is_narrow(at(601), &2));
+    }
+
+    #[test]
+    fn a_path_is_narrow_only_if_short_pings_pass_and_long_ones_do_not() {
+        let probe = |answer: fn(u32, u32) -> Option<u32>| {
+            let mut prober = Prober::new();
+            prober.begin(Instant::ZERO, 7_u64, || u32::MAX - 1);
+            loop {
+                match prober.step(3, Some(Instant::ZERO)) {
+                    Step::Ping { long, short, .. } => {
+                        assert!(answer(long, short).is_none_or(|it| prober.handle_answer(it)));
+                    }
+                    end => return end,
+                }
+            }
+        };
+        assert_eq!(probe(|_, short| Some(short)), Step::Narrow(7));
+        assert_eq!(probe(|long, _| Some(long)), Step::Undecided);
+        assert_eq!(probe(|_, _| None), Step::Undecided);
+    }
+}
