@@ -244,3 +244,17 @@ fn messages_that_overflow_the_history_during_a_short_cut_are_a_gap_soon() {
         assert_eq!(missing(&cluster, 2, &accepted), (0, 0));
     }
 }
+
+#[test]
+fn a_hole_is_repaired_although_the_history_turns_over_before_members_compare_it() {
+    // At 20 messages a millisecond this history lasts a quarter of a second.
+    let mut cluster = linked(4, 64 << 20, |config| config.broadcast.history_bytes = 1 << 20);
+    let mut accepted = Vec::new();
+    for millisecond in 0..1500 {
+        cluster.cut = if (300..380).contains(&millisecond) { |_, to| to == 3 } else { |_, _| false };
+        accepted.extend(burst(&mut cluster, 1, 100, 20));
+        cluster.run_for(Duration::from_millis(1));
+    }
+    assert!(accepted.len() > 15_000, "the sender was held back: {}", accepted.len());
+    all_arrive(&mut cluster, &accepted, 2);
+}

@@ -3,6 +3,7 @@
 pub(super) mod gaps;
 pub(super) mod history;
 mod origin;
+mod overdue;
 mod schedule;
 
 use alloc::vec::Vec;

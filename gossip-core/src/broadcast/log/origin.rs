@@ -2,11 +2,12 @@
 
 use core::time::Duration;
 
+use super::overdue::Pass;
 use crate::time::Instant;
 use crate::window::{WINDOW, Window};
 
 /// Maximum distance from a missing number to the highest one: seconds of messages at a rate that fills a link.
-const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
+pub(super) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
 
 /// Messages received from one generation of an origin.
 #[derive(Debug)]
@@ -17,6 +18,7 @@ pub(crate) struct Origin {
     pub(crate) heard: Instant,
     /// When messages of the origin were last requested.
     pub(crate) asked: Option<Instant>,
+    pub(super) pass: Pass,
     /// Lowest number that may still be in the history.
     pub(crate) first_held: u64,
     /// Highest number that is old enough to be announced.
@@ -49,6 +51,7 @@ impl Origin {
             window: Window::new(MAX_SEQUENCE_GAP),
             heard: now,
             asked: None,
+            pass: Pass::default(),
             first_held: u64::MAX,
             last_aged: 0,
             held: 0,

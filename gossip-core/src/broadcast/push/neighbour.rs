@@ -46,6 +46,7 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             self.receive(cx, id, &wire, &Arrival { from: from.addr, slot, pushed: true });
+            self.pull_overdue(cx, from, id);
         }
     }
 

@@ -1,0 +1,60 @@
+//! Asks for missing messages before the history turns over. Members compare their messages only at an age of
+//! `broadcast.announce_after`. Under a flood no member keeps them that long, so here their age counts in messages.
+
+use gossip_collections::SmallVec;
+
+use super::origin::MAX_SEQUENCE_GAP;
+use crate::broadcast::pull::MAX_PULLED;
+use crate::broadcast::{Broadcast, Intent, MessageId};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+use crate::wire::broadcast::Wanted;
+
+/// A missing message is overdue once this part of the history has been filled after it.
+const OVERDUE_PART: u64 = 8;
+/// Number of messages from one request to the next. A request asks for as many, so repairs at most double the traffic.
+const REQUEST_INTERVAL: u64 = MAX_PULLED as u64;
+
+/// A pass over the missing numbers of one origin.
+#[derive(Debug, Default)]
+pub(crate) struct Pass {
+    /// The last number that was asked for.
+    through: u64,
+    /// When the answers to the last request are due. The next pass does not begin before.
+    answered_by: Instant,
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// Asks the member that has pushed a message for overdue ones of the same origin.
+    pub(in crate::broadcast) fn pull_overdue(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, pushed: MessageId) {
+        if pushed.sequence % REQUEST_INTERVAL != 0 || !cx.config.broadcast.repair || !from.is_known() {
+            return;
+        }
+        let usual_bytes = self.log.history.usual_bytes();
+        let capacity = MAX_SEQUENCE_GAP.min((cx.config.broadcast.history_bytes / usual_bytes) as u64);
+        let Some(origin) = self.log.origins.get_mut(&pushed.origin) else { return };
+        // A newcomer has time for the messages from before it came, and nobody has those beyond the capacity.
+        let oldest = origin.from.max(origin.history.saturating_add(1)).max(pushed.sequence.saturating_sub(capacity));
+        let newest = pushed.sequence.saturating_sub(capacity / OVERDUE_PART);
+        if origin.generation != pushed.generation || origin.floor() >= newest || !self.catch_up.allows(cx.now) {
+            return;
+        }
+
+        let rest = oldest.max(origin.pass.through.saturating_add(1));
+        let next = origin.missing(rest, newest).next();
+        let again = || origin.missing(oldest, newest).next().filter(|_| cx.now >= origin.pass.answered_by);
+        let Some(first) = next.or_else(again) else { return };
+        let last = newest.min(first.saturating_add(REQUEST_INTERVAL - 1));
+        let following = origin.missing(first, last).skip(1);
+        let more = following.fold(0, |bits, number| bits | 1 << (number - first - 1));
+        let wanted = Wanted { origin: pushed.origin(), first, more };
+
+        let patience = from.row.map_or_else(|| cx.table.typical_patience(), |row| cx.table.patience(row));
+        origin.pass = Pass { through: last, answered_by: cx.now + patience };
+        let count = wanted.sequences().count();
+        cx.stats.broadcast_pulls += count as u64;
+        self.catch_up.spend(count * usual_bytes);
+        self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Pull(SmallVec::from_slice(&[wanted])));
+    }
+}
