@@ -25,6 +25,8 @@ fn hint_with_flags(cause: Cause) -> Option<&'static str> {
         Cause::OtherName => Some("leave --name out, or give each member its own folder"),
         Cause::NoKeyring => Some("`gossip invite --new HOST` begins a cluster with a key; `--join` enters one without"),
         Cause::NoKeyPair => Some("give the agent a key pair by --identity FILE"),
+        Cause::KeyPairFile => Some("`gossip keygen --identity FILE` creates the key pair of a member"),
+        Cause::ForeignPass => Some("`gossip admit --cluster LABEL FILE ID` makes a new one"),
         _ => None,
     }
 }

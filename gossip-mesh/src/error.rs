@@ -65,6 +65,10 @@ pub enum Cause {
     NoKeyring,
     /// The member has no key pair.
     NoKeyPair,
+    /// The file of the key pair cannot be read.
+    KeyPairFile,
+    /// The pass of the key pair is for another member or cluster.
+    ForeignPass,
 }
 
 /// The kind of an [`Error`].

@@ -10,7 +10,7 @@ use gossip_core::KeyId;
 pub use gossip_core::{KeyPair, Keyring, Roster};
 use zeroize::Zeroizing;
 
-use crate::error::{Error, Result};
+use crate::error::{Cause, Error, Result};
 use crate::mesh::{Mesh, Phase, Shared};
 use crate::transport::Address;
 
@@ -50,12 +50,17 @@ pub fn read_keyring(path: &Path) -> Result<Keyring> {
     Ok(keyring)
 }
 
+const KEY_PAIR_HINT: &str = "`KeyPair::line` makes the text of such a file from 32 random bytes";
+
 /// Reads the key pair of a member.
 ///
 /// # Errors
 /// As [`read_keyring`].
 pub fn read_key_pair(path: &Path) -> Result<KeyPair> {
-    let text = read_secret(path, "identity", "`gossip keygen --identity FILE` creates the key pair of a member")?;
+    let text = read_secret(path, "identity", KEY_PAIR_HINT).map_err(|error| match error.hint.as_deref() {
+        Some(KEY_PAIR_HINT) => error.caused_by(Cause::KeyPairFile),
+        _ => error,
+    })?;
     KeyPair::parse(&text).map_err(|error| invalid("identity", path, error))
 }
 

@@ -9,7 +9,7 @@ use tracing::Span;
 
 use crate::builder::Wishes;
 use crate::disk::{Files, Opened};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Cause, Error, ErrorKind, Result};
 use crate::executor::Executor;
 use crate::mesh::{Mesh, Shared};
 use crate::transport::{Address, Link, Plan, Runtime};
@@ -120,7 +120,8 @@ fn refused(error: OpenError, files: Option<&Files>) -> Error {
         (Some(damage), _) => damage,
         (_, OpenError::Profile(error)) => Error::of_profile(error),
         (_, OpenError::Certificate) => Error::invalid("the pass in the identity file is for another member or cluster")
-            .hint("`gossip admit --cluster LABEL FILE ID` makes a new one"),
+            .hint("`KeyPair::admit` makes a new one")
+            .caused_by(Cause::ForeignPass),
         (_, error @ (OpenError::Config(_) | OpenError::OtherId)) => Error::of(ErrorKind::Invalid, error),
         (_, error) => Error::of(ErrorKind::Other, error),
     }

@@ -37,13 +37,15 @@ impl<P: Peer> Broadcast<P> {
         came: Option<&Arrival<'_, P>>,
     ) -> Option<MessagePlace> {
         let (id, class) = (held.id(), held.class());
-        let short = cx.hashes.short(id.origin());
+        let origin = cx.table.find(id.origin);
+        let current = origin.map(|row| cx.table.row(row)).filter(|row| row.member == id.origin());
+        let short = current.map_or_else(|| cx.hashes.short(id.origin()), |row| row.short());
         let own = id.origin == cx.me.id;
         let keeping = Keeping::new(cx);
         // If all fingerprints agree for a while, no member around has what is missing here.
         let agrees = self.differed.is_none() && cx.now >= self.compared + MISSING_TIMEOUT;
         let patience = if agrees { MISSING_TIMEOUT } else { timing::kept_for(cx) };
-        let known = own || cx.table.find(id.origin).is_some();
+        let known = own || origin.is_some();
         let time = Duration::from_millis(100) * u32::from(age);
         let late = time >= timing::settled_after(cx) && self.was_member_at(cx.now.saturating_sub(time));
         let coming = Incoming { known, origin: short, age, late, patience };
@@ -57,7 +59,6 @@ impl<P: Peer> Broadcast<P> {
         let named = ShortId::of(short, id.sequence);
         let mut have: Slots = came.and_then(|came| came.slot).into_iter().collect();
         // A neighbour has the messages that it sent itself.
-        let origin = cx.table.find(id.origin);
         have = have.and(origin.and_then(|row| self.links.find(row)).into_iter().collect());
         let weight = self.log.history.bytes_of(placed.place);
         self.flights.lasting = timing::recent(cx);

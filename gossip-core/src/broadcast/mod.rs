@@ -222,6 +222,11 @@ impl<P: Peer> Broadcast<P> {
         core::mem::take(&mut self.internal)
     }
 
+    #[cfg(feature = "kv")]
+    pub(crate) fn has_internal(&self) -> bool {
+        !self.internal.is_empty()
+    }
+
     /// Whether a message of this member for the key-value store is arriving in parts.
     #[cfg(feature = "kv")]
     pub(crate) fn is_arriving_in_parts(&self, cx: &Cx<'_, P>, origin: NodeId, topic: &[u8]) -> bool {

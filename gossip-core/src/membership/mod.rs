@@ -287,7 +287,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, from: Option<&Source<'_, P>>) {
         self.follow_generation(cx);
-        if from.is_some() {
+        if from.is_some() && !matches!(self.phase, Phase::Running) {
             self.go_on_leaving(cx);
         }
     }

@@ -4,15 +4,17 @@
 //! that order. After a pause it gets each changed key once, with its present value. Above a limit the keys that changed
 //! longest ago are forgotten, and a reader that had not reached them learns how many changes it may have missed.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::hash::{BuildHasher as _, RandomState};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 
-use gossip_core::kv::{KvEvent, Scope};
+use gossip_core::kv::KvEvent;
 use gossip_core::{Event, Node, Peer};
 use gossip_handle::{Events, Handle};
+use hashbrown::HashTable;
 use tokio::sync::watch;
 
 use crate::transport::Runtime;
@@ -140,13 +142,23 @@ struct Log {
     revision: u64,
     /// No change after this revision was forgotten.
     floor: u64,
-    by_revision: BTreeMap<u64, KvEvent>,
-    by_key: HashMap<(Scope, Arc<[u8]>), u64>,
+    /// Each change with the hash of its key, so that it is forgotten without a look at the key.
+    by_revision: BTreeMap<u64, (u64, KvEvent)>,
+    /// The hash and the revision of each key.
+    by_key: HashTable<(u64, u64)>,
+    hasher: RandomState,
 }
 
 impl Log {
     fn new(max: usize) -> Self {
-        Self { max, revision: 0, floor: 0, by_revision: BTreeMap::new(), by_key: HashMap::new() }
+        Self {
+            max,
+            revision: 0,
+            floor: 0,
+            by_revision: BTreeMap::new(),
+            by_key: HashTable::new(),
+            hasher: RandomState::new(),
+        }
     }
 
     fn set_max(&mut self, max: usize) {
@@ -158,10 +170,7 @@ impl Log {
         match event {
             Event::Kv(change) => {
                 self.revision += 1;
-                if let Some(before) = self.by_key.insert((change.scope, change.key.clone()), self.revision) {
-                    self.by_revision.remove(&before);
-                }
-                self.by_revision.insert(self.revision, change);
+                self.insert(change);
                 self.forget();
             }
             // Each missing event may have been a change of any key.
@@ -175,10 +184,25 @@ impl Log {
         }
     }
 
+    /// Adds a change at the present revision, in place of the last change of its key.
+    fn insert(&mut self, change: KvEvent) {
+        let hash = self.hasher.hash_one((change.scope, &change.key));
+        let is_of_key = |(_, last): &(u64, KvEvent)| last.scope == change.scope && last.key == change.key;
+        let last = |(of, revision): &(u64, u64)| *of == hash && self.by_revision.get(revision).is_some_and(is_of_key);
+        if let Ok(entry) = self.by_key.find_entry(hash, last) {
+            let ((_, revision), _) = entry.remove();
+            self.by_revision.remove(&revision);
+        }
+        self.by_key.insert_unique(hash, (hash, self.revision), |(hash, _)| *hash);
+        self.by_revision.insert(self.revision, (hash, change));
+    }
+
     fn forget(&mut self) {
         while self.by_revision.len() > self.max {
-            let Some((revision, change)) = self.by_revision.pop_first() else { return };
-            self.by_key.remove(&(change.scope, change.key));
+            let Some((revision, (hash, _))) = self.by_revision.pop_first() else { return };
+            if let Ok(entry) = self.by_key.find_entry(hash, |entry| *entry == (hash, revision)) {
+                entry.remove();
+            }
             self.floor = revision;
         }
     }
@@ -186,7 +210,7 @@ impl Log {
     fn page(&self, after: u64) -> Page {
         let floor = self.floor.max(after);
         let mut following = self.by_revision.range(floor + 1..);
-        let changes: Vec<_> = following.by_ref().take(PAGE).map(|(at, change)| (*at, change.clone())).collect();
+        let changes: Vec<_> = following.by_ref().take(PAGE).map(|(at, (_, change))| (*at, change.clone())).collect();
         let more = following.next().is_some();
         let through = if more { changes.last().map_or(floor, |(at, _)| *at) } else { self.revision.max(floor) };
         Page { missed: floor - after, floor, changes, through, more }
@@ -195,7 +219,7 @@ impl Log {
 
 #[cfg(test)]
 mod tests {
-    use gossip_core::kv::Version;
+    use gossip_core::kv::{Scope, Version};
     use gossip_core::{Clock, Config, Identity, NodeId};
     use gossip_handle::Driver;
 

@@ -23,6 +23,8 @@ struct Kept {
     held: Held,
     /// Hash of the key or message that this one replaces, or 0. Older messages with the same hash are withdrawn.
     displaces: u64,
+    /// Hash of the id. The index needs it again when it is rebuilt, and when the message leaves.
+    hash: u64,
     /// Short name of the origin.
     origin: u32,
     at: Instant,
@@ -112,6 +114,7 @@ impl History {
     pub(crate) fn push(&mut self, now: Instant, born: Instant, mut held: Held, origin: u32) -> Placed {
         let place = self.front + self.kept.len() as u64;
         let id = held.id();
+        let hash = hash_of(&self.hasher, id);
         let (displaces, late, displaced) = self.displace(place, &held);
         if late {
             held = Held::Withdrawn { id, class: held.class(), back: 0 };
@@ -124,6 +127,7 @@ impl History {
         self.kept.push_back(Kept {
             held,
             displaces,
+            hash,
             origin,
             at: now,
             born,
@@ -134,7 +138,7 @@ impl History {
         });
         let (kept, front, hasher) = (&self.kept, self.front, &self.hasher);
         let at = |place: &MessagePlace| &kept[(place - front) as usize];
-        self.by_id.insert_unique(hasher.hash(id), place, |place| hasher.hash(at(place).held.id()));
+        self.by_id.insert_unique(hash, place, |place| at(place).hash);
         let short = at(&place).short();
         self.by_short.insert_unique(hasher.spread(short.0), place, |place| hasher.spread(at(place).short().0));
         Placed { place, displaced }
@@ -343,7 +347,8 @@ impl History {
     }
 
     pub(crate) fn find(&self, id: MessageId) -> Option<MessagePlace> {
-        let found = self.by_id.find(self.hasher.hash(id), |place| self.kept(*place).is_some_and(|m| m.held.id() == id));
+        let found =
+            self.by_id.find(hash_of(&self.hasher, id), |place| self.kept(*place).is_some_and(|m| m.held.id() == id));
         found.copied()
     }
 
@@ -355,7 +360,7 @@ impl History {
             return None;
         }
         let (id, displaces, short) = (oldest.held.id(), oldest.displaces, oldest.short());
-        if let Ok(entry) = self.by_id.find_entry(self.hasher.hash(id), |place| *place == self.front) {
+        if let Ok(entry) = self.by_id.find_entry(oldest.hash, |place| *place == self.front) {
             entry.remove();
         }
         if let Ok(entry) = self.by_short.find_entry(self.hasher.spread(short.0), |place| *place == self.front) {
@@ -454,6 +459,15 @@ impl History {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
+}
+
+/// Hashes an id in one piece, which costs half.
+fn hash_of(hasher: &MapHasher, id: MessageId) -> u64 {
+    let mut bytes = [0; 32];
+    bytes[..16].copy_from_slice(id.origin.as_bytes());
+    bytes[16..24].copy_from_slice(&id.generation.to_le_bytes());
+    bytes[24..].copy_from_slice(&id.sequence.to_le_bytes());
+    hasher.hash_bytes(&bytes)
 }
 
 /// Returns the age in tenths of a second, or 0 for a message in transit.

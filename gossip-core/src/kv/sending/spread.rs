@@ -92,8 +92,10 @@ fn options<P: Peer>(cx: &Cx<'_, P>, len: usize) -> SendOptions<'static> {
 impl<P: Peer> KvState<P> {
     /// Reads the writes that have arrived as broadcast messages, and sends new ones of this node.
     pub(crate) fn exchange(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
-        for message in broadcast.take_internal().iter().filter(|message| message.topic() == TOPIC) {
-            self.handle_message(cx, message.id, message.payload());
+        if broadcast.has_internal() {
+            for message in broadcast.take_internal().iter().filter(|message| message.topic() == TOPIC) {
+                self.handle_message(cx, message.id, message.payload());
+            }
         }
         self.fetch_more(cx, |cx, writer| broadcast.is_arriving_in_parts(cx, writer, TOPIC));
         if !Self::is_by_message(cx) || !self.is_message_due(cx) {

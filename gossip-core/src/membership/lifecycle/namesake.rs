@@ -126,6 +126,7 @@ impl<P: Peer> Membership<P> {
 
     /// Handles a ping from a node that claims this node's id, or an id that the table holds at another address. Returns
     /// whether it was answered by a ping: then no acknowledgement is sent, because the address is not proved.
+    #[cfg_attr(feature = "fast", inline)]
     pub(in crate::membership) fn pinged_by_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let Some(index) = from.row.filter(|_| self.is_running()) else { return false };
         let row = cx.table.row(index);
@@ -133,6 +134,12 @@ impl<P: Peer> Membership<P> {
         if !elsewhere || index != ME && from.sender.generation > row.member.generation {
             return false;
         }
+        self.ping_namesake(cx, from, index)
+    }
+
+    /// Answers such a ping with a ping, unless the question is open or settled. Returns whether it did.
+    #[cold]
+    fn ping_namesake(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex) -> bool {
         let asked = if index == ME { &self.namesakes.own } else { &self.namesakes.other };
         if asked.is_some() || self.namesakes.was_told(cx.now, from.sender.id) {
             return false;
