@@ -10,12 +10,12 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::support::{PATIENCE, Site};
 
-fn root() -> PathBuf {
+pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 /// Returns the fenced blocks of a page that are in this language.
-fn blocks(page: &str, language: &str) -> Vec<String> {
+pub(crate) fn blocks(page: &str, language: &str) -> Vec<String> {
     let page = fs::read_to_string(root().join(page)).unwrap();
     let fenced = page.split("```").skip(1).step_by(2);
     fenced.filter_map(|block| Some(block.strip_prefix(language)?.strip_prefix('\n')?.into())).collect()
@@ -33,9 +33,9 @@ fn eventually<T>(line: &str, mut attempt: impl FnMut() -> Result<T, String>) -> 
     }
 }
 
-/// A reader's shell. Its agents get free ports in place of the printed ones.
-struct Shell {
-    site: Site,
+/// A reader's shell. Its agents get free ports in place of the printed ones. Programs in its folder `bin` come first.
+pub(crate) struct Shell {
+    pub(crate) site: Site,
     jobs: Vec<Child>,
     addresses: Vec<(String, String)>,
     /// Whether the page is pasted whole, so that each command has one try.
@@ -43,6 +43,10 @@ struct Shell {
 }
 
 impl Shell {
+    pub(crate) fn new(is_pasted: bool) -> Self {
+        Self { site: Site::new(), jobs: Vec::new(), addresses: Vec::new(), is_pasted }
+    }
+
     fn localised(&self, text: &str) -> String {
         self.addresses.iter().fold(text.into(), |text: String, (printed, real)| text.replace(printed, real))
     }
@@ -51,12 +55,13 @@ impl Shell {
         let binaries = Path::new(env!("CARGO_BIN_EXE_gossip")).parent().unwrap();
         let mut command = Command::new("sh");
         command.args(["-c", &self.localised(line)]).current_dir(self.site.folder.path()).stdin(Stdio::null());
-        command.env("PATH", format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap()));
+        command
+            .env("PATH", format!("{}:{}:{}", self.site.arg("bin"), binaries.display(), std::env::var("PATH").unwrap()));
         command.env("GOSSIP_SOCKET", self.site.path("default.sock")).process_group(0);
         command
     }
 
-    fn start(&mut self, line: &str) {
+    pub(crate) fn start(&mut self, line: &str) {
         let bind = line.split(' ').skip_while(|word| *word != "--bind").nth(1);
         let mut command = self.command(&bind.map_or(line.into(), |bind| line.replace(bind, "127.0.0.1:0")));
         let output = self.site.path(&format!("job-{}", self.jobs.len()));
@@ -71,7 +76,7 @@ impl Shell {
     }
 
     /// Runs a command. Its output must begin with the printed lines, in which `…` stands for the rest of a line.
-    fn run(&self, line: &str, printed: &str) {
+    pub(crate) fn run(&self, line: &str, printed: &str) {
         let (words, printed) =
             (|line: &str| Vec::from_iter(line.split_whitespace()).join(" "), self.localised(printed));
         eventually(line, || {
@@ -110,18 +115,20 @@ fn check_names(line: &str) {
     }
 }
 
-fn follow(page: &str, is_pasted: bool) {
-    let mut shell = Shell { site: Site::new(), jobs: Vec::new(), addresses: Vec::new(), is_pasted };
+fn follow(page: &str, is_pasted: bool) -> Shell {
+    let mut shell = Shell::new(is_pasted);
     let session = format!("\n{}", blocks(page, "console").concat());
     for step in session.split("\n$ ").skip(1) {
         let (line, printed) = step.split_once('\n').unwrap_or((step, ""));
         match line.strip_suffix(" &") {
-            Some(job) => shell.start(job),
+            Some(job) => shell.start(&format!("exec {job}")),
+            None if line == "kill $!" => shell.run(&format!("kill {}", shell.jobs.last().unwrap().id()), printed),
             None if line.starts_with("cargo ") => check_names(line),
             None => shell.run(line, printed),
         }
     }
     assert!(shell.addresses.len() >= 2, "{page} starts no cluster");
+    shell
 }
 
 #[test]
@@ -130,8 +137,11 @@ fn the_commands_of_the_readme_work_at_the_first_try() {
 }
 
 #[test]
-fn the_commands_of_the_start_page_work() {
-    follow("docs/start.md", false);
+fn the_commands_of_the_start_page_work_and_leave_nothing_running() {
+    let mut shell = follow("docs/start.md", false);
+    for (index, job) in shell.jobs.iter_mut().enumerate() {
+        eventually("jobs", || job.try_wait().unwrap().ok_or_else(|| format!("job {} still runs", index + 1)));
+    }
 }
 
 #[test]
