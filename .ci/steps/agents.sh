@@ -14,27 +14,39 @@ clients_mcp() {
     "$tools/bin/python" .ci/mcp-client "$gossip"
 }
 
-# Installs the package outside the checkout. WHEEL names a wheel that is built already, and PYTHON another interpreter.
+# Installs the wheel outside the checkout. WHEEL names a wheel that is built already, and PYTHON another interpreter.
 clients_python() {
-    local place source interpreter=${PYTHON:-python3}
+    local place wheel source interpreter=${PYTHON:-python3}
+    # These versions also run on Python 3.10.
+    local libraries=(fastapi==0.162.5 gunicorn==27.0.1 'langgraph>=1,<1.4' mypy==2.5.0 pydantic==2.14.4 uvicorn==0.54.0)
     place=$(mktemp -d)
     # shellcheck disable=SC2064
     trap "rm -rf '$place'" EXIT
     export PIP_DISABLE_PIP_VERSION_CHECK=1 PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$place/bytecode CARGO_TARGET_DIR
     CARGO_TARGET_DIR=$(realpath -m "$target")
     unset GOSSIP_BIN PYTHONPATH
+    wheel=${WHEEL:-$(python/build-wheel "$place")}
     "$interpreter" -m venv "$place/wheel"
-    [ -n "${WHEEL:-}" ] || "$place/wheel/bin/pip" wheel -q --wheel-dir "$place" ./python
-    "$place/wheel/bin/pip" install -q "${WHEEL:-$(echo "$place"/*.whl)}" 'langgraph>=1,<1.4' mypy==2.5.0
-    "$place/wheel/bin/gossip" --version
+    # At first nothing but the wheel is installed, and the path has only the new environment.
+    PATH=$place/wheel/bin pip install -q --no-index "$wheel"
+    PATH=$place/wheel/bin gossip --version
+    PATH=$place/wheel/bin python -m unittest discover -s python -k first_program
+    "$place/wheel/bin/pip" install -q "${libraries[@]}"
     "$place/wheel/bin/mypy" --strict --cache-dir "$place/mypy" python/examples
-    GOSSIP_LONG=1 "$place/wheel/bin/python" -m unittest discover -s python
+    PATH=$place/wheel/bin:/usr/bin:/bin GOSSIP_LONG=1 python -m unittest discover -s python
     # An install from git compiles the binary again.
     $long || return 0
     source=git+file://$PWD@$(git rev-parse HEAD)#subdirectory=python
     "$interpreter" -m venv "$place/git"
     "$place/git/bin/pip" install -q "$source"
     "$place/git/bin/python" -m unittest discover -s python -k first_program
+}
+
+clients_node() {
+    need npm "install Node.js 20 or later"
+    need curl "Debian has it in curl"
+    build_binary
+    .ci/node "$gossip"
 }
 
 busy_sockets() {
