@@ -104,7 +104,7 @@ groups:
 
       - alert: GossipProblemLasts
         expr: >-
-          gossip_problems{reason!~"isolated|joining|stopped|disk|snapshot|committee_log|committee_read_only|committee_stalled|second_committee|committee_history|liar|members_down"} > 0
+          gossip_problems{reason!~"isolated|joining|stopped|disk|snapshot|committee_log|committee_read_only|committee_stalled|second_committee|committee_history|liar|members_down|partition"} > 0
         for: 15m
         labels:
           severity: warning

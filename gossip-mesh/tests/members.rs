@@ -1,5 +1,6 @@
 //! Members, their start and their end, and the test kit.
 
+use gossip_mesh::health::Kind;
 use gossip_mesh::members::MemberChange::{Down, Left, Up, Updated};
 use gossip_mesh::testing::Network;
 use gossip_mesh::{ErrorKind, Mesh, Result};
@@ -74,6 +75,25 @@ fn health_metrics_and_aggregates_follow_the_cluster() {
         ] {
             assert!(text.contains(line), "{line}");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_partition_is_a_problem_by_its_name_until_it_heals() {
+    Network::run(4, async |net| {
+        let nodes = net.start(["a", "b", "c", "d", "e"]).await?;
+        let problem = |kind| nodes[0].problems().into_iter().find(|problem| problem.kind == kind);
+        net.partition(&["a", "b"]);
+        net.sleep(120 * S).await;
+        let partition = problem(Kind::Partition).unwrap();
+        assert!(partition.message.starts_with("partition: 2 of 5 members") && !partition.is_failure, "{partition:?}");
+        let down = problem(Kind::MembersDown).unwrap();
+        assert_eq!((down.extent, down.since), (3, partition.since));
+
+        net.heal();
+        net.until(|| nodes[0].members().list().len() == 5 && problem(Kind::MembersDown).is_none()).await;
+        assert_eq!(problem(Kind::Partition), None);
         Ok(())
     });
 }

@@ -1,5 +1,6 @@
 //! Commands `status`, `info` and `keyring`, which show the agent itself.
 
+use gossip_api::RecentCoverage;
 use gossip_api::{BytesByProtocol, Condition, Convergence, GetInfo, GetKeyring, GetStatus, Health, Lag, MemberCounts};
 use serde_json::Value;
 
@@ -7,6 +8,9 @@ use super::http::Client;
 use super::reply::text;
 use crate::exit::Failure;
 use crate::output::{self, printable};
+
+/// Kinds of problems with which there may be members that this agent does not hear.
+const APART: [&str; 5] = ["joining", "contact", "keyring", "isolated", "no_relay"];
 
 pub(super) async fn show(client: &Client, json: bool) -> Result<(), Failure> {
     let answer = client.call(&GetStatus).await?;
@@ -35,13 +39,12 @@ fn lines(health: &Health) -> Vec<String> {
         let (writes, time) = (if *count == 1 { "write" } else { "writes" }, seconds(*lag_ms));
         lines.push(format!("               {name} ({status}) lacks {count} {writes}, about {bytes} bytes, for {time}"));
     }
-    if let Some(it) = &health.messages {
-        lines.push(format!("  messages     {} of {} members that were asked had a recent message", it.have, it.asked));
+    if let Some(checks) = health.messages.as_ref().filter(|_| alive > 1) {
+        lines.push(format!("  messages     {}", coverage(checks, alive)));
     }
     let (staleness, sent, received) =
         (seconds(convergence.staleness_ms), traffic.sent_per_second, traffic.received_per_second);
-    let is_apart =
-        health.problems.iter().any(|problem| matches!(problem.kind.as_str(), "joining" | "contact" | "keyring"));
+    let is_apart = health.problems.iter().any(|problem| APART.contains(&problem.kind.as_str()));
     let scope = if is_apart || suspect + down > 0 { ", compared with the members that it reaches" } else { "" };
     lines.push(format!("  staleness    this agent reads a state that is at most {staleness} old{scope}"));
     lines.push(format!("  traffic      sent {sent} B/s, received {received} B/s on average since the start"));
@@ -59,6 +62,12 @@ fn lines(health: &Health) -> Vec<String> {
         lines.push(format!("  next: {}", problem.next));
     }
     lines
+}
+
+/// Estimates how many live members have the recent messages. One member may have answered several of the checks.
+fn coverage(checks: &RecentCoverage, alive: usize) -> String {
+    let reached = (alive * checks.have + checks.asked / 2) / checks.asked.max(1);
+    format!("about {reached} of {alive} live members have the recent ones; spot checks: {}", checks.asked)
 }
 
 /// Milliseconds as seconds, with a tenth.
@@ -98,4 +107,30 @@ pub(super) async fn keyring(client: &Client, json: bool) -> Result<(), Failure> 
         return Err(Failure::failed("packets that are not sealed are accepted").hint(&answer.next));
     }
     if json { Ok(()) } else { output::line(&answer.next) }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossip_api::Json as _;
+    use serde_json::json;
+
+    use super::*;
+
+    fn text_of(health: &Value) -> String {
+        lines(&Health::from_json(health).unwrap()).join("\n")
+    }
+
+    #[test]
+    fn the_line_about_messages_counts_members_and_not_questions() {
+        let text = text_of(&json!({ "members": { "alive": 2, "down": 5 }, "messages": { "have": 13, "asked": 13 } }));
+        assert!(text.contains("about 2 of 2 live members") && !text.contains("13 of 13"), "{text}");
+        let text = text_of(&json!({ "members": { "alive": 100 }, "messages": { "have": 24, "asked": 32 } }));
+        assert!(text.contains("about 75 of 100 live members"), "{text}");
+    }
+
+    #[test]
+    fn an_agent_that_is_alone_after_a_restart_does_not_call_its_state_fresh() {
+        let text = text_of(&json!({ "members": { "alive": 1 }, "problems": [{ "kind": "isolated" }] }));
+        assert!(text.contains("old, compared with the members that it reaches"), "{text}");
+    }
 }

@@ -33,7 +33,8 @@ pub(crate) fn seats<P: Peer>(
     if !missing.is_empty() {
         let spare = count(committee.spare(node).unwrap_or(0), "more seat", "more seats");
         let message = format!("the committee lacks {}; {spare} may fail", names(node, &missing));
-        return warning(message, "start the missing members, or name others with `gossip committee NAME NAME NAME`");
+        let next = "start the missing members, or name others with `gossip committee NAME NAME NAME`";
+        return warning(message, next).map(|problem| problem.with_extent(missing.len()));
     }
     if !committee.has_vote() {
         return None;

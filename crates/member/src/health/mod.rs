@@ -3,6 +3,7 @@
 #[cfg(feature = "committee")]
 pub(crate) mod committee;
 pub(crate) mod node;
+mod partition;
 mod routes;
 mod symptoms;
 
@@ -31,6 +32,9 @@ pub struct Problem {
     pub next: String,
     /// The beginning, if it is known.
     pub since: Option<Instant>,
+    /// The size, such as the number of members that are down. The larger of two problems of one kind is worse. It is 0
+    /// for kinds without a size.
+    pub extent: u64,
 }
 
 macro_rules! kinds {
@@ -85,15 +89,21 @@ kinds! {
     Draining = "draining": "This member is about to stop.",
     Stopped = "stopped": "This member has stopped.",
     CommitteeHistory = "committee_history": "Members have different decisions, or a seat cannot catch up.",
+    NoWorker = "no_worker": "Tasks wait that no live worker can take.",
+    Partition = "partition": "Many members became unreachable at once: the network is split, or they have crashed.",
 }
 
 impl Problem {
     fn warning(kind: Kind, since: Option<Instant>, message: impl Into<String>, next: impl Into<String>) -> Self {
-        Self { kind, is_failure: false, message: message.into(), next: next.into(), since }
+        Self { kind, is_failure: false, message: message.into(), next: next.into(), since, extent: 0 }
     }
 
     fn failure(kind: Kind, since: Option<Instant>, message: impl Into<String>, next: impl Into<String>) -> Self {
         Self { is_failure: true, ..Self::warning(kind, since, message, next) }
+    }
+
+    fn with_extent(self, extent: impl TryInto<u64>) -> Self {
+        Self { extent: extent.try_into().unwrap_or(u64::MAX), ..self }
     }
 }
 
@@ -161,6 +171,11 @@ pub(crate) fn tasks<P: Peer>(node: &Node<P>, trouble: &gossip_tasks::Trouble) ->
             message,
             "`gossip reachability` names the links that do not work",
         );
+    }
+    if let gossip_tasks::Trouble::NoWorker { tasks, .. } = trouble {
+        let message = "tasks wait that no live worker can take";
+        let next = "`gossip tasks` says what they need: start such a worker, or cancel them";
+        return Problem::warning(Kind::NoWorker, since, message, next).with_extent(*tasks);
     }
     let message = "unfinished tasks have fewer copies than promised, and may be lost with this agent";
     let next = "start the missing members; for one that will not come back, run `gossip force-leave NAME`";

@@ -7,7 +7,7 @@ use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use super::{Kind, Problem, count, names};
 
-/// Minimum number of members whose answers show a problem with messages.
+/// Minimum number of spot checks that show a problem with messages.
 const MIN_SAMPLE: usize = 8;
 
 pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
@@ -29,20 +29,26 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
     if down.is_empty() {
         None
     } else if members.live() == 1 {
-        Some(Problem::failure(
-            Kind::Isolated,
-            verdicts.max(),
-            format!("this agent hears none of the {} other members", down.len()),
-            "check its network; if the others have other addresses now, run `gossip join ADDR`",
-        ))
+        Some(
+            Problem::failure(
+                Kind::Isolated,
+                verdicts.max(),
+                format!("this agent hears none of the {} other members", down.len()),
+                "check its network; if the others have other addresses now, run `gossip join ADDR`",
+            )
+            .with_extent(down.len()),
+        )
     } else {
-        Some(Problem::warning(
-            Kind::MembersDown,
-            verdicts.min(),
-            format!("{} down: {}", count(down.len(), "member is", "members are"), names(node, &down)),
-            "`gossip members --why --status down` shows why; for a member that will not come back, run `gossip \
+        Some(
+            Problem::warning(
+                Kind::MembersDown,
+                verdicts.min(),
+                format!("{} down: {}", count(down.len(), "member is", "members are"), names(node, &down)),
+                "`gossip members --why --status down` shows why; for a member that will not come back, run `gossip \
              force-leave NAME`",
-        ))
+            )
+            .with_extent(down.len()),
+        )
     }
 }
 
@@ -60,12 +66,15 @@ pub(crate) fn alone_after_restart<P: Peer>(node: &Node<P>) -> Option<Problem> {
 
 fn own_lag<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
     let lag = node.monitor().lag(node.identity().id)?;
-    Some(Problem::warning(
-        Kind::Lagging,
-        Some(ago(now, lag.time)),
-        format!("this agent lacks {} for {} s", count(lag.writes as usize, "write", "writes"), lag.time.as_secs()),
-        "`gossip diff NAME` shows what another member has; a new agent may still be copying the keys",
-    ))
+    Some(
+        Problem::warning(
+            Kind::Lagging,
+            Some(ago(now, lag.time)),
+            format!("this agent lacks {} for {} s", count(lag.writes as usize, "write", "writes"), lag.time.as_secs()),
+            "`gossip diff NAME` shows what another member has; a new agent may still be copying the keys",
+        )
+        .with_extent(lag.writes),
+    )
 }
 
 fn lag_of_others<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
@@ -75,12 +84,15 @@ fn lag_of_others<P: Peer>(node: &Node<P>, now: Instant) -> Option<Problem> {
     let longest = lags.first()?.1.time;
     let ids: Vec<NodeId> = lags.iter().map(|(id, _)| *id).collect();
     let (who, first) = (count(ids.len(), "live member lacks", "live members lack"), names(node, &ids[..1]));
-    Some(Problem::warning(
-        Kind::OthersLagging,
-        Some(ago(now, longest)),
-        format!("{who} writes, for up to {} s: {}", longest.as_secs(), names(node, &ids)),
-        format!("run `gossip status` on {first}, or `gossip diff {first}` here"),
-    ))
+    Some(
+        Problem::warning(
+            Kind::OthersLagging,
+            Some(ago(now, longest)),
+            format!("{who} writes, for up to {} s: {}", longest.as_secs(), names(node, &ids)),
+            format!("run `gossip status` on {first}, or `gossip diff {first}` here"),
+        )
+        .with_extent(ids.len()),
+    )
 }
 
 fn ago(now: Instant, time: Duration) -> Instant {
@@ -93,12 +105,11 @@ fn coverage<P: Peer>(node: &Node<P>) -> Option<Problem> {
     if coverage.asked - coverage.have < 2 {
         return None;
     }
-    Some(Problem::warning(
-        Kind::Coverage,
-        None,
-        format!("only {} of {} members that were asked had a recent message", coverage.have, coverage.asked),
-        "`gossip reachability` names the links that do not work",
-    ))
+    let percent = 100 * coverage.have / coverage.asked;
+    let message =
+        format!("recent messages reach only about {percent} % of the members, by {} spot checks", coverage.asked);
+    let next = "`gossip reachability` names the links that do not work";
+    Some(Problem::warning(Kind::Coverage, None, message, next).with_extent(100 - percent))
 }
 
 fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
@@ -117,12 +128,15 @@ fn full<P: Peer>(node: &Node<P>) -> Option<Problem> {
 fn slow_paths(mut round_trips: Vec<Duration>, probe_timeout: Duration) -> Option<Problem> {
     round_trips.sort_unstable();
     let usual = round_trips.get(round_trips.len().checked_sub(1)? / 2).filter(|usual| **usual > probe_timeout)?;
-    Some(Problem::warning(
-        Kind::SlowPaths,
-        None,
-        format!("crashes are detected later than configured, since round trips take {} ms", usual.as_millis()),
-        "`gossip rtt` shows them; if that is normal here, use the preset `wan` or raise membership.probe_timeout",
-    ))
+    Some(
+        Problem::warning(
+            Kind::SlowPaths,
+            None,
+            format!("crashes are detected later than configured, since round trips take {} ms", usual.as_millis()),
+            "`gossip rtt` shows them; if that is normal here, use the preset `wan` or raise membership.probe_timeout",
+        )
+        .with_extent(usual.as_millis()),
+    )
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> Vec<Problem> {
     if !unreachable.is_empty() {
         let who = count(unreachable.len(), "live member is", "live members are");
         let message = format!("{who} reached neither directly nor through a relay: {}", names(node, &unreachable));
-        problems.push(Problem::warning(Kind::NoRelay, None, message, NO_RELAY));
+        problems.push(Problem::warning(Kind::NoRelay, None, message, NO_RELAY).with_extent(unreachable.len()));
     }
     problems.extend(behind.iter().map(|(relay, ids)| {
         let (relay, who) = (names(node, &[*relay]), count(ids.len(), "member", "members"));
@@ -41,6 +41,7 @@ pub(super) fn problems<P: Peer>(node: &Node<P>) -> Vec<Problem> {
             format!("{relay} is the only way to {who}: {}", names(node, ids)),
             SECOND,
         )
+        .with_extent(ids.len())
     }));
     problems
 }

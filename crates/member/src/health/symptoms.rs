@@ -1,9 +1,10 @@
-//! Problems that only an event shows. Each is reported until its events have stopped for some time.
+//! Problems that only an event shows. Most are reported until their events have stopped for some time.
 
 use std::time::Duration;
 
 use gossip_core::{Event, Instant, Node, Peer};
 
+use super::partition::Partition;
 use super::{Kind, Problem, count};
 
 /// Time for which a loss of messages is reported.
@@ -32,16 +33,16 @@ pub(crate) struct Symptoms<P> {
     gaps: Option<Symptom<usize>>,
     /// The address of a member that seals by an unknown key.
     foreign_key: Option<Symptom<P>>,
+    partition: Option<Partition>,
 }
 
 impl<P> Default for Symptoms<P> {
     fn default() -> Self {
-        Self { gaps: None, foreign_key: None }
+        Self { gaps: None, foreign_key: None, partition: None }
     }
 }
 
 impl<P: Peer> Symptoms<P> {
-    #[cfg_attr(not(feature = "identities"), allow(unused_variables, clippy::single_match))]
     pub(crate) fn handle_event(&mut self, node: &Node<P>, now: Instant, event: &Event<P>) {
         match event {
             Event::Gap { .. } => {
@@ -49,6 +50,10 @@ impl<P: Peer> Symptoms<P> {
                     Symptom::current(self.gaps.as_ref(), now).map_or((now, 0), |it| (it.since, it.fact));
                 self.gaps = Some(Symptom { since, until: now + LOSS_SHOWN, fact: gaps.saturating_add(1) });
             }
+            Event::Partition { reachable, roster } => {
+                self.partition = Some(Partition::new(node, now, self.partition.as_ref(), *reachable, *roster));
+            }
+            Event::Healed { .. } => self.partition = None,
             // Anybody can send such a packet, so only the addresses of members count.
             #[cfg(feature = "identities")]
             Event::ForeignKey { peer, .. } if node.members().iter().any(|member| member.addr == peer) => {
@@ -59,7 +64,7 @@ impl<P: Peer> Symptoms<P> {
         }
     }
 
-    pub(crate) fn problems(&self, now: Instant) -> impl Iterator<Item = Problem> {
+    pub(crate) fn problems(&self, node: &Node<P>, now: Instant) -> impl Iterator<Item = Problem> {
         let gaps = Symptom::current(self.gaps.as_ref(), now).map(|gaps| {
             Problem::warning(
                 Kind::MessagesLost,
@@ -76,6 +81,7 @@ impl<P: Peer> Symptoms<P> {
                 "give all members the same keyring, or stop that agent if you have removed it; `gossip keyring` shows the keys in use",
             )
         });
-        gaps.into_iter().chain(foreign_key)
+        let partition = self.partition.as_ref().and_then(|partition| partition.problem(node));
+        [partition, gaps, foreign_key].into_iter().flatten()
     }
 }

@@ -46,7 +46,7 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
         if self.arrival.awaited().is_none() {
             problems.extend(health::node::alone_after_restart(node));
         }
-        problems.extend(self.symptoms.problems(now));
+        problems.extend(self.symptoms.problems(node, now));
         for mut trouble in self.contacts.troubles(node, now) {
             trouble.alone |= self.contact_check.is_stranded();
             problems.push(health::contact(&trouble, has_failed));

@@ -280,7 +280,7 @@ fn wrong_health(cx: &mut Cx<'_>) -> Option<String> {
         let has_missed_goodbyes = has_missed_goodbyes(cx, node);
         let is_current = |problem: &gossip_member::Problem| match problem.kind {
             Problem::SlowPaths => false,
-            Problem::MembersDown => !has_missed_goodbyes,
+            Problem::MembersDown | Problem::Partition => !has_missed_goodbyes,
             Problem::Coverage => is_quiet,
             // A damaged consent stays on the disk until there is a committee.
             Problem::CommitteeLog => cx.facts.committee.is_some() || !cx.facts.damaged[node],
