@@ -29,3 +29,18 @@ fn a_report_has_counts_and_problems_and_survives_a_restart_and_damage() {
     let agent = site.start("a", &data);
     assert!(agent.ask(&["report"])["total"]["counts"]["starts"] == 1 && agent.log().contains("report.json"));
 }
+
+#[test]
+fn a_report_has_the_times_of_tasks_and_decisions() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    // The counts begin at the first sample.
+    agent.run(&["report"]).ok();
+    agent.run(&["committee", "a"]).ok();
+    agent.run_with_input(&["propose", "-"], "go").ok();
+    let _worker = agent.stream_of_text(&["work", "--can", "echo", "--", "cat"]);
+    agent.run(&["submit", "--can", "echo", "--text", "x", "--wait"]).ok();
+    let text = agent.run(&["report"]).ok().stdout;
+    assert!(text.contains("  a task       took ") && text.contains("  a decision   took "), "{text}");
+    assert_eq!(agent.ask(&["report"])["total"]["counts"]["task_time_count"], 1);
+}

@@ -26,7 +26,7 @@ fn it_shows_tasks_workers_locks_and_open_votes() {
     let site = Site::new();
     let agent = site.start("a", &[]);
     agent.run(&["committee", "a"]).ok();
-    agent.run_with_input(&["propose", "-"], "paint it \u{1b}[31mred").ok();
+    agent.run_with_input(&["propose", "-"], "paint it \u{1b}[31mred\n").ok();
     agent.run(&["submit", "--can", "fly", "--text", "x"]).ok();
     let _worker = agent.stream_of_text(&["work", "--can", "swim", "--", "cat"]);
     let _holder = agent.stream_of_text(&["lock", "door", "--", "tail", "-f", "/dev/null"]);
@@ -34,10 +34,31 @@ fn it_shows_tasks_workers_locks_and_open_votes() {
         Some(agent.run(&["top"]).ok().stdout).filter(|text| text.contains("\ndoor  a ") && text.contains(" swim "))
     });
     assert!(
-        text.contains(r"paint it \u{1b}[31mred") && text.contains(" fly    waiting") && text.contains(" 0.50"),
+        text.contains("paint it \\u{1b}[31mred\n") && text.contains(" fly    waiting") && text.contains(" 0.50"),
         "{text}"
     );
     assert_eq!(agent.ask(&["top"])["open_votes"][0]["needed"], 1);
+}
+
+#[test]
+fn busy_slots_are_exact_at_the_worker_and_a_lower_bound_elsewhere() {
+    let site = Site::new();
+    let agent = site.start("a", &[]);
+    let other = site.start("b", &["--join", agent.addr()]);
+    agent.wait_for_alive(&["b"]);
+    other.wait_for_alive(&["a"]);
+    let _worker = other.stream_of_text(&["work", "--can", "slow", "--slots", "3", "--", "tail", "-f", "/dev/null"]);
+    for submitter in [&agent, &other] {
+        submitter.run(&["submit", "--can", "slow", "--text", "x"]).ok();
+    }
+    for (viewer, busy) in [(&agent, "1+"), (&other, "2")] {
+        viewer.poll("the busy slots", |viewer| {
+            viewer.run(&["workers"]).ok().stdout.ends_with(&format!(" {busy}\n")).then_some(())
+        });
+    }
+    let text = other.run(&["top"]).ok().stdout;
+    assert!(text.contains("1 worker with 3 slots, 2 busy\n") && text.contains(" kept for a\n"), "{text}");
+    assert!(text.contains("0 waiting, 1 running, 1 kept for other members, 0 ended\n"), "{text}");
 }
 
 #[test]

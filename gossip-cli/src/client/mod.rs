@@ -37,9 +37,12 @@ pub(crate) use http::Client;
 pub(crate) use members::route;
 #[cfg(feature = "top")]
 pub(crate) use reply::{Reply, Stream};
+pub(crate) use report::span;
 pub(crate) use snapshot::run as snapshot;
 #[cfg(feature = "top")]
 pub(crate) use stream::described;
+#[cfg(feature = "top")]
+pub(crate) use tasks::BusySlots;
 
 /// Runs one command against the agent at `socket`.
 pub(crate) async fn run(command: ClientCommand, socket: Option<PathBuf>, json: bool) -> Result<(), Failure> {

@@ -1,6 +1,8 @@
 //! `gossip report`: the last 24 hours of the agent.
 
-use gossip_api::{GetReport, PastProblem, Period, Report};
+use std::collections::BTreeMap;
+
+use gossip_api::{Counters, GetReport, PastProblem, Period, Report};
 
 use super::http::Client;
 use crate::exit::Failure;
@@ -69,12 +71,48 @@ fn summary(report: &Report) -> Vec<String> {
         let text = counts.collect::<Vec<_>>().join(", ");
         lines.extend((!text.is_empty()).then(|| format!("  {title:12} {text}")));
     }
+    for (title, name) in [("a task", "task_time"), ("a decision", "decision_time")] {
+        lines.extend(times(&report.total.counts, name).map(|text| format!("  {title:12} {text}")));
+    }
     if report.hours.len() > 2 {
         lines.push(format!("  by the hour  {}  traffic", curve(report, |hour| of(hour, "bytes_sent"))));
         lines.push(format!("               {}  tasks done", curve(report, |hour| of(hour, "tasks_done"))));
         lines.push(format!("               {}  problems", curve(report, |hour| hour.troubled_ms)));
     }
     lines
+}
+
+/// Describes a histogram of times: the mean, and the limits within which most and all of them lie.
+fn times(counts: &Counters, name: &str) -> Option<String> {
+    let count = *counts.get(&format!("{name}_count")).filter(|count| **count > 0)?;
+    let sum_us = counts.get(&format!("{name}_sum_us")).copied().unwrap_or(0);
+    let prefix = format!("{name}_within_ms_");
+    let within: BTreeMap<u64, u64> =
+        counts.iter().filter_map(|(name, count)| Some((name.strip_prefix(&prefix)?.parse().ok()?, *count))).collect();
+    let limit_of = |wanted: u64| within.iter().find(|(_, count)| **count >= wanted).map(|(limit, _)| *limit);
+
+    let mut parts = vec![format!("took {} on average", duration(sum_us as f64 / 1000.0 / count as f64))];
+    let all = limit_of(count);
+    if let Some(most) = limit_of(count - count / 10).filter(|most| Some(*most) != all) {
+        parts.push(format!("90 % within {}", duration(most as f64)));
+    }
+    match (all, within.last_key_value()) {
+        (Some(all), _) => parts.push(format!("all within {}", duration(all as f64))),
+        (None, Some((limit, quick))) => parts.push(format!("{} over {}", count - quick, duration(*limit as f64))),
+        (None, None) => {}
+    }
+    Some(parts.join("; "))
+}
+
+/// Writes a time that may be far below a second.
+fn duration(ms: f64) -> String {
+    let tenths = |value: f64| (value * 10.0).round() / 10.0;
+    match ms {
+        ..10.0 => format!("{} ms", tenths(ms)),
+        ..1000.0 => format!("{ms:.0} ms"),
+        ..120_000.0 => format!("{} s", tenths(ms / 1000.0)),
+        _ => span(ms as u64),
+    }
 }
 
 /// Draws a bar for each of the last 25 hours. The place is empty if the agent did not run, and a dot for zero.
@@ -86,7 +124,8 @@ fn curve(report: &Report, value: impl Fn(&Period) -> u64) -> String {
     (now.saturating_sub(24)..=now).map(place).collect()
 }
 
-fn span(ms: u64) -> String {
+/// Writes the length of a period.
+pub(crate) fn span(ms: u64) -> String {
     match ms / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ ..3600 => format!("{} min", seconds / 60),
@@ -97,6 +136,20 @@ fn span(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_name_the_mean_and_the_slowest() {
+        let text = |count: u64, within: [u64; 3]| {
+            let mut counts = Counters::from([("t_count".into(), count), ("t_sum_us".into(), count * 42_000)]);
+            let limits = [50, 1000, 5000].into_iter().zip(within);
+            counts.extend(limits.map(|(limit, count)| (format!("t_within_ms_{limit}"), count)));
+            times(&counts, "t")
+        };
+        assert_eq!(text(0, [0; 3]), None);
+        assert_eq!(text(20, [20; 3]).unwrap(), "took 42 ms on average; all within 50 ms");
+        assert_eq!(text(20, [18, 19, 20]).unwrap(), "took 42 ms on average; 90 % within 50 ms; all within 5 s");
+        assert_eq!(text(20, [17, 18, 18]).unwrap(), "took 42 ms on average; 90 % within 1 s; 2 over 5 s");
+    }
 
     #[test]
     fn a_curve_tells_an_idle_hour_from_one_without_the_agent() {

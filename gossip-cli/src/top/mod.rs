@@ -4,6 +4,7 @@ mod cluster;
 mod once;
 mod rates;
 mod screen;
+mod text;
 mod work;
 
 use std::io::IsTerminal as _;
@@ -115,7 +116,7 @@ async fn next(events: &mut Option<Stream<api::Event>>) -> Option<String> {
         Some(lines) => loop {
             let event = lines.next().await.ok()??;
             if !matches!(*event, api::Event::Start { .. }) {
-                return Some(described(&event));
+                return Some(text::without_line_end(&described(&event)).into());
             }
         },
         None => std::future::pending().await,

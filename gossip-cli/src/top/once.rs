@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::cluster::{Cluster, Row};
 use super::rates::{NAMES, Rates};
-use super::work::Work;
+use super::work::{Table, Work};
 use crate::client::Client;
 use crate::exit::Failure;
 use crate::output::{self, short};
@@ -33,10 +33,11 @@ fn object(cluster: &Cluster, rates: &Rates) -> Value {
         })
     };
     let members: Vec<Value> = cluster.rows.iter().map(member).collect();
-    let Work { tasks, workers, locks, votes } = &cluster.work;
+    let Work { tasks, task_counts, workers, locks, votes, is_stale, .. } = &cluster.work;
     json!({
         "name": cluster.info.name, "status": cluster.status.json, "rates": rates, "members": members,
         "tasks": tasks, "workers": workers, "locks": locks, "open_votes": votes,
+        "task_counts": task_counts, "stale": is_stale,
     })
 }
 
@@ -49,9 +50,12 @@ fn print(cluster: &Cluster, rates: &Rates) -> Result<(), Failure> {
     ))?;
     let rows: Vec<Vec<String>> = cluster.rows.iter().map(|row| row.cells().to_vec()).collect();
     output::table(&Row::HEADER, &["RTT"], &rows)?;
-    cluster
-        .work
-        .tables()
-        .iter()
-        .try_for_each(|(header, rows)| output::line("").and_then(|()| output::table(header, &[], rows)))
+    for Table { caption, header, rows } in cluster.work.tables(&cluster.info) {
+        output::line("")?;
+        caption.iter().try_for_each(|caption| output::line(caption))?;
+        if !rows.is_empty() {
+            output::table(header, &[], &rows)?;
+        }
+    }
+    Ok(())
 }

@@ -11,6 +11,8 @@ use ratatui::widgets::{Cell, Paragraph, Row as TableRow, Sparkline, Table};
 
 use super::cluster::{Cluster, Row};
 use super::rates::Rates;
+use super::text::{INDENT, width, wrap};
+use super::work;
 use crate::output::{printable, short};
 
 /// Events, the newest first.
@@ -40,28 +42,22 @@ const UNSURE: Style = Style::new().fg(Color::Yellow);
 const GOOD: Style = Style::new().fg(Color::Green);
 
 pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
-    let problems = view.cluster.problems();
-    // Problems and events leave the members half of the screen.
-    let quarter = frame.area().height / 4;
-    let [title, trouble, traffic, members, events, help] = Layout::vertical([
-        Constraint::Length(1),
-        Constraint::Length((problems.len() as u16).min(quarter)),
+    let area = frame.area();
+    let mut health = title(view, area.width.into());
+    // Problems may take half of the screen. The events give way, so that the members keep a third.
+    health.extend(problems(view, area.width.into(), (area.height / 2).into()));
+    let health_height = health.len() as u16;
+    let spare = area.height.saturating_sub(health_height + 3 + area.height / 3);
+    let [top, traffic, members, events, help] = Layout::vertical([
+        Constraint::Length(health_height),
         Constraint::Length(2),
         Constraint::Min(0),
-        Constraint::Length(quarter),
+        Constraint::Length(spare.min(area.height / 4)),
         Constraint::Length(1),
     ])
-    .areas(frame.area());
-    let colour = if view.error.is_some() || !problems.is_empty() { BAD } else { GOOD };
-    let state = match &view.error {
-        Some(error) => error.clone(),
-        None if view.cluster.rows.is_empty() => "asking the agent".into(),
-        None => view.cluster.verdict(),
-    };
-    let name = view.cluster.rows.iter().find(|row| view.cluster.info.id == row.id);
-    let name = name.map_or_else(String::new, |row| printable(&format!("{} {}  ", row.name, row.addr)));
-    frame.render_widget(Line::from(vec![Span::styled(name, BOLD), Span::styled(state, colour)]), title);
-    frame.render_widget(Paragraph::new(problems.into_iter().map(Line::from).collect::<Vec<_>>()), trouble);
+    .areas(area);
+
+    frame.render_widget(Paragraph::new(health), top);
     draw_rates(frame, &view.rates, traffic);
     (if view.shows_work { draw_work } else { draw_members })(frame, view, members);
     let lines: Vec<Line<'_>> = view.events.iter().map(|event| Line::from(event.as_str())).collect();
@@ -69,6 +65,35 @@ pub(super) fn draw(frame: &mut Frame<'_>, view: &mut View) {
     let held = if view.is_held { "p go on with events" } else { "p hold events" };
     let other = if view.shows_work { "members" } else { "tasks, workers, locks, votes" };
     frame.render_widget(Line::styled(format!("q quit   arrows scroll   {held}   tab {other}"), DIM), help);
+}
+
+/// The agent and its verdict, in one line if they fit.
+fn title(view: &View, columns: usize) -> Vec<Line<'static>> {
+    let colour = if view.error.is_some() || !view.cluster.status.problems.is_empty() { BAD } else { GOOD };
+    let state = match &view.error {
+        Some(error) => error.clone(),
+        None if view.cluster.rows.is_empty() => "asking the agent".into(),
+        None => view.cluster.verdict(),
+    };
+    let name = view.cluster.rows.iter().find(|row| view.cluster.info.id == row.id);
+    let name = name.map_or_else(String::new, |row| printable(&format!("{} {}  ", row.name, row.addr)));
+    if width(&name) + width(&state) <= columns {
+        return vec![Line::from(vec![Span::styled(name, BOLD), Span::styled(state, colour)])];
+    }
+    let state = wrap(&state, columns).into_iter().map(|line| Line::styled(line, colour));
+    [Line::styled(name, BOLD)].into_iter().chain(state).collect()
+}
+
+/// The problems that fit into `height` lines, each with all of its advice.
+fn problems(view: &View, columns: usize, height: usize) -> Vec<Line<'static>> {
+    let mut shown: Vec<Vec<String>> = view.cluster.problems().iter().map(|problem| wrap(problem, columns)).collect();
+    let all = shown.len();
+    while !shown.is_empty() && shown.iter().map(Vec::len).sum::<usize>() + usize::from(shown.len() < all) > height {
+        shown.pop();
+    }
+    let hidden = all - shown.len();
+    let hint = (hidden > 0).then(|| format!("`gossip status` shows {hidden} more"));
+    shown.into_iter().flatten().chain(hint).map(Line::from).collect()
 }
 
 /// Draws each rate with its last minutes as a curve below.
@@ -87,24 +112,39 @@ fn draw_rates(frame: &mut Frame<'_>, rates: &Rates, area: Rect) {
 }
 
 fn draw_work(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
-    let mut lines = Vec::new();
-    for (header, rows) in view.cluster.work.tables() {
-        let rows = rows.iter().map(|row| row.iter().map(|cell| printable(cell)).collect());
-        let rows: Vec<Vec<String>> =
-            [header.iter().map(ToString::to_string).collect()].into_iter().chain(rows).collect();
-        let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-        let widths: Vec<usize> = (0..header.len()).map(width).collect();
-        for (at, row) in rows.iter().enumerate() {
-            let cells = row.iter().zip(&widths).map(|(cell, width)| Span::from(format!("{cell:width$}  ")));
-            lines.push(cells.collect::<Line<'_>>().style(if at == 0 { HEADING } else { Style::new() }));
-        }
-        lines.push(Line::default());
-    }
+    let tables = view.cluster.work.tables(&view.cluster.info);
+    let mut lines: Vec<Line<'_>> = tables.iter().flat_map(|table| table_lines(table, area.width.into())).collect();
     if lines.is_empty() {
         lines.push(Line::from("no tasks, workers, locks or open votes"));
     }
     view.scroll = view.scroll.min(lines.len().saturating_sub(area.height.into()));
     frame.render_widget(Paragraph::new(lines.split_off(view.scroll)), area);
+}
+
+/// The lines of a table. A last cell that does not fit goes below its row.
+fn table_lines(table: &work::Table, columns: usize) -> Vec<Line<'static>> {
+    let mut lines: Vec<Line<'_>> = table.caption.iter().flat_map(|text| wrap(text, columns)).map(Line::from).collect();
+    let header = table.header.iter().map(ToString::to_string).collect();
+    let body = table.rows.iter().map(|row| row.iter().map(|cell| printable(cell)).collect());
+    let rows: Vec<Vec<String>> = (!table.rows.is_empty()).then_some(header).into_iter().chain(body).collect();
+    let widest = |column: usize| rows.iter().map(|row| width(&row[column])).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..table.header.len()).map(widest).collect();
+
+    for (at, row) in rows.iter().enumerate() {
+        let Some((last, cells)) = row.split_last() else { continue };
+        let padded = |(cell, wide): (&String, &usize)| cell.clone() + &" ".repeat(wide - width(cell) + 2);
+        let start: String = cells.iter().zip(&widths).map(padded).collect();
+        if at == 0 {
+            lines.push(Line::styled(start + last, HEADING));
+        } else if last.is_empty() || width(&start) + width(last) <= columns {
+            lines.push(Line::from(start + last));
+        } else {
+            lines.push(Line::from(start));
+            lines.extend(wrap(&format!("{INDENT}{last}"), columns).into_iter().map(Line::from));
+        }
+    }
+    lines.push(Line::default());
+    lines
 }
 
 fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
@@ -124,22 +164,24 @@ fn draw_members(frame: &mut Frame<'_>, view: &mut View, area: Rect) {
         let rtt = Cell::new(Line::from(rtt).right_aligned());
         TableRow::new([Cell::new(name), status, rtt, lacks, Cell::new(zone), Cell::new(addr)])
     };
-    let widths = [
-        Constraint::Fill(3),
-        Constraint::Length(7),
-        Constraint::Length(10),
-        Constraint::Fill(2),
-        Constraint::Fill(1),
-        Constraint::Fill(3),
-    ];
+    let mut widths = Row::HEADER.map(width);
+    for row in rows.iter().skip(view.scroll).take(fitting) {
+        for (widest, cell) in widths.iter_mut().zip(row.cells()) {
+            *widest = width(&printable(&cell)).max(*widest);
+        }
+    }
+    // A narrow screen takes its room from the address, and from a name or a zone that would fill a third of it.
+    let mut widths = widths.map(|widest| Constraint::Length(widest.min(usize::from(area.width / 3)) as u16));
+    widths[Row::HEADER.len() - 1] = Constraint::Fill(1);
     let table = Table::new(rows.iter().skip(view.scroll).take(fitting).map(cells), widths)
+        .column_spacing(2)
         .header(TableRow::new(Row::HEADER).style(HEADING));
     frame.render_widget(table, area);
 }
 
 #[cfg(test)]
 mod tests {
-    use gossip_api::Member;
+    use gossip_api::{Member, Task};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use serde_json::json;
@@ -163,6 +205,40 @@ mod tests {
         view.cluster.rows = vec![Row::new(member("\u{1b}[2J", Status::Alive), None, None)];
         view.cluster.info.id = "\u{1b}[2J".into();
         assert_eq!(screen(&mut view, 80, 24).matches("\\u{1b}[2J").count(), 2);
+    }
+
+    /// The words of a screen of 80 by 24, without its line ends.
+    fn words(view: &mut View) -> String {
+        let text = screen(view, 80, 24);
+        text.lines().flat_map(|line| line.trim_matches('"').split_whitespace()).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn eighty_columns_show_all_of_the_advice_or_say_where_it_is() {
+        let next = "`gossip members --why --status down` shows why; for a member that will not come back, run `gossip \
+                    force-leave NAME`";
+        let problem = json!({ "problem": "2 members are down: db-1, db-2", "next": next });
+        let mut view = View::default();
+        view.cluster.info.id = "a-member-with-a-long-name".into();
+        view.cluster.rows = vec![Row::new(member(&view.cluster.info.id, Status::Alive), None, None)];
+        view.cluster.status = Reply::read(json!({ "keys": 7, "problems": vec![&problem; 3] })).unwrap();
+        let text = words(&mut view);
+        assert!(text.matches(next).count() == 3 && text.contains("7 keys"), "{text}");
+
+        view.cluster.status = Reply::read(json!({ "problems": vec![&problem; 9] })).unwrap();
+        let text = words(&mut view);
+        assert!(text.contains(&format!("`gossip status` shows {} more", 9 - text.matches(next).count())), "{text}");
+    }
+
+    #[test]
+    fn eighty_columns_show_why_a_task_waits_and_that_locks_may_be_old() {
+        let why = "3 workers can \"translate\": 1 are hot, 1 are avoided, and any others are busy";
+        let task = Task { task: "6e87284d.1763700000000.t42".into(), why: Some(why.into()), ..Task::default() };
+        let mut view = View { shows_work: true, ..View::default() };
+        view.cluster.work.tasks = vec![task];
+        view.cluster.work.is_stale = true;
+        let text = words(&mut view);
+        assert!(text.contains(why) && text.contains("locks and votes may be out of date"), "{text}");
     }
 
     #[test]

@@ -3,56 +3,116 @@
 use std::time::Duration;
 
 use gossip_api::{Choice, Decision, GetCommittee, ListDecisions, ListLocks, ListTasks, ListWorkers};
-use gossip_api::{Lock, Mode, Outcome, Task, Worker};
+use gossip_api::{Info, Lock, Mode, Outcome, Task, Worker};
+use serde_json::Value;
 
-use crate::client::Client;
+use crate::client::{BusySlots, Client};
 use crate::exit::Failure;
 
 /// Maximum number of tasks that are listed.
 const TASKS: u64 = 10;
-/// Maximum time to wait for the state of the committee.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum time to wait for the state of the committee. The agent itself waits about 2 s for a majority.
+const COMMITTEE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of characters of a text among the columns, and of a note behind them.
+const MAX_CELL: usize = 60;
+const MAX_NOTE: usize = 200;
 
 #[derive(Clone, Default)]
 pub(super) struct Work {
     pub(super) tasks: Vec<Task>,
+    /// The numbers of all tasks by state. An older agent sends none.
+    pub(super) task_counts: Value,
+    /// Number of tasks that are not listed.
+    more_tasks: usize,
     /// The least trusted first.
     pub(super) workers: Vec<Worker>,
     pub(super) locks: Vec<Lock>,
     pub(super) votes: Vec<Decision>,
+    /// Whether locks and votes may be out of date.
+    pub(super) is_stale: bool,
 }
 
-/// The names of the columns, and rows whose texts are not escaped yet.
-pub(super) type Table = (&'static [&'static str], Vec<Vec<String>>);
+/// Its texts are not escaped yet.
+pub(super) struct Table {
+    /// A line above the table.
+    pub(super) caption: Option<String>,
+    pub(super) header: &'static [&'static str],
+    pub(super) rows: Vec<Vec<String>>,
+}
 
 impl Work {
     pub(super) async fn look(client: &Client) -> Result<Self, Failure> {
-        let tasks =
-            client.call(&ListTasks { all: true, limit: Some(TASKS), ..ListTasks::default() }).await?.typed.tasks;
-        let mut work = Self { tasks, workers: client.call(&ListWorkers).await?.typed.workers, ..Self::default() };
-        work.workers.sort_by(|a, b| a.trust.total_cmp(&b.trust).then_with(|| a.name.cmp(&b.name)));
+        let listed = client.call(&ListTasks { all: true, limit: Some(TASKS), ..ListTasks::default() }).await?;
+        let mut workers = client.call(&ListWorkers).await?.typed.workers;
+        workers.sort_by(|a, b| a.trust.total_cmp(&b.trust).then_with(|| a.name.cmp(&b.name)));
+        let mut work = Self {
+            task_counts: listed.json["counts"].clone(),
+            more_tasks: listed.more,
+            tasks: listed.typed.tasks,
+            workers,
+            ..Self::default()
+        };
+
         if client.call(&GetCommittee).await?.mode != Mode::None {
-            let decided = async {
-                work.locks = client.call(&ListLocks).await?.typed.locks;
-                work.votes = client.call(&ListDecisions::default()).await?.typed.decisions;
-                work.votes.retain(|decision| decision.outcome == Outcome::Open);
-                Ok::<_, Failure>(())
-            };
-            // The problems of the status say why a committee does not answer.
-            _ = tokio::time::timeout(PATIENCE, decided).await;
+            let answered = tokio::time::timeout(COMMITTEE_TIMEOUT, work.ask_committee(client)).await;
+            work.is_stale |= !matches!(answered, Ok(Ok(())));
         }
         Ok(work)
     }
 
-    /// The tables that have rows.
-    pub(super) fn tables(&self) -> Vec<Table> {
-        let all: [Table; 4] = [
-            (&["LOCK", "HOLDER", "TOKEN", "WAITING"], self.locks.iter().map(lock).collect()),
-            (&["VOTE", "YES", "NO", "NEEDED", "PROPOSAL"], self.votes.iter().map(vote).collect()),
-            (&["WORKER", "SKILLS", "SLOTS", "TRUST", "NOTE"], self.workers.iter().map(worker).collect()),
-            (&["TASK", "SKILL", "STATE", "WORKER", "AGE", "NOTE"], self.tasks.iter().map(task).collect()),
-        ];
-        all.into_iter().filter(|(_, rows)| !rows.is_empty()).collect()
+    async fn ask_committee(&mut self, client: &Client) -> Result<(), Failure> {
+        let all = ListDecisions::default();
+        let (locks, decisions) = tokio::try_join!(client.call(&ListLocks), client.call(&all))?;
+        self.is_stale = locks.json["stale"] == true || decisions.json["stale"] == true;
+        self.locks = locks.typed.locks;
+        self.votes = decisions.typed.decisions;
+        self.votes.retain(|decision| decision.outcome == Outcome::Open);
+        Ok(())
+    }
+
+    /// The tables that have something to say.
+    pub(super) fn tables(&self, agent: &Info) -> Vec<Table> {
+        let warning = "locks and votes may be out of date: no majority of the committee has confirmed them";
+        let locks = Table {
+            caption: self.is_stale.then(|| warning.into()),
+            header: &["LOCK", "HOLDER", "TOKEN", "WAITING"],
+            rows: self.locks.iter().map(lock).collect(),
+        };
+        let votes = Table {
+            caption: None,
+            header: &["VOTE", "YES", "NO", "NEEDED", "PROPOSAL"],
+            rows: self.votes.iter().map(vote).collect(),
+        };
+        let workers = Table {
+            caption: self.workers_in_words(agent),
+            header: &["WORKER", "SKILLS", "SLOTS", "BUSY", "TRUST", "NOTE"],
+            rows: self.workers.iter().map(|it| worker(it, agent)).collect(),
+        };
+        let tasks = Table {
+            caption: self.tasks_in_words(),
+            header: &["TASK", "SKILL", "STATE", "WORKER", "AGE", "NOTE"],
+            rows: self.tasks.iter().map(|it| task(it, agent)).collect(),
+        };
+        let all = [locks, votes, workers, tasks];
+        all.into_iter().filter(|table| table.caption.is_some() || !table.rows.is_empty()).collect()
+    }
+
+    fn workers_in_words(&self, agent: &Info) -> Option<String> {
+        let each = || self.workers.iter().map(|worker| BusySlots::of(worker, agent));
+        let busy = BusySlots { slots: each().map(|it| it.slots).sum(), is_exact: each().all(|it| it.is_exact) };
+        let legend = if busy.is_exact { String::new() } else { format!(" ({})", BusySlots::LEGEND) };
+        let workers = count(self.workers.len(), "worker");
+        let slots = count(self.workers.iter().map(|worker| worker.slots as usize).sum(), "slot");
+        (!self.workers.is_empty()).then(|| format!("{workers} with {slots}, {busy} busy{legend}"))
+    }
+
+    fn tasks_in_words(&self) -> Option<String> {
+        let [waiting, running, copies, ended] =
+            ["waiting", "running", "copies", "ended"].map(|name| self.task_counts[name].as_u64());
+        let all =
+            format!("{} waiting, {} running, {} kept for other members, {} ended", waiting?, running?, copies?, ended?);
+        let more = if self.more_tasks > 0 { format!("; {} not listed", self.more_tasks) } else { String::new() };
+        (!self.tasks.is_empty()).then(|| all + &more)
     }
 }
 
@@ -62,31 +122,42 @@ fn lock(lock: &Lock) -> Vec<String> {
 
 fn vote(it: &Decision) -> Vec<String> {
     let count = |choice| it.votes.iter().filter(|ballot| ballot.vote == Some(choice)).count().to_string();
-    vec![it.id.to_string(), count(Choice::Yes), count(Choice::No), it.needed.to_string(), cut(&it.text)]
+    vec![it.id.to_string(), count(Choice::Yes), count(Choice::No), it.needed.to_string(), cut(&it.text, MAX_CELL)]
 }
 
-fn worker(it: &Worker) -> Vec<String> {
+fn worker(it: &Worker, agent: &Info) -> Vec<String> {
     let notes = [(it.avoided, "avoided"), (it.hot, "hot"), (it.rests_ms > 0, "rests")];
-    let notes = notes.iter().filter(|(holds, _)| *holds).map(|(_, note)| *note).collect::<Vec<_>>().join(", ");
-    vec![it.name.clone(), cut(&it.can.join(",")), it.slots.to_string(), format!("{:.2}", it.trust), notes]
+    vec![
+        it.name.clone(),
+        cut(&it.can.join(","), MAX_CELL),
+        it.slots.to_string(),
+        BusySlots::of(it, agent).to_string(),
+        format!("{:.2}", it.trust),
+        notes.iter().filter(|(holds, _)| *holds).map(|(_, note)| *note).collect::<Vec<_>>().join(", "),
+    ]
 }
 
-fn task(it: &Task) -> Vec<String> {
-    let (age, note) = (format!("{} s", it.age_ms / 1000), it.why.as_ref().or(it.progress.as_ref()));
-    vec![
-        it.task.clone(),
-        it.can.clone(),
-        it.state.to_string(),
-        or_dash(it.worker.as_ref()),
-        age,
-        note.map_or_else(String::new, |it| cut(it)),
-    ]
+fn task(it: &Task, agent: &Info) -> Vec<String> {
+    // Only the owner knows whether an unfinished task has started.
+    let kept_for = it.owner.as_ref().filter(|owner| **owner != agent.name && !it.state.has_ended());
+    let state = if kept_for.is_some() { "copy".into() } else { it.state.to_string() };
+    let note = match kept_for {
+        Some(owner) => format!("kept for {owner}"),
+        None => it.why.as_ref().or(it.progress.as_ref()).map(|note| cut(note, MAX_NOTE)).unwrap_or_default(),
+    };
+    vec![it.task.clone(), it.can.clone(), state, or_dash(it.worker.as_ref()), format!("{} s", it.age_ms / 1000), note]
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 fn or_dash(text: Option<&String>) -> String {
     text.map_or_else(|| "-".into(), Clone::clone)
 }
 
-fn cut(text: &str) -> String {
-    text.char_indices().nth(60).map_or_else(|| text.into(), |(end, _)| format!("{}…", &text[..end]))
+/// Shortens a text, and drops the line ends that `echo` and editors add.
+fn cut(text: &str, most: usize) -> String {
+    let text = text.trim_end_matches(['\r', '\n']);
+    text.char_indices().nth(most).map_or_else(|| text.into(), |(end, _)| format!("{}…", &text[..end]))
 }

@@ -1,13 +1,13 @@
 //! Sums samples of the agent up by the hour. It has no I/O and no clock.
 
-use gossip_api::{Counters, PastProblem, Period, Report};
+use gossip_api::{Counters, Period, Report};
+
+use super::problems::{Problems, Sighting};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// Time after the start in which the agent may not know the other members yet.
 const JOINING_MS: u64 = 5000;
-/// Maximum number of problems that are kept. The counter `problems` has all.
-const MAX_PROBLEMS: usize = 100;
 
 /// One look at the agent.
 pub(super) struct Sample {
@@ -16,32 +16,31 @@ pub(super) struct Sample {
     pub(super) uptime_ms: u64,
     pub(super) alive: usize,
     /// Counters that only grow while the agent runs.
-    pub(super) counters: Vec<(&'static str, u64)>,
-    /// The present problems, with their beginning.
-    pub(super) problems: Vec<PastProblem>,
+    pub(super) counters: Counters,
+    pub(super) problems: Vec<Sighting>,
 }
 
 pub(super) struct History {
     hours: Vec<Period>,
-    problems: Vec<PastProblem>,
+    problems: Problems,
     /// The previous sample of this run.
     last: Option<Sample>,
 }
 
 impl History {
     /// Goes on from the last report of an earlier run.
-    pub(super) fn new(Report { hours, mut problems, .. }: Report) -> Self {
-        problems.iter_mut().for_each(|problem| problem.open = false);
-        Self { hours, problems, last: None }
+    pub(super) fn new(Report { hours, problems, .. }: Report) -> Self {
+        Self { hours, problems: Problems::new(problems), last: None }
     }
 
     pub(super) fn add(&mut self, mut sample: Sample) {
         let now = sample.unix_ms;
         // Hours that lie ahead are those of a clock that was wrong.
         self.hours.retain(|hour| hour.from_ms <= now && now - hour.from_ms < DAY_MS + HOUR_MS);
-        self.problems.retain(|problem| problem.open || (problem.to_ms <= now && now - problem.to_ms < DAY_MS));
-        let (is_troubled, alive) = (!sample.problems.is_empty(), sample.alive);
-        let begun = self.follow(now, std::mem::take(&mut sample.problems));
+        self.problems.keep_last(now, DAY_MS);
+        let is_troubled = !sample.problems.is_empty();
+        let alive = sample.alive;
+        let begun = self.problems.follow(now, std::mem::take(&mut sample.problems));
         if self.hours.last().is_none_or(|hour| hour.from_ms / HOUR_MS != now / HOUR_MS) {
             self.hours.push(Period { from_ms: now, least_alive: usize::MAX, ..Period::default() });
         }
@@ -52,33 +51,12 @@ impl History {
             step.running_ms = sample.uptime_ms.saturating_sub(last.uptime_ms);
             step.troubled_ms = if is_troubled { step.running_ms } else { 0 };
             for (name, count) in &sample.counters {
-                let before = last.counters.iter().find(|(other, _)| other == name).map_or(*count, |(_, it)| *it);
-                step.counts.insert((*name).into(), count.saturating_sub(before));
+                let before = last.counters.get(name).unwrap_or(count);
+                step.counts.insert(name.clone(), count.saturating_sub(*before));
             }
         }
         self.hours.last_mut().into_iter().for_each(|hour| merge(hour, &step));
         self.last = Some(sample);
-    }
-
-    /// Ends, prolongs and begins problems. Returns the number of new ones.
-    fn follow(&mut self, now: u64, mut present: Vec<PastProblem>) -> u64 {
-        for known in self.problems.iter_mut().filter(|known| known.open) {
-            match present.iter().position(|problem| problem.kind == known.kind).map(|at| present.remove(at)) {
-                Some(PastProblem { problem, failure, .. }) => {
-                    (known.problem, known.failure, known.to_ms) = (problem, known.failure || failure, now);
-                }
-                None => known.open = false,
-            }
-        }
-        let begun = present.len() as u64;
-        self.problems.extend(present.into_iter().map(|problem| PastProblem { to_ms: now, open: true, ..problem }));
-        let mut excess = self.problems.len().saturating_sub(MAX_PROBLEMS);
-        self.problems.retain(|problem| {
-            let is_dropped = excess > 0 && !problem.open;
-            excess -= usize::from(is_dropped);
-            !is_dropped
-        });
-        begun
     }
 
     pub(super) fn report(&self, name: &str) -> Report {
@@ -87,7 +65,7 @@ impl History {
         let mut total = hours.first().cloned().unwrap_or_default();
         hours.iter().skip(1).for_each(|hour| merge(&mut total, hour));
         let now_ms = self.last.as_ref().map_or(0, |last| last.unix_ms);
-        Report { name: name.into(), now_ms, total, hours, problems: self.problems.clone() }
+        Report { name: name.into(), now_ms, total, hours, problems: self.problems.list() }
     }
 }
 
@@ -110,11 +88,11 @@ mod tests {
     use super::*;
 
     /// A sample after some minutes, of an agent that sends one byte a minute.
-    fn sample(minute: u64, alive: usize, problems: &[&str]) -> Sample {
+    fn sample(minute: u64, alive: usize, problems: &[&'static str]) -> Sample {
         let (uptime_ms, unix_ms) = (minute * 60_000, 1000 * DAY_MS + minute * 60_000);
-        let problem = |kind: &&str| PastProblem { kind: (*kind).into(), from_ms: unix_ms, ..PastProblem::default() };
+        let problem = |kind: &&'static str| Sighting { kind, from_ms: unix_ms, ..Sighting::default() };
         let problems = problems.iter().map(problem).collect();
-        Sample { unix_ms, uptime_ms, alive, counters: vec![("bytes_sent", 500 + minute)], problems }
+        Sample { unix_ms, uptime_ms, alive, counters: [("bytes_sent".into(), 500 + minute)].into(), problems }
     }
 
     #[test]
@@ -146,7 +124,7 @@ mod tests {
         let mut history = History::new(Report::default());
         (0..1000).for_each(|minute| history.add(sample(minute, 3, &["disk", "down"][..1 + minute as usize % 2])));
         let report = history.report("a");
-        assert_eq!((report.problems.len(), report.total.counts["problems"]), (MAX_PROBLEMS, 501));
+        assert_eq!((report.problems.len(), report.total.counts["problems"]), (100, 501));
         assert_eq!(report.problems[0].kind, "disk");
         history.add(Sample { unix_ms: sample(90, 3, &[]).unix_ms, ..sample(1000, 3, &[]) });
         assert_eq!(history.report("a").hours.len(), 2);

@@ -1,16 +1,18 @@
 //! Records the last 24 hours for `gossip report`. With a data directory they survive a restart.
 
 mod history;
+mod problems;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use gossip_api::{PastProblem, Report, millis};
+use gossip_api::{Counters, Report, millis};
 use gossip_core::Status;
 use gossip_mesh::Mesh;
-use gossip_mesh::health::Kind;
+use gossip_mesh::health::{Kind, Problem};
 use history::{History, Sample};
+use problems::{Severity, Sighting};
 
 /// Time between two samples. A shorter problem may be missed.
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
@@ -75,18 +77,31 @@ impl Recorder {
             Kind::Joining => self.started.elapsed() >= SAMPLE_EVERY,
             kind => !matches!(kind, Kind::Draining | Kind::Stopped),
         });
+        let counters = self.counters();
+        self.mesh.handle().inspect(|node, now| {
+            let sighting = |problem: Problem| Sighting {
+                kind: problem.kind.name(),
+                text: problem.message,
+                severity: Severity { is_failure: problem.is_failure, extent: problem.extent },
+                from_ms: unix_ms.saturating_sub(problem.since.map_or(0, |since| millis(now.since(since)))),
+            };
+            Sample {
+                unix_ms,
+                uptime_ms: millis(self.started.elapsed()),
+                alive: node.members().iter().filter(|member| member.status == Status::Alive).count(),
+                counters,
+                problems: problems.into_iter().map(sighting).collect(),
+            }
+        })
+    }
+
+    fn counters(&self) -> Counters {
         let tasks = self.mesh.task_queue().inspect(|view| *view.tasks().counters());
         let height = self.mesh.committee().inspect(|layer, _| layer.moment().height);
-        self.mesh.handle().inspect(|node, now| {
-            let past = |it: gossip_mesh::health::Problem| PastProblem {
-                kind: it.kind.name().into(),
-                problem: it.message,
-                failure: it.is_failure,
-                from_ms: unix_ms.saturating_sub(it.since.map_or(0, |since| millis(now.since(since)))),
-                ..PastProblem::default()
-            };
+        let seat = self.mesh.committee().inspect(|layer, _| layer.stats().clone());
+        let counts = self.mesh.handle().inspect(|node, _| {
             let stats = node.stats();
-            let mut counters = vec![
+            [
                 ("bytes_sent", stats.bytes_sent),
                 ("bytes_received", stats.bytes_received),
                 ("suspicions", stats.suspicions),
@@ -101,17 +116,24 @@ impl Recorder {
                 ("tasks_not_done", tasks.failed + tasks.lost + tasks.expired),
                 ("tasks_repeated", tasks.again),
                 ("tasks_started", tasks.started),
-            ];
-            counters.extend((height > 0).then_some(("decisions", height)));
-            Sample {
-                unix_ms,
-                uptime_ms: millis(self.started.elapsed()),
-                alive: node.members().iter().filter(|member| member.status == Status::Alive).count(),
-                counters,
-                problems: problems.into_iter().map(past).collect(),
-            }
-        })
+            ]
+        });
+
+        let mut counters: Counters = counts.into_iter().map(|(name, count)| (name.into(), count)).collect();
+        counters.extend((height > 0).then(|| ("decisions".into(), height)));
+        let task_limits = gossip_tasks::Counters::LIMITS.into_iter().zip(tasks.done_within);
+        add_times(&mut counters, "task_time", tasks.done, tasks.done_time, task_limits);
+        let decision_limits = gossip_committee::Stats::LIMITS.into_iter().zip(seat.within);
+        add_times(&mut counters, "decision_time", seat.decisions, seat.time, decision_limits);
+        counters
     }
+}
+
+/// Adds a histogram as counters, which can be summed over hours. `within` has the count for each limit in milliseconds.
+fn add_times(counters: &mut Counters, name: &str, count: u64, sum: Duration, within: impl Iterator<Item = (u64, u64)>) {
+    counters.insert(format!("{name}_count"), count);
+    counters.insert(format!("{name}_sum_us"), u64::try_from(sum.as_micros()).unwrap_or(u64::MAX));
+    counters.extend(within.map(|(limit, count)| (format!("{name}_within_ms_{limit}"), count)));
 }
 
 /// Reads the report of the last run. Nothing depends on it, so damage does not keep the agent from starting.

@@ -14,14 +14,18 @@ mod sender;
 mod submit;
 mod trust;
 mod work;
+mod workers;
 
-use gossip_api::{CancelTask, ListTasks, ListWorkers, ReportProgress, RetryTask, ShowTask, Task, Worker};
+use gossip_api::{CancelTask, ListTasks, ReportProgress, RetryTask, ShowTask, Task};
 
 pub(super) use batch::batch;
 pub(super) use card::card;
 pub(super) use submit::submit;
 pub(super) use trust::{owners, trust};
 pub(super) use work::work;
+#[cfg(feature = "top")]
+pub(crate) use workers::BusySlots;
+pub(super) use workers::workers;
 
 use self::result::{seconds, show_result, warn_of_copies};
 use super::http::Client;
@@ -41,21 +45,6 @@ pub(super) async fn list(client: &Client, args: TasksArgs, json: bool) -> Result
             output::note(&format!("{} more; --limit shows them", answer.more));
         }
         Ok(())
-    })
-}
-
-pub(super) async fn workers(client: &Client, json: bool) -> Result<(), Failure> {
-    let row = |Worker { name, can, slots, done, failed, lost, typical_ms, rests_ms, avoided, hot, .. }| {
-        let [done, failed, lost] = [done, failed, lost].map(|count| format!("{count:.0}"));
-        let rest = (rests_ms > 0).then(|| format!("rests for {} after failures", seconds(rests_ms)));
-        let notes = [rest.as_deref(), avoided.then_some("avoided: see `gossip trust`"), hot.then_some("hot")];
-        let rest = notes.into_iter().flatten().collect::<Vec<_>>().join("; ");
-        vec![name, can.join(","), slots.to_string(), done, failed, lost, typical_ms.map_or("-".into(), seconds), rest]
-    };
-    client.call(&ListWorkers).await?.show(json, |answer| {
-        let rows: Vec<Vec<String>> = answer.workers.iter().cloned().map(row).collect();
-        let header = ["NAME", "CAN", "SLOTS", "DONE", "FAILED", "LOST", "TYPICAL", ""];
-        output::table(&header, &["SLOTS", "DONE", "FAILED", "LOST", "TYPICAL"], &rows)
     })
 }
 
