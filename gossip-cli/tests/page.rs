@@ -88,6 +88,11 @@ impl Browser {
         self.call("POST", "/url", &json!({ "url": url }));
     }
 
+    /// Sends a command that changes the emulated device.
+    fn emulate(&self, command: &str, parameters: &Value) {
+        self.call("POST", "/goog/cdp/execute", &json!({ "cmd": format!("Emulation.{command}"), "params": parameters }));
+    }
+
     /// Runs a script in the page, which returns a value.
     fn run(&self, script: &str) -> Value {
         self.call("POST", "/execute/sync", &json!({ "script": script, "args": [] }))
@@ -181,4 +186,44 @@ fn the_page_works_on_the_read_only_port_and_with_a_token() {
     browser.wait("document.getElementById('verdict').textContent === 'All 1 member alive'");
     agent.run(&["set", "k", "v"]).ok();
     browser.wait("document.getElementById('events').textContent.includes('k = v')");
+}
+
+#[test]
+fn the_page_agrees_with_top_and_breaks_no_word() {
+    let Some(browser) = Browser::start() else { return };
+    let site = Site::new();
+    let agent = site.start("web-1", &["--http", "127.0.0.1:0"]);
+    let join = ["--join", agent.addr()];
+    let other = site.start("worker-pool-7f9c", &[&join[..], &["--tag", "zone=eu-central-1"]].concat());
+    let _third = site.start("cache-frankfurt-11", &join);
+    agent.wait_for_alive(&["worker-pool-7f9c", "cache-frankfurt-11"]);
+    other.wait_for_alive(&["web-1", "cache-frankfurt-11"]);
+    agent.run(&["committee", "web-1"]).ok();
+    agent.run_with_input(&["propose", "-"], "restart all web-servers\n").ok();
+    let _worker = other.stream_of_text(&["work", "--can", "slow", "--slots", "2", "--", "tail", "-f", "/dev/null"]);
+    agent.run(&["submit", "--can", "slow", "--text", "x"]).ok();
+    agent.run(&["submit", "--can", "nobody-can-this", "--text", "x"]).ok();
+    other.run(&["submit", "--can", "fly", "--text", "x"]).ok();
+
+    browser.open(&agent);
+    for line in ["1 waiting, 1 running, 1 kept for other members, 0 ended", "1 worker with 2 slots, 1+ busy"] {
+        browser.wait(&format!("document.querySelector('main').textContent.includes('{line}')"));
+        assert!(agent.run(&["top"]).ok().stdout.contains(line), "{line}");
+    }
+    agent.poll("the same number of keys", |agent| {
+        let keys = format!(" {} key", agent.ask(&["top"])["status"]["keys"]);
+        browser.run("return document.getElementById('problems').textContent").as_str()?.contains(&keys).then_some(())
+    });
+    browser.wait("document.querySelector('#votes-rows th')?.textContent === 'restart all web-servers'");
+    browser.wait("document.querySelector('#tasks-rows .copy') && document.querySelector('#map .zone')");
+
+    // The dots of the map must not be on their way while they are measured.
+    browser
+        .emulate("setEmulatedMedia", &json!({ "features": [{ "name": "prefers-reduced-motion", "value": "reduce" }] }));
+    for width in [390, 1360] {
+        let screen = json!({ "width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false });
+        browser.emulate("setDeviceMetricsOverride", &screen);
+        browser.run("dispatchEvent(new Event('resize'))");
+        assert_eq!(browser.run(include_str!("page/layout.js")), json!([]), "at {width} px");
+    }
 }

@@ -41,7 +41,7 @@ function listMembers(members, find, origin, choose) {
     ({ down: 0, suspect: 1, alive: member.lag ? 2 : 3, left: 4 })[member.status] ?? 3;
   found.sort((a, b) => rank(a) - rank(b) || order(a.name, b.name) || order(a.id, b.id));
   const focused = document.activeElement?.getAttribute("data-id");
-  the("rows").replaceChildren(...found.slice(0, ROWS).map((member) => memberRow(member, origin, choose)));
+  setRows("rows", found.slice(0, ROWS).map((member) => memberRow(member, origin, choose)));
   // A new row replaces the old one, and must keep the focus.
   if (focused) the("rows").querySelector(`[data-id="${CSS.escape(focused)}"]`)?.focus();
   the("more").textContent = found.length > ROWS ? `${ROWS} of ${found.length} members; a search narrows the list.` : "";
@@ -61,17 +61,17 @@ function memberRow(member, origin, choose) {
   const tags = Object.entries(member.tags).filter(([key]) => key !== "zone");
   const labels = tags.map(([key, value]) => make("span", "tag", shown(`${key}=${value}`, 40)));
   const zone = zoneOf(member) ? [make("span", "tag zone", shown(zoneOf(member), 40))] : [];
+  const lacks = lackOf(member).split(/(?<=,) /).flatMap((part, at) => [at ? " " : "", make("span", "word", part)]);
   const status = make("span", `status ${member.status}`, make("i", `mark ${member.status}`), member.status);
   return make(
     "tr",
     member.status,
     make("th", "", button),
-    make("td", "", status),
+    make("td", "plain", status),
     make("td", "number", member.local ? "" : milliseconds(live(member) ? member.rtt : undefined)),
-    make("td", member.lag ? "lacking" : "", lackOf(member)),
+    make("td", member.lag ? "lacking" : "", ...lacks),
     make("td", member.route ? "relayed" : "soft", routeOf(member)),
-    make("td", "wide", ...zone, ...labels),
-    make("td", "wide", shown(member.addr)),
+    make("td", "plain", shown(member.addr), " ", ...zone, ...labels),
   );
 }
 
@@ -87,7 +87,7 @@ function listDifferences(members) {
       return make("tr", "", make("th", "", shown(key)), make("td", "", shown(member.name, 40)), make("td", "", difference));
     }),
   );
-  the("differences").replaceChildren(...rows.slice(0, ROWS));
+  setRows("differences", rows.slice(0, ROWS));
   the("differing").hidden = !rows.length;
   the("compared").textContent = lacking.length
     ? `${count(lacking.length, "live member")} lacking writes${readOnly ? "" : ": comparing the keys, which also exchanges them"}.`
@@ -112,12 +112,12 @@ function addEvent(kind, text) {
  */
 function described(event) {
   const said = (/** @type {string} */ name) =>
-    shown(event[name] ?? (event[`${name}_hex`] ? `0x${event[`${name}_hex`]}` : ""), 80);
+    prose(event[name] ?? (event[`${name}_hex`] ? `0x${event[`${name}_hex`]}` : ""), 80);
   switch (event.event) {
     case "member":
       return `${said("name")} ${said("change")}, ${said("addr")}`;
     case "key":
-      return event.deleted ? `${said("key")} deleted` : `${said("key")} = ${shown(valueOf(event), 80)}`;
+      return event.deleted ? `${shown(event.key, 80)} deleted` : `${shown(event.key, 80)} = ${prose(valueOf(event), 80)}`;
     case "message":
       return `${said("from")} to ${said("topic")}: ${said("payload")}`;
     case "partition":

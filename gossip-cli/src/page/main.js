@@ -17,8 +17,6 @@ const state = {
   origin: "",
   /** Number of comparisons. */
   turn: 0,
-  /** @type {{reachable: number, roster: number} | undefined} */
-  partition: undefined,
   /** Time of the last answer, and of the last list of members. */
   answered: 0,
   listed: 0,
@@ -29,7 +27,7 @@ async function sample() {
   [state.info, state.status] = await Promise.all([ask("/v1/info"), ask("/v1/status")]);
   state.answered = Date.now();
   addRates(state.info);
-  if (readOnly || Date.now() - state.listed > REREAD) {
+  if (readOnly || isListOld()) {
     state.listed = Date.now();
     state.members = (await ask("/v1/members", { all: "true" })).members;
   }
@@ -44,6 +42,13 @@ async function sample() {
     member.lag = lags.get(member.name);
     member.relay = names.get(member.route?.via);
   }
+}
+
+/** Whether the list of members is due, or differs from the numbers in the status. */
+function isListOld() {
+  const listed = (/** @type {string} */ status) => state.members.filter((member) => member.status === status).length;
+  const differs = Object.entries(state.status.members).some(([status, number]) => listed(status) !== number);
+  return differs || Date.now() - state.listed > REREAD;
 }
 
 /** Compares the keys with the members that lack writes, one after the other. A suspect member would not answer. */
@@ -64,13 +69,8 @@ function withCommands(text) {
 
 /** Lists the problems, each with the next step. */
 function problems() {
-  const { status, partition } = state;
   /** @type {{problem: string, next: string}[]} */
-  const found = [...status.problems];
-  if (partition) {
-    const problem = `partition: ${partition.reachable} of ${count(partition.roster, "member")} are reachable`;
-    found.unshift({ problem, next: "`gossip reachability` shows the links that do not work" });
-  }
+  const found = state.status.problems;
   return found.map(({ problem, next }) => make("li", "", make("b", "", shown(problem, 400)), " – ", ...withCommands(next)));
 }
 
@@ -92,22 +92,13 @@ function show() {
   the("health").className = lost || found.length ? "bad" : "good";
   const verdict = alive === all ? `All ${count(all, "member")} alive` : `${alive} of ${count(all, "member")} alive`;
   setText("verdict", lost ? "The agent does not answer" : verdict);
-  const writes = holding === known ? "All of them have all writes" : `${holding} of ${known} have all writes`;
-  const summary = make("li", "", `${writes}, ${count(info.kv.entries, "key")}`);
+  const writes = `${holding} of ${known} have all writes`;
+  const summary = make("li", "", `${writes}, ${count(state.status.keys, "key")}`);
   the("problems").replaceChildren(...found, summary);
   chooseFrom(members.filter(live), origin);
   drawMap(members, origin, choose);
   listMembers(members, the("find").value, origin, choose);
   listDifferences(members);
-}
-
-/**
- * Changes a text only if it differs, so that a screen reader does not repeat it.
- * @param {string} id
- * @param {string} text
- */
-function setText(id, text) {
-  if (the(id).textContent !== text) the(id).textContent = text;
 }
 
 /**
@@ -140,8 +131,6 @@ function take(event) {
   if (event.event === "start") return;
   if (event.event === "message") seen.messages += 1;
   if (event.event === "member") state.listed = 0;
-  if (event.event === "partition") state.partition = event;
-  if (event.event === "healed") state.partition = undefined;
   addEvent(event.event, described(event));
 }
 
@@ -161,6 +150,7 @@ async function repeat(work, ms) {
 
 the("origin").addEventListener("change", () => choose(the("origin").value));
 the("find").addEventListener("input", show);
+addEventListener("resize", show);
 the("pause").addEventListener("click", () => {
   const paused = the("pause").getAttribute("aria-pressed") !== "true";
   the("pause").setAttribute("aria-pressed", String(paused));

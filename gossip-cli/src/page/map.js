@@ -14,6 +14,11 @@ const INNER = 56;
 const OUTER = 236;
 /** Radius of members without a round-trip time, such as those that are down. */
 const BEYOND = 268;
+/** Radius that the names of members stay within, and that of the names of zones. */
+const NAMES_END = 288;
+const ZONE_NAMES = 306;
+/** Maximum length of a label. */
+const LABEL = 24;
 /** Maximum number of members with a name and a line beside them. */
 const NAMED = 48;
 
@@ -85,14 +90,28 @@ function placeDot(layer, { member, angle, x, y }, named, choose) {
   dot.style.transform = `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px)`;
   const [shape, text, title] = dot.children;
   shape.setAttribute("d", SHAPES[member.status] ?? SHAPES.alive);
-  // Outside there is no room for the name, so it stands nearer to the centre than the dot.
-  const side = Math.hypot(x, y) > OUTER ? -Math.cos(angle) : Math.cos(angle);
-  const [right, left] = [side > 0.25, side < -0.25];
-  text.setAttribute("text-anchor", right ? "start" : left ? "end" : "middle");
-  text.setAttribute("x", right ? "12" : left ? "-12" : "0");
-  text.setAttribute("y", right || left ? "4" : Math.sin(angle) < 0 ? "-13" : "21");
-  text.textContent = named || !live(member) ? shown(member.name, 16) : "";
+  text.textContent = named || !live(member) ? shown(member.name, LABEL) : "";
+  if (text.textContent) placeName(/** @type {SVGTextElement} */ (text), angle, x, y);
   title.textContent = `${shown(member.name)}: ${member.status}, ${milliseconds(member.rtt)}, lacks ${lackOf(member)}`;
+}
+
+/**
+ * Puts a name on the outer side of its dot. If it would reach the zones there, it stands above or below the dot.
+ * @param {SVGTextElement} text
+ * @param {number} angle
+ * @param {number} x
+ * @param {number} y
+ */
+function placeName(text, angle, x, y) {
+  const width = text.getComputedTextLength();
+  const beside = Math.sign(Math.cos(angle)) * (12 + width / 2);
+  const fitsBeside = Math.abs(Math.cos(angle)) > 0.25 && Math.hypot(Math.abs(x) + 12 + width, y) < NAMES_END;
+  const room = Math.max(0, Math.sqrt(NAMES_END ** 2 - y ** 2) - width / 2);
+  const inwards = Math.min(Math.max(x, -room), room) - x;
+  const isOutside = Math.hypot(x, y) > OUTER;
+  const isAbove = Math.sin(angle) < 0 !== isOutside;
+  text.setAttribute("x", (fitsBeside ? beside : inwards).toFixed(1));
+  text.setAttribute("y", fitsBeside ? "4" : isAbove ? "-13" : "24");
 }
 
 /** Each status has its own shape, so that colour is not needed to see it. */
@@ -125,8 +144,11 @@ function zones(places) {
     const point = (/** @type {number} */ angle) => `${292 * Math.cos(angle)},${292 * Math.sin(angle)}`;
     const middle = (from + to) / 2;
     const path = `M${point(from)}A292,292 0 ${to - from > Math.PI ? 1 : 0} 1 ${point(to)}`;
-    const at = { class: "zone", x: 306 * Math.cos(middle), y: 306 * Math.sin(middle) + 4 };
-    return [draw("path", { class: "arc", d: path }), draw("text", at, shown(name || "no zone", 10))];
+    // The name follows the arc, and is upright in the lower half, too.
+    const isBelow = Math.sin(middle) > 0;
+    const turn = (middle * 180) / Math.PI + (isBelow ? -90 : 90);
+    const at = { class: "zone", transform: `rotate(${turn}) translate(0, ${isBelow ? ZONE_NAMES : -ZONE_NAMES})` };
+    return [draw("path", { class: "arc", d: path }), draw("text", at, shown(name || "no zone", LABEL))];
   });
 }
 

@@ -9,7 +9,71 @@
 function shown(text, most = 120) {
   const whole = String(text ?? "");
   const cut = whole.length > most ? whole.slice(0, most) + "…" : whole;
-  return cut.replace(/[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu, (c) => `\\u{${(c.codePointAt(0) ?? 0).toString(16)}}`);
+  return cut.replace(/[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu, escaped);
+}
+
+/**
+ * Escapes a character in the way of the commands.
+ * @param {string} character
+ * @returns {string}
+ */
+function escaped(character) {
+  const usual = { "\n": "\\n", "\r": "\\r", "\t": "\\t" }[character];
+  return usual ?? `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
+}
+
+/**
+ * Shows a free text, such as a proposal, without the line ends that `echo` and editors add.
+ * @param {unknown} text
+ * @param {number} [most] maximum length
+ * @returns {string}
+ */
+function prose(text, most) {
+  const whole = String(text ?? "");
+  let end = whole.length;
+  while (end > 0 && "\r\n".includes(whole[end - 1])) end -= 1;
+  return shown(whole.slice(0, end), most);
+}
+
+/**
+ * Keeps words such as `web-1` and `--why` in one piece. A browser would end a line after their punctuation.
+ * @param {string | Node} content
+ * @returns {(string | Node)[]}
+ */
+function unbroken(content) {
+  if (typeof content !== "string") return [content];
+  return content.split(/( +)/).map((word) => {
+    if (!/[^\w ]./u.test(word)) return word;
+    const span = document.createElement("span");
+    span.className = "word";
+    span.textContent = word;
+    return span;
+  });
+}
+
+/**
+ * Changes a text only if it differs, so that a screen reader does not repeat it.
+ * @param {string} id
+ * @param {string} text
+ */
+function setText(id, text) {
+  if (the(id).textContent !== text) the(id).replaceChildren(...unbroken(text));
+}
+
+/**
+ * Replaces the rows of a table. Each cell gets the name of its column, which a narrow screen shows in place of the head.
+ * @param {string} id of the table's body
+ * @param {HTMLElement[]} rows
+ */
+function setRows(id, rows) {
+  const columns = [...the(id).parentElement.tHead.rows[0].cells].map((cell) => cell.textContent);
+  for (const row of rows) {
+    for (const [at, cell] of [...row.children].entries()) {
+      cell.setAttribute("data-column", columns[at]);
+      cell.classList.toggle("blank", ["", "–"].includes(cell.textContent ?? ""));
+    }
+  }
+  the(id).replaceChildren(...rows);
 }
 
 /**
@@ -31,7 +95,7 @@ function the(id) {
 function make(tag, kind, ...content) {
   const element = document.createElement(tag);
   if (kind) element.className = kind;
-  element.append(...content);
+  element.append(...content.flatMap(unbroken));
   return element;
 }
 

@@ -6,16 +6,42 @@ const TASKS = 50;
 /** Reads and shows tasks and workers. */
 async function sampleTasks() {
   if (readOnly) return;
-  const [{ tasks, more }, { workers }] = await Promise.all([
+  const [info, { tasks, more, counts }, { workers }] = await Promise.all([
+    ask("/v1/info"),
     ask("/v1/tasks", { all: "true", limit: String(TASKS) }),
     ask("/v1/tasks/workers"),
   ]);
-  const { submitted = 0, done = 0, waiting = 0, running = 0 } = state.info?.tasks ?? {};
-  const here = `Here: ${submitted} submitted, ${done} done, ${waiting} waiting, ${running} running.`;
-  fill("tasks", tasks.map(taskRow), more ? `${here} ${more} more are not listed.` : here);
+  const taskRows = tasks.map((/** @type {any} */ task) => taskRow(task, info.name));
+  fill("tasks", taskRows, `${tasksInWords(counts)}${more ? `; ${more} not listed` : ""}.`);
+
+  for (const worker of workers) worker.busy = busySlots(worker, info);
   workers.sort((/** @type {any} */ a, /** @type {any} */ b) => a.trust - b.trust || order(a.name, b.name));
-  const slots = workers.reduce((/** @type {number} */ sum, /** @type {any} */ worker) => sum + worker.slots, 0);
-  fill("workers", workers.slice(0, ROWS).map(workerRow), `${count(workers.length, "worker")} with ${count(slots, "slot")}, the least trusted first.`);
+  fill("workers", workers.slice(0, ROWS).map(workerRow), `${workersInWords(workers)}. The least trusted come first.`);
+}
+
+/** @param {{waiting: number, running: number, copies: number, ended: number}} counts */
+function tasksInWords({ waiting, running, copies, ended }) {
+  return `${waiting} waiting, ${running} running, ${copies} kept for other members, ${ended} ended`;
+}
+
+/**
+ * Counts the busy slots of a worker. An agent knows all runs of its own worker, and elsewhere only those of its own tasks.
+ * @param {any} worker
+ * @param {any} info
+ */
+function busySlots(worker, info) {
+  const isLocal = worker.id === info.id;
+  const slots = Math.min(isLocal ? info.tasks.running : worker.running, worker.slots);
+  return { slots, isExact: isLocal || slots === worker.slots };
+}
+
+/** @param {any[]} workers */
+function workersInWords(workers) {
+  const slots = workers.reduce((sum, worker) => sum + worker.slots, 0);
+  const busy = workers.reduce((sum, worker) => sum + worker.busy.slots, 0);
+  const all = `${count(workers.length, "worker")} with ${count(slots, "slot")}`;
+  if (workers.every((worker) => worker.busy.isExact)) return `${all}, ${busy} busy`;
+  return `${all}, ${busy}+ busy (+: tasks of other members may run there, too)`;
 }
 
 /** Reads and shows locks and open votes. Without a majority these answers may take long, so they have their own turn. */
@@ -23,13 +49,22 @@ async function sampleCommittee() {
   if (readOnly) return;
   const { mode, members, spare } = await ask("/v1/committee");
   if (mode === "none") return;
-  const margin = mode === "normal" ? `${spare} more may fail` : "it has no majority, so this may be out of date";
-  const note = `The committee has ${count(members.filter((/** @type {any} */ it) => it.seat).length, "seat")}; ${margin}.`;
-  setText("locks-note", note);
-  const [{ locks }, { decisions }] = await Promise.all([ask("/v1/committee/locks"), ask("/v1/committee/decisions")]);
-  fill("locks", locks.slice(0, ROWS).map(lockRow), note, true);
-  const open = decisions.filter((/** @type {any} */ it) => it.outcome === "open");
-  fill("votes", open.slice(0, ROWS).map(voteRow), `${open.length} open, ${decisions.length - open.length} closed.`, true);
+  const margin = mode === "normal" ? `${spare} more may fail` : "this agent reaches no majority";
+  const seats = `The committee has ${count(members.filter((/** @type {any} */ it) => it.seat).length, "seat")}; ${margin}.`;
+
+  // After a failure the earlier rows stay, with the warning.
+  const unconfirmed = () => ({ stale: true });
+  const [held, proposed] = await Promise.all([
+    ask("/v1/committee/locks").catch(unconfirmed),
+    ask("/v1/committee/decisions").catch(unconfirmed),
+  ]);
+  const warning = (/** @type {any} */ answer) =>
+    answer.stale ? " This list may be out of date: no majority of the committee has confirmed it." : "";
+  const rowsOf = (/** @type {string} */ id) => [...the(`${id}-rows`).children];
+  fill("locks", held.locks?.slice(0, ROWS).map(lockRow) ?? rowsOf("locks"), seats + warning(held), true);
+  const open = proposed.decisions?.filter((/** @type {any} */ it) => it.outcome === "open");
+  const numbers = open ? `${open.length} open, ${proposed.decisions.length - open.length} closed.` : "";
+  fill("votes", open?.slice(0, ROWS).map(voteRow) ?? rowsOf("votes"), numbers + warning(proposed), true);
 }
 
 /**
@@ -41,22 +76,29 @@ async function sampleCommittee() {
  */
 function fill(id, rows, note, always = false) {
   if (rows.length || always) the(id).hidden = false;
-  the(`${id}-rows`).replaceChildren(...rows);
+  setRows(`${id}-rows`, rows);
   the(`${id}-rows`).parentElement.hidden = !rows.length;
   setText(`${id}-note`, note);
 }
 
-/** @param {any} task */
-function taskRow(task) {
+/**
+ * @param {any} task
+ * @param {string} me the name of this agent
+ */
+function taskRow(task, me) {
   const seconds = Math.round(task.age_ms / 1000);
+  // Only the owner knows whether an unfinished task has started.
+  const isCopy = ["waiting", "running"].includes(task.state) && task.owner && task.owner !== me;
+  const status = isCopy ? "copy" : task.state;
+  const note = isCopy ? `kept for ${task.owner}` : (task.why ?? task.progress ?? (task.verdict ? `rated ${task.verdict}` : ""));
   const row = make(
     "tr",
     "",
     make("th", "", shown([task.can, ...(task.skills ?? [])].join(", "), 40)),
-    make("td", `state ${task.state}`, task.try > 1 ? `${task.state}, try ${task.try}` : task.state),
+    make("td", `plain state ${status}`, task.try > 1 ? `${status}, try ${task.try}` : status),
     make("td", "", shown(task.worker, 40)),
     make("td", "number", seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`),
-    make("td", "wide", shown(task.why ?? task.progress ?? (task.verdict ? `rated ${task.verdict}` : ""), 80)),
+    make("td", "plain", prose(note, 200)),
   );
   row.title = task.task;
   return row;
@@ -64,15 +106,16 @@ function taskRow(task) {
 
 /** @param {any} worker */
 function workerRow(worker) {
-  const notes = [worker.avoided && "avoided", worker.hot && "too hot for tasks", worker.rests_ms > 0 && "rests after failures"];
+  const notes = [worker.avoided && "avoided", worker.hot && "hot", worker.rests_ms > 0 && "rests after failures"];
   return make(
     "tr",
     "",
     make("th", "", shown(worker.name, 40)),
-    make("td", "", ...worker.can.map((/** @type {string} */ skill) => make("span", "tag", shown(skill, 40)))),
+    make("td", "plain", ...worker.can.map((/** @type {string} */ skill) => make("span", "tag", shown(skill, 40)))),
     make("td", "number", String(worker.slots)),
+    make("td", "number", `${worker.busy.slots}${worker.busy.isExact ? "" : "+"}`),
     make("td", "status", bar([[worker.trust, worker.avoided ? "no" : "yes"]]), worker.trust.toFixed(2)),
-    make("td", "wide", notes.filter(Boolean).join(", ")),
+    make("td", "plain", notes.filter(Boolean).join(", ")),
   );
 }
 
@@ -92,14 +135,16 @@ function lockRow(lock) {
 /** @param {any} decision */
 function voteRow({ id, text, needed, votes }) {
   const of = (/** @type {string | null} */ vote) => votes.filter((/** @type {any} */ it) => it.vote === vote);
-  const [yes, no] = [of("yes").length, of("no").length];
+  const yes = of("yes").length;
+  const no = of("no").length;
+  const tally = make("span", "word", `${yes} of ${needed} yes, ${no} no`);
   return make(
     "tr",
     "",
     make("td", "number", String(id)),
-    make("th", "", shown(text)),
-    make("td", "status", bar([[yes / votes.length, "yes"], [no / votes.length, "no"]]), `${yes} of ${needed} yes, ${no} no`),
-    make("td", "wide", shown(of(null).map((/** @type {any} */ it) => it.member).join(", "), 80)),
+    make("th", "", prose(text)),
+    make("td", "plain", bar([[yes / votes.length, "yes"], [no / votes.length, "no"]]), tally),
+    make("td", "", shown(of(null).map((/** @type {any} */ it) => it.member).join(", "), 80)),
   );
 }
 
