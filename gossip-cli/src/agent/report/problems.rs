@@ -43,7 +43,7 @@ impl Open {
         Self { from_ms, seen_ms: now, last: sighting.clone(), worst: sighting, worst_ms, has_varied: false }
     }
 
-    /// Whether the problem had mostly passed, and grows again. One member that stays down must not merge all later outages.
+    /// Whether the problem had mostly passed, and grows again. A member that stays down must not merge later outages.
     fn is_relapse(&self, sighting: &Sighting) -> bool {
         let last = self.last.severity.extent;
         let had_passed = (1..=self.worst.severity.extent / 2).contains(&last);
