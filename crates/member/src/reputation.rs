@@ -42,10 +42,19 @@ pub(crate) struct Reputation {
 }
 
 impl Reputation {
-    /// Reads all members, and this member's own opinions from before its restart.
+    /// Reads all members, the opinions of former ones, and this member's own opinions from before its restart.
     pub(crate) fn read_all<P: Peer>(&mut self, tasks: &mut Tasks, node: &Node<P>, now: Instant) {
         let ids: Vec<NodeId> = node.members().iter().map(|member| member.id).chain(self.met.keys().copied()).collect();
         ids.into_iter().for_each(|id| self.read_member(tasks, node, now, id));
+
+        // The keys of members outlast them.
+        let first_owner = Scope::Own(NodeId::from_bytes([0; 16]));
+        for held in node.kv().keys_after(None, b"", (first_owner, b"")).filter(|held| held.key() == OPINIONS) {
+            match held.scope() {
+                Scope::Own(id) if node.members().get(id).is_none() => self.read_opinions(tasks, node, now, id),
+                _ => {}
+            }
+        }
     }
 
     /// Returns whether the event is about opinions, which the application does not see.
@@ -87,13 +96,17 @@ impl Reputation {
     fn read_opinions<P: Peer>(&self, tasks: &mut Tasks, node: &Node<P>, now: Instant, id: NodeId) {
         let held = node.kv().key(Scope::Own(id), OPINIONS);
         let found = held.and_then(|held| Some((held.entry()?.value, LIFETIME.saturating_sub(held.expires_in()?))));
-        let is_live = node.members().get(id).is_some_and(|member| member.status.is_live());
-        match (found, self.met.get(&id).zip(self.joined)) {
-            (Some((bytes, age)), _) if id == node.identity().id => tasks.trust_mut().restore(now, bytes, age),
-            (Some((bytes, age)), Some((met, joined))) if is_live => {
-                tasks.trust_mut().hear(now, id, bytes, age, *met, joined);
-            }
-            _ => tasks.trust_mut().forget(id),
+        let Some((bytes, age)) = found else { return tasks.trust_mut().forget(id) };
+        if id == node.identity().id {
+            return tasks.trust_mut().restore(now, bytes, age);
+        }
+
+        // An author that was never met here was a member when it wrote.
+        let written = Instant::ZERO + now.since(Instant::ZERO).saturating_sub(age);
+        let met = self.met.get(&id).copied().unwrap_or(written);
+        tasks.trust_mut().hear(now, id, bytes, age, met, self.joined.unwrap_or(now));
+        if !node.members().get(id).is_some_and(|member| member.status.is_live()) {
+            tasks.trust_mut().note_gone(now, id);
         }
     }
 

@@ -118,3 +118,51 @@ fn no_value_of_the_key_moves_a_score_beyond_the_limit() {
     }
     assert!(counted > 30, "{counted}");
 }
+
+#[test]
+fn unchecked_results_do_not_outweigh_the_verdicts_of_others() {
+    let mut world = World::new(8, 4, 2);
+    world.batch(&[0], 12, MS, &only(2));
+    world.judge(&[1], 2, Verdict::Bad, 1);
+    world.run(2 * S);
+    assert!(world.score(0, 2).is_avoided);
+    assert_eq!(world.batch(&[0], 40, MS, &Needs::default()), [(3, 40)].into());
+}
+
+/// Lets a new member join, rate a worker, and leave.
+fn visit(world: &mut World, member: usize, worker: usize, verdict: Verdict) {
+    world.start(member, None);
+    world.run(3 * S);
+    world.judge(&[member], worker, verdict, 3);
+    world.run(3 * S);
+    world.lab.with(member, |_, node, now| node.leave(now));
+    world.run(5 * S);
+    world.lab.crash(member);
+}
+
+#[test]
+fn verdicts_outlive_their_author_and_fade() {
+    let mut world = World::new(9, 3, 1);
+    visit(&mut world, 3, 1, Verdict::Bad);
+    (4..8).for_each(|member| visit(&mut world, member, 1, Verdict::Good));
+    world.start(8, None);
+    world.run(5 * S);
+    assert!([0, 8].iter().all(|at| world.score(*at, 1).is_avoided && world.score(*at, 1).opinions == 1));
+
+    // A member that knows the author only from its store.
+    let snapshot = world.with(8, |_, node, _| node.snapshot().to_vec());
+    world.start(8, Some(snapshot));
+    assert!(world.score(8, 1).is_avoided);
+    world.run(46 * 60 * S);
+    assert!(!world.score(0, 1).is_avoided);
+}
+
+#[test]
+fn a_machine_gains_no_voice_by_joining_again() {
+    let mut world = World::new(10, 4, 2);
+    world.judge(&[1], 2, Verdict::Good, 3);
+    (4..10).for_each(|member| visit(&mut world, member, 2, Verdict::Bad));
+    world.run(600 * S);
+    let score = world.score(0, 2);
+    assert!(!score.is_avoided && score.opinions == 1, "{score:?}");
+}

@@ -62,7 +62,7 @@ impl Experience {
     pub(super) fn add_verdict(&mut self, verdict: Verdict) {
         match verdict {
             Verdict::Good => (self.good, self.bad) = (self.good + 1.0, self.bad * DISPLACED),
-            Verdict::Bad => (self.bad, self.good, self.done) = (self.bad + 1.0, self.good / 2.0, self.done / 2.0),
+            Verdict::Bad => (self.bad, self.good) = (self.bad + 1.0, self.good / 2.0),
         }
     }
 
@@ -85,11 +85,7 @@ impl Experience {
         (self.sides().0 + 1.0) / (self.mass() + 2.0)
     }
 
-    /// The experience without failures, for which the tasks may be to blame.
-    pub(super) fn results(self) -> Self {
-        Self { failed: 0.0, ..self }
-    }
-
+    /// The experience without the ends of runs. The tasks may be to blame for a failure, and an unchecked result may be wrong.
     pub(super) fn verdicts(self) -> Self {
         Self { done: 0.0, failed: 0.0, ..self }
     }

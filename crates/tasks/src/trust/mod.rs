@@ -20,6 +20,8 @@ pub use rating::RateError;
 const AVOID_BELOW: f64 = 0.45;
 /// Maximum number of workers with whom a member remembers its experience.
 const MAX_WORKERS: usize = 4096;
+/// Maximum number of members that are gone and whose verdicts are remembered.
+const MAX_GONE: usize = 1024;
 /// Opinions fade, so they are summed up again after this time.
 const SUMMARY_LASTS: Duration = Duration::from_secs(10);
 /// A verdict that moves the experience by this much is urgent news.
@@ -43,7 +45,7 @@ pub struct Score {
     pub opinions: usize,
     /// Whether there is proof that the member has lied. The score is 0 then.
     pub has_lied: bool,
-    /// Whether tasks go to other workers while there are any. Failures alone never cause this.
+    /// Whether tasks go to other workers while there are any. Only verdicts cause or end this.
     pub is_avoided: bool,
     /// Whether only opinions speak against the member.
     pub(crate) is_hearsay: bool,
@@ -92,6 +94,7 @@ impl Trust {
         let opinion = |(id, author): (&NodeId, &Author)| {
             Opinion::new(
                 *id,
+                author.is_gone,
                 self.standing(now, *id, author),
                 author.entries.get(&subject(member))?.faded(seconds(now)),
             )
@@ -104,7 +107,25 @@ impl Trust {
     pub fn hear(&mut self, now: Instant, author: NodeId, bytes: &[u8], age: Duration, met: Instant, joined: Instant) {
         let entries = experience::decode(bytes, seconds(now) - age.as_secs_f64());
         let entries = entries.filter(|(other, _)| *other != subject(author)).collect();
-        self.authors.insert(author, Author { entries, met: seconds(met), joined: seconds(joined) });
+        self.authors.insert(author, Author { entries, met: seconds(met), joined: seconds(joined), is_gone: false });
+        self.invalidate();
+    }
+
+    /// Notes that an author has left or is down, until it is [heard](Self::hear) again. Only its verdicts stay.
+    pub fn note_gone(&mut self, now: Instant, id: NodeId) {
+        let Some(author) = self.authors.get_mut(&id) else { return };
+        author.is_gone = true;
+        author.entries.retain(|_, dated| dated.faded(seconds(now)).verdicts().mass() > 0.0);
+        if author.entries.is_empty() {
+            self.authors.remove(&id);
+        }
+
+        let gone = || self.authors.iter().filter(|(_, author)| author.is_gone);
+        if gone().count() > MAX_GONE {
+            let newest = |author: &Author| author.entries.values().map(|dated| dated.at).fold(f64::MIN, f64::max);
+            let oldest = gone().min_by(|(_, one), (_, other)| newest(one).total_cmp(&newest(other)));
+            oldest.map(|(id, _)| *id).map(|id| self.authors.remove(&id));
+        }
         self.invalidate();
     }
 
@@ -160,7 +181,12 @@ impl Trust {
         for (id, author) in &self.authors {
             let standing = self.standing(now, *id, author);
             for (subject, dated) in &author.entries {
-                all.entry(*subject).or_default().extend(Opinion::new(*id, standing, dated.faded(seconds(now))));
+                all.entry(*subject).or_default().extend(Opinion::new(
+                    *id,
+                    author.is_gone,
+                    standing,
+                    dated.faded(seconds(now)),
+                ));
             }
         }
         self.summary = all.into_iter().filter_map(|(subject, all)| Some((subject, Consensus::of(all)?))).collect();
@@ -173,6 +199,7 @@ impl Trust {
         let (experience, has_lied) = (self.experience(now, member), self.liars.contains(&member));
         let others = self.summary.get(&subject(member));
         let rated = others.filter(|others| others.is_rated);
+        let verdicts = experience.verdicts();
         let blend = |own: Experience, others: Option<&Consensus>| match others {
             _ if has_lied => 0.0,
             Some(others) => own.mean() + others.weight * (others.median - own.mean()),
@@ -186,17 +213,15 @@ impl Trust {
             others_weight: others.map_or(0.0, |others| others.weight),
             opinions: others.map_or(0, |others| others.count),
             has_lied,
-            is_avoided: blend(experience.results(), rated) < AVOID_BELOW,
-            is_hearsay: blend(experience.results(), None) >= AVOID_BELOW,
-            by_verdicts: blend(experience.verdicts(), rated),
+            is_avoided: blend(verdicts, rated) < AVOID_BELOW,
+            is_hearsay: blend(verdicts, None) >= AVOID_BELOW,
+            by_verdicts: blend(verdicts, rated),
         }
     }
 
-    /// Notes the end of a run. A worker that is avoided for wrong results earns nothing by results that nobody checks.
+    /// Notes the end of a run.
     pub(crate) fn add_run(&mut self, now: Instant, worker: NodeId, is_done: bool) {
-        if !is_done || !self.score(now, worker).is_avoided {
-            self.change(now, worker, |experience| experience.add_run(is_done));
-        }
+        self.change(now, worker, |experience| experience.add_run(is_done));
     }
 
     /// Notes a verdict on a result, in place of an earlier one.

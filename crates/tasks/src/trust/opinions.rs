@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use gossip_core::NodeId;
 
+use super::Score;
 use super::experience::{Dated, Experience, Subject};
 
 /// Maximum share of all opinions in a score.
@@ -26,6 +27,8 @@ pub(super) struct Author {
     pub(super) met: f64,
     /// When this member met the cluster.
     pub(super) joined: f64,
+    /// Whether the author has left or is down.
+    pub(super) is_gone: bool,
 }
 
 impl Author {
@@ -47,24 +50,37 @@ pub struct Opinion {
     pub weight: f64,
     /// Whether it rests on verdicts.
     pub is_rated: bool,
+    /// Whether its author has left or is down.
+    pub is_of_gone: bool,
 }
 
 impl Opinion {
     /// `None` if the opinion has no weight.
-    pub(super) fn new(author: NodeId, standing: f64, experience: Experience) -> Option<Self> {
+    pub(super) fn new(author: NodeId, is_of_gone: bool, standing: f64, experience: Experience) -> Option<Self> {
         let rated = experience.verdicts().mass();
         let is_rated = rated > 0.0;
         let (score, certainty) = if is_rated {
-            (experience.results().mean(), rated)
+            (experience.verdicts().mean(), rated)
         } else {
             (experience.mean(), experience.mass() / FULL_MASS)
         };
-        Some(Self { author, score, weight: standing * certainty.min(1.0), is_rated }).filter(|it| it.weight > 0.0)
+        Some(Self { author, score, weight: standing * certainty.min(1.0), is_rated, is_of_gone })
+            .filter(|it| it.weight > 0.0)
     }
 }
 
 /// The opinions that count, lowest first. Members that never check a result cannot outvote those that do.
+///
+/// Of the members that are gone, only the strongest warning counts, and only as far as live members with verdicts have
+/// less than one voice together. So a machine gains no voice by joining again and again.
 pub(super) fn select(mut opinions: Vec<Opinion>) -> Vec<Opinion> {
+    let praise = |opinion: &&Opinion| opinion.weight * (opinion.score - Score::NEUTRAL);
+    let of_gone = opinions.iter().filter(|opinion| opinion.is_of_gone && opinion.is_rated);
+    let legacy = of_gone.min_by(|one, other| praise(one).total_cmp(&praise(other))).copied();
+    opinions.retain(|opinion| !opinion.is_of_gone);
+
+    let room = 1.0 - weight(opinions.iter().filter(|opinion| opinion.is_rated));
+    opinions.extend(legacy.filter(|_| room > 0.0).map(|it| Opinion { weight: it.weight.min(room), ..it }));
     if weight(opinions.iter().filter(|opinion| opinion.is_rated)) >= RATED_WEIGHT {
         opinions.retain(|opinion| opinion.is_rated);
     }
