@@ -94,3 +94,17 @@ fn an_identity_that_cannot_be_used_is_refused() {
     fs::set_permissions(site.path("own"), fs::Permissions::from_mode(0o644)).unwrap();
     refused(&["--keyring", &ring, "--identity", &own], &["every user", "chmod"]);
 }
+
+#[test]
+fn a_key_that_is_asked_for_by_its_owners_name_is_shown_by_the_id() {
+    let site = Site::new();
+    gossip(&["keygen", &site.arg("ring")]).ok();
+    let id = key_pair(&site, "web.id");
+    let web = site.start("web", &["--keyring", &site.arg("ring"), "--identity", &site.arg("web.id")]);
+    web.run(&["set", "--own", "load", "0.42"]).ok();
+    let by_id = format!("@{id}/load");
+    for command in ["get", "list", "delete"] {
+        web.run(&[command, "@web/load"]).refused(1, &[&by_id]);
+    }
+    assert_eq!(web.ask(&["get", &by_id])["value"], "0.42");
+}

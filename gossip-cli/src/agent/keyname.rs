@@ -26,6 +26,17 @@ fn owner_named(owner: &str) -> NodeId {
     owner.parse().unwrap_or_else(|_| NodeId::from_name(owner))
 }
 
+/// Rewrites `@NAME/…` with the id of each member of that name, unless the name itself names an owner. It does not for a
+/// member with a key pair, because any member can claim a name.
+pub(super) fn forms_by_id<P: Peer>(text: &str, members: &Members<'_, P>) -> Vec<String> {
+    let parts = text.strip_prefix('@').and_then(|rest| rest.split_once('/'));
+    let Some((name, key)) = parts.filter(|(name, _)| members.get(owner_named(name)).is_none()) else {
+        return Vec::new();
+    };
+    let namesakes = members.iter().filter(|member| Profile::decode(member.id, member.metadata).name == name);
+    namesakes.map(|member| format!("@{}/{key}", member.id)).collect()
+}
+
 /// Shows keys in the form that [`parse`] reads. It remembers the names of owners, of which there are fewer than keys.
 #[derive(Default)]
 pub(super) struct Shown {

@@ -8,6 +8,7 @@ use hyper::body::Bytes;
 use tokio::sync::mpsc;
 
 use super::selection::{Pages, Selection};
+use crate::agent::api::error::ApiError;
 use crate::agent::api::http::answer::{Answer, Reply};
 use crate::agent::api::state::State;
 use crate::agent::content;
@@ -20,9 +21,9 @@ const WHOLE: usize = 1 << 20;
 /// Maximum number of pieces queued for a slow reader.
 const WAITING: usize = 4;
 
-pub(crate) fn list(state: &State, request: ListKeys) -> Listing {
-    let pages = Pages::new(Selection::new(state, request.prefix, request.own));
-    Listing { handle: state.handle.clone(), pages, begun: false }
+pub(crate) fn list(state: &State, request: ListKeys) -> Result<Listing, ApiError> {
+    let pages = Pages::new(Selection::new(state, request.prefix, request.own)?);
+    Ok(Listing { handle: state.handle.clone(), pages, begun: false })
 }
 
 /// Each of the `entries` is on a line of its own, so that commands can read them one at a time.

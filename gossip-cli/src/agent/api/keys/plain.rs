@@ -4,6 +4,7 @@ use gossip_api::{DeleteKey, Entry, GetKey, SetKey, Written};
 use gossip_core::kv::{Holding, KvError};
 use hyper::StatusCode;
 
+use super::selection::check_owner;
 use super::terms::Terms;
 use super::wait::Wait;
 use crate::agent::api::error::{ApiError, of_key};
@@ -17,6 +18,9 @@ use crate::exit::Failure;
 pub(crate) fn get(state: &State, GetKey { key: text, own }: &GetKey) -> Result<Entry, ApiError> {
     let (scope, key) = keyname::parse(text, *own, state.me)?;
     let found = state.handle.inspect(|node, _| node.kv().key(scope, key.as_bytes()).map(|it| entry(text.clone(), it)));
+    if found.is_none() && !own {
+        check_owner(state, text)?;
+    }
     if found.is_none() && lifecycle::lacks_keys(state) {
         let error = ApiError::not_found(format!("no key {text:?} here, but the cluster may have it"));
         return Err(error.hint("this agent has not joined yet; `gossip status --ready` waits for that"));
@@ -59,6 +63,9 @@ pub(crate) async fn delete(state: &State, request: DeleteKey) -> Result<Written,
     let wait = Wait::read(wait.as_deref(), timeout_ms)?;
     let terms = Terms::read(None, false, if_version, wait.quorum)?;
     let (scope, key) = keyname::parse(&text, own, state.me)?;
+    if !own {
+        check_owner(state, &text)?;
+    }
     let written = state.delete(&text, scope, key.as_bytes(), &terms)?;
     wait.answer(state, text, written).await
 }

@@ -6,8 +6,9 @@ use gossip_core::Node;
 use gossip_core::kv::{Holding, Kv, Scope};
 use gossip_core::{Members, NodeId};
 
+use crate::agent::api::error::ApiError;
 use crate::agent::api::state::State;
-use crate::agent::keyname::Shown;
+use crate::agent::keyname::{self, Shown};
 
 /// Maximum number of keys read under one lock of the node.
 const PAGE: usize = 512;
@@ -22,8 +23,12 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    pub(crate) fn new(state: &State, prefix: Option<String>, own: bool) -> Self {
-        Self { prefix: prefix.unwrap_or_default(), own: own.then_some(state.me) }
+    pub(crate) fn new(state: &State, prefix: Option<String>, own: bool) -> Result<Self, ApiError> {
+        let prefix = prefix.unwrap_or_default();
+        if !own {
+            check_owner(state, &prefix)?;
+        }
+        Ok(Self { prefix, own: own.then_some(state.me) })
     }
 
     /// The keys after `last` that may be selected, in the order of the store. [`Self::holds`] has to check each.
@@ -55,6 +60,19 @@ impl Selection {
             None => Some(Scope::Shared),
         }
     }
+}
+
+/// Fails for a key or a prefix that names a member with a key pair by its name. The hint has the right form.
+pub(super) fn check_owner(state: &State, text: &str) -> Result<(), ApiError> {
+    if !text.starts_with('@') {
+        return Ok(());
+    }
+    let forms = state.handle.inspect(|node, _| keyname::forms_by_id(text, &node.members()));
+    if forms.is_empty() {
+        return Ok(());
+    }
+    Err(ApiError::not_found(format!("no key {text:?}: the keys of a member with a key pair are named by its id"))
+        .hint(format!("write {}", forms.join(" or "))))
 }
 
 /// Reads the selected keys page by page, so that a large map is neither copied nor locked for long. No key comes twice.

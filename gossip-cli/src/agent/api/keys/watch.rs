@@ -24,7 +24,8 @@ pub(crate) fn watch(
     state: &State,
     WatchKeys { prefix, own, from, list }: WatchKeys,
 ) -> Result<Stream<WatchLine>, ApiError> {
-    let (selection, run) = (Selection::new(state, prefix, own), state.run());
+    let selection = Selection::new(state, prefix, own)?;
+    let run = state.run();
     let from = from.map(|text| number_of(&run, &text)).transpose()?;
     if list && from.is_some() {
         return Err(ApiError::input("`list` and `from` cannot be used together"));
