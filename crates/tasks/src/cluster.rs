@@ -12,8 +12,10 @@ use crate::replica::placement::{Candidate, Choice, Site, choose};
 use crate::task::Skill;
 use crate::worker::slots::Seat;
 
-/// Maximum number of skills in an advert.
+/// Maximum number of skills that a task needs.
 pub(crate) const MAX_SKILLS: usize = 16;
+/// Maximum number of skills in an advert, and of its sets. Versions up to 0.1.2 read only [`MAX_SKILLS`] of them.
+pub(crate) const MAX_ADVERTISED: usize = 256;
 /// Maximum number of origins whose keepers are remembered.
 const MAX_CACHED_SETS: usize = 4096;
 
@@ -30,17 +32,23 @@ impl Advert {
     /// The advert of some seats as text: `slots=4 can=ocr,translate sets=ocr,translate hot=ocr`. `sets` has the skills of
     /// each seat with several, and `hot` those whose seats all pause.
     pub(crate) fn encode<'a>(seats: &(impl Iterator<Item = &'a Seat> + Clone)) -> Option<String> {
-        let list = |skills: &mut dyn Iterator<Item = &Skill>| {
-            skills.collect::<BTreeSet<_>>().into_iter().take(MAX_SKILLS).map(|it| &**it).collect::<Vec<_>>().join(",")
-        };
         let skills = seats.clone().flat_map(|seat| &seat.skills);
-        let slots: u32 = seats.clone().map(|seat| u32::from(seat.slots)).sum();
-        let can = Some(list(&mut skills.clone())).filter(|can| !can.is_empty())?;
-        let sets = seats.clone().filter(|seat| seat.skills.len() > 1).map(|seat| list(&mut seat.skills.iter()));
-        let sets = sets.collect::<BTreeSet<_>>().into_iter().take(MAX_SKILLS).collect::<Vec<_>>().join(";");
-        let hot = list(&mut skills.filter(|skill| seats.clone().all(|seat| seat.is_hot || !seat.can(skill))));
+        // The advert stays the same while a worker on standby reserves one task after the other.
+        let slots =
+            seats.clone().filter(|seat| !seat.stands_by()).map(|seat| u32::from(seat.slots)).sum::<u32>().max(1);
+        let can = Some(list(skills.clone())).filter(|can| !can.is_empty())?;
+        let sets = seats.clone().filter(|seat| seat.skills.len() > 1).map(|seat| list(seat.skills.iter()));
+        let sets = sets.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(";");
+        let hot = list(skills.filter(|skill| seats.clone().all(|seat| seat.is_hot || !seat.can(skill))));
         let words = [("sets", sets), ("hot", hot)].into_iter().filter(|(_, value)| !value.is_empty());
         Some(words.fold(format!("slots={slots} can={can}"), |text, (name, value)| format!("{text} {name}={value}")))
+    }
+
+    /// Whether readers take all of the advert for seats with these skills.
+    pub(crate) fn holds<'a>(seats: impl Iterator<Item = &'a [Skill]>) -> bool {
+        let sets: BTreeSet<&[Skill]> = seats.collect();
+        let skills: BTreeSet<&Skill> = sets.iter().copied().flatten().collect();
+        skills.len().max(sets.len()) <= MAX_ADVERTISED
     }
 
     /// Reads an advert. Words that this version does not know are ignored.
@@ -50,7 +58,7 @@ impl Advert {
             match word.split_once('=') {
                 Some(("slots", slots)) => advert.slots = slots.parse().ok()?,
                 Some(("can", skills)) => {
-                    let skills = skills.split(',').take(MAX_SKILLS).map(str::parse);
+                    let skills = skills.split(',').take(MAX_ADVERTISED).map(str::parse);
                     advert.skills = skills.collect::<Result<_, _>>().ok()?;
                 }
                 _ => (),
@@ -62,12 +70,20 @@ impl Advert {
     }
 }
 
+/// Joins skills by commas, each once. The first 16 stay in front, so that no new seat hides a skill from earlier versions.
+fn list<'a>(skills: impl Iterator<Item = &'a Skill>) -> String {
+    let mut seen = BTreeSet::new();
+    let mut names: Vec<&str> = skills.map(|skill| &**skill).filter(|name| seen.insert(*name)).collect();
+    names.chunks_mut(MAX_SKILLS).for_each(<[&str]>::sort_unstable);
+    names.join(",")
+}
+
 /// The lists of skills in one word of an advert.
 fn lists(advert: &[u8], name: &str) -> Vec<Vec<Skill>> {
     let value =
         core::str::from_utf8(advert).ok().and_then(|text| text.split(' ').find_map(|word| word.strip_prefix(name)));
-    let list = |list: &str| list.split(',').take(MAX_SKILLS).filter_map(|skill| skill.parse().ok()).collect();
-    value.into_iter().flat_map(|value| value.split(';')).take(MAX_SKILLS).map(list).collect()
+    let list = |list: &str| list.split(',').take(MAX_ADVERTISED).filter_map(|skill| skill.parse().ok()).collect();
+    value.into_iter().flat_map(|value| value.split(';')).take(MAX_ADVERTISED).map(list).collect()
 }
 
 #[derive(Debug)]

@@ -1,5 +1,7 @@
 //! Counters of events.
 
+use core::time::Duration;
+
 /// Counters since the start of the member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -28,4 +30,21 @@ pub struct Counters {
     pub refused: u64,
     /// Messages that this member did not understand, and reports that reached no owner.
     pub dropped: u64,
+    /// The sum of the times of the tasks in [`Self::done`], from submission to result. Their delays do not count.
+    pub done_time: Duration,
+    /// Number of those tasks that took at most each of [`Self::LIMITS`].
+    pub done_within: [u64; 7],
+}
+
+impl Counters {
+    /// The limits of [`Self::done_within`], in milliseconds.
+    pub const LIMITS: [u64; 7] = [10, 100, 1000, 10_000, 60_000, 600_000, 3_600_000];
+
+    pub(crate) fn count_done(&mut self, time: Duration) {
+        self.done += 1;
+        self.done_time = self.done_time.saturating_add(time);
+        for (limit, count) in Self::LIMITS.into_iter().zip(&mut self.done_within) {
+            *count += u64::from(time <= Duration::from_millis(limit));
+        }
+    }
 }

@@ -4,6 +4,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use gossip_collections::varint;
 use siphasher::sip128::SipHasher24;
@@ -13,6 +14,8 @@ pub(crate) const MAX_EXTRAS: usize = 4096;
 
 /// Tag of the hash of an idempotency key.
 const IDEMPOTENCY_KEY: u8 = 2;
+/// Tag of the milliseconds from the submission to the earliest next start.
+const DELAY: u8 = 4;
 
 /// Further settings of a task, for [`crate::Tasks::submit_with`]. Its keepers have them, and its worker does not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,8 +31,38 @@ impl Extras {
     /// The same settings for another task.
     #[must_use]
     pub fn without_idempotency_key(&self) -> Self {
+        self.without(IDEMPOTENCY_KEY)
+    }
+
+    /// Lets the task start no sooner than this time after its submission. [`Task::expires`](crate::Task::expires) counts
+    /// from then on. Members up to version 0.1.2 start the task at once if they become its owner.
+    pub fn set_delay(&mut self, delay: Duration) {
+        let millis = u64::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
+        if millis == 0 {
+            *self = self.without(DELAY);
+        } else {
+            self.set(DELAY, &varint::encode(millis).collect::<Vec<u8>>());
+        }
+    }
+
+    /// The time from the submission to the earliest next start. A worker's [`Retry::After`](crate::Retry) lengthens it.
+    pub fn delay(&self) -> Duration {
+        let millis = self.get(DELAY).and_then(|bytes| varint::decode(bytes).ok());
+        millis.map_or(Duration::ZERO, |(millis, _)| Duration::from_millis(millis))
+    }
+
+    /// Makes the delay at least this long, unless the tags would then be too long for other members to read.
+    pub(crate) fn lengthen_delay(&mut self, delay: Duration) {
+        let mut longer = self.clone();
+        longer.set_delay(delay);
+        if delay > self.delay() && longer.as_bytes().len() <= MAX_EXTRAS {
+            *self = longer;
+        }
+    }
+
+    fn without(&self, tag: u8) -> Self {
         let mut extras = Self::default();
-        self.entries().filter(|(tag, _)| *tag != IDEMPOTENCY_KEY).for_each(|(tag, value)| extras.set(tag, value));
+        self.entries().filter(|(other, _)| *other != tag).for_each(|(tag, value)| extras.set(tag, value));
         extras
     }
 

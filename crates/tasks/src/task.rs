@@ -324,6 +324,16 @@ impl Record {
         self.submitted_before = moment.before;
     }
 
+    /// The time since the submission. It includes the time for which the task's members were off.
+    pub(crate) fn age(&self, now: Instant) -> Duration {
+        now.since(self.submitted).saturating_add(self.submitted_before)
+    }
+
+    /// The time until the task may start: see [`Extras::set_delay`].
+    pub fn delay_left(&self, now: Instant) -> Duration {
+        self.extras.delay().saturating_sub(self.age(now))
+    }
+
     /// Whether the task is over.
     pub fn has_ended(&self) -> bool {
         matches!(self.state, State::Ended { .. })

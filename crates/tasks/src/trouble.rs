@@ -1,4 +1,4 @@
-//! Health: workers that cannot be reached, and tasks with too few copies.
+//! Health: workers that cannot be reached, tasks that nobody can take, and tasks with too few copies.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,13 +7,15 @@ use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
 use crate::replica::copies::Missing;
 use crate::store::Role;
-use crate::task::Record;
+use crate::task::{Record, State, TaskId};
 use crate::tasks::Tasks;
 
 /// A copy that is on its way counts as missing after this time.
 const COPY_TIME: Duration = Duration::from_secs(10);
+/// A task without a worker is a trouble after this time. Workers often start a little later than their submitters.
+const WORKER_TIME: Duration = Duration::from_secs(10);
 
-/// Something that does not work, from [`Tasks::troubles`].
+/// Something that does not work, from [`Tasks::troubles`] or [`Tasks::lack_of_workers`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Trouble {
@@ -32,13 +34,22 @@ pub enum Trouble {
         /// When the first of them lost a copy.
         since: Instant,
     },
+    /// Tasks that this member owns wait, and no live worker meets their needs, or all that do are hot.
+    NoWorker {
+        /// Number of such tasks.
+        tasks: usize,
+        /// When the first of them began to wait.
+        since: Instant,
+    },
 }
 
 impl Trouble {
     /// When the trouble began.
     pub fn since(&self) -> Instant {
         match self {
-            Self::UnreachableWorker { since, .. } | Self::TooFewCopies { since, .. } => *since,
+            Self::UnreachableWorker { since, .. } | Self::TooFewCopies { since, .. } | Self::NoWorker { since, .. } => {
+                *since
+            }
         }
     }
 }
@@ -60,5 +71,22 @@ impl Tasks {
         }
         let copies = short.iter().min().map(|since| Trouble::TooFewCopies { tasks: short.len(), since: *since });
         workers.chain(copies).collect()
+    }
+
+    /// Returns [`Trouble::NoWorker`], if there are such tasks. [`Tasks::troubles`] leaves it out: the layer itself works then.
+    pub fn lack_of_workers(&self, now: Instant) -> Option<Trouble> {
+        let owned = self.store.logs.iter().filter(|(_, log)| log.role == Role::Owner && log.open > 0);
+        let tasks = owned.flat_map(|(origin, log)| {
+            log.records.iter().map(|(number, record)| (TaskId { origin: *origin, number: *number }, record))
+        });
+        let waiting = tasks.filter(|(id, record)| {
+            let is_queued = record.state == State::Waiting && self.retry_at(*id).is_none() && !self.is_held(*id);
+            is_queued && record.since + WORKER_TIME <= now
+        });
+        let hopeless = waiting.filter(|(id, record)| {
+            self.candidates(*id).iter().all(|worker| self.is_hot_for(*worker, &record.task.skill))
+        });
+        let beginnings: Vec<Instant> = hopeless.map(|(_, record)| record.since).collect();
+        beginnings.iter().min().map(|since| Trouble::NoWorker { tasks: beginnings.len(), since: *since })
     }
 }

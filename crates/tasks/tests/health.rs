@@ -117,3 +117,48 @@ fn an_unreachable_worker_is_a_trouble_until_it_answers() {
     world.run(6 * S);
     assert_eq!(troubles(&mut world, 0), []);
 }
+
+#[test]
+fn tasks_that_nobody_can_take_are_a_trouble_until_a_worker_can() {
+    let mut world = World::new(1, 3, 0);
+    let stuck = |world: &mut World| match world.with(0, |tasks, _, now| tasks.lack_of_workers(now)) {
+        Some(Trouble::NoWorker { tasks, .. }) => tasks,
+        _ => 0,
+    };
+    let jobs = [world.submit(0, 100 * S), world.submit(0, 100 * S)];
+    world.run(9 * S);
+    assert_eq!(stuck(&mut world), 0);
+    world.run(2 * S);
+    assert_eq!(stuck(&mut world), 2);
+
+    let seat = world.with(1, |tasks, node, now| tasks.work(node, now, &[skill()], 1).unwrap());
+    world.run(S);
+    assert_eq!((stuck(&mut world), world.jobs[jobs[1]].starts.len()), (0, 0), "a busy worker is no trouble");
+
+    // One peak, and then a load between the two limits.
+    let stuck_at = |second| {
+        world.with(1, |tasks, node, now| {
+            tasks.handle_load(node, now, seat, if second == 0 { 90 } else { 40 }, 80).unwrap()
+        });
+        world.run(S);
+        stuck(&mut world)
+    };
+    assert_eq!((0..40).map(stuck_at).collect::<Vec<_>>(), [[1; 30].as_slice(), &[0; 10]].concat());
+}
+
+#[test]
+fn further_skills_hide_no_earlier_ones_and_are_refused_at_the_limit() {
+    let mut world = World::new(1, 2, 0);
+    let mut offer =
+        |name: &str| world.with(1, |tasks, node, now| tasks.work(node, now, &[name.parse().unwrap()], 1).is_ok());
+    assert!(offer("zulu"));
+    let offered = (0..300).filter(|number| offer(&format!("a{number}"))).count();
+    assert_eq!(offered + 1, Tasks::MAX_SKILLS);
+    world.run(2 * S);
+    let known = world.with(0, |tasks, _, _| tasks.workers().map(|(_, advert, _)| advert.skills.len()).sum::<usize>());
+    assert_eq!(known, Tasks::MAX_SKILLS);
+
+    let own = gossip_core::kv::Scope::Own(world.lab.id(1));
+    let advert = world.with(0, |_, node, _| String::from_utf8(node.kv().get(own, b"work").unwrap().value.to_vec()));
+    assert_eq!(advert.unwrap().split(',').nth(15), Some("zulu"), "earlier versions read 16 skills");
+}

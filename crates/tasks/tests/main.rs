@@ -2,6 +2,7 @@
 
 mod world;
 
+mod delays;
 mod draining;
 mod fetching;
 mod health;

@@ -28,3 +28,18 @@ fn a_reserved_task_keeps_its_try_until_it_is_accepted_and_no_second_one_is_taken
         assert_eq!(world.jobs[jobs[2]].starts, []);
     }
 }
+
+#[test]
+fn a_worker_on_standby_counts_as_busy_until_it_reserves() {
+    let mut world = World::new(1, 2, 0);
+    world.with(1, |tasks, node, now| tasks.stand_by(node, now, &[skill()]).unwrap());
+    let job = world.submit(0, S);
+    world.run(20 * S);
+    let id = world.id(job);
+    assert_eq!(world.with(0, |tasks, _, _| tasks.why(id)), Some(gossip_tasks::Why::Busy { workers: 1 }));
+    assert!(world.jobs[job].starts.is_empty());
+
+    world.with(1, |tasks, node, now| tasks.reserve(node, now, &[skill()]).unwrap());
+    world.run(S / 2);
+    assert_eq!(world.jobs[job].starts.len(), 1);
+}

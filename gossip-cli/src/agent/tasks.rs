@@ -1,7 +1,7 @@
 //! Tasks and workers as the API shows them.
 
 use gossip_api::{Task, TaskCounts, TaskState, Worker, millis};
-use gossip_core::NodeId;
+use gossip_core::{Instant, NodeId};
 use gossip_mesh::tasks::View;
 use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Verdict, Why};
 
@@ -19,9 +19,10 @@ pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
     let why = view.why(id).and_then(|why| reason(why, id, view, name));
     let tasks = view.tasks();
     let copies = tasks.copies(view.node, id);
+    let record = tasks.get(id)?;
+    let delay = delay(record, now);
     let pause =
         tasks.retry_at(id).map(|at| format!("it failed, and starts again in {:.1} s", at.since(now).as_secs_f64()));
-    let record = tasks.get(id)?;
     let worker = match &record.state {
         State::Waiting => None,
         State::Running(worker) => Some(worker.id),
@@ -47,11 +48,18 @@ pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
         age_ms: millis(now.since(record.submitted)),
         state_ms: millis(now.since(record.since)),
         progress: record.progress.clone(),
-        why: why.or(pause).or_else(|| complaint(record)),
+        why: delay.or(why).or(pause).or_else(|| complaint(record)),
         part: None,
         result: None,
         result_hex: None,
     })
+}
+
+/// The reason why a task waits, while its delay lasts.
+fn delay(record: &Record, now: Instant) -> Option<String> {
+    let left = Some(record.delay_left(now)).filter(|left| !left.is_zero() && record.state == State::Waiting)?;
+    let cause = if record.starts == 0 { "it has a delay" } else { "its worker has asked for a later try" };
+    Some(format!("{cause}, and starts in {:.1} s", left.as_secs_f64()))
 }
 
 pub(super) fn shortage(Copies { held, promised }: Copies) -> String {
@@ -85,7 +93,8 @@ fn reason(why: Why, id: TaskId, view: &mut View<'_>, name: impl Fn(NodeId) -> St
     let can = abilities(tasks.get(id)?);
     let has_key = tasks.get(id)?.extras.needs().is_some_and(|needs| needs.key.is_some());
     let silent = candidates.iter().find(|worker| tasks.is_unreachable(**worker));
-    let hot = candidates.iter().filter(|worker| tasks.is_hot(**worker)).count();
+    let skill = &tasks.get(id)?.task.skill;
+    let hot = candidates.iter().filter(|worker| tasks.is_hot_for(**worker, skill)).count();
     let state = if hot == candidates.len() { "above the limit for the processor load" } else { "busy" };
     Some(match (why, silent) {
         (Why::Busy { .. }, _) if tasks.lacks_new_worker(id) => {

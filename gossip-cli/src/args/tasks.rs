@@ -58,7 +58,10 @@ Examples:
   gossip workers --json | jq '[.workers[].slots] | add'
 
 The numbers show the experience of this agent with each worker. Old experience fades: after ten minutes a task
-counts half. A worker that fails task after task while others do not gets none for a while.";
+counts half. A worker that fails task after task while others do not gets none for a while.
+
+BUSY is exact for the worker of this agent. Elsewhere it counts only the tasks of this agent, and a + says that tasks
+of other members may run there, too.";
 const RESULT_EXAMPLES: &str = "\
 Examples:
   gossip task result 6e87284d.1763700000000.t42
@@ -137,6 +140,9 @@ pub(crate) struct SubmitArgs {
     /// A run that takes longer has failed
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
+    /// Start the task no sooner than after this time. --expires counts from then on
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    pub(crate) delay: Option<Duration>,
     /// Give the task up if it has to wait longer than this
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     pub(crate) expires: Option<Duration>,

@@ -146,14 +146,29 @@ impl<P: Address> Queue<P> {
     /// # Errors
     /// If the key with the member's skills cannot be written.
     pub fn work(&self, skills: &[Skill], slots: Option<u16>) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
+        self.open_seat(|tasks, node, now| match slots {
+            Some(slots) => tasks.work(node, now, skills, slots),
+            None => tasks.reserve(node, now, skills),
+        })
+    }
+
+    /// As [`Self::work`], for a seat that only advertises its skills. Its orders end with the member.
+    ///
+    /// # Errors
+    /// As [`Self::work`].
+    pub fn stand_by(&self, skills: &[Skill]) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
+        self.open_seat(|tasks, node, now| tasks.stand_by(node, now, skills))
+    }
+
+    fn open_seat(
+        &self,
+        open: impl FnOnce(&mut Tasks, &mut Node<P>, Instant) -> Result<u64, KvError>,
+    ) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
         let mut clients = lock(&self.0.tasks);
         if clients.is_closed {
             return Err(KvError::Leaving);
         }
-        let seat = self.with(|tasks, node, now| match slots {
-            Some(slots) => tasks.work(node, now, skills, slots),
-            None => tasks.reserve(node, now, skills),
-        })?;
+        let seat = self.with(open)?;
         let (to, orders) = mpsc::unbounded_channel();
         clients.seats.insert(seat, to);
         Ok((seat, orders))

@@ -17,7 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-pub use gossip_tasks::{Copies, Experience, Extras, Needs, Outcome, Score, Skill, Task, TaskId, TasksConfig, Verdict};
+pub use gossip_tasks::{
+    Copies, Experience, Extras, Needs, Outcome, Retry, Score, Skill, Task, TaskId, TasksConfig, Verdict,
+};
 use gossip_tasks::{State, SubmitError};
 
 use crate::error::{Error, ErrorKind, Result};
@@ -85,6 +87,30 @@ impl<P: Address> Mesh<P> {
     /// As [`Mesh::submit`]. A task that needs a permit also needs a committee.
     pub async fn submit_task(&self, task: Task) -> Result<Submitted<P>> {
         self.submit_all([(task, Extras::default())]).await.pop().unwrap_or_else(|| Err(Error::stopped()))
+    }
+
+    /// As [`Mesh::submit_task`], for a task that starts no sooner than after a delay. The delay survives restarts, and the
+    /// loss of this member.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use gossip_mesh::tasks::Task;
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// # mesh.work("remind", 1, |job| async move { Ok(job.input) })?;
+    /// # let before = tokio::time::Instant::now();
+    /// let task = mesh.submit_after(Task::new("remind".parse()?, b"tea"), Duration::from_secs(180)).await?;
+    /// task.result().await?;
+    /// # assert_eq!(before.elapsed().as_secs(), 180);
+    /// # Ok(()) });
+    /// ```
+    ///
+    /// # Errors
+    /// As [`Mesh::submit_task`].
+    pub async fn submit_after(&self, task: Task, delay: Duration) -> Result<Submitted<P>> {
+        let mut extras = Extras::default();
+        extras.set_delay(delay);
+        self.submit_all([(task, extras)]).await.pop().unwrap_or_else(|| Err(Error::stopped()))
     }
 
     /// Submits many tasks, each with further settings such as an idempotency key. They share their messages and their write

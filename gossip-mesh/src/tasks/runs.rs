@@ -2,9 +2,10 @@
 
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node};
-use gossip_tasks::{TaskId, Tasks};
+use gossip_tasks::{Retry, Skill, TaskId, Tasks};
 
 use super::Queue;
+use crate::error::Error;
 use crate::transport::Address;
 
 /// A task that runs at this member.
@@ -61,6 +62,26 @@ impl<P: Address> Queue<P> {
     /// If the run is over.
     pub fn progress(&self, run: Run, text: &str) -> Result<(), RunError> {
         self.with(|tasks, node, now| run.check(tasks).map(|()| tasks.progress(node, now, run.id, text)))
+    }
+
+    /// Says what follows if a run ends as failed.
+    ///
+    /// # Errors
+    /// If the run is over.
+    pub fn set_retry(&self, run: Run, retry: Retry) -> Result<(), RunError> {
+        self.with(|tasks, _, _| run.check(tasks).map(|()| tasks.set_retry(run.id, retry)))
+    }
+
+    /// Checks that the member can advertise a further worker with these skills.
+    ///
+    /// # Errors
+    /// If its workers would have too many skills together.
+    pub fn check_skills(&self, skills: &[Skill]) -> crate::Result<()> {
+        if self.with(|tasks, _, _| tasks.has_room_for(skills)) {
+            return Ok(());
+        }
+        Err(Error::invalid(format!("the workers of one member may have {} skills together", Tasks::MAX_SKILLS))
+            .hint("stop another worker, or start a further member"))
     }
 
     /// Adds a part to the result of a run. Returns the length of all its parts.

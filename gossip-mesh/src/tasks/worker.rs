@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_lite::FutureExt as _;
 use gossip_core::kv::KvError;
-use gossip_tasks::{Task, TaskId};
+use gossip_tasks::{Retry, Task, TaskId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::lifetime::{Lifetime, Slots};
@@ -31,6 +31,7 @@ pub struct Job<T = Bytes> {
     /// The input.
     pub input: T,
     progress: Arc<dyn Fn(&str) + Send + Sync>,
+    retry: Arc<dyn Fn(Retry) + Send + Sync>,
     part: PartSink,
     lifetime: Arc<Lifetime>,
 }
@@ -44,13 +45,31 @@ impl<T> Job<T> {
 
     #[cfg(feature = "serde")]
     pub(crate) fn with_input<U>(self, input: U) -> Job<U> {
-        let Self { id, attempt, progress, part, lifetime, .. } = self;
-        Job { id, attempt, input, progress, part, lifetime }
+        let Self { id, attempt, progress, retry, part, lifetime, .. } = self;
+        Job { id, attempt, input, progress, retry, part, lifetime }
     }
 
     /// Reports the progress in up to 200 bytes, which `gossip tasks` shows.
     pub fn progress(&self, text: &str) {
         (self.progress)(text);
+    }
+
+    /// Says what follows if this attempt fails: a later retry, or none.
+    ///
+    /// ```
+    /// # use gossip_mesh::tasks::Retry;
+    /// # gossip_mesh::testing::Network::check(1, async |net| {
+    /// # let [mesh] = net.start(["a"]).await?;
+    /// mesh.work("call", 1, |job| async move {
+    ///     job.set_retry(Retry::Never);
+    ///     Err::<String, _>(format!("status 400 in attempt {}", job.attempt).into())
+    /// })?;
+    /// let error = mesh.submit("call", "").await?.result().await.unwrap_err();
+    /// assert!(error.message.ends_with("status 400 in attempt 1"));
+    /// # Ok(()) });
+    /// ```
+    pub fn set_retry(&self, retry: Retry) {
+        (self.retry)(retry);
     }
 }
 
@@ -154,7 +173,9 @@ impl<P: Address> Mesh<P> {
             return Err(Error::invalid("a worker needs at least one slot"));
         }
         let queue = self.task_queue();
-        let (seat, orders) = queue.work(&[parse_skill(skill)?], Some(slots)).map_err(refused)?;
+        let skills = [parse_skill(skill)?];
+        queue.check_skills(&skills)?;
+        let (seat, orders) = queue.work(&skills, Some(slots)).map_err(refused)?;
         let offering = queue.clone();
         // That fails only if the member is leaving, or its store is full. The slots are right then, but not the advert.
         let slots = Slots::new(slots, move |usable| _ = offering.set_slots(seat, usable));
@@ -202,11 +223,13 @@ impl<P: Address> Runner<P> {
         // The progress of a run that is over matters to nobody.
         let reporter = queue.clone();
         let progress = Arc::new(move |text: &str| _ = reporter.progress(run, text));
+        let steering = queue.clone();
+        let retry = Arc::new(move |retry: Retry| _ = steering.set_retry(run, retry));
         let streamer = queue.clone();
         let part = Arc::new(move |part: &[u8]| streamer.add_part(run, part).is_ok());
         let guard = Lifetime::begin(&slots);
         let input = Bytes::from_owner(task.payload);
-        let job = Job { id, attempt, input, progress, part, lifetime: Arc::clone(&guard.0) };
+        let job = Job { id, attempt, input, progress, retry, part, lifetime: Arc::clone(&guard.0) };
 
         let call = handler.call(runtime, job);
         let output = match task.timeout {

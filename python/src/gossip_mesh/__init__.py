@@ -3,16 +3,32 @@
 `Mesh` is for asyncio, and `gossip_mesh.blocking.Mesh` for other programs.
 """
 
+from ._calls import Call, TaskOptions, call, worker
 from ._committee import Decision
 from ._feed import Feed
+from ._handle import Task, TaskStatus
 from ._keys import Change
 from ._messages import Message
-from ._tasks import Task, TaskOptions
-from .errors import AgentUnreachable, Busy, Conflict, Error, InvalidInput, LockLost, NotFound, TaskFailed, Unconfirmed
+from ._run import CurrentTask, current_task
+from .errors import (
+    AgentUnreachable,
+    Busy,
+    Conflict,
+    Error,
+    Fail,
+    InvalidInput,
+    LockLost,
+    NotFound,
+    Retry,
+    TaskFailed,
+    Unconfirmed,
+    WaitTimeout,
+)
 from .executor import Executor
 from .mesh import Member, Mesh
 
 __all__ = [
-    "AgentUnreachable", "Busy", "Change", "Conflict", "Decision", "Error", "Executor", "Feed", "InvalidInput",
-    "LockLost", "Member", "Mesh", "Message", "NotFound", "Task", "TaskFailed", "TaskOptions", "Unconfirmed",
+    "AgentUnreachable", "Busy", "Call", "Change", "Conflict", "CurrentTask", "Decision", "Error", "Executor", "Fail",
+    "Feed", "InvalidInput", "LockLost", "Member", "Mesh", "Message", "NotFound", "Retry", "Task", "TaskFailed",
+    "TaskOptions", "TaskStatus", "Unconfirmed", "WaitTimeout", "call", "current_task", "worker",
 ]  # fmt: skip

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ._http import Interrupted
+from ._http import Interrupted, log
 from ._messages import tag_list
 from ._session import Session
 from ._values import Json, Kind, decode, encode, from_field, millis, to_field
@@ -17,6 +17,7 @@ from .errors import Busy, LockLost, NotFound, Unconfirmed
 
 # The time that the committee has to answer a claim that does not wait.
 _ANSWER_SECONDS = 10
+_SILENT = "the committee has not answered the claim for %r in %d s: `gossip committee` shows whether it has a majority"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +73,12 @@ class Committee(Session):
     async def set_committee(self, *members: str, size: int | None = None) -> None:
         """Creates or changes the committee: these members, or `size` members that it chooses itself."""
         await self.api.call("PUT /v1/committee", members=members, size=size)
+        info = await self.api.call("GET /v1/info")
+        if not info.get("data_dir") and (size or info["name"] in members) and (size or len(members)) > 1:
+            log.warning(
+                "%s has no data_dir, so a restart costs it its seat; if a majority restarts at once, locks end for good",
+                info["name"],
+            )
 
     def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractAsyncContextManager[int]:
         """Holds a lock for a block, and gives its fencing token. A lost lock cancels the block with `LockLost`."""
@@ -122,7 +129,11 @@ class Committee(Session):
                 async with contextlib.AsyncExitStack() as attempt:
                     request = self.api.stream("POST /v1/committee/lock", name=name, brief=True, **fields)
                     lease, other = _Lease(await attempt.enter_async_context(request)), None
+                    silence = self._loop.call_later(_ANSWER_SECONDS, log.warning, _SILENT, name, _ANSWER_SECONDS)
+                    attempt.callback(silence.cancel)
                     while (line := await lease.next())["event"] != "lost":
+                        if line["event"] == "granted" or line.get("holder"):
+                            silence.cancel()
                         if line["event"] == "granted":
                             stack.push_async_exit(attempt.pop_all())
                             return line["token"], lease

@@ -6,6 +6,8 @@ from collections import deque
 from collections.abc import AsyncGenerator
 from typing import Generic, TypeVar
 
+from .errors import WaitTimeout
+
 T = TypeVar("T")
 
 
@@ -20,6 +22,11 @@ class Feed(Generic[T]):
         self._reader: asyncio.Task[None] | None = None
 
     async def _next(self) -> T | None:
+        item = await self._peek()
+        self._ready.popleft()
+        return item
+
+    async def _peek(self) -> T | None:
         if not self._reader:
             # The task must not refer to the feed, or an abandoned feed would never be deleted.
             self._reader = asyncio.create_task(
@@ -31,7 +38,6 @@ class Feed(Generic[T]):
             await self._arrived.wait()
         if isinstance(item := self._ready[0], Exception):
             raise item
-        self._ready.popleft()
         return item
 
     async def __aenter__(self) -> "Feed[T]":
@@ -49,6 +55,19 @@ class Feed(Generic[T]):
         while (item := await self._next()) is None:
             pass
         return item
+
+    async def get(self, timeout: float | None = None) -> T:
+        """Returns the next item, or raises `WaitTimeout`. No item is lost by that."""
+        try:
+            if timeout is not None:
+                await asyncio.wait_for(self._has_item(), max(timeout, 0.001))
+        except asyncio.TimeoutError:
+            raise WaitTimeout(f"nothing has come in {timeout:g} s") from None
+        return await anext(self)
+
+    async def _has_item(self) -> None:
+        while await self._peek() is None:
+            self._ready.popleft()
 
     def __del__(self) -> None:
         if self._reader and not self._reader.done():

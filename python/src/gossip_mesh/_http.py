@@ -11,13 +11,15 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
-from ._values import Json, to_json
+from ._loops import running_loop, tell
+from ._marks import to_json
+from ._values import Json
 from .errors import AgentUnreachable, Busy, Error, InvalidInput, from_agent
 
 log = logging.getLogger("gossip_mesh")
 
 # The agent closes a connection after 30 s without a request.
-_MAX_IDLE_SECONDS = 20
+MAX_IDLE_SECONDS = 20
 # A TCP port of the agent takes 64 connections, and streams need some of them.
 _MAX_CALLS = 32
 _open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
@@ -27,11 +29,27 @@ def _detach_fork() -> None:
     """A fork that kept the connections open would keep locks and tasks after the end of its parent."""
     with open(os.devnull, "rb") as nothing:
         for connection in _open:
-            if (number := connection.writer.get_extra_info("socket").fileno()) >= 0:
+            # With uvloop a closed connection has no socket.
+            socket = connection.writer.get_extra_info("socket")
+            if socket and (number := socket.fileno()) >= 0:
                 os.dup2(nothing.fileno(), number, inheritable=False)
 
 
 os.register_at_fork(after_in_child=_detach_fork)
+
+
+class _Protocol(asyncio.StreamReaderProtocol, asyncio.BufferedProtocol):
+    """Reads into a buffer that is kept. Otherwise asyncio maps and unmaps 256 kB of memory for each read."""
+
+    def __init__(self, reader: asyncio.StreamReader, buffer: memoryview) -> None:
+        super().__init__(reader)
+        self._buffer = buffer
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self.data_received(bytes(self._buffer[:nbytes]))
 
 
 class Connection:
@@ -89,48 +107,81 @@ class Connection:
 class Client:
     """Sends requests to a socket's path or an http:// URL. Waits `patience` seconds for an absent or busy agent."""
 
-    def __init__(self, address: str, token: str | None = None) -> None:
-        self.address, self.patience, self.pid, self.is_closed = address, 0.0, os.getpid(), False
+    def __init__(self, address: str, token: str | None = None, loop: asyncio.AbstractEventLoop | None = None) -> None:
+        self.address = address
+        self.patience = 0.0
+        self.pid = os.getpid()
+        self.is_closed = False
+        self.loop = loop or asyncio.get_running_loop()
+        self._token = token
+        self._buffer = memoryview(bytearray(1 << 18))
+        self._others: list[Client] = []
         self._head = "HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
         self._head += f"Authorization: Bearer {token.strip()}\r\n" if token else ""
         self._idle: list[Connection] = []
         self._used: set[Connection] = set()
         self._calls = asyncio.Semaphore(_MAX_CALLS)
 
-    def check(self) -> None:
+    def for_loop(self, loop: asyncio.AbstractEventLoop) -> "Client":
+        """Returns another client of the same agent."""
+        client = Client(self.address, self._token, loop)
+        client.patience = self.patience
+        self._others.append(client)
+        return client
+
+    def give_up(self) -> None:
+        """Makes calls fail at once while the agent is away."""
+        for client in (self, *self._others):
+            client.patience = 0
+
+    def check_open(self) -> None:
         if os.getpid() != self.pid:
             raise Error(f"the mesh belongs to process {self.pid}", "call Mesh.join() or Mesh.connect() after the fork")
         if self.is_closed:
             raise AgentUnreachable("the mesh is closed")
 
+    def check(self) -> None:
+        self.check_open()
+        if running_loop() is not self.loop:
+            hint = (
+                "call Mesh.connect(mesh.address) in this loop, or use gossip_mesh.blocking, which any thread may call"
+            )
+            raise Error("the mesh belongs to another event loop", hint)
+
     async def _connect(self) -> Connection:
         while self._idle:
             idle = self._idle.pop()
-            if not idle.reader.at_eof() and time.monotonic() - (idle.idle_since or 0) < _MAX_IDLE_SECONDS:
+            if not idle.reader.at_eof() and time.monotonic() - (idle.idle_since or 0) < MAX_IDLE_SECONDS:
                 return idle
             idle.writer.transport.abort()
-        if not self.address.startswith("http://"):
-            return Connection(*await asyncio.open_unix_connection(self.address, limit=1 << 20))
-        url = urlsplit(self.address)
-        return Connection(*await asyncio.open_connection(url.hostname, url.port or 7980, limit=1 << 20))
+        reader = asyncio.StreamReader(limit=1 << 20)
+        protocol = _Protocol(reader, self._buffer)
+        if self.address.startswith("http://"):
+            url = urlsplit(self.address)
+            transport, _ = await self.loop.create_connection(lambda: protocol, url.hostname or "", url.port or 7980)
+        else:
+            transport, _ = await self.loop.create_unix_connection(lambda: protocol, self.address)
+        return Connection(reader, asyncio.StreamWriter(transport, protocol, reader, self.loop))
 
-    def _encode(self, route: str, fields: Json) -> bytes:
+    def encode(self, route: str, fields: Json) -> bytes:
         fields = {name: value for name, value in fields.items() if value is not None}
-        if route.startswith(("GET", "DELETE")):
-            query = urlencode(
-                {name: "true" if it is True else it for name, it in fields.items() if it is not False}, True
-            )
-            return f"{route}?{query} {self._head}\r\n".encode()
-        body = to_json(fields).encode()
+        try:
+            if route.startswith(("GET", "DELETE")):
+                query = {name: "true" if it is True else it for name, it in fields.items() if it is not False}
+                return f"{route}?{urlencode(query, True)} {self._head}\r\n".encode()
+            body = to_json(fields).encode()
+        except (TypeError, ValueError) as error:
+            raise InvalidInput(f"cannot send {route}: {error}") from None
         return f"{route} {self._head}Content-Length: {len(body)}\r\n\r\n".encode() + body
 
     @contextlib.asynccontextmanager
     async def _exchange(self, route: str, fields: Json) -> AsyncIterator[Connection]:
         """Repeats a request only if it has had no effect. Raises `Interrupted` if the connection breaks later."""
-        try:
-            request, started, pause = self._encode(route, fields), time.monotonic(), 0.002
-        except (TypeError, ValueError) as error:
-            raise InvalidInput(f"cannot send {route}: {error}") from None
+        request = self.encode(route, fields)
+        # An input may be large, and its answer may take long.
+        fields.clear()
+        started = time.monotonic()
+        pause = 0.002
         while True:
             self.check()
             connection, is_answered = None, False
@@ -138,6 +189,7 @@ class Client:
                 self._used.add(connection := await self._connect())
                 await connection.send(request)
                 is_answered = True
+                del request
                 yield connection
                 return
             except Error as error:
@@ -190,6 +242,8 @@ class Client:
         self.is_closed = True
         for connection in (*self._idle, *self._used):
             connection.writer.transport.abort()
+        for client in self._others:
+            tell(client.loop, client.close)
 
 
 class Interrupted(AgentUnreachable):

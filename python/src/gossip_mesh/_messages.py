@@ -10,7 +10,8 @@ from typing import Any, TypeVar
 from ._feed import Feed
 from ._http import Client, log
 from ._session import Session, batches
-from ._values import Json, Kind, decode, encode, from_field, kinds_of, millis, to_field
+from ._signature import Signature
+from ._values import Json, Kind, decode, encode, from_field, millis, to_field
 from .errors import AgentUnreachable, Error, NotFound
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -33,6 +34,10 @@ class Message:
     def value(self) -> Any:
         """The data as JSON if Python sent JSON, else as text if it is UTF-8, else as bytes."""
         return decode(self.data)
+
+    def read(self, kind: Kind) -> Any:
+        """Returns the data as a value of this kind."""
+        return decode(self.data, kind)
 
 
 def tag_list(tags: Mapping[str, str] | None) -> list[str]:
@@ -109,26 +114,28 @@ class Messages(Session):
         """Decorates a function that answers the queries of a name. It gets the value of the query."""
 
         def register(function: F) -> F:
-            self._spawn(self._answer_all(name, function))
+            signature = Signature(function)
+            signature.check()
+            self._spawn(self._answer_all(name, function, signature))
             return function
 
         return register
 
-    async def _answer_all(self, name: str, function: Callable[..., Any]) -> None:
-        kind = kinds_of(function)[0]
+    async def _answer_all(self, name: str, function: Callable[..., Any], signature: Signature) -> None:
         async with contextlib.aclosing(self.api.follow("POST /v1/query/serve", name=name)) as lines:
             async for line in lines:
                 if line["event"] == "question":
-                    answer = self._spawn(self._answer(line, function, kind))
+                    answer = self._spawn(self._answer(line, function, signature))
                     self._answering.add(answer)
                     answer.add_done_callback(self._answering.discard)
 
-    async def _answer(self, line: Json, function: Callable[..., Any], kind: Kind) -> None:
+    async def _answer(self, line: Json, function: Callable[..., Any], signature: Signature) -> None:
         try:
-            value = decode(from_field("data", line), kind)
+            value = signature.read_single(from_field("data", line))
             call = function(value) if inspect.iscoroutinefunction(function) else asyncio.to_thread(function, value)
             fields = to_field("data", encode(await asyncio.wait_for(call, line["time_left_ms"] / 1000)))
-        except Exception as error:  # noqa: BLE001
+        except (Exception, SystemExit) as error:  # noqa: BLE001
+            log.warning("the handler %s has failed: %r", signature.name, error)
             fields = {"error": f"{type(error).__name__}: {error}"}
         try:
             await self.api.call("POST /v1/query/answer", question=line["question"], **fields)

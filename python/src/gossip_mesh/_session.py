@@ -1,11 +1,13 @@
 """The parts that all features share: the client, work in the background, and batches."""
 
 import asyncio
+import functools
 from collections import deque
 from collections.abc import Coroutine, Iterable, Iterator
 from typing import Any, TypeVar
 
 from ._http import Client, log
+from ._loops import service_loop
 
 T = TypeVar("T")
 
@@ -38,6 +40,11 @@ class Session:
         self._background: set[asyncio.Task[Any]] = set()
         # The first failure in the background, or None once the mesh is closed.
         self._ended: asyncio.Future[BaseException | None] = self._loop.create_future()
+
+    @functools.cached_property
+    def _service_api(self) -> Client:
+        """The client of workers and executors."""
+        return self.api.for_loop(service_loop())
 
     def _spawn(self, work: Coroutine[Any, Any, T]) -> "asyncio.Task[T]":
         """Runs work until the mesh is closed. Its failure is logged, and ends `serve`."""

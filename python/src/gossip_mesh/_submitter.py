@@ -1,114 +1,140 @@
-"""Submits tasks in batches, and follows each one to its end, also through restarts of the agent."""
+"""Submits tasks in batches, and follows the awaited ones to their ends, also through restarts of the agent."""
 
 import asyncio
 import contextlib
-import os
 import sys
+import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from ._direct import MAX_BYTES, Direct
 from ._http import Client, Interrupted, log
 from ._session import take_batch
-from ._values import Json, from_field, to_field
+from ._stalls import Stalls
+from ._ticket import Ticket
+from ._values import Json
 from .errors import AgentUnreachable, Busy, Error, InvalidInput, NotFound, TaskFailed, from_agent
 
-# Each batch keeps a connection until its last task has ended. The agent's socket takes 1024.
-_MAX_BATCHES = 256
+# Connections that wait for the ends of tasks. The agent's socket takes 1024, and a TCP port 64. Further tasks are polled.
+_MAX_STREAMS = 256
+_MAX_TCP_STREAMS = 16
+# Requests that end as soon as their tasks are accepted.
+_MAX_SUBMISSIONS = 16
+_POLLS_A_SECOND = 500
+
+Spawn = Callable[[Coroutine[Any, Any, None]], "asyncio.Task[None]"]
 
 
-class Ticket:
-    """The state of one task. `changed` is set when it is accepted, has more output, or has ended."""
-
-    def __init__(self, data: bytes, fields: Json) -> None:
-        # With the key, the agent knows a task that is submitted again.
-        self.request = fields | to_field("data", data) | {"idempotency_key": os.urandom(12).hex()}
-        self.size, self.id, self.is_cancelled = len(data), "", False
-        self.worker: str | None = None
-        self.output, self._attempt = bytearray(), 0
-        self.outcome: bytes | Error | None = None
-        self.changed = asyncio.Event()
-
-    async def until(self, condition: Callable[[], object]) -> None:
-        while self.outcome is None and not condition():
-            self.changed.clear()
-            await self.changed.wait()
-
-    async def result(self) -> bytes:
-        await self.until(bool)
-        if not isinstance(self.outcome, bytes):
-            raise (self.outcome or Error()).with_traceback(None)
-        return self.outcome
-
-    def add_part(self, line: Json) -> None:
-        """Keeps the parts of one try only: another try may give other output."""
-        self._attempt = self._attempt or line["try"]
-        if line["try"] == self._attempt and line["offset"] <= len(self.output):
-            self.output += from_field("data", line)[len(self.output) - line["offset"] :]
-            self.changed.set()
-
-    def end(self, line: Json) -> None:
-        self.worker, state, output = line.get("worker"), line["state"], from_field("result", line)
-        if state == "done":
-            return self.settle(output)
-        where, why = f" at {self.worker}" if self.worker else "", output.decode(errors="replace")
-        ending = {"failed": "has failed", "expired": "has expired"}.get(state, f"was {state}")
-        self.settle(TaskFailed(f"task {self.id} {ending}{where}: {why}".strip(": "), self.id, state, self.worker))
-
-    def settle(self, outcome: bytes | Error) -> None:
-        if self.outcome is None:
-            self.outcome = outcome
-            self.changed.set()
+def has_ended(line: Json) -> bool:
+    return line["state"] not in ("waiting", "running")
 
 
 class Submitter:
     """The tasks that are submitted in one turn of the event loop share a request."""
 
-    def __init__(self, client: Client, spawn: Callable[[Coroutine[Any, Any, None]], "asyncio.Task[None]"]) -> None:
-        self._client, self._spawn = client, spawn
-        self._waiting: deque[tuple[Ticket, int]] = deque()
+    def __init__(self, client: Client, spawn: Spawn) -> None:
+        self.client = client
+        self.stalls = Stalls(client, spawn)
         self.cancelling: set[asyncio.Task[None]] = set()
-        self._batches, self._is_due, self._has_warned = 0, False, False
+        self._spawn = spawn
+        self._direct = Direct(client)
+        # The tasks that wait for a request, by whether their ends are awaited.
+        self._waiting: dict[bool, deque[tuple[Ticket, int]]] = {False: deque(), True: deque()}
+        self._is_due = {False: False, True: False}
+        self._submissions = asyncio.Semaphore(_MAX_SUBMISSIONS)
+        self._free_streams = _MAX_TCP_STREAMS if client.address.startswith("http://") else _MAX_STREAMS
+        self._followed = 0
+        self._has_warned = False
 
-    def submit(self, data: bytes, fields: Json) -> Ticket:
-        self._client.check()
-        ticket = Ticket(data, fields)
-        self._waiting.append((ticket, ticket.size))
-        self._start_batch()
-        return ticket
+    def submit(self, ticket: Ticket, *, is_awaited: bool) -> None:
+        if self.client.is_closed:
+            return ticket.settle(AgentUnreachable("the mesh is closed"))
+        if is_awaited:
+            self.stalls.watch(ticket)
+        if ticket.id:
+            self._spawn(self._follow_to_end(ticket))
+        else:
+            self._waiting[is_awaited].append((ticket, ticket.size))
+            self._start_batch(is_awaited)
+
+    def run_briefly(self, ticket: Ticket) -> None:
+        """Submits a task from the calling thread, and waits a moment. `submit` goes on with one that has not ended."""
+        lines: list[Json] = []
+        with self._direct.turn() as has_turn:
+            if has_turn and ticket.size <= MAX_BYTES:
+                request = self.client.encode("POST /v1/tasks/batch", {"tasks": [ticket.request()], "wait": True})
+                ticket.was_sent = True
+                self._direct.exchange(request, lines)
+        for line in lines:
+            if line["event"] == "accepted":
+                self._accept(ticket, line)
+            elif line["event"] == "ended":
+                ticket.end(line)
 
     def cancel(self, ticket: Ticket) -> None:
         ticket.is_cancelled = True
-        if ticket.outcome is None and not self._client.is_closed:
+        if ticket.outcome is None and not self.client.is_closed:
             self.cancelling.add(request := self._spawn(self._cancel(ticket)))
             request.add_done_callback(self.cancelling.discard)
+
+    def withdraw(self, ticket: Ticket) -> None:
+        """Cancels a task whose `run_briefly` was interrupted. Only a second submission tells its id."""
+        self.submit(ticket, is_awaited=False)
+        self.cancel(ticket)
 
     async def _cancel(self, ticket: Ticket) -> None:
         # A task may run before its id is known here.
         await ticket.until(lambda: ticket.id)
         try:
             if ticket.outcome is None:
-                await self._client.call("POST /v1/tasks/cancel", task=ticket.id)
+                await self.client.call("POST /v1/tasks/cancel", task=ticket.id)
         except Error as error:
             log.warning("task %s was not cancelled: %s", ticket.id, error)
 
     def close(self) -> None:
-        while self._waiting:
-            self._waiting.popleft()[0].settle(AgentUnreachable("the mesh is closed"))
+        self.client.close()
+        self._direct.close()
+        for waiting in self._waiting.values():
+            while waiting:
+                waiting.popleft()[0].settle(AgentUnreachable("the mesh is closed"))
 
-    def _start_batch(self) -> None:
-        if self._waiting and not self._is_due and self._batches < _MAX_BATCHES:
-            self._is_due, self._batches = True, self._batches + 1
-            self._spawn(self._follow_batch())
+    def _start_batch(self, is_awaited: bool) -> None:
+        if self._waiting[is_awaited] and not self._is_due[is_awaited]:
+            self._is_due[is_awaited] = True
+            self._spawn(self._next_batch(is_awaited))
 
-    async def _follow_batch(self) -> None:
-        tickets, self._is_due, failure = take_batch(self._waiting), False, None
-        self._start_batch()
+    async def _next_batch(self, is_awaited: bool) -> None:
+        def take() -> list[Ticket]:
+            tickets = take_batch(self._waiting[is_awaited])
+            self._is_due[is_awaited] = False
+            self._start_batch(is_awaited)
+            return tickets
+
+        if is_awaited and self._free_streams:
+            self._free_streams -= 1
+            try:
+                await self._send(take(), is_awaited, waits=True)
+            finally:
+                self._free_streams += 1
+        else:
+            async with self._submissions:
+                await self._send(take(), is_awaited, waits=False)
+
+    async def _send(self, tickets: list[Ticket], is_awaited: bool, *, waits: bool) -> None:
+        """Repeats a request until each task is accepted, or with `waits` until it has ended."""
+
+        def is_due(ticket: Ticket) -> bool:
+            if ticket.is_cancelled and not ticket.was_sent:
+                ticket.settle(TaskFailed("the task was cancelled", state="cancelled"))
+            return ticket.outcome is None and (waits or not ticket.id)
+
+        failure: Error = AgentUnreachable("the mesh is closed")
         try:
-            while tickets := [it for it in tickets if self._is_open(it)]:
+            while tickets := list(filter(is_due, tickets)):
                 with contextlib.suppress(Interrupted):
-                    await self._exchange(tickets)
-                if any(it.outcome is None for it in tickets):
+                    await self._exchange(tickets, is_awaited, waits)
+                if any(map(is_due, tickets)):
                     await asyncio.sleep(0.1)
                     await self._prepare_repeat(tickets)
         except Error as error:
@@ -116,51 +142,44 @@ class Submitter:
             if isinstance(error, InvalidInput) and len(tickets) > 1:
                 # One task may be the cause. With this size each gets a request of its own.
                 while tickets:
-                    tickets[-1].request["repeated"] = bool(tickets[-1].id)
-                    self._waiting.appendleft((tickets.pop(), sys.maxsize))
+                    tickets[-1].was_sent = bool(tickets[-1].id)
+                    self._waiting[is_awaited].appendleft((tickets.pop(), sys.maxsize))
+                self._start_batch(is_awaited)
         finally:
-            for ticket in tickets:
-                ticket.settle(failure or AgentUnreachable("the mesh is closed"))
-            self._batches -= 1
-        self._start_batch()
-
-    @staticmethod
-    def _is_open(ticket: Ticket) -> bool:
-        if ticket.is_cancelled and not ticket.request.get("repeated"):
-            ticket.settle(TaskFailed("the task was cancelled", state="cancelled"))
-        return ticket.outcome is None
+            for ticket in filter(is_due, tickets):
+                ticket.settle(failure)
 
     async def _prepare_repeat(self, tickets: list[Ticket]) -> None:
         """A task that the cluster has forgotten is submitted anew, unless it must not run twice."""
         for ticket in tickets:
-            if (
-                ticket.outcome is None
-                and ticket.id
-                and (ticket.request.get("once") or ticket.request.get("retries") == 0)
-            ):
+            if ticket.outcome is None and ticket.id and not ticket.may_run_twice:
                 try:
-                    await self._client.call("GET /v1/tasks/show", task=ticket.id)
+                    await self.client.call("GET /v1/tasks/show", task=ticket.id)
                 except NotFound:
                     ticket.end({"state": "lost", "result": "the agent has restarted, and does not know it"})
 
-    async def _exchange(self, tickets: list[Ticket]) -> None:
-        requests = [ticket.request for ticket in tickets]
+    async def _exchange(self, tickets: list[Ticket], is_awaited: bool, waits: bool) -> None:
+        request = self.client.stream("POST /v1/tasks/batch", tasks=[it.request() for it in tickets], wait=waits)
+        were_sent = [it.was_sent for it in tickets]
         for ticket in tickets:
-            ticket.request = ticket.request | {"repeated": True}
-        async with self._client.stream("POST /v1/tasks/batch", tasks=requests, wait=True) as lines:
-            has_refused = False
+            ticket.was_sent = True
+        has_refused = False
+        async with request as lines:
             async for line in lines:
                 if line["event"] == "accepted":
                     self._accept(tickets[line["index"]], line)
+                    if is_awaited and not waits:
+                        self._spawn(self._follow_to_end(tickets[line["index"]]))
                 elif line["event"] == "part":
                     tickets[line["index"]].add_part(line)
                 elif line["event"] == "ended":
                     tickets[line["index"]].end(line)
                 elif line["event"] == "refused":
                     # The agent refuses all later tasks of the batch too. They are submitted again.
-                    if not has_refused and not isinstance(error := from_agent(line), Busy):
-                        tickets[line["index"]].settle(error)
-                    tickets[line["index"]].request, has_refused = requests[line["index"]], True
+                    if not has_refused:
+                        self._refuse(tickets[line["index"]], from_agent(line), is_awaited)
+                    tickets[line["index"]].was_sent = were_sent[line["index"]]
+                    has_refused = True
 
     def _accept(self, ticket: Ticket, line: Json) -> None:
         ticket.id = line["task"]
@@ -169,3 +188,65 @@ class Submitter:
         if problem and not self._has_warned:
             log.warning("task %s: %s", ticket.id, problem)
         self._has_warned = bool(problem)
+
+    def _refuse(self, ticket: Ticket, error: Error, is_awaited: bool) -> None:
+        """A task waits for room in the agent. One of `submit` does so only as long as other calls do."""
+        if isinstance(error, Busy) and (is_awaited or time.monotonic() < ticket.created + self.client.patience):
+            self.stalls.refused(ticket, error)
+        else:
+            ticket.settle(error)
+
+    async def _follow_to_end(self, ticket: Ticket) -> None:
+        failure: Error = AgentUnreachable("the mesh is closed")
+        try:
+            await self.follow(ticket)
+        except Error as error:
+            failure = error
+        finally:
+            ticket.settle(failure)
+
+    async def follow(self, ticket: Ticket) -> None:
+        """Waits for the end of an accepted task. An error leaves the ticket open, so that a later call may succeed."""
+        pause = 0.005
+        self._followed += 1
+        try:
+            while ticket.outcome is None:
+                try:
+                    await self._look(ticket)
+                except Interrupted:
+                    pass
+                except NotFound as error:
+                    await self._recover(ticket, error)
+                if ticket.outcome is None:
+                    await asyncio.sleep(pause)
+                    pause = min(2 * pause, max(0.5, self._followed / _POLLS_A_SECOND))
+        finally:
+            self._followed -= 1
+
+    async def _look(self, ticket: Ticket) -> None:
+        if not self._free_streams:
+            if has_ended(line := await self.client.call("GET /v1/tasks/show", task=ticket.id)):
+                ticket.end(line)
+            return
+        self._free_streams -= 1
+        try:
+            async with self.client.stream("GET /v1/tasks/watch", task=ticket.id, parts=True) as lines:
+                async for line in lines:
+                    if line.get("part"):
+                        ticket.add_part(line["part"])
+                    if has_ended(line):
+                        ticket.end(line)
+        finally:
+            self._free_streams += 1
+
+    async def _recover(self, ticket: Ticket, error: NotFound) -> None:
+        """Handles a task that the cluster does not know. Only a restart of the agent is a reason to submit it anew."""
+        if not ticket.fields:
+            raise error
+        # An id names the generation of the agent that has accepted the task.
+        if f".{(await self.client.call('GET /v1/info'))['generation']}." in ticket.id:
+            ticket.end({"state": "lost", "result": "the cluster has forgotten its result"})
+        elif not ticket.may_run_twice or ticket.is_cancelled:
+            ticket.end({"state": "lost", "result": "the agent has restarted, and does not know it"})
+        else:
+            await self._exchange([ticket], is_awaited=False, waits=False)

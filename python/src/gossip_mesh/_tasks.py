@@ -1,123 +1,156 @@
-"""Tasks: handing work to other members, doing theirs, and trust in workers."""
+"""Tasks: handing work to other members, and trust in workers."""
 
 import asyncio
 import codecs
-from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence, Sized
-from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
+import contextlib
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
+from ._batch import Batch
+from ._calls import Call, Skills, Target, TaskOptions, check_options, has_state
+from ._handle import Task
 from ._http import Client
-from ._progress import Progress
-from ._session import Session
-from ._submitter import Submitter, Ticket
-from ._values import JSON_END, Kind, decode, encode, millis
-from ._worker import Worker
-from .errors import Error, InvalidInput, TaskFailed
+from ._kinds import reader
+from ._signature import encode_arguments
+from ._submitter import Submitter
+from ._ticket import Ticket
+from ._values import Kind, decode, decode_line, parse
+from ._workers import Workers
+from .errors import InvalidInput, TaskFailed
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-F = TypeVar("F", bound=Callable[..., Any])
-Skills = str | Sequence[str]
+A = TypeVar("A")
+T = TypeVar("T")
+Skill = Skills | Callable[..., Any] | Call[Any]
 
-# The tasks of one `map` that are open at a time. An agent takes 10 000 by default.
-_WINDOW = 2048
-
-
-class TaskOptions(TypedDict, total=False):
-    """The options of `gossip submit`. Times are in seconds."""
-
-    retries: int
-    timeout: float
-    expires: float
-    priority: int
-    once: bool
-    best: bool
-    key: str
-    tags: Mapping[str, str]
-    share: int
-    min_trust: float
+# A `map` over a slow iterable lets the loop run so often.
+_TURN_SECONDS = 0.02
 
 
-def _names(skills: Skills) -> list[str]:
-    return [skills] if isinstance(skills, str) else list(skills)
-
-
-class Task:
-    """A submitted task. It goes on if nobody waits for it."""
-
-    def __init__(self, ticket: Ticket, client: Client, submitter: Submitter) -> None:
-        self._ticket, self._client, self._submitter = ticket, client, submitter
-
-    @property
-    def id(self) -> str:
-        return self._ticket.id
-
-    @property
-    def worker(self) -> str | None:
-        """The member that has ended the task."""
-        return self._ticket.worker
-
-    async def result(self, kind: Kind = None) -> Any:
-        """Waits for the result, or raises `TaskFailed`."""
-        return decode(await self._ticket.result(), kind)
-
-    async def cancel(self) -> None:
-        """Cancels the task, and waits until it has ended."""
-        self._submitter.cancel(self._ticket)
-        await self._ticket.until(bool)
-
-    async def rate(self, good: bool) -> None:
-        """Judges the result. Workers with bad results get fewer tasks, from other members too."""
-        await self._client.call("POST /v1/tasks/rate", task=self.id, verdict="good" if good else "bad")
-
-
-class Tasks(Session):
+class Tasks(Workers):
     def __init__(self, client: Client) -> None:
         super().__init__(client)
         self._submitter = Submitter(client, self._spawn)
-        self._workers: list[Worker] = []
 
-    def worker(self, skill: Skills, *, slots: int = 1, max_load: int | None = None) -> Callable[[F], F]:
-        """Decorates a function that runs the tasks of a skill, `slots` at a time. A generator streams its result."""
-        if callable(skill):
-            raise InvalidInput("a worker needs the name of its skill", 'write @mesh.worker("NAME")')
+    def _target(self, skill: Skill) -> Target:
+        target = skill.target if isinstance(skill, Call) else Target.of(skill)
+        if target.function and has_state(target.function) and not self._offers(target.function):
+            hint = "a worker would run its own: pass the skill's name for that, or the state as an argument"
+            raise InvalidInput(f"{target.function!r} has a state of its own, which is never sent", hint)
+        return target
 
-        def register(function: F) -> F:
-            worker = Worker(self.api, function, {"can": _names(skill), "slots": slots, "max_load": max_load})
-            self._workers.append(worker)
-            self._spawn(worker.serve())
-            return function
+    def _prepare(self, skill: Skill, value: object, kind: object, options: TaskOptions) -> tuple[Ticket, object]:
+        """Converts the input, and checks the kind of the result before any work is done. Any thread may call it."""
+        target = self._target(skill)
+        if isinstance(skill, Call) and not (isinstance(value, str) and not value):
+            raise InvalidInput("a call has its arguments already", "pass the kind as kind=…")
+        data = skill.data if isinstance(skill, Call) else encode_arguments((value,), {})
+        kind = target.result_kind if kind is None else kind
+        reader(kind)
+        return Ticket(data, target.fields(options)), kind
 
-        return register
-
-    def _submit(self, skill: Skills, data: bytes, options: TaskOptions) -> Ticket:
-        if unknown := options.keys() - TaskOptions.__optional_keys__:
-            raise TypeError(f"a task has no option {unknown.pop()!r}")
-        first, *others = _names(skill) or [""]
-        fields: dict[str, Any] = {"can": first, **options, **({"skills": others} if others else {})}
-        for name in fields.keys() & {"timeout", "expires"}:
-            fields[f"{name}_ms"] = millis(fields.pop(name))
-        return self._submitter.submit(data, fields)
-
-    async def submit(self, skill: Skills, value: object = "", **options: "Unpack[TaskOptions]") -> Task:
+    @overload
+    async def submit(self, skill: Call[T], **options: "Unpack[TaskOptions]") -> Task[T]: ...
+    @overload
+    async def submit(
+        self, skill: Callable[[A], Awaitable[T]], value: A, **options: "Unpack[TaskOptions]"
+    ) -> Task[T]: ...
+    @overload
+    async def submit(self, skill: Callable[[A], T], value: A, **options: "Unpack[TaskOptions]") -> Task[T]: ...
+    @overload
+    async def submit(self, skill: Skills, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]: ...
+    async def submit(self, skill: Skill, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]:
         """Submits a task, and returns once other members have copies of it."""
-        ticket = self._submit(skill, encode(value), options)
+        return await self._submit(*self._prepare(skill, value, None, options))
+
+    async def _submit(self, ticket: Ticket, kind: object) -> Task[Any]:
+        self.api.check()
+        self._submitter.submit(ticket, is_awaited=False)
         await ticket.until(lambda: ticket.id)
         if not ticket.id:
-            await ticket.result()
-        return Task(ticket, self.api, self._submitter)
+            ticket.result()
+        return Task(ticket, self._submitter, kind)
 
-    async def run(self, skill: Skills, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]") -> Any:
+    @overload
+    def task(self, id: str, kind: type[T]) -> Task[T]: ...
+    @overload
+    def task(self, id: str, kind: Kind = None) -> Task[Any]: ...
+    def task(self, id: str, kind: Kind = None) -> Task[Any]:
+        """Returns the handle of a task that any member has submitted. It asks the cluster only when it is used."""
+        if not isinstance(id, str) or not id:
+            raise InvalidInput(f"{id!r:.80} is no id of a task", "to declare a function, write @gossip_mesh.worker")
+        reader(kind)
+        return Task(Ticket(b"", {}, id), self._submitter, kind)
+
+    @overload
+    async def run(self, skill: Call[T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(self, skill: Callable[[A], Awaitable[T]], value: A, **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(self, skill: Callable[[A], T], value: A, **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(self, skill: Skills, value: object, kind: type[T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(self, skill: Skills | Call[Any], *, kind: type[T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    async def run(
+        self, skill: Skills, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]"
+    ) -> Any: ...
+    async def run(self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]") -> Any:
         """Runs a task on any member with the skill, and returns its result. Cancelling the call cancels the task."""
-        return await self._run(skill, encode(value), kind, options)
+        ticket, result_kind = self._prepare(skill, value, kind, options)
+        return decode(await self._run(ticket), result_kind)
 
-    async def _run(self, skill: Skills, data: bytes, kind: Kind, options: TaskOptions) -> Any:
-        ticket = self._submit(skill, data, options)
+    async def _run(self, ticket: Ticket) -> bytes:
+        self.api.check()
+        self._submitter.submit(ticket, is_awaited=True)
         try:
-            return decode(await ticket.result(), kind)
+            await ticket.ended()
+            return ticket.result()
         finally:
             self._submitter.cancel(ticket)
 
+    @overload
+    async def map(
+        self,
+        skill: Callable[[A], Awaitable[T]],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[T]: ...
+    @overload
+    async def map(
+        self,
+        skill: Callable[[A], T],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[T]: ...
+    @overload
+    async def map(
+        self,
+        skill: Callable[[A], object],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        return_exceptions: bool,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[Any]: ...
+    @overload
+    async def map(
+        self,
+        skill: Skills,
+        values: Iterable[object],
+        kind: type[T],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[T]: ...
+    @overload
     async def map(
         self,
         skill: Skills,
@@ -127,55 +160,79 @@ class Tasks(Session):
         progress: bool | None = None,
         return_exceptions: bool = False,
         **options: "Unpack[TaskOptions]",
+    ) -> list[Any]: ...
+    async def map(
+        self,
+        skill: Skills | Callable[..., Any],
+        values: Iterable[object],
+        kind: Kind = None,
+        *,
+        progress: bool | None = None,
+        return_exceptions: bool = False,
+        **options: "Unpack[TaskOptions]",
     ) -> list[Any]:
         """Runs a task for each value, and returns the results in their order. A failure cancels the other tasks."""
-        total = len(values) if isinstance(values, Sized) else None
-        bar, waiting = Progress(",".join(_names(skill)), total, progress), enumerate(values)
-        results: dict[int, Any] = {}
+        self.api.check()
+        batch = self._batch(skill, kind, return_exceptions, options)
+        turn = self._loop.time()
+        with contextlib.closing(batch.steps(values, progress)) as steps:
+            for must_wait in steps:
+                if must_wait or self._loop.time() - turn > _TURN_SECONDS:
+                    await (batch.wait() if must_wait else asyncio.sleep(0))
+                    turn = self._loop.time()
+        return batch.results
 
-        async def run_some() -> None:
-            for index, value in waiting:
-                try:
-                    results[index] = await self._run(skill, encode(value), kind, options)
-                except Error as error:
-                    if not return_exceptions:
-                        raise
-                    results[index] = error
-                bar.advance()
-
-        runners = [asyncio.create_task(run_some()) for _ in range(min(_WINDOW, _WINDOW if total is None else total))]
-        try:
-            await asyncio.gather(*runners)
-        finally:
-            for runner in runners:
-                runner.cancel()
-            bar.close()
-            await asyncio.gather(*runners, return_exceptions=True)
-        return [results[index] for index in range(len(results))]
+    def _batch(self, skill: Skill, kind: object, return_exceptions: bool, options: TaskOptions) -> Batch:
+        if isinstance(skill, Call):
+            raise InvalidInput("a call has its arguments already", "pass the function or the skill")
+        check_options(options, are_shared=True)
+        target = self._target(skill)
+        kind = target.result_kind if kind is None else kind
+        reader(kind)
+        return Batch(self._submitter, target.fields(options), kind, return_exceptions=return_exceptions)
 
     async def stream(
-        self, skill: Skills, value: object = "", kind: type = str, **options: "Unpack[TaskOptions]"
+        self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]"
     ) -> AsyncGenerator[Any, None]:
-        """Runs a task, and yields its result as it grows: pieces of text or bytes, or whole JSON values of a kind."""
-        ticket, seen, pending = self._submit(skill, encode(value), options), 0, b""
+        """Runs a task, and yields its result as it grows: pieces of text or bytes, or whole values of another kind.
+
+        The default kind is that of the function's annotation, or else text.
+        """
+        self.api.check()
+        signature = self._target(skill).signature
+        ticket, part_kind = self._prepare(skill, value, kind or (signature and signature.part_kind) or str, options)
         text = codecs.getincrementaldecoder("utf-8")("replace")
-        try:
-            is_last = False
-            while not is_last:
-                await ticket.until(lambda: len(ticket.output) > seen)  # noqa: B023
-                is_last = len(ticket.output) == seen
-                output = await ticket.result() if is_last else ticket.output
-                if is_last and not output.startswith(ticket.output):
-                    message = f"task {ticket.id} ran again, and its result differs from the parts so far"
-                    raise TaskFailed(message, ticket.id, "done", ticket.worker)
-                piece, seen = bytes(output[seen:]), len(output)
-                if kind in (str, bytes):
-                    items = [it for it in [piece if kind is bytes else text.decode(piece, is_last)] if it]
+        pending = b""
+        items: list[Any]
+        async with contextlib.aclosing(self._pieces(ticket)) as pieces:
+            async for piece, is_last in pieces:
+                if part_kind is bytes:
+                    items = [piece] if piece else []
+                elif part_kind is str:
+                    whole = parse(piece) if is_last and not ticket.output else None
+                    items = [it for it in [whole if isinstance(whole, str) else text.decode(piece, is_last)] if it]
                 else:
                     *lines, pending = (pending + piece + b"\n" * is_last).split(b"\n")
-                    items = [decode(line + JSON_END, kind) for line in lines if line.strip()]
+                    items = [decode_line(line, part_kind) for line in lines if line.strip()]
                 for item in items:
                     yield item
+
+    async def _pieces(self, ticket: Ticket) -> AsyncGenerator[tuple[bytes, bool], None]:
+        """Runs a task. Yields the new bytes of its result, and whether they are the last ones."""
+        self._submitter.submit(ticket, is_awaited=True)
+        seen = 0
+        try:
+            while True:
+                await ticket.until(lambda: len(ticket.output) > seen)  # noqa: B023
+                if len(ticket.output) == seen:
+                    break
+                piece = bytes(ticket.output[seen:])
+                seen += len(piece)
+                yield piece, False
+            if not ticket.result().startswith(ticket.output):
+                message = f"task {ticket.id} ran again, and its result differs from the parts so far"
+                raise TaskFailed(message, ticket.id, "done", ticket.worker)
+            yield ticket.result()[seen:], True
         finally:
             self._submitter.cancel(ticket)
 

@@ -1,48 +1,116 @@
 """Converts between Python's values and the bytes in the cluster. Nothing is unpickled or evaluated."""
 
-import inspect
+import base64
+import contextlib
 import json
-import typing
-from collections.abc import Callable, Mapping
+import math
+import types
+from collections.abc import Mapping
 from typing import Any
 
+from ._kinds import Reader, reader, restore
+from ._marks import Mark, Marked, dumps, loads
 from .errors import InvalidInput
 
 Json = dict[str, Any]
-Kind = type | None
+Kind = type | types.UnionType | None
 
 # Follows each JSON value. Parsers in other languages skip it as white space; here it tells 7 from "7".
 JSON_END = b" \t\n"
-_ARGUMENTS = b'{"$args":'
-_KINDS = (bytes, str, dict, list, int, float, bool)
-to_json = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
+# Follows each value that a generator yields, so that the joined parts are a list. Alone it is the empty list.
+RECORD_END = b" " + JSON_END
+NOT_JSON = object()
 
 
 def encode(value: object) -> bytes:
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value)
-    try:
-        return value.encode() if isinstance(value, str) else to_json(value).encode() + JSON_END
-    except (TypeError, ValueError) as error:
-        raise InvalidInput(f"cannot send the value: {error}", "values are bytes, text or JSON") from None
+    if isinstance(value, str):
+        data = _encode_text(value)
+        # Text that would pass for JSON from Python travels as a JSON string.
+        if parse(data) is NOT_JSON:
+            return data
+    return _encode_json(value) + JSON_END
 
 
-def decode(data: bytes, kind: Kind = None) -> Any:
-    """Without a kind the result is JSON if Python sent JSON, else text if it is UTF-8, else bytes."""
-    if kind is bytes:
-        return data
-    value: object = data
+def encode_part(value: object) -> bytes:
+    """Encodes a value that a generator yields."""
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    return _encode_text(value) if isinstance(value, str) else _encode_json(value) + RECORD_END
+
+
+def _encode_text(text: str) -> bytes:
     try:
-        value = text = data.decode()
-        if kind is not str and (kind or data.endswith(JSON_END)):
-            value = json.loads(text)
+        return text.encode()
+    except ValueError as error:
+        raise _unsendable(error) from None
+
+
+def _encode_json(value: object) -> bytes:
+    try:
+        return dumps(value).encode()
+    except (TypeError, ValueError, RecursionError) as error:
+        raise _unsendable(error) from None
+
+
+def _unsendable(error: Exception) -> InvalidInput:
+    hint = "values are bytes, text or JSON, and also dates, UUID, Decimal, enums, sets, dataclasses and models"
+    return InvalidInput(f"cannot send the value: {error}", hint)
+
+
+def parse(data: bytes) -> Any:
+    """Returns the JSON that Python has sent, with its marks, or `NOT_JSON`."""
+    if not data.endswith(JSON_END):
+        return NOT_JSON
+    try:
+        if data.endswith(RECORD_END):
+            records = [] if data == RECORD_END else data.split(RECORD_END)[:-1]
+            return [loads(it.decode()) for it in records]
+        return loads(data[: -len(JSON_END)].decode())
     except (ValueError, RecursionError):
-        pass
-    if kind is None or isinstance(value, kind):
-        return value
-    if kind is float and isinstance(value, int):
-        return float(value)
-    raise InvalidInput(f"expected {kind.__name__}, but got {value!r:.80}")
+        return NOT_JSON
+
+
+def decode(data: bytes, kind: object = None) -> Any:
+    """Without a kind the result is the value that Python sent as JSON, else text if it is UTF-8, else bytes."""
+    return data if kind is bytes else read_data(data, reader(kind))
+
+
+def read_data(data: bytes, read: Reader) -> Any:
+    if (node := parse(data)) is not NOT_JSON:
+        # Without marks there is nothing to restore.
+        return node if read is restore and data.count(b"\t") == 1 else read(node)
+    if read is reader(bytes):
+        return data
+    try:
+        text = data.decode()
+    except UnicodeDecodeError:
+        return data if read is restore else read(_as_bytes(data))
+    try:
+        return read(text)
+    except InvalidInput as error:
+        failure = error
+    with contextlib.suppress(InvalidInput):
+        return read(_as_bytes(data))
+    # Commands and other languages send JSON as plain text. A generator that yields nothing sends no text.
+    try:
+        node = json.loads(text or "[]")
+    except (ValueError, RecursionError):
+        raise failure from failure.__cause__
+    return read(node)
+
+
+def _as_bytes(data: bytes) -> Marked:
+    return Marked(Mark.BYTES, base64.b64encode(data))
+
+
+def decode_line(line: bytes, kind: object) -> Any:
+    """Reads one line of a streamed result, without its line feed."""
+    data = line + b"\n"
+    if data.endswith(RECORD_END):
+        data = data[: -len(RECORD_END)] + JSON_END
+    return decode(data, kind)
 
 
 def to_field(name: str, data: bytes) -> Json:
@@ -56,29 +124,14 @@ def to_field(name: str, data: bytes) -> Json:
 def from_field(name: str, line: Mapping[str, Any]) -> bytes:
     if (digits := line.get(f"{name}_hex")) is not None:
         return bytes.fromhex(digits)
-    return b"" if line.get(name) is None else encode(line[name])
+    if (value := line.get(name)) is None:
+        return b""
+    return value.encode() if isinstance(value, str) else encode(value)
 
 
 def millis(seconds: float | None) -> int | None:
-    return None if seconds is None else max(1, round(seconds * 1000))
-
-
-def kinds_of(function: Callable[..., object]) -> tuple[Kind, Kind]:
-    """The kinds that a function's annotations give for its first parameter and for its result."""
-    try:
-        hints, first = typing.get_type_hints(function), next(iter(inspect.signature(function).parameters), "")
-    except (NameError, TypeError, ValueError):
-        return None, None
-    given, result = (typing.get_origin(hints.get(name)) or hints.get(name) for name in (first, "return"))
-    return (given if given in _KINDS else None, result if result in _KINDS else None)
-
-
-def encode_call(args: tuple[object, ...], kwargs: Mapping[str, object]) -> bytes:
-    return encode(args[0] if len(args) == 1 and not kwargs else {"$args": args, "$kwargs": kwargs})
-
-
-def decode_call(data: bytes, kind: Kind) -> tuple[list[Any], Json]:
-    if data.startswith(_ARGUMENTS) and data.endswith(JSON_END):
-        call = decode(data, dict)
-        return call["$args"], call["$kwargs"]
-    return [decode(data, kind)], {}
+    if seconds is None:
+        return None
+    if not isinstance(seconds, int | float) and not hasattr(seconds, "__float__") or not math.isfinite(seconds):
+        raise InvalidInput(f"{seconds!r} is no time", "times are numbers of seconds")
+    return max(1, round(seconds * 1000))

@@ -8,22 +8,34 @@ import functools
 import os
 import signal
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterator
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
-from . import _feed, _tasks, mesh
+from . import _feed, _handle, mesh
+from ._calls import Call, Skills, TaskOptions
+from ._loops import loop_in_thread, running_loop, tell
+from ._signals import StopSignals
+from ._tasks import Skill
+from ._values import Kind, decode
 from .errors import LockLost
 
 P = ParamSpec("P")
+A = TypeVar("A")
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
+if TYPE_CHECKING:
+    import typing_extensions
+    from typing_extensions import Unpack
+
+    R = typing_extensions.TypeVar("R", default=Any)
+else:
+    R = TypeVar("R")
 
 
-@functools.cache
-def _loop_of(pid: int) -> asyncio.AbstractEventLoop:
-    """Each process has its own loop, because a fork has no copy of the thread."""
-    loop = asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, name="gossip-mesh", daemon=True).start()
+def _loop() -> asyncio.AbstractEventLoop:
+    """Returns the loop of all blocking meshes, for a thread that is about to wait for it."""
+    if (loop := loop_in_thread("gossip-mesh")) is running_loop():
+        raise RuntimeError("a blocking mesh cannot be called from a coroutine that it runs")
     return loop
 
 
@@ -33,9 +45,8 @@ def _wait(call: Callable[[], Awaitable[T]]) -> T:
     async def run() -> T:
         return await call()
 
-    if threading.current_thread().name == "gossip-mesh":
-        raise RuntimeError("a blocking mesh cannot be called from a coroutine that it runs")
-    future = asyncio.run_coroutine_threadsafe(run(), _loop_of(os.getpid()))
+    loop = _loop()
+    future = asyncio.run_coroutine_threadsafe(run(), loop)
     try:
         return future.result()
     finally:
@@ -83,20 +94,41 @@ class Feed(Generic[T]):
     def __next__(self) -> T:
         return next(_iterate(self._inner))
 
+    def get(self, timeout: float | None = None) -> T:
+        """Returns the next item, or raises `WaitTimeout`. No item is lost by that."""
+        return _wait(lambda: self._inner.get(timeout))
 
-class Task:
+
+class Task(Generic[R]):
     """A submitted task. It goes on if nobody waits for it."""
 
-    def __init__(self, inner: _tasks.Task) -> None:
-        self._inner, self.id = inner, inner.id
+    def __init__(self, inner: _handle.Task[R]) -> None:
+        self._inner = inner
+
+    def __repr__(self) -> str:
+        return repr(self._inner)
+
+    @property
+    def id(self) -> str:
+        return self._inner.id
 
     @property
     def worker(self) -> str | None:
         return self._inner.worker
 
-    result = _blocking(_tasks.Task.result)
-    cancel = _blocking(_tasks.Task.cancel)
-    rate = _blocking(_tasks.Task.rate)
+    @overload
+    def result(self, kind: None = None, *, timeout: float | None = None) -> R: ...
+    @overload
+    def result(self, kind: type[T], *, timeout: float | None = None) -> T: ...
+    @overload
+    def result(self, kind: Kind, *, timeout: float | None = None) -> Any: ...
+    def result(self, kind: Kind = None, *, timeout: float | None = None) -> Any:
+        """Waits for the result, or raises `TaskFailed`. After `timeout` it raises `WaitTimeout`, and the task goes on."""
+        return decode(_wait(lambda: self._inner._output(kind, timeout)), kind or self._inner._kind)
+
+    status = _blocking(_handle.Task.status)
+    cancel = _blocking(_handle.Task.cancel)
+    rate = _blocking(_handle.Task.rate)
 
 
 def _endless(method: Callable[Concatenate[Any, P], _feed.Feed[T]]) -> Callable[Concatenate[Any, P], Feed[T]]:
@@ -109,8 +141,8 @@ def _stream(
     return _like(method, lambda self, *a, **k: _iterate(method(self._inner, *a, **k)))
 
 
-def _task(method: Callable[Concatenate[Any, P], Awaitable[_tasks.Task]]) -> Callable[Concatenate[Any, P], Task]:
-    return _like(method, lambda self, *a, **k: Task(_wait(lambda: method(self._inner, *a, **k))))
+def _looped(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[Any, P], T]:
+    return _like(method, lambda self, *a, **k: _in_loop(lambda: method(self._inner, *a, **k)))
 
 
 def _decorator(method: Callable[Concatenate[Any, P], Any]) -> Callable[Concatenate[Any, P], Callable[[F], F]]:
@@ -158,14 +190,138 @@ class Mesh:
     def __enter__(self) -> "Mesh":  # noqa: PYI034
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        self._close(waits_for_executors=not error_type)
 
     def close(self) -> None:
         """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing."""
+        self._close(waits_for_executors=True)
+
+    def _close(self, *, waits_for_executors: bool) -> None:
         atexit.unregister(self.close)
         if self._inner.api.pid == os.getpid():
-            _wait(self._inner.close)
+            _wait(lambda: self._inner._close(waits_for_executors=waits_for_executors))
+
+    def serve(self, *, grace: float = mesh.GRACE_SECONDS) -> None:
+        """Lets workers and handlers run until the mesh is closed, or until a signal stops them gently."""
+        stop = asyncio.Event()
+        with StopSignals(lambda: tell(self._inner.api.loop, stop.set)):
+            _wait(lambda: self._inner._serve(stop, grace))
+
+    @overload
+    def submit(self, skill: Call[T], **options: "Unpack[TaskOptions]") -> Task[T]: ...
+    @overload
+    def submit(self, skill: Callable[[A], Awaitable[T]], value: A, **options: "Unpack[TaskOptions]") -> Task[T]: ...
+    @overload
+    def submit(self, skill: Callable[[A], T], value: A, **options: "Unpack[TaskOptions]") -> Task[T]: ...
+    @overload
+    def submit(self, skill: Skills, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]: ...
+    def submit(self, skill: Skill, value: object = "", **options: "Unpack[TaskOptions]") -> Task[Any]:
+        """Submits a task, and returns once other members have copies of it."""
+        ticket, kind = self._inner._prepare(skill, value, None, options)
+        return Task(_wait(lambda: self._inner._submit(ticket, kind)))
+
+    @overload
+    def task(self, id: str, kind: type[T]) -> Task[T]: ...
+    @overload
+    def task(self, id: str, kind: Kind = None) -> Task[Any]: ...
+    def task(self, id: str, kind: Kind = None) -> Task[Any]:
+        """Returns the handle of a task that any member has submitted."""
+        return Task(self._inner.task(id, kind))
+
+    @overload
+    def run(self, skill: Call[T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    def run(self, skill: Callable[[A], Awaitable[T]], value: A, **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    def run(self, skill: Callable[[A], T], value: A, **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    def run(self, skill: Skills, value: object, kind: type[T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    def run(self, skill: Skills | Call[Any], *, kind: type[T], **options: "Unpack[TaskOptions]") -> T: ...
+    @overload
+    def run(self, skill: Skills, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]") -> Any: ...
+    def run(self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]") -> Any:
+        """Runs a task on any member with the skill, and returns its result. Ctrl-C cancels the task."""
+        ticket, result_kind = self._inner._prepare(skill, value, kind, options)
+        _loop()
+        self._inner.api.check_open()
+        try:
+            self._inner._submitter.run_briefly(ticket)
+        except BaseException:
+            if ticket.was_sent:
+                _in_loop(lambda: self._inner._submitter.withdraw(ticket))
+            raise
+        output = _wait(lambda: self._inner._run(ticket)) if ticket.outcome is None else ticket.result()
+        return decode(output, result_kind)
+
+    @overload
+    def map(
+        self,
+        skill: Callable[[A], Awaitable[T]],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[T]: ...
+    @overload
+    def map(
+        self,
+        skill: Callable[[A], T],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[T]: ...
+    @overload
+    def map(
+        self,
+        skill: Callable[[A], object],
+        values: Iterable[A],
+        *,
+        progress: bool | None = None,
+        return_exceptions: bool,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[Any]: ...
+    @overload
+    def map(
+        self,
+        skill: Skills,
+        values: Iterable[object],
+        kind: type[T],
+        *,
+        progress: bool | None = None,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[T]: ...
+    @overload
+    def map(
+        self,
+        skill: Skills,
+        values: Iterable[object],
+        kind: Kind = None,
+        *,
+        progress: bool | None = None,
+        return_exceptions: bool = False,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[Any]: ...
+    def map(
+        self,
+        skill: Skills | Callable[..., Any],
+        values: Iterable[object],
+        kind: Kind = None,
+        *,
+        progress: bool | None = None,
+        return_exceptions: bool = False,
+        **options: "Unpack[TaskOptions]",
+    ) -> list[Any]:
+        """Runs a task for each value, and returns the results in their order. A failure cancels the other tasks."""
+        self._inner.api.check_open()
+        batch = self._inner._batch(skill, kind, return_exceptions, options)
+        with contextlib.closing(batch.steps(values, progress)) as steps:
+            for must_wait in steps:
+                if must_wait:
+                    _wait(batch.wait)
+        return batch.results
 
     def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractContextManager[int]:
         """Holds a lock for a block, and gives its fencing token. A lost lock raises `LockLost` in the block."""
@@ -195,7 +351,6 @@ class Mesh:
     join = _opening(mesh.Mesh.join)
     connect = _opening(mesh.Mesh.connect)
     ready = _blocking(mesh.Mesh.ready)
-    serve = _blocking(mesh.Mesh.serve)
     invite = _blocking(mesh.Mesh.invite)
     members = _blocking(mesh.Mesh.members)
     events = _endless(mesh.Mesh.events)
@@ -214,9 +369,7 @@ class Mesh:
     query = _blocking(mesh.Mesh.query)
     handler = _decorator(mesh.Mesh.handler)
     worker = _decorator(mesh.Mesh.worker)
-    submit = _task(mesh.Mesh.submit)
-    run = _blocking(mesh.Mesh.run)
-    map = _blocking(mesh.Mesh.map)
+    offer = _looped(mesh.Mesh.offer)
     stream = _stream(mesh.Mesh.stream)
     executor = _plain(mesh.Mesh.executor)
     trust = _blocking(mesh.Mesh.trust)

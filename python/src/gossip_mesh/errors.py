@@ -1,5 +1,6 @@
 """The exceptions of this package. All derive from `Error`."""
 
+import math
 from collections.abc import Mapping
 from typing import Any
 
@@ -38,6 +39,10 @@ class Unconfirmed(Error):
     """The cluster has not answered in time. The operation may still take effect."""
 
 
+class WaitTimeout(Unconfirmed, TimeoutError):
+    """The caller's time to wait is over. The task or the feed goes on."""
+
+
 class AgentUnreachable(Error, ConnectionError):
     """The agent does not answer, or the mesh is closed."""
 
@@ -49,9 +54,26 @@ class LockLost(Error):
 class TaskFailed(Error):
     """A task has ended without a result. The message has the worker's exception, with its traceback."""
 
+    reason = ""
+    """The worker's own words, without the task's id and state."""
+
     def __init__(self, message: str, task: str = "", state: str = "failed", worker: str | None = None) -> None:
         super().__init__(message)
         self.task, self.state, self.worker = task, state, worker
+
+
+class Retry(Error):
+    """A worker raises this to end a try. The next one starts `after` seconds later at the earliest, if one is left."""
+
+    def __init__(self, message: str = "", *, after: float | None = None) -> None:
+        if after is not None and not 0 <= after < math.inf:
+            raise InvalidInput(f"cannot retry after {after!r} seconds")
+        super().__init__(message)
+        self.after = after
+
+
+class Fail(Error):
+    """A worker raises this to end its task as failed, without a further try."""
 
 
 _BY_EXIT_CODE: dict[int, type[Error]] = {2: InvalidInput, 3: AgentUnreachable, 4: Unconfirmed, 6: Busy, 7: Conflict}

@@ -1,46 +1,200 @@
 """An executor of `concurrent.futures` whose calls run on any member."""
 
 import asyncio
+import builtins
 import concurrent.futures
 import contextlib
-from collections.abc import Callable, Coroutine
+import queue
+import threading
+from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
-from ._values import Kind, encode_call, kinds_of
-from .errors import InvalidInput
+from ._calls import Target, TaskOptions
+from ._http import Client, log
+from ._kinds import reader
+from ._loops import running_loop, service_loop, spawn, start_service, tell
+from ._signature import definition, encode_arguments
+from ._submitter import Submitter
+from ._ticket import Ticket
+from ._values import decode
+from ._worker import skills_run_by
+from .errors import Error, TaskFailed
 
 T = TypeVar("T")
 
+# The time for the agent to say whether a call has started.
+_CANCEL_SECONDS = 10
+# A closing mesh gives up its calls if none of them has a worker after this time.
+_WORKER_SECONDS = 5
+
+
+class _Call(Future[Any]):
+    """The future of a task. It can be cancelled only until the task starts."""
+
+    def __init__(self, ticket: Ticket, target: Target, submitter: Submitter) -> None:
+        super().__init__()
+        self.ticket = ticket
+        self.target = target
+        self._submitter = submitter
+        # While a cancellation is in flight, its answer decides about the future.
+        self._deciding = threading.RLock()
+        self._is_withdrawn = False
+
+    def cancel(self) -> bool:
+        with self._deciding:
+            if not (self.done() or self.running() or self._is_withdrawn):
+                with contextlib.suppress(Error, concurrent.futures.TimeoutError):
+                    self._is_withdrawn = start_service(self._withdraw()).result(_CANCEL_SECONDS)
+                    if not self._is_withdrawn:
+                        self.set_running_or_notify_cancel()
+            if not self._is_withdrawn or self.cancelled():
+                return self._is_withdrawn
+            super().cancel()
+            # Only this wakes `concurrent.futures.wait`.
+            self.set_running_or_notify_cancel()
+            return True
+
+    async def _withdraw(self) -> bool:
+        """Cancels the task unless it has started. Returns whether it will never run."""
+        ticket = self.ticket
+        if not ticket.was_sent and ticket.outcome is None:
+            self._submitter.cancel(ticket)
+            return True
+        await ticket.until(lambda: ticket.id)
+        client = self._submitter.client
+        if ticket.outcome is not None or (await client.call("GET /v1/tasks/show", task=ticket.id))["try"]:
+            return False
+        ticket.is_cancelled = True
+        task = await client.call("POST /v1/tasks/cancel", task=ticket.id)
+        return bool(task["state"] == "cancelled" and not task["try"])
+
+    def settle(self) -> None:
+        with self._deciding:
+            if self._is_withdrawn:
+                return
+            if not self.running():
+                self.set_running_or_notify_cancel()
+        try:
+            result = decode(self.ticket.result(), self.target.result_kind)
+        except TaskFailed as failure:
+            self.set_exception(_as_raised(failure, self.target.function))
+        except Exception as error:  # noqa: BLE001
+            self.set_exception(error)
+        else:
+            self.set_result(result)
+
+
+def _as_raised(failure: TaskFailed, function: Callable[..., Any] | None) -> TaskFailed:
+    """Gives the failure the class of the worker's exception too, if that is built in or in the function's module."""
+    name = failure.reason.partition(":")[0]
+    names = getattr(definition(function), "__globals__", {}) if function else {}
+    raised = names.get(name, getattr(builtins, name, None))
+    if not (isinstance(raised, type) and issubclass(raised, Exception)) or issubclass(raised, StopIteration):
+        return failure
+    try:
+        both: type[TaskFailed] = type(raised.__name__, (TaskFailed, raised), {"__module__": TaskFailed.__module__})
+        error = both.__new__(both)
+    except TypeError:
+        return failure
+    error.args = failure.args
+    vars(error).update(vars(failure))
+    return error
+
 
 class Executor(concurrent.futures.Executor):
-    """Comes from `Mesh.executor`. A function is not sent: its name is the skill that a worker must offer."""
+    """Comes from `Mesh.executor`. A function is not sent: its name is the skill that a worker must offer.
 
-    def __init__(
-        self, loop: asyncio.AbstractEventLoop, run: Callable[[str, bytes, Kind], Coroutine[Any, Any, Any]]
-    ) -> None:
-        self._loop, self._run, self._is_shut_down = loop, run, False
-        self._open: set[Future[Any]] = set()
+    The calls do not need the mesh's event loop. Their callbacks run in a thread of the executor.
+    """
+
+    def __init__(self, client: Client, target_of: Callable[[Any], Target], options: TaskOptions) -> None:
+        self._submitter = Submitter(client, spawn)
+        self._target_of = target_of
+        self._options = options
+        self._is_shut_down = False
+        self._open: set[_Call] = set()
+        self._ended: queue.SimpleQueue[_Call] = queue.SimpleQueue()
+        # It runs while calls are open.
+        self._settler: threading.Thread | None = None
+        self._lock = threading.Lock()
 
     def submit(self, fn: Callable[..., T] | str, /, *args: Any, **kwargs: Any) -> Future[T]:
-        """Submits a task for the skill `fn`, or for the name of the function. Arguments are JSON, or one `bytes`."""
-        if self._is_shut_down:
-            raise RuntimeError("cannot schedule new futures after shutdown")
-        skill, kind = (fn, None) if isinstance(fn, str) else (getattr(fn, "__name__", "<"), kinds_of(fn)[1])
-        if skill.startswith("<"):
-            raise InvalidInput(f"{fn!r} has no name", "pass a named function or a skill: code is never sent")
-        future = asyncio.run_coroutine_threadsafe(self._run(skill, encode_call(args, kwargs), kind), self._loop)
-        self._open.add(future)
-        future.add_done_callback(self._open.discard)
-        return future
+        """Submits a task for the skill `fn`, or for the name of the function."""
+        target = self._target_of(fn)
+        reader(target.result_kind)
+        fields = {"retries": 0} | target.fields(self._options)
+        call = _Call(Ticket(encode_arguments(args, kwargs), fields), target, self._submitter)
+        call.ticket.on_end.add(lambda _: self._ended.put(call))
+        with self._lock:
+            if self._is_shut_down:
+                raise RuntimeError("cannot schedule new futures after shutdown")
+            self._submitter.client.check_open()
+            self._open.add(call)
+            if not self._settler:
+                self._settler = threading.Thread(target=self._settle_all, name="gossip-executor", daemon=True)
+                self._settler.start()
+        tell(service_loop(), lambda: self._submitter.submit(call.ticket, is_awaited=True))
+        return call
+
+    def _settle_all(self) -> None:
+        while True:
+            call = self._ended.get()
+            try:
+                call.settle()
+            except BaseException:  # noqa: BLE001
+                log.exception("a callback of a future has failed")
+            with self._lock:
+                self._open.discard(call)
+                if not self._open:
+                    self._settler = None
+                    return
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        self._is_shut_down, futures = True, self._open.copy()
-        for future in futures if cancel_futures else ():
-            future.cancel()
-        loop = None
-        with contextlib.suppress(RuntimeError):
-            loop = asyncio.get_running_loop()
-        # The mesh's own loop cannot wait for itself.
-        if wait and loop is not self._loop:
-            concurrent.futures.wait(futures)
+        with self._lock:
+            self._is_shut_down = True
+            settler = self._settler
+        if cancel_futures:
+            # The oldest calls start first, and would take the slots that are left.
+            for call in sorted(self._pending(), key=lambda it: -it.ticket.created):
+                call.cancel()
+        if wait and settler and settler is not threading.current_thread():
+            _refuse_deadlock(self._pending())
+            settler.join()
+
+    def _pending(self) -> list[_Call]:
+        with self._lock:
+            return [it for it in self._open if not it.done()]
+
+    async def _finish(self) -> None:
+        """Waits for the open calls, as a program does at its exit, unless none of them has a worker."""
+        loop = asyncio.get_running_loop()
+        check_at = loop.time() + _WORKER_SECONDS
+        while self._settler:
+            await asyncio.sleep(0.02)
+            if loop.time() >= check_at:
+                # The callback that is left may be the one that closes the mesh.
+                if not (calls := self._pending()):
+                    return
+                check_at = loop.time() + _WORKER_SECONDS
+                if not await self._has_hope(calls):
+                    return log.warning("the mesh is closed, and %d calls of an executor have no worker", len(calls))
+
+    async def _has_hope(self, calls: list[_Call]) -> bool:
+        """Asks for the oldest call of each skill."""
+        oldest = {it.ticket.fields["can"]: it.ticket for it in sorted(calls, key=lambda it: -it.ticket.created)}
+        with contextlib.suppress(Error):
+            for ticket in oldest.values():
+                await ticket.until(lambda: ticket.id)  # noqa: B023
+                task = await self._submitter.client.call("GET /v1/tasks/show", task=ticket.id)
+                if not (task.get("why") or "").startswith("no live member"):
+                    return True
+        return False
+
+
+def _refuse_deadlock(calls: Iterable[_Call]) -> None:
+    if (loop := running_loop()) and (stuck := skills_run_by(loop) & {it.ticket.fields["can"] for it in calls}):
+        raise RuntimeError(
+            f"waiting for the executor would block the event loop that runs the worker for {min(stuck)}: "
+            "await the futures by asyncio.wrap_future first, or use the executor in a thread"
+        )

@@ -2,19 +2,25 @@
 
 import asyncio
 import contextlib
+import functools
 import os
+import weakref
 from collections.abc import AsyncGenerator, Coroutine, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from ._agent import Agent, default_socket, find_binary
+from ._calls import TaskOptions, check_options
 from ._committee import Committee
 from ._feed import Feed
 from ._http import Client, log
 from ._invite import contacts_of, found
 from ._keys import Keys
+from ._loops import in_service, tell
 from ._messages import Messages, tag_list
-from ._tasks import TaskOptions, Tasks
+from ._run import CURRENT
+from ._signals import StopSignals
+from ._tasks import Tasks
 from ._values import Json
 from .errors import Error, InvalidInput, Unconfirmed
 from .executor import Executor
@@ -24,6 +30,8 @@ if TYPE_CHECKING:
 
 # Time for running tasks and handlers to end when the mesh is closed. A draining agent gives them as much.
 _FINISH_SECONDS = 5
+# The same after a signal.
+GRACE_SECONDS = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,8 +58,8 @@ class Opening:
         self._mesh = await self._opening
         return self._mesh
 
-    async def __aexit__(self, *_: object) -> None:
-        await self._mesh.close()
+    async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        await self._mesh._close(waits_for_executors=not error_type)
 
 
 class Mesh(Keys, Messages, Tasks, Committee):
@@ -60,7 +68,12 @@ class Mesh(Keys, Messages, Tasks, Committee):
     def __init__(self, client: Client, agent: Agent | None) -> None:
         super().__init__(client)
         # The address is the agent's socket or URL, for `Mesh.connect` and `gossip --socket`.
-        self._agent, self.name, self.address = agent, "", client.address
+        self.address = client.address
+        self.name = ""
+        self._agent = agent
+        # The thread of an executor keeps it alive while it has open calls.
+        self._executors: weakref.WeakSet[Executor] = weakref.WeakSet()
+        self._has_had_grace = False
 
     @classmethod
     def join(
@@ -116,7 +129,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
             if self._agent:
                 await self._agent.start()
                 # An agent that has ended for good is not waited for.
-                self._spawn(self._agent.supervise()).add_done_callback(lambda _: setattr(self.api, "patience", 0))
+                self._spawn(self._agent.supervise()).add_done_callback(lambda _: self.api.give_up())
             self.name, self.api.patience = (await self.api.call("GET /v1/info"))["name"], patience
             if invite:
                 await self._reach(contacts_of(invite))
@@ -161,17 +174,22 @@ class Mesh(Keys, Messages, Tasks, Committee):
     async def close(self) -> None:
         """Ends workers, streams and locks, and the agent if `join` started it. In a fork it does nothing.
 
-        Running tasks and handlers get 5 s to end.
+        It first waits for the calls of executors. Running tasks and handlers then get 5 s to end.
         """
+        await self._close(waits_for_executors=True)
+
+    async def _close(self, *, waits_for_executors: bool) -> None:
         if self.api.is_closed or self.api.pid != os.getpid():
             return
         try:
-            await self._finish_work()
-            # The last results and cancellations get a moment to reach the agent.
-            if last := {*self._submitter.cancelling, *(it.reporting for it in self._workers if it.reporting)}:
-                await asyncio.wait(last, timeout=5)
+            for executor in list(self._executors) if waits_for_executors else ():
+                await in_service(executor._finish)
+            if not self._has_had_grace:
+                await self._finish_work(_FINISH_SECONDS)
+            # The last cancellations get a moment to reach the agent.
+            if self._submitter.cancelling:
+                await asyncio.wait(self._submitter.cancelling, timeout=5)
         finally:
-            self.api.close()
             self._submitter.close()
             for task in self._background:
                 task.cancel()
@@ -181,26 +199,53 @@ class Mesh(Keys, Messages, Tasks, Committee):
             if self._agent:
                 await self._agent.stop()
 
-    async def _finish_work(self) -> None:
-        # The caller may be a task or a handler itself.
-        caller = asyncio.current_task()
+    async def _finish_work(self, seconds: float) -> None:
+        """Takes no more tasks, and waits for the running tasks and handlers. The caller may be one of them."""
+        deadline = self._loop.time() + seconds
+        workers = list(self._workers)
+        caller = CURRENT.get()
 
-        def running() -> set["asyncio.Task[None]"]:
-            work = self._answering.union(*(worker.running for worker in self._workers))
-            return {it for it in work if it is not caller and not it.done()}
+        def answering() -> set["asyncio.Task[None]"]:
+            return {it for it in self._answering if it is not asyncio.current_task() and not it.done()}
 
-        deadline = self._loop.time() + _FINISH_SECONDS
         # An agent that is away has no work to wait for, so the time for its answer is short.
-        if self._workers:
-            await asyncio.wait([self._spawn(worker.retire()) for worker in self._workers], timeout=1)
-        while running() and self._loop.time() < deadline:
-            await asyncio.wait(running(), timeout=deadline - self._loop.time())
-        if late := running():
-            log.warning("the mesh is closed, which stops %d running tasks or handlers", len(late))
+        if workers:
+            await asyncio.wait([self._spawn(in_service(it.retire)) for it in workers], timeout=1)
+        finishing = {self._spawn(in_service(functools.partial(it.finished, caller))) for it in workers}
+        while (running := answering() | {it for it in finishing if not it.done()}) and self._loop.time() < deadline:
+            await asyncio.wait(running, timeout=deadline - self._loop.time())
+        if late := len(answering()) + sum(it.unfinished(caller) for it in workers):
+            log.warning("the mesh is closed, which stops %d running tasks or handlers", late)
 
-    async def serve(self) -> None:
-        """Lets workers and handlers run until the mesh is closed. Raises the error if one of them cannot go on."""
-        if error := await asyncio.shield(self._ended):
+    async def serve(self, *, grace: float = GRACE_SECONDS) -> None:
+        """Lets workers and handlers run until the mesh is closed. Raises the error if one of them cannot go on.
+
+        On SIGTERM or Ctrl-C the workers take no more tasks, and the running ones get `grace` to end. SIGTERM then
+        raises `SystemExit(0)`, and Ctrl-C has its usual effect. A signal for which the program has a handler is left to it.
+        """
+        stop = asyncio.Event()
+        with StopSignals(lambda: tell(self._loop, stop.set)):
+            await self._serve(stop, grace)
+
+    async def _serve(self, stop: asyncio.Event, grace: float) -> None:
+        await self._until(stop.wait())
+        if stop.is_set() and not self._ended.done():
+            self._has_had_grace = True
+            await self._finish_work(grace)
+
+    async def _seated(self) -> None:
+        """Waits until the agent has taken all workers."""
+        for worker in list(self._workers):
+            await self._until(in_service(worker.seated))
+
+    async def _until(self, event: Coroutine[Any, Any, object]) -> None:
+        """Waits for the event, or for the end of the mesh. Raises the error of a worker or handler that has failed."""
+        waiting: asyncio.Future[Any] = asyncio.create_task(event)
+        try:
+            await asyncio.wait([waiting, self._ended], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            waiting.cancel()
+        if self._ended.done() and (error := self._ended.result()):
             raise error
 
     async def invite(self) -> str:
@@ -228,5 +273,8 @@ class Mesh(Keys, Messages, Tasks, Committee):
         return Feed(events())
 
     def executor(self, **options: "Unpack[TaskOptions]") -> Executor:
-        """Returns an executor of `concurrent.futures` that submits its calls as tasks with these options."""
-        return Executor(self._loop, lambda skill, data, kind: self._run(skill, data, kind, options))
+        """Returns an executor of `concurrent.futures`. Its calls are tasks with these options, by default without retries."""
+        check_options(options, are_shared=True)
+        executor = Executor(self._service_api, self._target, options)
+        self._executors.add(executor)
+        return executor

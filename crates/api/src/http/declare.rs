@@ -66,6 +66,31 @@ macro_rules! bodies {
     )*};
 }
 
+/// Bodies that have got further fields since their release. Programs may name all fields of the released struct, so it
+/// stays as it is. A second struct has all fields. It is the one that the agent reads, and that the document describes.
+macro_rules! grown_bodies {
+    ($(
+        $(#[$meta:meta])* pub struct $name:ident { $($(#[$about:meta])* pub $field:ident: $type:ty,)* }
+        pub struct $grown:ident as $schema:literal adds { $($(#[$new_about:meta])* pub $new:ident: $new_type:ty,)* }
+    )*) => {$(
+        bodies! {
+            $(#[$meta])*
+            pub struct $name { $($(#[$about])* pub $field: $type,)* }
+
+            $(#[$meta])*
+            #[non_exhaustive]
+            #[cfg_attr(feature = "routes", schemars(rename = $schema))]
+            pub struct $grown { $($(#[$about])* pub $field: $type,)* $($(#[$new_about])* pub $new: $new_type,)* }
+        }
+
+        impl From<$name> for $grown {
+            fn from(released: $name) -> Self {
+                Self { $($field: released.$field,)* ..Self::default() }
+            }
+        }
+    )*};
+}
+
 /// Answers and their parts. A field that an older agent does not send gets its default.
 macro_rules! answers {
     ($($(#[$meta:meta])* pub struct $name:ident $fields:tt)*) => {$(

@@ -71,7 +71,7 @@ pub fn openapi(config: &Value) -> Value {
 }
 
 fn operation(route: &Route, requests: &mut SchemaGenerator, answers: &mut SchemaGenerator) -> Value {
-    let mut request = (route.request)(requests);
+    let mut request = route.request_schema(requests);
     RecursiveTransform(tidy).transform(&mut request);
     let comment = request.remove("description").unwrap_or_default();
     let comment = comment.as_str().unwrap_or_default();

@@ -195,6 +195,42 @@ routes! {
     POST "/v1/reload" as "reload": Reload => Reloaded, JSON, like Join;
     GET "/v1/snapshot" as "saveSnapshot": SaveSnapshot => Text, BYTES, like ListKeys;
     POST "/v1/snapshot/restore" as "restoreSnapshot": RestoreSnapshot => SnapshotRestored, JSON, like ImportKeys;
+    POST "/v1/tasks/standby" as "standBy": StandBy => Lines<Order>, LINES, like ReserveTask;
+}
+
+/// Lets a struct with further fields take the route of the released one.
+macro_rules! grown {
+    ($($grown:ident takes $released:ident;)*) => {
+        $(impl Request for $grown {
+            type Answer = <$released as Request>::Answer;
+
+            fn encode(&self) -> Encoded {
+                Encoded { body: self.body(), ..$released::default().encode() }
+            }
+
+            fn decode(query: &str, body: &[u8]) -> Result<Self, Invalid> {
+                Self::read(query, body)
+            }
+        })*
+
+        #[cfg(feature = "routes")]
+        impl Route {
+            /// The schema of the request, with all its present fields.
+            pub(super) fn request_schema(&self, generator: &mut SchemaGenerator) -> Schema {
+                match (self.operation, self.later_operation) {
+                    $((Operation::$released, None) => $grown::json_schema(generator),)*
+                    _ => (self.request)(generator),
+                }
+            }
+        }
+    };
+}
+
+grown! {
+    NewTask takes SubmitTask;
+    NewTasks takes SubmitTasks;
+    RunEnd takes EndTask;
+    RunEnds takes EndTasks;
 }
 
 #[cfg(test)]

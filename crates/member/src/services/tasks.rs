@@ -124,6 +124,7 @@ impl<P: Peer> Part<P> for TaskPart<'_, P> {
     }
 
     fn problems(&self, node: &Node<P>, now: Instant) -> Vec<Problem> {
-        self.0.tasks.troubles(node, now).iter().map(|trouble| health::tasks(node, trouble)).collect()
+        let troubles = self.0.tasks.troubles(node, now).into_iter().chain(self.0.tasks.lack_of_workers(now));
+        troubles.map(|trouble| health::tasks(node, &trouble)).collect()
     }
 }

@@ -25,6 +25,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
@@ -144,10 +145,10 @@ impl Owner {
 }
 
 impl Tasks {
-    /// Puts a task into its queue.
+    /// Puts a task into its queue, once its delay is over.
     pub(crate) fn wait(&mut self, id: TaskId) {
         if self.begin_waiting(id) {
-            self.enqueue(id);
+            self.enqueue_after(id, Duration::ZERO);
         }
     }
 
@@ -236,8 +237,10 @@ impl Tasks {
     pub(crate) fn announce(&mut self, id: TaskId) {
         if id.origin.id == self.me.id {
             let counters = &mut self.counters;
-            match self.store.get(id).and_then(Record::outcome) {
-                Some(Outcome::Done) => counters.done += 1,
+            let record = self.store.get(id);
+            let time = record.map(|record| record.age(self.now).saturating_sub(record.extras.delay()));
+            match record.and_then(Record::outcome) {
+                Some(Outcome::Done) => counters.count_done(time.unwrap_or_default()),
                 Some(Outcome::Failed) => counters.failed += 1,
                 Some(Outcome::Lost) => counters.lost += 1,
                 Some(Outcome::Cancelled) => counters.cancelled += 1,
@@ -254,8 +257,9 @@ impl Tasks {
             return;
         }
         let Some(record) = self.store.get(id) else { return };
+        let may_have_started = !is_orderly && !record.is_unstarted && record.delay_left(self.now).is_zero();
         match record.state {
-            State::Waiting if record.is_lost_in_doubt() && !is_orderly && !record.is_unstarted => {
+            State::Waiting if record.is_lost_in_doubt() && may_have_started => {
                 let reason = b"its owner disappeared, and it may have started"[..].into();
                 self.finish(id, Outcome::Lost, self.me.id, reason);
             }

@@ -2,11 +2,12 @@
 
 use core::time::Duration;
 
-use gossip_core::{Instant, Node, Peer};
+use gossip_core::{Instant, Node, NodeId, Peer};
 
 use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::owner::evidence::Lesson;
+use crate::retry::{self, Retry};
 use crate::task::{Outcome, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Message, Report, What};
@@ -84,16 +85,7 @@ impl Tasks {
                 }
             }
             What::Failed(_) if !is_current => (),
-            What::Failed(reason) => {
-                self.learn(worker.id, Lesson::Failed);
-                self.store.change(id, |record| record.avoid = Some(worker.id));
-                if self.store.get(id).is_some_and(|record| record.has_tries()) {
-                    self.counters.again += 1;
-                    self.retry(id);
-                } else {
-                    self.finish(id, Outcome::Failed, worker.id, reason);
-                }
-            }
+            What::Failed(reason) => self.handle_failure(id, worker.id, &reason),
             What::Gone if is_current => self.lose(id, worker.id),
             What::Declined => {
                 self.not_given(worker.id, id, start, NotGiven::Unseen);
@@ -101,6 +93,23 @@ impl Tasks {
             }
             What::Cancel if outcome.is_none() => self.finish(id, Outcome::Cancelled, worker.id, [][..].into()),
             What::Gone | What::Cancel => (),
+        }
+    }
+
+    /// Handles a run that has failed. A worker that says what should follow is not to blame for it.
+    fn handle_failure(&mut self, id: TaskId, worker: NodeId, report: &[u8]) {
+        let (reason, wish) = retry::split(report).map_or((report, None), |(reason, wish)| (reason, Some(wish)));
+        if wish.is_none() {
+            self.learn(worker, Lesson::Failed);
+            self.store.change(id, |record| record.avoid = Some(worker));
+        }
+        if wish == Some(Retry::Never) || !self.store.get(id).is_some_and(|record| record.has_tries()) {
+            return self.finish(id, Outcome::Failed, worker, reason.into());
+        }
+        self.counters.again += 1;
+        match wish {
+            Some(Retry::After(pause)) => self.retry_after(id, pause),
+            _ => self.retry(id),
         }
     }
 }

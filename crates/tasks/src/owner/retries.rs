@@ -1,4 +1,5 @@
-//! Pauses between the starts of a task that fails. The cause may pass, as when a database restarts.
+//! Pauses before a start: the delay of a task, and the pause after a failure. The cause of a failure may pass, as when a
+//! database restarts.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -13,7 +14,7 @@ use crate::tasks::Tasks;
 const FIRST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// The ends of the pauses. Only the owner knows them, so a new owner starts its tasks at once.
+/// The ends of the pauses. A new owner knows only the delays, so it starts failed tasks at once.
 #[derive(Debug, Default)]
 pub(crate) struct Retries {
     by_task: BTreeMap<TaskId, Instant>,
@@ -33,7 +34,7 @@ impl Retries {
 }
 
 impl Tasks {
-    /// When a task that has failed may start again. `None` if it does not pause, or if another member owns it.
+    /// When a task that has failed, or has a delay, may start. `None` if it does not pause, or if another member owns it.
     pub fn retry_at(&self, id: TaskId) -> Option<Instant> {
         self.owner.retries.by_task.get(&id).copied().filter(|_| self.store.owns(id.origin))
     }
@@ -46,8 +47,28 @@ impl Tasks {
         let retries = self.store.get(id).map_or(0, |record| record.starts.saturating_sub(1));
         let pause = backoff(FIRST, retries, 16_u8).min(LONGEST);
         // Tasks that failed together should not all come back at one moment.
-        let at = self.now + pause + pause / 400 * self.draw(100) as u32;
-        self.owner.retries.remove(id);
+        let jitter = pause / 400 * self.draw(100) as u32;
+        self.enqueue_after(id, pause + jitter);
+    }
+
+    /// Lets a task that has failed wait for the time that its worker has asked for. The keepers learn that time.
+    pub(crate) fn retry_after(&mut self, id: TaskId, pause: Duration) {
+        let now = self.now;
+        self.store.change(id, |record| record.extras.lengthen_delay(record.age(now).saturating_add(pause)));
+        if self.begin_waiting(id) {
+            self.enqueue_after(id, pause);
+            self.share(id);
+        }
+    }
+
+    /// Queues a waiting task after a pause, or after its delay if that is longer.
+    pub(crate) fn enqueue_after(&mut self, id: TaskId, pause: Duration) {
+        let pause = self.store.get(id).map_or(pause, |record| pause.max(record.delay_left(self.now)));
+        if pause.is_zero() {
+            return self.enqueue(id);
+        }
+        let at = self.now + pause;
+        self.unline(id);
         self.owner.retries.by_task.insert(id, at);
         self.owner.retries.by_time.insert((at, id));
     }
@@ -58,7 +79,12 @@ impl Tasks {
             self.owner.retries.remove(id);
             let waits = self.store.get(id).is_some_and(|it| it.state == State::Waiting && it.permit != Permit::Asked);
             if waits && self.store.owns(id.origin) && !self.is_held(id) {
-                self.enqueue(id);
+                // The time for which it has waited for a worker begins now.
+                let now = self.now;
+                if let Some(record) = self.store.local_mut(id).filter(|record| !record.extras.delay().is_zero()) {
+                    record.since = now;
+                }
+                self.enqueue_after(id, Duration::ZERO);
             }
         }
     }

@@ -59,6 +59,7 @@ impl Tasks {
             }
             tasks.open_own_log();
             let mut record = Record { extras, ..Record::new(task, now) };
+            record.expiry = record.expiry.map(|at| at + record.extras.delay());
             let replica_set = tasks.cluster.replica_set(tasks.me.id);
             replica_set
                 .iter()
@@ -79,7 +80,7 @@ impl Tasks {
 
     /// The time since a task was submitted. It includes the time for which its members were off.
     pub fn age(&self, now: Instant, id: TaskId) -> Option<Duration> {
-        self.store.get(id).map(|record| now.since(record.submitted).saturating_add(record.submitted_before))
+        self.store.get(id).map(|record| record.age(now))
     }
 
     /// The number below which all tasks of an origin have ended that [need a permit](Task::needs_permit). `None` unless

@@ -196,8 +196,13 @@ impl Tasks {
         // A copy may be older than the end of a run here.
         let may_run = |worker| if worker == self.me { self.is_running(id) } else { self.cluster.lives(worker) };
         let claims = matches!(theirs.state, State::Running(worker) if may_run(worker));
+        let is_waiting = mine.state == State::Waiting;
+        let delay = theirs.extras.delay();
+        if delay > mine.extras.delay() {
+            self.store.change(id, |record| record.extras.lengthen_delay(delay));
+        }
         if is_owner {
-            if mine.state == State::Waiting && claims {
+            if is_waiting && claims {
                 self.unline(id);
                 self.store.change(id, |record| (record.state, record.starts) = (theirs.state, starts));
                 self.owner.doubt_run(self.now, id);

@@ -19,6 +19,7 @@ use gossip_core::Identity;
 
 use crate::links::outbox::Sent;
 use crate::news::News;
+use crate::retry::{self, Retry};
 use crate::store::memory::LARGE;
 use crate::task::{Skill, TaskId};
 use crate::tasks::Tasks;
@@ -148,7 +149,8 @@ impl Tasks {
             if self.cluster.leaves && run.is_last_try && what == What::Gone {
                 self.replica.note_broken_off(id);
             }
-            if !matches!(what, What::Declined) {
+            let is_wished = run.retry.is_some() && matches!(what, What::Failed(_));
+            if what != What::Declined && !is_wished {
                 self.worker.slots.learn(self.now, id.origin.id, matches!(what, What::Done(_)));
             }
             self.deliver(Report { id, start: run.start, worker: self.me, hops: 0, what });
@@ -213,9 +215,22 @@ impl Tasks {
                 What::Done(parts.iter().chain(output).copied().collect())
             }
             Ok(_) => What::Failed(alloc::format!("the result is longer than {max} bytes").into_bytes().into()),
-            Err(reason) => What::Failed(reason[..reason.len().min(max).min(LARGE)].into()),
+            Err(reason) => {
+                let wish = self.worker.slots.running.get(&id).and_then(|run| run.retry);
+                let cut = &reason[..reason.len().min(max).min(LARGE)];
+                let has_line = wish.is_some() || retry::split(cut).is_some();
+                let room = if has_line { max.min(LARGE).saturating_sub(retry::MAX_LINE) } else { cut.len() };
+                What::Failed(retry::join(&cut[..cut.len().min(room)], wish))
+            }
         };
         self.act(node, now, |tasks| tasks.end_run(id, what));
+    }
+
+    /// Says what follows if this run [ends](Self::end) as failed.
+    pub fn set_retry(&mut self, id: TaskId, retry: Retry) {
+        if let Some(run) = self.worker.slots.running.get_mut(&id) {
+            run.retry = Some(retry);
+        }
     }
 
     /// Tells the owner something about the progress of a run: up to 200 bytes.

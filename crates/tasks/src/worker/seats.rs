@@ -1,13 +1,18 @@
 //! The seats of the application, and the advert that tells owners of them.
 
+use core::time::Duration;
+
 use gossip_core::kv::{KvError, Scope};
 use gossip_core::{Instant, Node, Peer};
 
+use crate::cluster::{Advert, MAX_ADVERTISED};
 use crate::task::{Skill, TaskId};
 use crate::tasks::{ADVERT, Tasks};
 
 /// A hot seat takes tasks again below this load, or below three quarters of its limit if that is less.
 const COOL: u8 = 30;
+/// It also does so after this time within its limit. Otherwise a steady load in between would stop it for good.
+const CALM: Duration = Duration::from_secs(30);
 
 impl Tasks {
     /// Runs tasks at this member from now on: as many at a time as there are slots. Returns the number of the new seat, which
@@ -36,6 +41,24 @@ impl Tasks {
         self.open_seat(node, now, skills, seat)
     }
 
+    /// Advertises skills without taking a task, for a worker that [reserves](Tasks::reserve) tasks now and then. In between,
+    /// owners count it as busy.
+    ///
+    /// # Errors
+    /// If the advert cannot be written: see [`KvError`].
+    pub fn stand_by<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
+        let seat = self.worker.slots.stand_by(skills.into());
+        self.open_seat(node, now, skills, seat)
+    }
+
+    /// Maximum number of skills of all seats together, and of different lists of skills.
+    pub const MAX_SKILLS: usize = MAX_ADVERTISED;
+
+    /// Whether a further seat with these skills stays within [`Self::MAX_SKILLS`]. If not, it is refused.
+    pub fn has_room_for(&self, skills: &[Skill]) -> bool {
+        Advert::holds(self.worker.slots.seats.values().map(|seat| &seat.skills[..]).chain([skills]))
+    }
+
     /// Notes that the work on a reserved task may have begun.
     pub fn accept(&mut self, id: TaskId) {
         self.worker.slots.accept(id);
@@ -48,7 +71,11 @@ impl Tasks {
         skills: &[Skill],
         seat: u64,
     ) -> Result<u64, KvError> {
-        let advertised = self.advertise(node, now);
+        let advertised = if Advert::holds(self.worker.slots.seats.values().map(|seat| &seat.skills[..])) {
+            self.advertise(node, now)
+        } else {
+            Err(KvError::TooLarge { max: node.config().kv.max_value })
+        };
         if advertised.is_err() {
             self.worker.slots.seats.remove(&seat);
         }
@@ -102,7 +129,8 @@ impl Tasks {
     }
 
     /// Tells a seat the processor load and its limit, in percent. Above the limit the seat is hot: it finishes its tasks, and
-    /// takes no new ones until the load is below 30. Returns whether it is hot, or `None` if there is no such seat.
+    /// takes no new ones until the load is below 30, or has been within the limit for 30 s.
+    /// Returns whether it is hot, or `None` if there is no such seat.
     ///
     /// # Errors
     /// If the advert cannot be written: see [`KvError`]. The seat pauses all the same.
@@ -115,7 +143,11 @@ impl Tasks {
         limit: u8,
     ) -> Result<Option<bool>, KvError> {
         let Some(seat) = self.worker.slots.seats.get_mut(&seat) else { return Ok(None) };
-        let is_hot = load > limit || seat.is_hot && load >= COOL.min(limit - limit / 4);
+        if load > limit {
+            seat.overloaded_at = now;
+        }
+        let is_cool = load < COOL.min(limit - limit / 4) || now >= seat.overloaded_at + CALM;
+        let is_hot = load > limit || seat.is_hot && !is_cool;
         if core::mem::replace(&mut seat.is_hot, is_hot) != is_hot {
             let advertised = self.advertise(node, now);
             self.act(node, now, |_| ());

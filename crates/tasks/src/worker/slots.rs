@@ -9,6 +9,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use crate::cluster::Advert;
 use crate::owner::evidence::rest;
+use crate::retry::Retry;
 use crate::task::{Skill, TaskId};
 
 /// An owner that was asked for a task and gives no answer for this time is forgotten.
@@ -26,11 +27,17 @@ pub(crate) struct Seat {
     purpose: Purpose,
     /// Whether it takes no tasks, because the processor load is too high.
     pub(crate) is_hot: bool,
+    /// When the load was last above the limit.
+    pub(crate) overloaded_at: Instant,
 }
 
 impl Seat {
     pub(crate) fn can(&self, skill: &Skill) -> bool {
         skill.parts().all(|part| self.skills.iter().any(|own| **own == *part))
+    }
+
+    pub(crate) fn stands_by(&self) -> bool {
+        self.purpose == Purpose::Standby
     }
 }
 
@@ -43,6 +50,8 @@ enum Purpose {
     Reserve,
     /// None, since it has accepted its task.
     Accepted,
+    /// None. It only advertises its skills.
+    Standby,
 }
 
 #[derive(Debug)]
@@ -66,6 +75,7 @@ pub(crate) struct Run {
     /// The owner that knows of this run.
     pub(crate) owner: Identity,
     pub(crate) progress: String,
+    pub(crate) retry: Option<Retry>,
 }
 
 /// Failures in a row. If tasks of several members fail here, this member is to blame, not the tasks.
@@ -93,7 +103,10 @@ pub(crate) struct Slots {
 impl Slots {
     pub(crate) fn add_seat(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
         self.last_seat += 1;
-        self.seats.insert(self.last_seat, Seat { skills, slots, busy: 0, purpose: Purpose::Work, is_hot: false });
+        self.seats.insert(
+            self.last_seat,
+            Seat { skills, slots, busy: 0, purpose: Purpose::Work, is_hot: false, overloaded_at: Instant::ZERO },
+        );
         core::mem::take(&mut self.early).into_iter().for_each(|(owner, skill)| self.offered(owner, &skill, true));
         self.last_seat
     }
@@ -102,6 +115,13 @@ impl Slots {
     pub(crate) fn reserve(&mut self, skills: Vec<Skill>) -> u64 {
         let seat = self.add_seat(skills, 1);
         self.seats.entry(seat).and_modify(|seat| seat.purpose = Purpose::Reserve);
+        seat
+    }
+
+    /// Adds a seat that takes no task.
+    pub(crate) fn stand_by(&mut self, skills: Vec<Skill>) -> u64 {
+        let seat = self.add_seat(skills, 1);
+        self.seats.entry(seat).and_modify(|seat| seat.purpose = Purpose::Standby);
         seat
     }
 
@@ -124,7 +144,7 @@ impl Slots {
 
     /// A seat with free slots for this skill, and their number.
     fn free(&self, skill: &Skill) -> Option<(u64, u16)> {
-        let seats = self.seats.iter().filter(|(_, seat)| seat.can(skill) && !seat.is_hot);
+        let seats = self.seats.iter().filter(|(_, seat)| seat.can(skill) && !seat.is_hot && !seat.stands_by());
         seats.map(|(id, seat)| (*id, seat.slots.saturating_sub(seat.busy))).find(|(_, free)| *free > 0)
     }
 
@@ -220,7 +240,7 @@ impl Slots {
     pub(crate) fn start(&mut self, id: TaskId, start: u32, skill: &Skill, owner: Identity) -> Option<u64> {
         let (seat, _) = self.free(skill)?;
         self.seats.get_mut(&seat)?.busy += 1;
-        let run = Run { seat, start, attempt: start, is_last_try: false, owner, progress: String::new() };
+        let run = Run { seat, start, attempt: start, is_last_try: false, owner, progress: String::new(), retry: None };
         self.running.insert(id, run);
         Some(seat)
     }

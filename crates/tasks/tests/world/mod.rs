@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use gossip_core::{Config, Event, Instant, Layer, Node};
 use gossip_sim::lab::{Lab, Step};
-use gossip_tasks::{News, Outcome, Skill, State, Task, TaskId, Tasks, TasksConfig};
+use gossip_tasks::{Extras, News, Outcome, Skill, State, Task, TaskId, Tasks, TasksConfig};
 
 pub const MS: Duration = Duration::from_millis(1);
 pub const S: Duration = Duration::from_secs(1);
@@ -199,10 +199,15 @@ impl World {
     }
 
     pub fn submit_task(&mut self, member: usize, takes: Duration, task: Task) -> usize {
+        self.submit_with(member, takes, task, Extras::default())
+    }
+
+    pub fn submit_with(&mut self, member: usize, takes: Duration, task: Task, extras: Extras) -> usize {
         let at = self.lab.now();
         let job = Job { at, takes, is_poison: false, kept: None, starts: vec![], results: 0, ended: None };
         self.jobs.push(job);
-        let id = self.with(member, |tasks, node, now| tasks.submit(node, now, task)).expect("there is room");
+        let id =
+            self.with(member, |tasks, node, now| tasks.submit_with(node, now, task, extras)).expect("there is room");
         self.ids.insert(id, self.jobs.len() - 1);
         self.jobs.len() - 1
     }

@@ -36,6 +36,9 @@ pub(crate) fn any_task(input: &mut Input<'_>) -> (Task, Extras) {
     if is_chosen(5) {
         _ = extras.set_needs(&needs(input));
     }
+    if is_chosen(6) {
+        extras.set_delay(DELAY * 4);
+    }
     (task, extras)
 }
 
@@ -114,6 +117,7 @@ fn attend(member: &mut Member, now: Instant, input: &mut Input<'_>) {
         _ => {
             _ = (tasks.why(id), tasks.copies(node, id), tasks.parts(id), tasks.candidates(id), tasks.age(now, id));
             _ = (tasks.troubles(node, now), tasks.load(now), tasks.workers().count(), tasks.owed());
+            _ = tasks.lack_of_workers(now);
             _ = tasks.find(node, &id.to_string());
         }
     }

@@ -13,7 +13,7 @@ use super::members::{join, list, reachability, rtt};
 use super::messages::{broadcast, direct, events, inbox, questions};
 use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
-use super::{lifecycle, runs, task_batches, tasks, trust};
+use super::{lifecycle, runs, task_batches, task_list, tasks, trust};
 
 /// Reads the request, and passes it to its handler.
 pub(super) async fn answer(
@@ -28,11 +28,19 @@ pub(super) async fn answer(
     check_values(&body, max_values(route.operation))?;
     lifecycle::await_start(state, route.operation).await;
     // Each arm gets the decoded request. It compiles only if its result is the answer that the route declares.
+    macro_rules! decode {
+        ($name:ident) => {
+            api::$name::decode(query, &body)?
+        };
+        ($name:ident $grown:ident) => {
+            api::$grown::decode(query, &body)?
+        };
+    }
     macro_rules! handlers {
-        ($($name:ident($request:pat) => $handler:expr,)*) => {
+        ($($name:ident $(as $grown:ident)? ($request:pat) => $handler:expr,)*) => {
             match route.operation {
                 $(Operation::$name => {
-                    let $request = api::$name::decode(query, &body)?;
+                    let $request = decode!($name $($grown)?);
                     drop(body);
                     Reply::<<api::$name as Request>::Answer>::into_answer($handler)
                 })*
@@ -72,7 +80,7 @@ pub(super) async fn answer(
             guard.check_key(state, &request.key, request.own)?;
             plain::delete(state, request).await?
         },
-        ListKeys(request) => listing::list(state, request),
+        ListKeys(request) => listing::list(state, request)?,
         ImportKeys(request) => import::import(state, request).await?,
         WatchKeys(request) => watch::watch(state, request)?,
         ShowDiff(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
@@ -105,9 +113,9 @@ pub(super) async fn answer(
             agreed::delete(state, request).await?
         },
         ListAgreed(request) => agreed::list(state, request).await?,
-        ListTasks(request) => tasks::list(state, &request)?,
-        SubmitTask(request) => tasks::submit(state, request).await?,
-        SubmitTasks(request) => task_batches::submit(state, request).await?,
+        ListTasks(request) => task_list::list(state, &request)?,
+        SubmitTask as NewTask(request) => tasks::submit(state, request).await?,
+        SubmitTasks as NewTasks(request) => task_batches::submit(state, request).await?,
         ShowTask(request) => tasks::show(state, &request.task).await?,
         WatchTask(request) => tasks::watch(state, &request.task, request.parts).await?,
         CancelTask(request) => tasks::cancel(state, request.task).await?,
@@ -117,9 +125,9 @@ pub(super) async fn answer(
         AcceptTask(request) => runs::accept(state, request.task)?,
         SetSlots(request) => tasks::set_slots(state, &request)?,
         ReportProgress(request) => runs::progress(state, request)?,
-        EndTask(request) => runs::end(state, request).await?,
+        EndTask as RunEnd(request) => runs::end(state, request).await?,
         AddPart(request) => runs::part(state, request).await?,
-        EndTasks(request) => runs::end_many(state, request).await?,
+        EndTasks as RunEnds(request) => runs::end_many(state, request).await?,
         ListWorkers(_) => tasks::workers(state),
         RateTask(request) => trust::rate(state, request).await?,
         GetTrust(request) => trust::scores(state, &request)?,
@@ -145,6 +153,11 @@ pub(super) async fn answer_later(
         }
         LaterOperation::RestoreSnapshot => {
             snapshot::restore(state, api::RestoreSnapshot::decode(query, &[])?, body).await?.into_answer()
+        }
+        LaterOperation::StandBy => {
+            let body = body.read(|_| None).await?;
+            check_values(&body, max_values(Operation::ReserveTask))?;
+            tasks::stand_by(state, &api::StandBy::decode(query, &body)?.can)?.into_answer()
         }
         _ => return Err(ApiError::not_found(format!("this agent has no handler for {operation:?}"))),
     })

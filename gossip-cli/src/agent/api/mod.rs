@@ -15,6 +15,7 @@ mod runs;
 mod state;
 mod status;
 mod task_batches;
+mod task_list;
 mod tasks;
 mod trust;
 mod uploads;

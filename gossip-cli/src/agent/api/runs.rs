@@ -1,14 +1,14 @@
 //! The requests of a worker about the tasks that run here.
 
-use gossip_api::{Accepted, AddPart, EndTask, EndTasks, Ended, Ends, Progress, ReportProgress, Streamed};
-use gossip_mesh::tasks::{Run, RunError};
+use gossip_api::{Accepted, AddPart, Ended, Ends, Progress, ReportProgress, RunEnd, RunEnds, Streamed};
+use gossip_mesh::tasks::{Retry, Run, RunError};
 use hyper::StatusCode;
 
 use super::error::ApiError;
 use super::http::request::bytes;
 use super::state::State;
 use super::task_batches::checked_count;
-use super::tasks::{find, unknown};
+use super::tasks::{find, pause, unknown};
 
 /// Notes that the work on a reserved task may have begun.
 pub(super) fn accept(state: &State, task: String) -> Result<Accepted, ApiError> {
@@ -35,7 +35,7 @@ pub(super) async fn part(state: &State, request: AddPart) -> Result<Streamed, Ap
 }
 
 /// Ends a task.
-pub(super) async fn end(state: &State, request: EndTask) -> Result<Ended, ApiError> {
+pub(super) async fn end(state: &State, request: RunEnd) -> Result<Ended, ApiError> {
     let end = End::read(request)?;
     let outcome = apply(state, std::slice::from_ref(&end)).await.pop();
     let done = outcome.unwrap_or_else(|| Err(unknown(&end.task)))?;
@@ -43,7 +43,7 @@ pub(super) async fn end(state: &State, request: EndTask) -> Result<Ended, ApiErr
 }
 
 /// Ends many tasks. One that is refused does not keep the others from ending.
-pub(super) async fn end_many(state: &State, request: EndTasks) -> Result<Ends, ApiError> {
+pub(super) async fn end_many(state: &State, request: RunEnds) -> Result<Ends, ApiError> {
     checked_count(request.tasks.len())?;
     let ends = request.tasks.into_iter().map(End::read).collect::<Result<Vec<_>, _>>()?;
     let outcomes = apply(state, &ends).await;
@@ -58,11 +58,21 @@ pub(super) async fn end_many(state: &State, request: EndTasks) -> Result<Ends, A
 struct End {
     task: String,
     result: Result<Vec<u8>, String>,
+    retry: Option<Retry>,
 }
 
 impl End {
-    fn read(EndTask { task, result, result_hex, error }: EndTask) -> Result<Self, ApiError> {
-        Ok(Self { task, result: error.map_or(Ok(bytes("result", result, result_hex)?), Err) })
+    fn read(
+        RunEnd { task, result, result_hex, error, retry_after_ms, is_final, .. }: RunEnd,
+    ) -> Result<Self, ApiError> {
+        let retry = match (retry_after_ms, is_final) {
+            (None, false) => None,
+            _ if error.is_none() => return Err(ApiError::input("`retry_after_ms` and `final` need `error`")),
+            (Some(_), true) => return Err(ApiError::input("`retry_after_ms` and `final` cannot be used together")),
+            (Some(millis), false) => Some(Retry::After(pause("retry_after_ms", millis)?)),
+            (None, true) => Some(Retry::Never),
+        };
+        Ok(Self { task, result: error.map_or(Ok(bytes("result", result, result_hex)?), Err), retry })
     }
 }
 
@@ -72,6 +82,10 @@ async fn apply(state: &State, ends: &[End]) -> Vec<Result<bool, ApiError>> {
         state.tasks.inspect(|view| ends.iter().map(|end| view.tasks().find(view.node, &end.task)).collect());
     let known = ends.iter().zip(&ids).filter_map(|(end, id)| {
         let run = Run { id: (*id)?, attempt: None };
+        if let Some(retry) = end.retry {
+            // The end itself tells of a run that is over.
+            _ = state.tasks.set_retry(run, retry);
+        }
         Some((run, end.result.as_deref().map_err(String::as_str)))
     });
     let known: Vec<_> = known.collect();

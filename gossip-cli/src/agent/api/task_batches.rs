@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use gossip_api::{BatchEvent, SubmitTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
+use gossip_api::{BatchEvent, NewTasks, TaskAccepted, TaskEnded, TaskPart, TaskRefused};
 use gossip_mesh::Bytes;
 use gossip_mesh::tasks::{Batch, Cursor, Part, Queue, Update, View};
 use gossip_tasks::{Copies, TaskId};
@@ -40,7 +40,7 @@ struct Answer {
 }
 
 /// Submits tasks, and streams their ids once they are safe, and their results on request.
-pub(super) async fn submit(state: &State, request: SubmitTasks) -> Result<Stream<BatchEvent>, ApiError> {
+pub(super) async fn submit(state: &State, request: NewTasks) -> Result<Stream<BatchEvent>, ApiError> {
     let count = checked_count(request.tasks.len())?;
     let mut all = Vec::with_capacity(count);
     let mut invalid = None;

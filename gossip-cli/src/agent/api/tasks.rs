@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{self as api, ListTasks, Run, SetSlots, Slots, SubmitTask};
-use gossip_api::{Json as _, TaskPart, Tasks, Work, Workers, millis};
+use gossip_api::{self as api, NewTask, Run, SetSlots, Slots};
+use gossip_api::{Json as _, TaskPart, Work, Workers, millis};
 use gossip_mesh::tasks::{Cursor, Order, Queue};
 use gossip_tasks::{Extras, InvalidSkill, Needs, Skill, SubmitError, Task, TaskId};
 use hyper::StatusCode;
@@ -27,15 +27,15 @@ const LATE: &str = "not all copies were made in time";
 pub(super) const STOPPED: &str = "the agent stopped before all copies were made";
 /// Maximum length of an idempotency key, in bytes.
 const MAX_KEY: usize = 128;
+/// Maximum delay of a task, and of a retry.
+const MAX_PAUSE: Duration = Duration::from_secs(366 * 24 * 3600);
 /// Results up to this length are shown in one piece.
 const SHORT: usize = 64 << 10;
 /// Interval at which a client that watches a task of another member gets its state.
 const REFRESH: Duration = Duration::from_secs(1);
-/// Default for the maximum number of tasks in a list.
-const LIMIT: u64 = 1000;
 
 /// Submits a task, and answers once it is safe.
-pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task, ApiError> {
+pub(super) async fn submit(state: &State, body: NewTask) -> Result<api::Task, ApiError> {
     let is_repeated = body.repeated;
     let (task, extras) = task_of(state, body)?;
     if is_repeated {
@@ -45,7 +45,7 @@ pub(super) async fn submit(state: &State, body: SubmitTask) -> Result<api::Task,
 }
 
 /// Reads and checks a submission.
-pub(super) fn task_of(state: &State, body: SubmitTask) -> Result<(Task, Extras), ApiError> {
+pub(super) fn task_of(state: &State, body: NewTask) -> Result<(Task, Extras), ApiError> {
     let mut task = Task::new(skill(&body.can)?, &bytes("data", body.data, body.data_hex)?);
     task.choose_best = body.best;
     task.priority = body.priority;
@@ -61,6 +61,7 @@ pub(super) fn task_of(state: &State, body: SubmitTask) -> Result<(Task, Extras),
     task.expires = body.expires_ms.map(Duration::from_millis);
     task.timeout = body.timeout_ms.map(Duration::from_millis);
     let mut extras = Extras::default();
+    extras.set_delay(body.delay_ms.map(|delay| pause("delay_ms", delay)).transpose()?.unwrap_or_default());
     let mut needs = needs(&body.skills, body.share, body.tags, body.key)?;
     needs.min_trust = body.min_trust.unwrap_or_default();
     extras.set_needs(&needs).map_err(ApiError::input)?;
@@ -70,6 +71,15 @@ pub(super) fn task_of(state: &State, body: SubmitTask) -> Result<(Task, Extras),
         None => {}
     }
     Ok((task, extras))
+}
+
+/// Checks a time for which a task does not start. A longer one is most likely a date, or has the wrong unit.
+pub(super) fn pause(field: &str, millis: u64) -> Result<Duration, ApiError> {
+    let pause = Duration::from_millis(millis);
+    if pause > MAX_PAUSE {
+        return Err(ApiError::input(format!("`{field}` must be a year at most, not {millis} ms")));
+    }
+    Ok(pause)
 }
 
 /// Reads and checks the needs that tasks and questions for owners have in common.
@@ -125,34 +135,8 @@ pub(super) fn refused(error: SubmitError) -> ApiError {
     }
 }
 
-fn skill(text: &str) -> Result<Skill, ApiError> {
+pub(super) fn skill(text: &str) -> Result<Skill, ApiError> {
     text.parse().map_err(|error: InvalidSkill| ApiError::input(format!("{text:?}: {error}")))
-}
-
-/// Lists tasks: unfinished ones first, then the latest ends.
-pub(super) fn list(state: &State, request: &ListTasks) -> Result<Tasks, ApiError> {
-    let (all, limit) = (request.all, request.limit.unwrap_or(LIMIT));
-    let can = request.can.as_deref().map(skill).transpose()?;
-    Ok(state.tasks.inspect(|view| {
-        let mut ids: Vec<_> = view
-            .tasks()
-            .iter()
-            .filter(|(_, record)| can.as_ref().is_none_or(|can| *can == record.task.skill))
-            .map(|(id, record)| {
-                let ended = record.has_ended().then_some(std::cmp::Reverse(record.since));
-                (ended, record.submitted, id)
-            })
-            .collect();
-        ids.retain(|(_, _, id)| {
-            all || id.origin.id == state.me
-                || view.keepers(id.origin.id).first().is_some_and(|owner| owner.id == state.me)
-        });
-        ids.sort_unstable();
-        let count = ids.len();
-        let shown = ids.into_iter().take(usize::try_from(limit).unwrap_or(usize::MAX));
-        let rows: Vec<_> = shown.filter_map(|(_, _, id)| row(view, id)).collect();
-        Tasks { more: count - rows.len(), tasks: rows }
-    }))
 }
 
 /// A task with its result.
@@ -250,13 +234,16 @@ pub(super) async fn retry(state: &State, task: String) -> Result<api::Task, ApiE
         Some((Some(gossip_tasks::Outcome::Done), _)) => {
             Err(ApiError::failed(format!("{task} is done")).hint("its input is no longer kept: submit it again"))
         }
-        Some((Some(_), (task, extras))) => submit_task(state, task, extras).await,
+        Some((Some(_), (task, mut extras))) => {
+            extras.set_delay(Duration::ZERO);
+            submit_task(state, task, extras).await
+        }
     }
 }
 
 /// Streams tasks to a program that runs them, as long as it reads.
 pub(super) async fn work(state: &State, Work { can, slots, max_load }: &Work) -> Result<Stream<api::Order>, ApiError> {
-    let skills = seat_skills(can, *slots)?;
+    let skills = seat_skills(state, can, *slots)?;
     let seat = match max_load {
         Some(limit) => state.tasks.work_below(&skills, *slots, *limit).await.map_err(crate::mesh_error::failure)?,
         None => state.tasks.work(&skills, Some(*slots)).map_err(|error| of_key("work", error))?,
@@ -266,15 +253,22 @@ pub(super) async fn work(state: &State, Work { can, slots, max_load }: &Work) ->
 
 /// Streams a single task. It waits again, with all its tries, if the program goes away before it accepts the task.
 pub(super) fn reserve(state: &State, can: &[String]) -> Result<Stream<api::Order>, ApiError> {
-    let seat = state.tasks.work(&seat_skills(can, 1)?, None).map_err(|error| of_key("work", error))?;
+    let seat = state.tasks.work(&seat_skills(state, can, 1)?, None).map_err(|error| of_key("work", error))?;
     Ok(orders(state, seat, true))
 }
 
-fn seat_skills(can: &[String], slots: u16) -> Result<Vec<Skill>, ApiError> {
+/// Advertises skills, as long as the program reads.
+pub(super) fn stand_by(state: &State, can: &[String]) -> Result<Stream<api::Order>, ApiError> {
+    let seat = state.tasks.stand_by(&seat_skills(state, can, 1)?).map_err(|error| of_key("work", error))?;
+    Ok(orders(state, seat, false))
+}
+
+fn seat_skills(state: &State, can: &[String], slots: u16) -> Result<Vec<Skill>, ApiError> {
     let skills = can.iter().map(|text| skill(text)).collect::<Result<Vec<_>, _>>()?;
     if skills.is_empty() || skills.len() > 16 || slots == 0 {
         return Err(ApiError::input("a worker needs 1 to 16 skills, and at least one slot"));
     }
+    state.tasks.check_skills(&skills).map_err(crate::mesh_error::failure)?;
     Ok(skills)
 }
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use gossip_api::{BatchEvent, SubmitTask, SubmitTasks, Task, TaskAccepted, TaskEnded, TaskRefused};
+use gossip_api::{BatchEvent, NewTask, NewTasks, Task, TaskAccepted, TaskEnded, TaskRefused};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -33,7 +33,7 @@ pub(super) enum Sent {
 pub(super) enum Step {
     Sent(Sent),
     /// The task has to be submitted alone.
-    Again(Box<SubmitTask>),
+    Again(Box<NewTask>),
     Ended(Box<Reply<Task>>),
     /// The task has to be watched alone.
     Watch(String),
@@ -68,9 +68,12 @@ impl Sender {
     }
 
     /// Submits tasks in one request, and reports their steps with their places. `json` asks for all fields of a task.
-    pub(super) async fn send_all(&self, tasks: Vec<SubmitTask>, json: bool, report: impl Fn(usize, Step)) {
+    pub(super) async fn send_all(&self, tasks: Vec<NewTask>, json: bool, report: impl Fn(usize, Step)) {
         drop(self.room.lock().await);
-        let request = SubmitTasks { tasks, wait: self.waits, details: json };
+        let mut request = NewTasks::default();
+        request.tasks = tasks;
+        request.wait = self.waits;
+        request.details = json;
         let (mut is_open, mut ids) = (vec![true; request.tasks.len()], vec![None; request.tasks.len()]);
         let stream = match self.is_old.load(Relaxed) || self.is_ending.load(Relaxed) {
             true => Ok(Err(None)),
@@ -105,18 +108,21 @@ impl Sender {
             }
             Err(failure) => Some(failure).filter(|failure| failure.code != Code::NoAgent),
         };
-        for (index, (task, id)) in request.tasks.into_iter().zip(ids).enumerate() {
+        for (index, (mut task, id)) in request.tasks.into_iter().zip(ids).enumerate() {
             match (id, &lost) {
                 (Some(id), _) => report(index, Step::Watch(id)),
                 (None, _) if !is_open[index] => {}
                 (None, Some(failure)) if !self.repeats => report(index, Step::Sent(Sent::Unanswered(failure.clone()))),
-                (None, _) => report(index, Step::Again(Box::new(SubmitTask { repeated: lost.is_some(), ..task }))),
+                (None, _) => {
+                    task.repeated = lost.is_some();
+                    report(index, Step::Again(Box::new(task)));
+                }
             }
         }
     }
 
     /// Submits one task. `what` names it in notes.
-    pub(super) async fn send(&self, what: &str, mut body: SubmitTask) -> Sent {
+    pub(super) async fn send(&self, what: &str, mut body: NewTask) -> Sent {
         drop(self.room.lock().await);
         let (mut since, mut turn) = (None, None);
         let is_large = body.data.as_ref().map(String::len).or(body.data_hex.as_ref().map(|hex| hex.len() / 2))
@@ -193,7 +199,7 @@ fn accepted(TaskAccepted { task, warning, error, .. }: TaskAccepted, mut json: V
     Sent::Task(Box::new(Reply { typed: Task { task, warning, ..Task::default() }, json }))
 }
 
-fn refused(line: TaskRefused, json: &Value, task: &SubmitTask) -> Step {
+fn refused(line: TaskRefused, json: &Value, task: &NewTask) -> Step {
     let code = Code::from_number(line.exit.into());
     if code == Code::Busy {
         return Step::Again(Box::new(task.clone()));

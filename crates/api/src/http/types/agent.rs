@@ -222,9 +222,9 @@ answers! {
     }
 
     pub struct RecentCoverage {
-        /// Number of members that had a message about which they were asked.
+        /// Number of spot checks in which the member had the message.
         pub have: usize,
-        /// Number of members that were asked and answered.
+        /// Number of spot checks that were answered. A member may be asked several times.
         #[cfg_attr(feature = "routes", schemars(range(min = 1)))]
         pub asked: usize,
         #[cfg_attr(feature = "routes", schemars(range(min = 0, max = 1)))]

@@ -17,7 +17,7 @@ answers! {
         pub total: Period,
         /// The hours in which the agent ran, the oldest first.
         pub hours: Vec<Period>,
-        /// The latest problems of `/v1/status`, the oldest first.
+        /// Up to 100 problems of `/v1/status`, the oldest first.
         pub problems: Vec<PastProblem>,
     }
 
@@ -37,7 +37,7 @@ answers! {
     pub struct PastProblem {
         /// As in `/v1/status`.
         pub kind: String,
-        /// Its last description.
+        /// Its description at its worst.
         pub problem: String,
         /// Whether the agent could not do its work.
         pub failure: bool,

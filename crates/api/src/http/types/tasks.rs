@@ -38,7 +38,7 @@ parameters! {
     }
 }
 
-bodies! {
+grown_bodies! {
     /// Submit a task, and answer once it is safe.
     ///
     /// A task is safe when this agent and two others have it. Some worker with the skill runs it at least once, and one
@@ -98,7 +98,34 @@ bodies! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub repeated: bool,
     }
+    pub struct NewTask as "SubmitTask" adds {
+        /// The task starts no sooner than after this time, of a year at most. `expires_ms` counts from then on.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub delay_ms: Option<u64>,
+    }
 
+    /// End a task that runs at this agent.
+    pub struct EndTask {
+        /// Id of the task.
+        pub task: String,
+        /// Output as text. The limit is `tasks.max_payload`.
+        pub result: Option<String>,
+        /// Output as pairs of hexadecimal digits, instead of `result`.
+        pub result_hex: Option<String>,
+        /// The reason why the run has failed, instead of an output.
+        pub error: Option<String>,
+    }
+    pub struct RunEnd as "EndTask" adds {
+        /// With `error`: the next try starts no sooner than after this time, of a year at most.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub retry_after_ms: Option<u64>,
+        /// With `error`: the task fails, although it may have tries left.
+        #[serde(default, rename = "final", skip_serializing_if = "std::ops::Not::not")]
+        pub is_final: bool,
+    }
+}
+
+bodies! {
     /// Submit many tasks, and stream their ids and results: one JSON object per line.
     ///
     /// Each task gets the event `accepted` once it is safe, or `refused`. All tasks behind a refused one are refused, too.
@@ -107,6 +134,24 @@ bodies! {
         /// The tasks, as for POST /v1/tasks.
         #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
         pub tasks: Vec<SubmitTask>,
+        /// Also send the events `part` and `ended` for each task that was accepted.
+        #[serde(default)]
+        pub wait: bool,
+        /// Add all that is known of a task to its events.
+        #[serde(default)]
+        pub details: bool,
+    }
+
+    /// Submit many tasks, and stream their ids and results: one JSON object per line.
+    ///
+    /// Each task gets the event `accepted` once it is safe, or `refused`. All tasks behind a refused one are refused, too.
+    /// The answer ends after the last event. A client that goes away cancels nothing.
+    #[non_exhaustive]
+    #[cfg_attr(feature = "routes", schemars(rename = "SubmitTasks"))]
+    pub struct NewTasks {
+        /// The tasks, as for POST /v1/tasks.
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
+        pub tasks: Vec<NewTask>,
         /// Also send the events `part` and `ended` for each task that was accepted.
         #[serde(default)]
         pub wait: bool,
@@ -166,6 +211,15 @@ bodies! {
         pub can: Vec<String>,
     }
 
+    /// Advertise skills without taking a task, as long as the client reads.
+    ///
+    /// The only line is the event `start`. A worker that uses /v1/tasks/reserve thus counts as busy between its tasks, and
+    /// not as gone.
+    pub struct StandBy {
+        /// Skills of this worker.
+        pub can: Vec<String>,
+    }
+
     /// Begin a reserved task.
     ///
     /// From now on the try counts as lost if the client of /v1/tasks/reserve goes away.
@@ -198,23 +252,20 @@ bodies! {
         pub data_hex: Option<String>,
     }
 
-    /// End a task that runs at this agent.
-    pub struct EndTask {
-        /// Id of the task.
-        pub task: String,
-        /// Output as text. The limit is `tasks.max_payload`.
-        pub result: Option<String>,
-        /// Output as pairs of hexadecimal digits, instead of `result`.
-        pub result_hex: Option<String>,
-        /// The reason why the run has failed, instead of an output.
-        pub error: Option<String>,
-    }
-
     /// End many tasks that run at this agent.
     pub struct EndTasks {
         /// The ends, as for /v1/tasks/end.
         #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
         pub tasks: Vec<EndTask>,
+    }
+
+    /// End many tasks that run at this agent.
+    #[non_exhaustive]
+    #[cfg_attr(feature = "routes", schemars(rename = "EndTasks"))]
+    pub struct RunEnds {
+        /// The ends, as for /v1/tasks/end.
+        #[cfg_attr(feature = "routes", schemars(length(min = 1, max = 1024)))]
+        pub tasks: Vec<RunEnd>,
     }
 }
 
@@ -279,6 +330,19 @@ fn add_kind(schema: &mut schemars::Schema) {
     let description = "The kind of `error`, as in other errors. Agents up to 0.1.2 send none.";
     if let Some(properties) = schema.get_mut("properties") {
         properties["kind"] = serde_json::json!({ "description": description, "type": "string" });
+    }
+}
+
+/// Describes the field `counts` of a list, in the same way.
+#[cfg(feature = "routes")]
+fn add_counts(schema: &mut schemars::Schema) {
+    let description = "Numbers of the selected tasks, before `limit`. `copies` are unfinished tasks that another member owns. \
+        Agents up to 0.1.2 send none.";
+    let number = serde_json::json!({ "type": "integer" });
+    let counts = serde_json::json!({ "waiting": number, "running": number, "copies": number, "ended": number });
+    if let Some(properties) = schema.get_mut("properties") {
+        properties["counts"] =
+            serde_json::json!({ "description": description, "type": "object", "properties": counts });
     }
 }
 
@@ -375,6 +439,7 @@ answers! {
         pub data_hex: Option<String>,
     }
 
+    #[cfg_attr(feature = "routes", schemars(transform = add_counts))]
     pub struct Tasks {
         pub tasks: Vec<Task>,
         /// Number of further tasks.

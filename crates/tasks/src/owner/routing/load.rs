@@ -2,6 +2,7 @@
 
 use gossip_core::{Instant, NodeId};
 
+use crate::task::Skill;
 use crate::tasks::Tasks;
 
 /// The use of slots, from [`Tasks::load`].
@@ -44,5 +45,10 @@ impl Tasks {
             load.avoided += usize::from(self.trust.peek(now, worker).is_avoided);
         }
         Load { spread: (most - least).max(0.0), ..load }
+    }
+
+    /// Whether a worker takes no tasks of this skill, because of its processor load.
+    pub fn is_hot_for(&self, worker: NodeId, skill: &Skill) -> bool {
+        self.cluster.is_hot(worker, skill)
     }
 }

@@ -11,7 +11,12 @@ use crate::agent::keyname;
 impl Guard {
     pub(super) fn check_route(self, state: &State, route: &Route) -> Result<(), ApiError> {
         let is_for_operators = match route.later_operation {
-            Some(LaterOperation::GetLiveness | LaterOperation::GetReadiness | LaterOperation::SaveSnapshot) => false,
+            Some(
+                LaterOperation::GetLiveness
+                | LaterOperation::GetReadiness
+                | LaterOperation::SaveSnapshot
+                | LaterOperation::StandBy,
+            ) => false,
             Some(_) => true,
             None => matches!(
                 route.operation,

@@ -75,7 +75,9 @@ async fn answer(
     let route = route(&head.method, head.uri.path())?;
     guard.check_route(state, route)?;
     if let Some(operation) = route.later_operation {
-        let body = request::Body::new(body, guard.max_snapshot(), exchange);
+        let is_snapshot = operation == gossip_api::LaterOperation::RestoreSnapshot;
+        let body =
+            request::Body::new(body, if is_snapshot { guard.max_snapshot() } else { guard.max_body() }, exchange);
         return dispatch::answer_later(state, operation, head.uri.query().unwrap_or_default(), body).await;
     }
     // HEAD asks for the headers only, so no stream begins and nothing is taken out of the inbox.

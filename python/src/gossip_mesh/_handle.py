@@ -1,0 +1,110 @@
+"""The handle of a submitted task."""
+
+import asyncio
+import contextlib
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+
+from ._kinds import reader
+from ._submitter import Submitter, has_ended
+from ._ticket import Ticket
+from ._values import Kind, decode
+from .errors import NotFound, WaitTimeout
+
+U = TypeVar("U")
+if TYPE_CHECKING:
+    import typing_extensions
+
+    # With the default, an annotation may say just `Task`.
+    T = typing_extensions.TypeVar("T", default=Any)
+else:
+    T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class TaskStatus:
+    """The state of a task. `attempt` counts its starts. `why` is the reason why it waits, or was not done."""
+
+    id: str
+    state: Literal["waiting", "running", "done", "failed", "lost", "cancelled", "expired"]
+    skill: str
+    worker: str | None
+    attempt: int
+    progress: str | None
+    why: str | None
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state not in ("waiting", "running")
+
+
+class Task(Generic[T]):
+    """A submitted task. It goes on if nobody waits for it. The handle keeps a connection only while a call waits."""
+
+    def __init__(self, ticket: Ticket, submitter: Submitter, kind: object) -> None:
+        self._ticket = ticket
+        self._submitter = submitter
+        self._kind = kind
+
+    def __repr__(self) -> str:
+        return f"<Task {self.id}>"
+
+    @property
+    def id(self) -> str:
+        return self._ticket.id
+
+    @property
+    def worker(self) -> str | None:
+        """The member that has ended the task, once this handle has seen the end."""
+        return self._ticket.worker
+
+    async def status(self) -> TaskStatus:
+        """Asks for the task's state, and does not wait for its end. Raises `NotFound` for an unknown id."""
+        task = await self._submitter.client.call("GET /v1/tasks/show", task=self.id)
+        if has_ended(task):
+            self._ticket.end(task)
+        details = [task.get("worker"), task["try"], task.get("progress"), task.get("why")]
+        return TaskStatus(task["task"], task["state"], task["can"], *details)
+
+    @overload
+    async def result(self, kind: None = None, *, timeout: float | None = None) -> T: ...
+    @overload
+    async def result(self, kind: type[U], *, timeout: float | None = None) -> U: ...
+    @overload
+    async def result(self, kind: Kind, *, timeout: float | None = None) -> Any: ...
+    async def result(self, kind: Kind = None, *, timeout: float | None = None) -> Any:
+        """Waits for the result, or raises `TaskFailed`. After `timeout` it raises `WaitTimeout`, and the task goes on."""
+        return decode(await self._output(kind, timeout), kind or self._kind)
+
+    async def _output(self, kind: Kind, timeout: float | None) -> bytes:
+        reader(kind)
+        if self._ticket.outcome is None:
+            try:
+                await asyncio.wait_for(self._follow(), timeout)
+            except asyncio.TimeoutError:
+                status = await self.status()
+                if not status.has_ended:
+                    detail = status.why or status.progress or status.state
+                    raise WaitTimeout(f"task {self.id} has not ended in {timeout:g} s: {detail}") from None
+        return self._ticket.result()
+
+    async def _follow(self) -> None:
+        self._submitter.client.check()
+        self._submitter.stalls.watch(self._ticket)
+        try:
+            await self._submitter.follow(self._ticket)
+        finally:
+            self._submitter.stalls.forget(self._ticket)
+
+    async def cancel(self) -> None:
+        """Cancels the task, and waits until it has ended."""
+        if self._ticket.outcome is None:
+            self._ticket.is_cancelled = True
+            # The wait tells what has become of an unknown task.
+            with contextlib.suppress(NotFound):
+                await self._submitter.client.call("POST /v1/tasks/cancel", task=self.id)
+            await self._follow()
+
+    async def rate(self, good: bool) -> None:
+        """Judges the result. Workers with bad results get fewer tasks, from other members too."""
+        await self._submitter.client.call("POST /v1/tasks/rate", task=self.id, verdict="good" if good else "bad")

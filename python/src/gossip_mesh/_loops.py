@@ -1,0 +1,63 @@
+"""Event loops in threads of their own."""
+
+import asyncio
+import concurrent.futures
+import contextlib
+import os
+import threading
+from collections.abc import Callable, Coroutine
+from contextvars import Context
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+# By process and name, because a fork has no copy of a thread.
+_loops: dict[tuple[int, str], asyncio.AbstractEventLoop] = {}
+# A loop keeps only weak references to its tasks.
+_background: set[asyncio.Task[None]] = set()
+
+
+def loop_in_thread(name: str) -> asyncio.AbstractEventLoop:
+    key = (os.getpid(), name)
+    if key not in _loops:
+        loop = asyncio.new_event_loop()
+        if _loops.setdefault(key, loop) is loop:
+            threading.Thread(target=loop.run_forever, name=name, daemon=True).start()
+        else:
+            loop.close()
+    return _loops[key]
+
+
+def service_loop() -> asyncio.AbstractEventLoop:
+    """The loop of workers and executors. It runs no code of the user, so it keeps time while that code blocks."""
+    return loop_in_thread("gossip-service")
+
+
+def start_service(work: Coroutine[Any, Any, T]) -> "concurrent.futures.Future[T]":
+    return asyncio.run_coroutine_threadsafe(work, service_loop())
+
+
+async def in_service(work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    """Awaits work in the service loop from another loop. A cancellation reaches it."""
+    return await asyncio.wrap_future(start_service(work()))
+
+
+def spawn(work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+    """Runs work that ends by itself in the background of the running loop."""
+    task = asyncio.create_task(work)
+    _background.add(task)
+    task.add_done_callback(_background.discard)
+    return task
+
+
+def tell(loop: asyncio.AbstractEventLoop, callback: Callable[[], object], context: Context | None = None) -> None:
+    """Schedules a callback from any thread, unless the loop is closed."""
+    with contextlib.suppress(RuntimeError):
+        loop.call_soon_threadsafe(callback, context=context)
+
+
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None

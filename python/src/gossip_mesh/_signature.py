@@ -1,0 +1,164 @@
+"""Reads the arguments of a function from the input of a task, as its annotations say."""
+
+import contextlib
+import functools
+import inspect
+import sys
+import typing
+from collections import abc
+from collections.abc import Callable, Mapping
+from inspect import Parameter
+from types import SimpleNamespace
+from typing import Any
+
+from ._http import log
+from ._kinds import Reader, read_named, reader, restore
+from ._values import Json, encode, parse, read_data
+from .errors import InvalidInput
+
+_ARGUMENTS = b'{"$args":'
+_ANYTHING = inspect.Signature(
+    [Parameter("args", Parameter.VAR_POSITIONAL), Parameter("kwargs", Parameter.VAR_KEYWORD)],
+)
+_STREAMS = (abc.Iterator, abc.Generator, abc.AsyncIterator, abc.AsyncGenerator, abc.AsyncIterable)
+
+
+def encode_arguments(args: tuple[object, ...], kwargs: Mapping[str, object]) -> bytes:
+    """A single argument travels as it is, unless it would pass for several."""
+    if len(args) == 1 and not kwargs:
+        data = encode(args[0])
+        if not (data.startswith(_ARGUMENTS) and isinstance(args[0], dict)):
+            return data
+    return encode({"$args": list(args), "$kwargs": dict(kwargs)})
+
+
+def _is_call(node: object) -> bool:
+    return isinstance(node, dict) and isinstance(node.get("$args"), list) and isinstance(node.get("$kwargs"), dict)
+
+
+def definition(function: Callable[..., Any]) -> Any:
+    """The function that the programmer wrote, without decorators, partials and objects around it."""
+    inner: Any = inspect.unwrap(function)
+    if isinstance(inner, functools.partial):
+        return definition(inner.func)
+    if inspect.ismethod(inner):
+        return definition(inner.__func__)
+    if not inspect.isroutine(inner) and not isinstance(inner, type):
+        return type(inner).__call__
+    return inner
+
+
+class Signature:
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function = function
+        self.name: str = getattr(function, "__name__", type(function).__name__)
+        try:
+            self._signature = inspect.signature(function)
+        except (TypeError, ValueError):
+            self._signature = _ANYTHING
+        self._readers: dict[str, Reader] = {}
+        # The parameter that gets a single argument, if the function can be called with one.
+        self._single: str | None = None
+        with contextlib.suppress(TypeError):
+            (self._single,) = self._signature.bind(None).arguments
+
+    def check(self) -> None:
+        """Raises InvalidInput if a parameter without a default has a type that cannot be sent."""
+        for name, parameter in self._signature.parameters.items():
+            if parameter.default is Parameter.empty:
+                self._reader(name)
+
+    def check_call(self, args: abc.Sequence[object], kwargs: Mapping[str, object]) -> inspect.BoundArguments:
+        try:
+            return self._signature.bind(*args, **kwargs)
+        except TypeError as error:
+            raise InvalidInput(f"cannot call {self.name}: {error}") from None
+
+    @functools.cached_property
+    def _returned(self) -> Any:
+        return self._resolve(self._signature.return_annotation)
+
+    @functools.cached_property
+    def part_kind(self) -> Any:
+        """The type of the values that a generator yields, or None."""
+        origin = typing.get_origin(self._returned)
+        is_generator = inspect.isgeneratorfunction(definition(self._function))
+        if origin in _STREAMS or (origin is abc.Iterable and is_generator):
+            return next(iter(typing.get_args(self._returned)), None)
+        return None
+
+    @property
+    def yields_records(self) -> bool:
+        return self.part_kind not in (None, Any, str, bytes)
+
+    @functools.cached_property
+    def result_kind(self) -> Any:
+        if self.yields_records:
+            return list[self.part_kind]  # type: ignore[name-defined]
+        if self.part_kind or self._returned in _STREAMS:
+            return self.part_kind
+        if typing.get_origin(self._returned) in (abc.Awaitable, abc.Coroutine):
+            return typing.get_args(self._returned)[-1]
+        return self._returned
+
+    def read(self, data: bytes) -> tuple[tuple[Any, ...], Json]:
+        """Returns the arguments in the input of a task."""
+        if data.startswith(_ARGUMENTS) and _is_call(node := parse(data)):
+            # Programs for 0.1.2 pass several arguments to `run` in this form, which now travels as one argument.
+            if not self._single and len(node["$args"]) == 1 and _is_call(node["$args"][0]):
+                node = node["$args"][0]
+            return self._read_several(node["$args"], node["$kwargs"])
+        try:
+            return (self.read_single(data),), {}
+        except InvalidInput:
+            # A task that was given no value has an empty input.
+            with contextlib.suppress(InvalidInput):
+                if not data:
+                    return self._read_several([], {})
+            raise
+
+    def read_single(self, data: bytes) -> Any:
+        if not self._single:
+            self.check_call([None], {})
+        name = self._single or ""
+        return read_named(f"the argument {name} of {self.name}", lambda it: read_data(it, self._reader(name)), data)
+
+    def _read_several(self, args: list[Any], kwargs: Json) -> tuple[tuple[Any, ...], Json]:
+        bound = self.check_call(args, kwargs)
+        for name, node in bound.arguments.items():
+            read = functools.partial(read_named, f"the argument {name} of {self.name}", self._reader(name))
+            match self._signature.parameters[name].kind:
+                case Parameter.VAR_POSITIONAL:
+                    bound.arguments[name] = tuple(map(read, node))
+                case Parameter.VAR_KEYWORD:
+                    bound.arguments[name] = {key: read(it) for key, it in node.items()}
+                case _:
+                    bound.arguments[name] = read(node)
+        return bound.args, bound.kwargs
+
+    def _reader(self, name: str) -> Reader:
+        if name not in self._readers:
+            parameter = self._signature.parameters[name]
+            kind = self._resolve(parameter.annotation)
+            if kind is None or isinstance(kind, typing.ParamSpecArgs | typing.ParamSpecKwargs):
+                self._readers[name] = restore
+            else:
+                kind = typing.Optional[kind] if parameter.default is None else kind  # noqa: UP045
+                self._readers[name] = read_named(f"the parameter {name} of {self.name}", reader, kind)
+        return self._readers[name]
+
+    def _resolve(self, annotation: object) -> Any:
+        """Returns None if there is no annotation, or if its names exist only for type checkers."""
+        if annotation is Parameter.empty:
+            return None
+        written = definition(self._function)
+        module = sys.modules.get(getattr(written, "__module__", None) or "")
+        names = getattr(written, "__globals__", None) or getattr(module, "__dict__", {})
+        names = names | {it.__name__: it for it in getattr(written, "__type_params__", ())}
+        with contextlib.suppress(TypeError, ValueError):
+            names = names | dict(inspect.getclosurevars(written).nonlocals)
+        try:
+            return typing.get_type_hints(SimpleNamespace(__annotations__={"it": annotation}), names)["it"]
+        except (NameError, AttributeError, SyntaxError, TypeError) as error:
+            log.warning("the annotation %r of %s is not checked: %s", annotation, self.name, error)
+            return None

@@ -1,0 +1,65 @@
+"""The workers of a mesh."""
+
+import asyncio
+from collections.abc import Callable
+from types import ModuleType
+from typing import Any, TypeVar
+
+from ._calls import Skills, declared_in, skill_names
+from ._http import Client, log
+from ._loops import in_service
+from ._run import Function
+from ._session import Session
+from ._worker import Worker
+from .errors import InvalidInput
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+class Workers(Session):
+    def __init__(self, client: Client) -> None:
+        super().__init__(client)
+        self._workers: dict[Worker, asyncio.Task[None]] = {}
+
+    def worker(self, skill: Skills, *, slots: int = 1, max_load: int | None = None) -> Callable[[F], F]:
+        """Decorates a function that runs the tasks of a skill, `slots` at a time. A generator streams its result.
+
+        A new definition for the same skill replaces the old one.
+        """
+        if callable(skill):
+            raise InvalidInput("a worker needs the name of its skill", 'write @mesh.worker("NAME")')
+
+        def register(function: F) -> F:
+            self.api.check_open()
+            new = Worker(self._service_api, Function(function, self._loop), skill_names(skill), slots, max_load)
+            for old in self._workers:
+                if not old.is_retired and old.is_replaced_by(new):
+                    log.warning("a new function replaces the worker for %s", ",".join(old.skills))
+                    # Tasks that are on their way to the old worker get the new function too.
+                    old.function = new.function
+                    old.is_retired = True
+                    self._spawn(self._remove(old))
+            self._workers[new] = self._spawn(in_service(new.serve))
+            return function
+
+        return register
+
+    def offer(self, *sources: ModuleType | Callable[..., Any]) -> None:
+        """Runs functions that `gossip_mesh.worker` has declared. A module stands for all such functions in it."""
+        declared = {function: it for source in sources for function, it in declared_in(source)}
+        owners: dict[frozenset[str], Callable[..., Any]] = {}
+        for function, it in declared.items():
+            if (first := owners.setdefault(frozenset(it.skills), function)) is not function:
+                names = [f"{each.__module__}.{each.__name__}" for each in (first, function)]
+                hint = 'give one of them another skill: @gossip_mesh.worker("NAME")'
+                raise InvalidInput(f"{' and '.join(names)} both declare the skill {','.join(it.skills)}", hint)
+        for function, it in declared.items():
+            self.worker(it.skills, slots=it.slots, max_load=it.max_load)(function)
+
+    async def _remove(self, worker: Worker) -> None:
+        await in_service(worker.retire)
+        await in_service(worker.finished)
+        self._workers.pop(worker).cancel()
+
+    def _offers(self, function: Callable[..., Any]) -> bool:
+        return any(it.function.call == function for it in self._workers.copy())
