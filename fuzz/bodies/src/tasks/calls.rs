@@ -36,7 +36,8 @@ pub(crate) fn any_task(input: &mut Input<'_>) -> (Task, Extras) {
     if is_chosen(5) {
         _ = extras.set_needs(&needs(input));
     }
-    if is_chosen(6) {
+    // One value of 256, so that the named inputs keep their meaning.
+    if choices == 0b1100_0000 {
         extras.set_delay(DELAY * 4);
     }
     (task, extras)
