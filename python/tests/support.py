@@ -7,6 +7,7 @@ import os
 import sys
 import tempfile
 import textwrap
+import threading
 import unittest
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
@@ -88,6 +89,20 @@ class Case(unittest.IsolatedAsyncioTestCase):
 
         self.addAsyncCleanup(stop)
         return process
+
+    async def has_slots(self, mesh: Mesh, count: int) -> None:
+        """Waits until the workers of the cluster offer this many slots."""
+
+        async def has_them() -> bool:
+            return bool(sum(it["slots"] for it in (await mesh.api.call("GET /v1/tasks/workers"))["workers"]) == count)
+
+        await eventually(has_them)
+
+    def gate(self) -> threading.Event:
+        """Returns an event for plain functions to wait for. It is set before the members are closed."""
+        gate = threading.Event()
+        self.addCleanup(gate.set)
+        return gate
 
     async def program(self, source: str) -> asyncio.subprocess.Process:
         return await self.python("-c", textwrap.dedent(source))

@@ -3,10 +3,12 @@
 import asyncio
 import os
 import signal
+import threading
 import time
 import unittest
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import gossip_mesh
 from gossip_mesh import Change, LockLost
@@ -34,6 +36,19 @@ class BlockingTest(unittest.TestCase):
             mesh.set("k", "abc")
             self.assertEqual(next(changes), Change("k", "abc"))
         self.assertEqual(["".join(mesh.stream("spell", "k")), mesh.submit("spell", "k").result()], ["abc", "abc"])
+
+    def test_map_reads_its_values_in_the_calling_thread(self) -> None:
+        self.mesh.worker("same")(abs)
+        values = (threading.get_ident() for _ in range(3))
+        self.assertEqual(self.mesh.map("same", values), [threading.get_ident()] * 3)
+
+    def test_a_run_that_outlasts_the_shortcut_starts_once(self) -> None:
+        runs: list[str] = []
+        self.mesh.worker("note")(runs.append)
+        for name, seconds in ("unanswered", 1e-6), ("direct", PATIENCE):
+            with mock.patch("gossip_mesh._direct._WAIT_SECONDS", seconds):
+                self.assertIsNone(self.mesh.run("note", name, retries=0))
+        self.assertEqual(runs, ["unanswered", "direct"])
 
     def lose_lock(self, pause: float) -> None:
         self.mesh.set_committee("a")

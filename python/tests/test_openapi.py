@@ -1,6 +1,7 @@
 """The package's requests fit the agent's OpenAPI document."""
 
 import asyncio
+import contextlib
 import json
 import os
 import re
@@ -12,7 +13,7 @@ from unittest import mock
 from urllib.parse import parse_qs
 
 import gossip_mesh
-from gossip_mesh import Mesh, TaskFailed, TaskOptions
+from gossip_mesh import Fail, Mesh, Retry, TaskFailed, TaskOptions, current_task
 from gossip_mesh._http import Connection
 
 from .support import Case, agent_pid, eventually, soon, take
@@ -60,6 +61,25 @@ def request_faults(document: Any, request: bytes) -> list[str]:
     return found
 
 
+async def steer_retries(a: Mesh) -> None:
+    may_end = asyncio.Event()
+
+    @a.worker("steer")
+    async def steer() -> None:
+        current_task().progress("begun")
+        await may_end.wait()
+        raise Retry(after=0.001) if current_task().attempt == 1 else Fail()
+
+    async def has_begun() -> bool:
+        return bool((await task.status()).progress)
+
+    task = await a.submit("steer")
+    await eventually(has_begun)
+    may_end.set()
+    with contextlib.suppress(TaskFailed):
+        await task.result()
+
+
 async def use_everything(a: Mesh) -> None:
     await a.set_committee("a")
     await a.set("k", b"\xff", own=True, expires=60, wait="all")
@@ -77,10 +97,12 @@ async def use_everything(a: Mesh) -> None:
     await asyncio.gather(a.vote(proposal, True, "why"), a.decision(proposal))
     a.worker(["s", "t"], max_load=100)(lambda text: iter([text]))
     task = await a.submit("s", "x")
+    await a.task(task.id).status()
+    await steer_retries(a)
     await task.result()
     await asyncio.gather(task.rate(True), a.trust())
     options = TaskOptions(retries=0, timeout=60, expires=60, priority=1, once=False, best=True, key="k")
-    options |= TaskOptions(tags={"x": "y"}, share=50, min_trust=0.5)
+    options |= TaskOptions(tags={"x": "y"}, share=50, min_trust=0.5, delay=1, idempotency_key="i")
     assert options.keys() == TaskOptions.__optional_keys__
     await (await a.submit(["u", "v"], **options)).cancel()
     # The restarted agent is asked whether it knows a task that must not run twice.

@@ -37,6 +37,8 @@ class Submitter:
         self.client = client
         self.stalls = Stalls(client, spawn)
         self.cancelling: set[asyncio.Task[None]] = set()
+        # Whether the agent may have tasks from an earlier run. After its start it waits some seconds for those.
+        self.has_past = True
         self._spawn = spawn
         self._direct = Direct(client)
         # The tasks that wait for a request, by whether their ends are awaited.
@@ -63,7 +65,9 @@ class Submitter:
         lines: list[Json] = []
         with self._direct.turn() as has_turn:
             if has_turn and ticket.size <= MAX_BYTES:
-                request = self.client.encode("POST /v1/tasks/batch", {"tasks": [ticket.request()], "wait": True})
+                request = self.client.encode(
+                    "POST /v1/tasks/batch", {"tasks": [ticket.request(self.has_past)], "wait": True}
+                )
                 ticket.was_sent = True
                 self._direct.exchange(request, lines)
         for line in lines:
@@ -159,7 +163,9 @@ class Submitter:
                     ticket.end({"state": "lost", "result": "the agent has restarted, and does not know it"})
 
     async def _exchange(self, tickets: list[Ticket], is_awaited: bool, waits: bool) -> None:
-        request = self.client.stream("POST /v1/tasks/batch", tasks=[it.request() for it in tickets], wait=waits)
+        request = self.client.stream(
+            "POST /v1/tasks/batch", tasks=[it.request(self.has_past) for it in tickets], wait=waits
+        )
         were_sent = [it.was_sent for it in tickets]
         for ticket in tickets:
             ticket.was_sent = True

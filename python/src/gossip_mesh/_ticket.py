@@ -35,12 +35,12 @@ class Ticket:
     def may_run_twice(self) -> bool:
         return not self.fields.get("once") and self.fields.get("retries") != 0
 
-    def request(self) -> Json:
-        """With the key, the agent knows a task that is submitted again. A key of the user may be in use already."""
+    def request(self, has_past: bool) -> Json:
+        """With the key, the agent knows a task that is submitted again. One with a past may know the user's key."""
         request = self.fields | to_field("data", self._data)
         given = self.fields.get("idempotency_key")
         request["idempotency_key"] = self._key if given is None else given
-        if self.was_sent or given is not None:
+        if self.was_sent or (given is not None and has_past):
             request["repeated"] = True
         return request
 

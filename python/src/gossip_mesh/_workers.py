@@ -2,18 +2,23 @@
 
 import asyncio
 from collections.abc import Callable
+from concurrent.futures import Future
 from types import ModuleType
 from typing import Any, TypeVar
 
 from ._calls import Skills, declared_in, skill_names
 from ._http import Client, log
-from ._loops import in_service
+from ._loops import in_service, start_service
 from ._run import Function
 from ._session import Session
 from ._worker import Worker
 from .errors import InvalidInput
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+
+async def _result_of(future: Future[None]) -> None:
+    await asyncio.wrap_future(future)
 
 
 class Workers(Session):
@@ -39,7 +44,10 @@ class Workers(Session):
                     old.function = new.function
                     old.is_retired = True
                     self._spawn(self._remove(old))
-            self._workers[new] = self._spawn(in_service(new.serve))
+            # It begins at once, even if this loop is about to block.
+            serving = start_service(new.serve())
+            self._workers[new] = self._spawn(_result_of(serving))
+            self._workers[new].add_done_callback(lambda _: serving.cancel())
             return function
 
         return register

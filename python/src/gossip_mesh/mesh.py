@@ -106,7 +106,9 @@ class Mesh(Keys, Messages, Tasks, Committee):
         async def join() -> Mesh:
             secret = invite or await asyncio.to_thread(found, find_binary(), options)
             agent = Agent(secret, options, [*args, *(f"--tag={tag}" for tag in tag_list(tags))])
-            return await cls(Client(agent.socket), agent)._open(60, invite if wait else None)
+            mesh = cls(Client(agent.socket), agent)
+            is_named = name is not None or any(it.startswith(("--name", "--id", "--config")) for it in args)
+            return await mesh._open(60, invite if wait else None, is_new=not (invite and is_named))
 
         return Opening(join())
 
@@ -124,13 +126,16 @@ class Mesh(Keys, Messages, Tasks, Committee):
 
         return Opening(connect())
 
-    async def _open(self, patience: float, invite: str | None) -> "Mesh":
+    async def _open(self, patience: float, invite: str | None, *, is_new: bool = False) -> "Mesh":
         try:
             if self._agent:
                 await self._agent.start()
                 # An agent that has ended for good is not waited for.
                 self._spawn(self._agent.supervise()).add_done_callback(lambda _: self.api.give_up())
-            self.name, self.api.patience = (await self.api.call("GET /v1/info"))["name"], patience
+            info = await self.api.call("GET /v1/info")
+            self.name = info["name"]
+            self.api.patience = patience
+            self._submitter.has_past = not is_new or bool(info.get("data_dir"))
             if invite:
                 await self._reach(contacts_of(invite))
         except BaseException:

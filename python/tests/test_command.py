@@ -1,0 +1,82 @@
+"""`python -m gossip_mesh`."""
+
+import asyncio
+import os
+import signal
+from unittest import mock
+
+from gossip_mesh import TaskFailed
+
+from .support import LOOPBACK, Case, eventually, soon
+from .test_agent import is_running
+
+MODULE = """
+import os, pathlib, signal, time
+from gossip_mesh import worker
+
+@worker
+def work(order: str) -> int:
+    print(os.getpid())
+    if order == "crash":
+        os.kill(os.getpid(), signal.SIGKILL)
+    while order and not pathlib.Path(__file__).with_name(order).exists():
+        time.sleep(0.01)
+    return os.getpid()
+"""
+
+
+class CommandTest(Case):
+    async def command(self, *args: str) -> asyncio.subprocess.Process:
+        (self.folder / "chores.py").write_text(MODULE)
+        path = os.pathsep.join(filter(None, [str(self.folder), os.environ.get("PYTHONPATH")]))
+        with mock.patch.dict(os.environ, PYTHONPATH=path, PYTHONUNBUFFERED="1"):
+            command = await self.python("-m", "gossip_mesh", *args)
+        self.addCleanup((self.folder / "go").touch)
+        return command
+
+    async def test_processes_share_an_agent_and_stop_gently(self) -> None:
+        a = await self.member("a")
+        command = await self.command("chores", "--processes=2", "--name=w", f"--bind={LOOPBACK}")
+        tasks = [await a.submit("work", "go", retries=0) for _ in range(2)]
+        pids = {int(await self.line(command)) for _ in tasks}
+        command.terminate()
+        await self.has_slots(a, 0)
+        (self.folder / "go").touch()
+        self.assertEqual({(await soon(it.result()), it.worker) for it in tasks}, {(pid, "w") for pid in pids})
+        self.assertEqual((len(pids), await soon(command.wait())), (2, 0))
+
+    async def test_a_process_that_crashes_or_hangs_is_replaced(self) -> None:
+        a = await self.member("a")
+        await self.command("chores", "--grace=0", f"--socket={a.address}")
+        pids = {await soon(a.run("work"))}
+        for order in ("crash", "go"):
+            with self.assertRaises(TaskFailed):
+                await soon(a.run("work", order, retries=0, timeout=0.5))
+            pids.add(await soon(a.run("work")))
+        self.assertEqual(len(pids), 3)
+
+    async def test_a_second_signal_kills_the_processes(self) -> None:
+        a = await self.member("a")
+        command = await self.command("chores", "--grace=3600", f"--socket={a.address}")
+        await a.submit("work", "go")
+        pid = int(await self.line(command))
+        command.send_signal(signal.SIGINT)
+        await self.has_slots(a, 0)
+        command.send_signal(signal.SIGINT)
+        await soon(command.wait())
+        self.assertFalse(is_running(pid))
+
+    async def test_the_processes_end_with_a_killed_command(self) -> None:
+        a = await self.member("a")
+        command = await self.command("chores", f"--socket={a.address}")
+        pid = await soon(a.run("work"))
+        command.kill()
+        await eventually(lambda: asyncio.sleep(0, not is_running(pid)))
+
+    async def test_a_failed_start_says_why(self) -> None:
+        a = await self.member("a")
+        mistakes = {"chores.py": "no module chores.py", "json": "declares no worker", "--name=w": "no effect"}
+        for mistake, words in mistakes.items():
+            command = await self.command("chores", mistake, f"--socket={a.address}")
+            self.assertIn(words, (await soon(command.communicate()))[1].decode())
+            self.assertEqual(command.returncode, 2 if mistake.startswith("-") else 1)

@@ -1,0 +1,107 @@
+"""The recipes of the manual run as they are printed."""
+
+import ast
+import asyncio
+import contextlib
+import inspect
+import io
+import logging
+import re
+import sys
+import time
+from collections.abc import AsyncIterator
+from pathlib import Path
+from types import ModuleType, SimpleNamespace
+from typing import Any
+from unittest import mock
+
+import gossip_mesh
+from gossip_mesh import TaskFailed, call
+
+from .support import Case, eventually, soon
+
+DOCS = Path(__file__).parents[2] / "docs"
+
+
+def recipes(page: str) -> list[str]:
+    return re.findall(r"```python\n(.*?)```", (DOCS / page).read_text(), re.DOTALL)
+
+
+async def tokens(question: str) -> AsyncIterator[str]:
+    yield "because"
+
+
+def score(document: str) -> int:
+    return len(document)
+
+
+class ManualTest(Case):
+    async def run_recipes(self, sources: list[str], **given: object) -> dict[str, Any]:
+        """Runs them in one module, which has the names that they do not define, and returns its names."""
+        module = ModuleType("recipes")
+        names = vars(module)
+        names.update({it: getattr(gossip_mesh, it) for it in gossip_mesh.__all__}, **given)
+        names.update(asyncio=asyncio, logging=logging, time=time)
+        with mock.patch.dict(sys.modules, recipes=module), contextlib.redirect_stdout(io.StringIO()):
+            for source in sources:
+                code = compile(source, "recipe", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+                if inspect.isawaitable(running := eval(code, names)):
+                    await soon(running)
+        return names
+
+    async def test_the_recipes_of_the_package(self) -> None:
+        mesh = await self.member("a", tags={"role": "judge"})
+        await mesh.set_committee("a")
+        mesh.worker("score")(score)
+
+        async def answer_start() -> None:
+            await anext(starts)
+            await mesh.publish("done", 7)
+
+        async with mesh.subscribe("start") as starts:
+            answering = asyncio.create_task(answer_start())
+            given = {"model": SimpleNamespace(stream=tokens), "save": mock.AsyncMock(), "score": score}
+            # Another test runs the first one, which is a whole program.
+            names = await self.run_recipes(
+                recipes("python.md")[1:], mesh=mesh, questions="ab", documents=["ab"], **given
+            )
+            await answering
+        self.assertEqual((names["texts"], names["scores"], names["message"].value), (["because"] * 2, [2], 7))
+        self.assertEqual((await mesh.get_agreed("config"))[0], "new")
+
+    async def test_the_recipes_of_the_job_queue(self) -> None:
+        mesh = await self.member("a")
+        declaring, submitting, _periodic, testing = recipes("job-queue.md")
+        is_busy = mock.Mock(side_effect=[True, False, False])
+        sources = [declaring, "mesh.offer(make_report)", submitting, testing]
+        names = await self.run_recipes(sources, mesh=mesh, printer_is_busy=is_busy)
+        self.assertEqual((names["report"].pages, (await names["found"].status()).attempt), (3, 2))
+        with self.assertRaisesRegex(TaskFailed, "needs a page"):
+            await soon(mesh.run(call(names["make_report"], names["report"].day, 0)))
+
+    async def test_periodic_work_goes_on_when_its_leader_stops(self) -> None:
+        a, b = await self.pair()
+        await a.set_committee("a")
+        every = (await self.run_recipes([recipes("job-queue.md")[2]]))["every"]
+        now = 0.0
+        every.__globals__["time"] = SimpleNamespace(time=lambda: now)
+        runs: list[str] = []
+        a.worker("tick")(runs.append)
+
+        async def has_ticked(period: int) -> None:
+            async def is_recorded() -> bool:
+                return bool((await a.get_agreed("clock"))[0] == period) and len(runs) > period
+
+            await eventually(is_recorded)
+
+        first = asyncio.create_task(every(a, 1 / 64, "clock", call("tick", "a")))
+        await has_ticked(0)
+        second = asyncio.create_task(every(b, 1 / 64, "clock", call("tick", "b")))
+        self.addCleanup(second.cancel)
+        now = 1 / 64
+        await has_ticked(1)
+        first.cancel()
+        await asyncio.wait([first])
+        now = 2 / 64
+        await has_ticked(2)
+        self.assertEqual(runs, ["a", "a", "b"])
