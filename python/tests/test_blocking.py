@@ -1,6 +1,7 @@
 """The blocking form."""
 
 import asyncio
+import importlib.util
 import os
 import signal
 import threading
@@ -37,10 +38,13 @@ class BlockingTest(unittest.TestCase):
             self.assertEqual(next(changes), Change("k", "abc"))
         self.assertEqual(["".join(mesh.stream("spell", "k")), mesh.submit("spell", "k").result()], ["abc", "abc"])
 
-    def test_map_reads_its_values_in_the_calling_thread(self) -> None:
+    def test_values_are_read_in_the_calling_thread(self) -> None:
         self.mesh.worker("same")(abs)
         values = (threading.get_ident() for _ in range(3))
         self.assertEqual(self.mesh.map("same", values), [threading.get_ident()] * 3)
+        with self.mesh.subscribe("t") as messages:
+            self.mesh.publish_many("t", (threading.get_ident() for _ in range(1)))
+            self.assertEqual(messages.get(PATIENCE).value, threading.get_ident())
 
     def test_a_run_that_outlasts_the_shortcut_starts_once(self) -> None:
         runs: list[str] = []
@@ -90,3 +94,35 @@ class InterruptTest(Case):
         program.send_signal(signal.SIGINT)
         await soon(stopped.wait())
         self.assertTrue((await soon(program.communicate()))[1].endswith(b"KeyboardInterrupt\n"))
+
+
+class OtherLoopTest(Case):
+    @unittest.skipUnless(importlib.util.find_spec("gevent"), "needs gevent")
+    async def test_it_works_with_the_threads_of_gevent(self) -> None:
+        await self.member("a")
+        program = await self.program("""
+            import gevent.monkey; gevent.monkey.patch_all()
+            from gossip_mesh.blocking import Mesh
+            with Mesh.join() as mesh, mesh.executor() as pool:
+                mesh.worker("abs")(abs)
+                print(mesh.run("abs", -1), mesh.map("abs", [-2]), pool.submit(abs, -3).result())
+        """)
+        self.assertEqual(await self.line(program), "1 [2] 3")
+
+    @unittest.skipUnless(importlib.util.find_spec("uvloop"), "needs uvloop")
+    async def test_a_fork_under_uvloop_passes_over_closed_connections(self) -> None:
+        await self.member("a")
+        program = await self.program("""
+            import asyncio, os, uvloop
+            from gossip_mesh import Mesh
+            async def main():
+                async with Mesh.join() as mesh:
+                    async with Mesh.connect(mesh.address) as closed:
+                        closed.worker("abs")(abs)
+                        assert await mesh.run("abs", -1) == 1
+                    await mesh.members()
+                    os.fork() or os._exit(0)
+                    os.wait()
+            uvloop.run(main())
+        """)
+        self.assertEqual(((await soon(program.communicate()))[1], program.returncode), (b"", 0))

@@ -8,7 +8,7 @@ from unittest import mock
 
 from gossip_mesh import AgentUnreachable, InvalidInput, TaskFailed
 
-from .support import PATIENCE, Case, soon
+from .support import PATIENCE, Case, eventually, soon
 
 
 class Declined(Exception):
@@ -64,6 +64,7 @@ class ExecutorTest(Case):
         pool = a.executor()
         running = pool.submit(wait, 0)
         began.wait(PATIENCE)
+        await eventually(lambda: asyncio.sleep(0, running.running()))
         waiting = [pool.submit(wait, number) for number in (1, 2)]
         self.assertEqual([running.cancel(), running.running(), waiting[0].cancel()], [False, True, True])
         pool.shutdown(wait=False, cancel_futures=True)

@@ -16,7 +16,7 @@ from uuid import UUID
 
 from gossip_mesh import InvalidInput
 from gossip_mesh._signature import Signature, encode_arguments
-from gossip_mesh._values import JSON_END, decode, encode, encode_part
+from gossip_mesh._values import JSON_END, decode, decode_result, encode, encode_part
 
 T = TypeVar("T")
 Name = NewType("Name", str)
@@ -107,7 +107,17 @@ WITH_KIND: list[tuple[Any, object]] = [
     (Path, Path("/a")),
 ]
 MISFITS: list[tuple[Any, object]] = [
-    *[(str, None), (str, 7), (str, DAY), (int, 1.5), (int, ""), (bool, 1), (Literal[1], True), (Colour, "blue")],
+    *[
+        (str, None),
+        (str, 7),
+        (str, DAY),
+        (int, 1.5),
+        (int, ""),
+        (list, ""),
+        (bool, 1),
+        (Literal[1], True),
+        (Colour, "blue"),
+    ],
     *[
         (list[int], ["1"]),
         (list[bytes], ["abcd"]),
@@ -162,7 +172,7 @@ class ValueTest(unittest.TestCase):
     def test_the_values_of_a_generator_are_a_list(self) -> None:
         for values in ([], [{"a": 1}], [(1,), None]):
             data = b"".join(map(encode_part, values))
-            self.assertEqual(decode(data, None if values else list), values)
+            self.assertEqual(decode_result(data, None if values else list), values)
 
     def test_annotations_lead_each_argument(self) -> None:
         def several(cat: Cat, plain, *days: date, colour: "Colour", **dogs: Dog) -> object:  # type: ignore[no-untyped-def]

@@ -10,7 +10,7 @@ from ._progress import Progress
 from ._signature import encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
-from ._values import Json, decode
+from ._values import Json, decode_result
 from .errors import Error
 
 # The tasks that are open at a time, and the bytes of their inputs. An agent takes 10 000 tasks by default.
@@ -88,7 +88,7 @@ class Batch:
             place = self._open.pop(ticket)
             self._bytes -= ticket.size
             try:
-                self.results[place] = decode(ticket.result(), self._kind)
+                self.results[place] = decode_result(ticket.result(), self._kind)
             except Error as error:
                 if not self._returns_exceptions:
                     raise

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 from ._kinds import reader
 from ._submitter import Submitter, has_ended
 from ._ticket import Ticket
-from ._values import Kind, decode
+from ._values import Kind, decode_result
 from .errors import NotFound, WaitTimeout
 
 U = TypeVar("U")
@@ -74,7 +74,7 @@ class Task(Generic[T]):
     async def result(self, kind: Kind, *, timeout: float | None = None) -> Any: ...
     async def result(self, kind: Kind = None, *, timeout: float | None = None) -> Any:
         """Waits for the result, or raises `TaskFailed`. After `timeout` it raises `WaitTimeout`, and the task goes on."""
-        return decode(await self._output(kind, timeout), kind or self._kind)
+        return decode_result(await self._output(kind, timeout), kind or self._kind)
 
     async def _output(self, kind: Kind, timeout: float | None) -> bytes:
         reader(kind)

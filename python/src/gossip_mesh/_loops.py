@@ -1,8 +1,10 @@
 """Event loops in threads of their own."""
 
+import _thread
 import asyncio
 import concurrent.futures
 import contextlib
+import inspect
 import os
 import threading
 from collections.abc import Callable, Coroutine
@@ -11,6 +13,8 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
+# The name of the thread whose loop serves all blocking meshes.
+BLOCKING = "gossip-mesh"
 # By process and name, because a fork has no copy of a thread.
 _loops: dict[tuple[int, str], asyncio.AbstractEventLoop] = {}
 # A loop keeps only weak references to its tasks.
@@ -30,6 +34,9 @@ def loop_in_thread(name: str) -> asyncio.AbstractEventLoop:
 
 def service_loop() -> asyncio.AbstractEventLoop:
     """The loop of workers and executors. It runs no code of the user, so it keeps time while that code blocks."""
+    # gevent runs all its threads in one real thread, which can have one loop only.
+    if not inspect.isbuiltin(_thread.start_new_thread):
+        return running_loop() or loop_in_thread(BLOCKING)
     return loop_in_thread("gossip-service")
 
 

@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, 
 from typing import Any
 
 from ._http import Client
-from ._loops import in_service, service_loop, start_service, tell
+from ._loops import service_loop, start_service, tell
 from ._signature import Signature
 from ._threads import Threads
 from ._values import RECORD_END, Json, encode, encode_part, from_field, millis, to_field
@@ -66,14 +66,15 @@ def current_task() -> CurrentTask:
 
 
 class Function:
-    """The function of a worker. It sees the context variables of its registration, and a coroutine runs in `loop`."""
+    """The function of a worker. It sees the context variables of its registration, and a coroutine runs in the loop of `client`."""
 
-    def __init__(self, call: Callable[..., Any], loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, call: Callable[..., Any], client: Client) -> None:
         self.call = call
         self.signature = Signature(call)
         self.signature.check()
         self.is_async = inspect.iscoroutinefunction(call) or inspect.isasyncgenfunction(call)
-        self.loop = loop
+        self.client = client
+        self.loop = client.loop
         self.context = contextvars.copy_context()
 
 
@@ -189,7 +190,7 @@ class Run:
             for part in parts:
                 if self.task.is_stopped:
                     break
-                start_service(self._send(_converted(encode_part, part))).result()
+                start_service(self._send(self._client, _converted(encode_part, part))).result()
         return self._end_of_parts()
 
     def _to_loop(self, produce: Callable[[], Any]) -> None:
@@ -222,13 +223,13 @@ class Run:
     async def _stream_parts(self, parts: AsyncIterator[object]) -> Json:
         async with contextlib.aclosing(parts) if isinstance(parts, AsyncGenerator) else contextlib.nullcontext():
             async for part in parts:
-                await in_service(functools.partial(self._send, _converted(encode_part, part)))
+                await self._send(self._function.client, _converted(encode_part, part))
         return self._end_of_parts()
 
-    async def _send(self, data: bytes) -> None:
+    async def _send(self, client: Client, data: bytes) -> None:
         self._has_parts = True
         fields = to_field("data", data) | {"task": self.task.id, "try": self.task.attempt}
-        await self._client.call("POST /v1/tasks/part", **fields)
+        await client.call("POST /v1/tasks/part", **fields)
 
     def _end_of_parts(self) -> Json:
         is_empty_list = not self._has_parts and self._function.signature.yields_records

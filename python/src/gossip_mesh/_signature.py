@@ -89,7 +89,7 @@ class Signature:
 
     @property
     def yields_records(self) -> bool:
-        return self.part_kind not in (None, Any, str, bytes)
+        return self.part_kind not in (None, Any, object, str, bytes, str | bytes)
 
     @functools.cached_property
     def result_kind(self) -> Any:

@@ -46,6 +46,9 @@ class Stalls:
         if ticket.outcome is not None and self._checks:
             self._checks.pop(_needs(ticket), None)
 
+    def awaited(self) -> list[Ticket]:
+        return list(self._awaited)
+
     def refused(self, ticket: Ticket, error: Error) -> None:
         now = asyncio.get_running_loop().time()
         if now - self._refusal_logged >= 60:

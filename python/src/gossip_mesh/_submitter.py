@@ -99,9 +99,8 @@ class Submitter:
     def close(self) -> None:
         self.client.close()
         self._direct.close()
-        for waiting in self._waiting.values():
-            while waiting:
-                waiting.popleft()[0].settle(AgentUnreachable("the mesh is closed"))
+        for ticket in self.stalls.awaited() + [ticket for ticket, _ in self._waiting[False]]:
+            ticket.settle(AgentUnreachable("the mesh is closed"))
 
     def _start_batch(self, is_awaited: bool) -> None:
         if self._waiting[is_awaited] and not self._is_due[is_awaited]:

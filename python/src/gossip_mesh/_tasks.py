@@ -14,7 +14,7 @@ from ._kinds import reader
 from ._signature import encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
-from ._values import Kind, decode, decode_line, parse
+from ._values import Kind, decode_line, decode_result, parse
 from ._workers import Workers
 from .errors import InvalidInput, TaskFailed
 
@@ -101,7 +101,7 @@ class Tasks(Workers):
     async def run(self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]") -> Any:
         """Runs a task on any member with the skill, and returns its result. Cancelling the call cancels the task."""
         ticket, result_kind = self._prepare(skill, value, kind, options)
-        return decode(await self._run(ticket), result_kind)
+        return decode_result(await self._run(ticket), result_kind)
 
     async def _run(self, ticket: Ticket) -> bytes:
         self.api.check()

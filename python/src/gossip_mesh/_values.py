@@ -77,6 +77,17 @@ def decode(data: bytes, kind: object = None) -> Any:
     return data if kind is bytes else read_data(data, reader(kind))
 
 
+def decode_result(data: bytes, kind: object) -> Any:
+    """An empty result may come from a generator that has yielded nothing."""
+    try:
+        return decode(data, kind)
+    except InvalidInput:
+        with contextlib.suppress(InvalidInput):
+            if not data:
+                return decode(RECORD_END, kind)
+        raise
+
+
 def read_data(data: bytes, read: Reader) -> Any:
     if (node := parse(data)) is not NOT_JSON:
         # Without marks there is nothing to restore.
@@ -93,9 +104,9 @@ def read_data(data: bytes, read: Reader) -> Any:
         failure = error
     with contextlib.suppress(InvalidInput):
         return read(_as_bytes(data))
-    # Commands and other languages send JSON as plain text. A generator that yields nothing sends no text.
+    # Commands and other languages send JSON as plain text.
     try:
-        node = json.loads(text or "[]")
+        node = json.loads(text)
     except (ValueError, RecursionError):
         raise failure from failure.__cause__
     return read(node)

@@ -36,7 +36,7 @@ class Workers(Session):
 
         def register(function: F) -> F:
             self.api.check_open()
-            new = Worker(self._service_api, Function(function, self._loop), skill_names(skill), slots, max_load)
+            new = Worker(self._service_api, Function(function, self.api), skill_names(skill), slots, max_load)
             for old in self._workers:
                 if not old.is_retired and old.is_replaced_by(new):
                     log.warning("a new function replaces the worker for %s", ",".join(old.skills))

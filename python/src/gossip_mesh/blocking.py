@@ -8,15 +8,15 @@ import functools
 import os
 import signal
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
 from . import _feed, _handle, mesh
 from ._calls import Call, Skills, TaskOptions
-from ._loops import loop_in_thread, running_loop, tell
+from ._loops import BLOCKING, loop_in_thread, tell
 from ._signals import StopSignals
 from ._tasks import Skill
-from ._values import Kind, decode
+from ._values import Kind, decode_result, encode
 from .errors import LockLost
 
 P = ParamSpec("P")
@@ -32,11 +32,9 @@ else:
     R = TypeVar("R")
 
 
-def _loop() -> asyncio.AbstractEventLoop:
-    """Returns the loop of all blocking meshes, for a thread that is about to wait for it."""
-    if (loop := loop_in_thread("gossip-mesh")) is running_loop():
+def _check_thread() -> None:
+    if threading.current_thread().name == BLOCKING:
         raise RuntimeError("a blocking mesh cannot be called from a coroutine that it runs")
-    return loop
 
 
 def _wait(call: Callable[[], Awaitable[T]]) -> T:
@@ -45,8 +43,8 @@ def _wait(call: Callable[[], Awaitable[T]]) -> T:
     async def run() -> T:
         return await call()
 
-    loop = _loop()
-    future = asyncio.run_coroutine_threadsafe(run(), loop)
+    _check_thread()
+    future = asyncio.run_coroutine_threadsafe(run(), loop_in_thread(BLOCKING))
     try:
         return future.result()
     finally:
@@ -124,7 +122,7 @@ class Task(Generic[R]):
     def result(self, kind: Kind, *, timeout: float | None = None) -> Any: ...
     def result(self, kind: Kind = None, *, timeout: float | None = None) -> Any:
         """Waits for the result, or raises `TaskFailed`. After `timeout` it raises `WaitTimeout`, and the task goes on."""
-        return decode(_wait(lambda: self._inner._output(kind, timeout)), kind or self._inner._kind)
+        return decode_result(_wait(lambda: self._inner._output(kind, timeout)), kind or self._inner._kind)
 
     status = _blocking(_handle.Task.status)
     cancel = _blocking(_handle.Task.cancel)
@@ -244,7 +242,7 @@ class Mesh:
     def run(self, skill: Skill, value: object = "", kind: Kind = None, **options: "Unpack[TaskOptions]") -> Any:
         """Runs a task on any member with the skill, and returns its result. Ctrl-C cancels the task."""
         ticket, result_kind = self._inner._prepare(skill, value, kind, options)
-        _loop()
+        _check_thread()
         self._inner.api.check_open()
         try:
             self._inner._submitter.run_briefly(ticket)
@@ -253,7 +251,7 @@ class Mesh:
                 _in_loop(lambda: self._inner._submitter.withdraw(ticket))
             raise
         output = _wait(lambda: self._inner._run(ticket)) if ticket.outcome is None else ticket.result()
-        return decode(output, result_kind)
+        return decode_result(output, result_kind)
 
     @overload
     def map(
@@ -323,6 +321,16 @@ class Mesh:
                     _wait(batch.wait)
         return batch.results
 
+    def update(self, values: Mapping[str, object]) -> None:
+        """Writes many keys with few requests. It reads the mapping in the caller's thread."""
+        entries = {key: encode(value) for key, value in values.items()}
+        _wait(lambda: self._inner.update(entries))
+
+    def publish_many(self, topic: str, values: Iterable[object]) -> None:
+        """Publishes many messages with few requests. It reads the values in the caller's thread."""
+        messages = [encode(value) for value in values]
+        _wait(lambda: self._inner.publish_many(topic, messages))
+
     def lock(self, name: str, *, timeout: float | None = None) -> contextlib.AbstractContextManager[int]:
         """Holds a lock for a block, and gives its fencing token. A lost lock raises `LockLost` in the block."""
         return self._hold(name, False, timeout)
@@ -356,13 +364,11 @@ class Mesh:
     events = _endless(mesh.Mesh.events)
     get = _blocking(mesh.Mesh.get)
     set = _blocking(mesh.Mesh.set)
-    update = _blocking(mesh.Mesh.update)
     increment = _blocking(mesh.Mesh.increment)
     delete = _blocking(mesh.Mesh.delete)
     items = _blocking(mesh.Mesh.items)
     watch = _endless(mesh.Mesh.watch)
     publish = _blocking(mesh.Mesh.publish)
-    publish_many = _blocking(mesh.Mesh.publish_many)
     subscribe = _endless(mesh.Mesh.subscribe)
     send = _blocking(mesh.Mesh.send)
     inbox = _endless(mesh.Mesh.inbox)

@@ -17,14 +17,14 @@ from ._loops import running_loop, service_loop, spawn, start_service, tell
 from ._signature import definition, encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
-from ._values import decode
+from ._values import decode_result
 from ._worker import skills_run_by
 from .errors import Error, TaskFailed
 
 T = TypeVar("T")
 
 # The time for the agent to say whether a call has started.
-_CANCEL_SECONDS = 10
+_ANSWER_SECONDS = 10
 # A closing mesh gives up its calls if none of them has a worker after this time.
 _WORKER_SECONDS = 5
 
@@ -41,11 +41,26 @@ class _Call(Future[Any]):
         self._deciding = threading.RLock()
         self._is_withdrawn = False
 
+    def running(self) -> bool:
+        """Asks the agent, unless the call is known to have started."""
+        with self._deciding:
+            if self._is_pending() and self.ticket.id:
+                with contextlib.suppress(Error, concurrent.futures.TimeoutError):
+                    if start_service(self._has_started()).result(_ANSWER_SECONDS):
+                        self.set_running_or_notify_cancel()
+        return super().running()
+
+    def _is_pending(self) -> bool:
+        return not (self.done() or super().running() or self._is_withdrawn)
+
+    async def _has_started(self) -> bool:
+        return bool((await self._submitter.client.call("GET /v1/tasks/show", task=self.ticket.id))["try"])
+
     def cancel(self) -> bool:
         with self._deciding:
-            if not (self.done() or self.running() or self._is_withdrawn):
+            if self._is_pending():
                 with contextlib.suppress(Error, concurrent.futures.TimeoutError):
-                    self._is_withdrawn = start_service(self._withdraw()).result(_CANCEL_SECONDS)
+                    self._is_withdrawn = start_service(self._withdraw()).result(_ANSWER_SECONDS)
                     if not self._is_withdrawn:
                         self.set_running_or_notify_cancel()
             if not self._is_withdrawn or self.cancelled():
@@ -62,21 +77,20 @@ class _Call(Future[Any]):
             self._submitter.cancel(ticket)
             return True
         await ticket.until(lambda: ticket.id)
-        client = self._submitter.client
-        if ticket.outcome is not None or (await client.call("GET /v1/tasks/show", task=ticket.id))["try"]:
+        if ticket.outcome is not None or await self._has_started():
             return False
         ticket.is_cancelled = True
-        task = await client.call("POST /v1/tasks/cancel", task=ticket.id)
+        task = await self._submitter.client.call("POST /v1/tasks/cancel", task=ticket.id)
         return bool(task["state"] == "cancelled" and not task["try"])
 
     def settle(self) -> None:
         with self._deciding:
             if self._is_withdrawn:
                 return
-            if not self.running():
+            if self._is_pending():
                 self.set_running_or_notify_cancel()
         try:
-            result = decode(self.ticket.result(), self.target.result_kind)
+            result = decode_result(self.ticket.result(), self.target.result_kind)
         except TaskFailed as failure:
             self.set_exception(_as_raised(failure, self.target.function))
         except Exception as error:  # noqa: BLE001
