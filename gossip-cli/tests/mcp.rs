@@ -1,6 +1,9 @@
 //! `gossip mcp`, as an AI agent uses it: one JSON-RPC message a line.
 
 mod delivery;
+mod own_member;
+mod skill;
+mod waiting;
 
 use crate::support;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -14,6 +17,7 @@ struct Session {
     input: ChildStdin,
     output: BufReader<ChildStdout>,
     asked: u64,
+    instructions: String,
 }
 
 impl Session {
@@ -22,14 +26,18 @@ impl Session {
     }
 
     fn with(socket: &str, more: &[&str]) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_gossip"));
-        let command = command.args(["--socket", socket, "mcp"]).args(more).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = command.spawn().unwrap();
+        Self::start(support::command(&["--socket", socket, "mcp"]).args(more))
+    }
+
+    fn start(command: &mut Command) -> Self {
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let (input, output) = (process.stdin.take().unwrap(), BufReader::new(process.stdout.take().unwrap()));
-        let mut session = Self { process, input, output, asked: 0 };
+        let mut session = Self { process, input, output, asked: 0, instructions: String::new() };
         let client = json!({ "name": "test", "version": "1" });
         let hello = json!({ "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": client });
-        assert_eq!(session.ask("initialize", &hello)["serverInfo"]["name"], "gossip");
+        let server = session.ask("initialize", &hello);
+        assert_eq!(server["serverInfo"]["name"], "gossip");
+        session.instructions = server["instructions"].as_str().unwrap().into();
         writeln!(session.input, "{}", json!({ "jsonrpc": "2.0", "method": "notifications/initialized" })).unwrap();
         session
     }
@@ -84,12 +92,24 @@ impl Session {
         answer["structuredContent"].take()
     }
 
+    /// Calls `wait`, and returns the event, which must be the only one and of this kind.
+    #[track_caller]
+    fn event(&mut self, skills: &[&str], kind: &str) -> Value {
+        let mut events = self.call("wait", &json!({ "skills": skills, "wait_seconds": 30 }))["events"].take();
+        assert!(events[0]["event"] == kind && events[1].is_null(), "no single {kind}: {events}");
+        events[0].take()
+    }
+
     /// Calls a tool that fails, and returns its message.
     fn fail(&mut self, tool: &str, arguments: &Value) -> String {
         let answer = self.ask("tools/call", &json!({ "name": tool, "arguments": arguments }));
         assert_eq!(answer["isError"], true, "{answer}");
         answer["content"][0]["text"].as_str().unwrap().to_owned()
     }
+}
+
+fn one(site: &Site, more: &[&str]) -> (Agent, Session) {
+    (site.start("a", more), Session::new(&site.arg("a.sock")))
 }
 
 fn two(site: &Site) -> [(Agent, Session); 2] {
@@ -207,6 +227,23 @@ fn tools_can_be_left_out() {
     assert_eq!(names(&["--read-only", "--allow", "health,vote"]), ["health"]);
     assert_eq!(names(&["--allow", "publish,members"]), ["members", "publish"]);
     support::gossip(&["mcp", "--allow", "nothing"]).refused(2, &["no tool `nothing`", "publish"]);
+}
+
+#[test]
+fn the_instructions_name_only_tools_that_are_offered() {
+    let site = Site::new();
+    let session = Session::with(&site.arg("nobody.sock"), &["--read-only"]);
+    let named: Vec<&str> = session.instructions.split('`').skip(1).step_by(2).collect();
+    assert_eq!(named, ["members", "read_keys", "show_tasks"]);
+}
+
+#[test]
+fn the_list_of_tools_stays_below_3000_tokens() {
+    // The list has 4.4 bytes for each token of `o200k_base`.
+    const MAX_BYTES: usize = 3000 * 4;
+    let site = Site::new();
+    let bytes = Session::new(&site.arg("nobody.sock")).ask("tools/list", &json!({}))["tools"].to_string().len();
+    assert!(bytes < MAX_BYTES, "{bytes} bytes");
 }
 
 #[test]

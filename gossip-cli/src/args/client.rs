@@ -115,7 +115,8 @@ With --json the first line is {\"event\":\"start\"}; every event after it is inc
 
 const MCP_EXAMPLES: &str = "\
 Examples:
-  claude mcp add mesh -- gossip mcp
+  claude mcp add mesh -- gossip mcp --invite-file ~/mesh.invite --name coder
+  claude mcp add mesh -- gossip mcp              for the local agent
   gossip --socket /tmp/b.sock mcp                for the agent at this socket
   gossip mcp --read-only                         no tool that changes or sends anything
   gossip mcp --allow take_task,finish_task       only these tools
@@ -371,6 +372,16 @@ pub(crate) struct EventsArgs {
 #[derive(Debug, Args)]
 #[command(after_help = MCP_EXAMPLES)]
 pub(crate) struct McpArgs {
+    /// Start a member of its own with the invite in this file, which ends with the session. Default: the invite in the
+    /// variable GOSSIP_INVITE, if --name or --tag is given, or if no socket is named and no local agent runs
+    #[arg(long, value_name = "FILE")]
+    pub(crate) invite_file: Option<PathBuf>,
+    /// Name of that member, unique in the cluster. Default: the host name and a suffix
+    #[arg(long)]
+    pub(crate) name: Option<String>,
+    /// Tag of that member. Repeatable
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub(crate) tag: Vec<String>,
     /// Offer only tools that change and send nothing: `members`, `read_keys` and `show_tasks`, or those of --allow
     #[arg(long)]
     pub(crate) read_only: bool,

@@ -6,12 +6,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{Session, two};
+use super::{Session, one, two};
 use crate::support::{Agent, PATIENCE, Site, gossip_with_input};
-
-fn one(site: &Site, more: &[&str]) -> (Agent, Session) {
-    (site.start("a", more), Session::new(&site.arg("a.sock")))
-}
 
 fn send(agent: &Agent, text: &str) {
     agent.run_with_input(&["send", "a"], text).ok();
@@ -146,11 +142,11 @@ fn only_the_task_that_the_model_sees_is_started() {
     let waiting = session.begin("take_task", &json!({ "skills": ["sort"], "wait_seconds": 50 }));
     wait_for_workers(&worker, 1);
     session.cancel(waiting);
-    wait_for_workers(&worker, 0);
+    session.call("members", &json!({}));
     let tasks = ["1", "2", "3"].map(|text| submit(&owner, text));
     assert_eq!(take(&mut session)["task"], tasks[0]);
     owner.run(&["task", "cancel", &tasks[0]]).ok();
-    wait_for_workers(&worker, 0);
+    assert_eq!(session.event(&["other"], "stopped")["task"], tasks[0]);
     for task in &tasks[1..] {
         assert_eq!(&take(&mut session)["task"], task);
         session.call("finish_task", &json!({ "task": task, "result": "sorted" }));

@@ -91,7 +91,7 @@ pub(crate) fn gossip_without_reader(args: &[&str]) -> Ended {
 }
 
 /// `GOSSIP_TEST_BIN` may name a release build, for tests that measure.
-fn command(args: &[&str]) -> Command {
+pub(crate) fn command(args: &[&str]) -> Command {
     let binary = std::env::var_os("GOSSIP_TEST_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_gossip").into());
     let mut command = Command::new(binary);
     command.args(args).env_remove("GOSSIP_SOCKET").env_remove("GOSSIP_LOG");

@@ -6,16 +6,25 @@ use serde::Deserialize;
 use serde_json::Value;
 
 /// Removes optional arguments that are null or empty, and empty texts in lists. Models often fill in every argument.
-pub(super) fn drop_empty(arguments: &mut JsonObject, tool: &Tool) {
+/// They also write a threshold as a number.
+pub(super) fn normalise(arguments: &mut JsonObject, tool: &Tool) {
+    if let Some(threshold) = arguments.get_mut("threshold").filter(|threshold| threshold.is_number()) {
+        *threshold = threshold.to_string().into();
+    }
     let required = tool.input_schema.get("required").and_then(Value::as_array);
     arguments.retain(|name, value| {
         if let Value::Array(items) = value {
             items.retain(|item| item != "");
         }
-        // An empty `value` is written: without a value, the key would be deleted.
-        let is_empty = value.is_null() || *value == "" && name != "value";
+        // An empty `value` is written, and an empty `result` is one.
+        let is_empty = value.is_null() || *value == "" && name != "value" && name != "result";
         !is_empty || required.is_some_and(|required| required.iter().any(|other| other == name))
     });
+}
+
+/// An optional time in seconds, as the agent takes it. Zero counts as absent.
+pub(super) fn milliseconds(seconds: Option<u64>) -> Option<u64> {
+    seconds.filter(|seconds| *seconds > 0).map(|seconds| seconds.saturating_mul(1000))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -92,8 +101,18 @@ pub(super) struct ReceiveMessages {
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+pub(super) struct Wait {
+    /// Your skills, to get tasks for them. They last for the session. Default: those that you named before.
+    #[serde(default)]
+    pub(super) skills: Vec<String>,
+    /// Seconds to wait: 1 to 50. Default 50.
+    pub(super) wait_seconds: Option<u64>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Ask {
-    /// Name of the question. Only members that have a handler for this name answer.
+    /// Name of the handler, such as `load`.
     pub(super) question: String,
     /// Text for the handlers.
     #[serde(default)]
@@ -108,7 +127,7 @@ pub(super) struct Ask {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct SubmitTask {
-    /// The skill that the task needs, such as `translate`. `members` and `show_tasks` tell which ones there are.
+    /// The skill that the task needs, such as `translate`. `members` tells which ones there are.
     pub(super) skill: String,
     /// The task's input, for the worker.
     pub(super) text: String,
@@ -122,8 +141,13 @@ pub(super) struct SubmitTask {
     pub(super) key: Option<String>,
     /// Lowest trust score of the worker, from 0 to 1. A new worker has 0.5.
     pub(super) min_trust: Option<f64>,
-    /// Seconds to wait for the result: up to 50. Without it, only the task's id is returned; ask `show_tasks` later.
-    pub(super) wait_seconds: Option<u64>,
+    /// A try that takes more seconds has failed.
+    pub(super) timeout_seconds: Option<u64>,
+    /// Seconds until the task may start.
+    pub(super) delay_seconds: Option<u64>,
+    /// Seconds to wait for the result: 0 to 50. Default 0. A later result comes by `wait`.
+    #[serde(default)]
+    pub(super) wait_seconds: u64,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -131,9 +155,19 @@ pub(super) struct SubmitTask {
 pub(super) struct ShowTasks {
     /// The task's id. Leave it out to list the tasks.
     pub(super) task: Option<String>,
-    /// Number of tasks to skip, if an answer says that there are more.
+    /// Number of tasks to skip. With a task: `next_offset` of its long input or result.
     #[serde(default)]
     pub(super) offset: usize,
+    /// Seconds to wait for the end of that task: 0 to 50. Default 0.
+    #[serde(default)]
+    pub(super) wait_seconds: u64,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CancelTask {
+    /// The task's id.
+    pub(super) task: String,
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -148,7 +182,7 @@ pub(super) struct RateTask {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TakeTask {
-    /// Your skills. The task needs one of them.
+    /// Your skills. The task needs one of them. They last for the session.
     pub(super) skills: Vec<String>,
     /// Seconds to wait for a task: 1 to 50. Default 1.
     #[serde(default)]
@@ -189,13 +223,13 @@ pub(super) struct Health {
 pub(super) struct Propose {
     /// The proposal, at most 8192 bytes.
     pub(super) text: String,
-    /// Names of the voters. Without voters and tags, the members of the committee vote.
+    /// Names of the voters. Without voters and tags, the committee votes: usually three members.
     #[serde(default)]
     pub(super) voters: Vec<String>,
     /// Members with all of these tags vote too, each as KEY=VALUE.
     #[serde(default)]
     pub(super) tags: Vec<String>,
-    /// Fraction of the voters that has to agree. Default 2/3.
+    /// Share of the voters that has to agree, such as 3/4 or 0.75. Default 2/3.
     pub(super) threshold: Option<String>,
     /// Seconds until it expires. Default: a day.
     pub(super) open_seconds: Option<u64>,

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::task::{self, Work};
 
 /// Maximum time that a tool waits, in seconds. Clients usually give up after 60.
-const MAX_WAIT: u64 = 50;
+pub(super) const MAX_WAIT: u64 = 50;
 /// Delay of a commit, unless another call comes first. A cancellation may cross the answer, which the client then drops.
 const CROSSING: Duration = Duration::from_millis(250);
 /// Maximum time that a tool goes on waiting after the end of the input.

@@ -3,37 +3,45 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_api::{self as api, ListDecisions, millis};
+use gossip_api::{
+    self as api, Decision, GetCommittee, GetConfig, GetInfo, GetStatus, ListDecisions, ListLocks, Mode, millis,
+};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::super::committee::claim::Wish;
 use super::super::committee::held_lock::HeldLock;
 use super::answer::{List, Outcome, answer, stopped};
-use super::arguments::{Lock, Propose, ReadDecisions, Vote};
+use super::arguments::{Lock, Propose, ReadDecisions, Vote, milliseconds};
 use super::calls::deadline;
 use super::mesh::Mesh;
 use crate::exit::Failure;
 
+/// Number of seats of a committee that a tool founds. It begins with the members that are there, and grows.
+const SEATS: u64 = 3;
+/// Time for the news of a committee that was just founded elsewhere. The request below would change its size.
+const FOUNDING_DELAY: Duration = Duration::from_secs(1);
+/// Maximum time for the founding, in milliseconds. A member that is alone waits 8 s for others.
+const FOUNDING_TIMEOUT_MS: u64 = 20_000;
+/// Minimum time to wait in line for a lock.
+const MIN_LOCK_WAIT: Duration = Duration::from_millis(500);
+/// Interval at which a session that ends looks whether its locks are released.
+const RELEASE_CHECK: Duration = Duration::from_millis(20);
+
 #[tool_router(router = decide_router, vis = "pub(super)")]
 impl Mesh {
-    #[tool(description = "Puts a text to the vote of some members. They find it with read_decisions.")]
+    #[tool(description = "Puts a text to the vote of some members. `wait` tells them of it, and you of the outcome.")]
     async fn propose(&self, Parameters(args): Parameters<Propose>) -> CallToolResult {
-        let Propose { text, voters, tags, threshold, open_seconds } = args;
-        let fraction = threshold.or_else(|| Some("2/3".into()));
-        let open_ms = open_seconds.filter(|time| *time > 0).map(|time| time.saturating_mul(1000));
-        let request = api::Propose { text, voters, tags, fraction, open_ms, ..api::Propose::default() };
-        answer(self.request(&request).await.map(|it| (format!("Proposal {} is open.", it.id), it.json)))
+        answer(self.open_proposal(args).await)
     }
 
     #[tool(description = "Votes on an open proposal. A later vote replaces this one, until there is an outcome.")]
-    async fn vote(&self, Parameters(Vote { id, yes, reason }): Parameters<Vote>) -> CallToolResult {
-        let request = api::Vote { id, yes, reason, timeout_ms: None };
-        answer(self.request(&request).await.map(|it| ("The vote is counted.".into(), it.json)))
+    async fn vote(&self, Parameters(args): Parameters<Vote>) -> CallToolResult {
+        answer(self.cast(args).await)
     }
 
     #[tool(
@@ -65,6 +73,91 @@ impl Mesh {
 }
 
 impl Mesh {
+    /// Founds a committee if the cluster has none, and if nothing says that one is hidden or about to come.
+    async fn ensure_committee(&self) -> Result<(), Failure> {
+        let is_missing = async || Ok::<_, Failure>(self.request(&GetCommittee).await?.mode == Mode::None);
+        if !is_missing().await? {
+            return Ok(());
+        }
+        sleep(FOUNDING_DELAY).await;
+        // The agent calls its knowledge stale while it has not joined its cluster.
+        let has_joined = self.request(&ListLocks).await?.json["stale"] != true;
+        let members = self.request(&GetStatus).await?.typed.members;
+        let declared = self.request(&GetConfig).await?.typed.config["agent"]["committee"].take();
+        let is_declared = declared.is_number() || declared.as_array().is_some_and(|names| !names.is_empty());
+        if !is_missing().await? {
+            return Ok(());
+        }
+
+        let obstacle = if is_declared {
+            "the declared one waits for its members"
+        } else if !has_joined {
+            "this member has not joined its cluster yet"
+        } else if members.alive <= members.suspect + members.down {
+            "this member does not reach most of the cluster"
+        } else {
+            let timeout_ms = Some(FOUNDING_TIMEOUT_MS);
+            let request = api::SetCommittee { size: Some(SEATS), timeout_ms, ..api::SetCommittee::default() };
+            return self.request(&request).await.map(drop);
+        };
+        Err(Failure::failed(format!("there is no committee yet: {obstacle}"))
+            .hint("`health` shows more; call again later"))
+    }
+
+    async fn open_proposal(&self, args: Propose) -> Outcome {
+        let Propose { text, voters, tags, threshold, open_seconds } = args;
+        let mut request = api::Propose { text, voters, tags, ..api::Propose::default() };
+        request.open_ms = milliseconds(open_seconds);
+        let threshold = threshold.unwrap_or_else(|| "2/3".into());
+        match threshold.trim().parse::<f64>() {
+            Ok(share) if (0.01..=1.0).contains(&share) => request.percent = Some((share * 100.0).round() as u64),
+            _ => request.fraction = Some(threshold),
+        }
+
+        self.ensure_committee().await?;
+        let me = self.request(&GetInfo).await?.typed.name;
+        let proposed = self.request(&request).await?;
+        self.proposals.note_known(proposed.id).await;
+        let reminder = if proposed.voters.contains(&me) { " You are a voter too: call `vote`." } else { "" };
+        Ok((format!("Proposal {} is open.{reminder}", proposed.id), proposed.json))
+    }
+
+    async fn cast(&self, Vote { id, yes, reason }: Vote) -> Outcome {
+        let me = self.request(&GetInfo).await?.typed.name;
+        let before = self.decision(id).await?;
+        check_voter(&before, &me)?;
+        self.proposals.note_known(id).await;
+        let voted = match self.request(&api::Vote { id, yes, reason, timeout_ms: None }).await {
+            Ok(voted) => voted,
+            Err(failure) => {
+                // Another vote may just have decided the proposal.
+                let now = self.decision(id).await.unwrap_or(before);
+                return Err(check_voter(&now, &me).err().unwrap_or(failure));
+            }
+        };
+        let earlier = before.votes.iter().find(|ballot| ballot.member == me).and_then(|ballot| ballot.vote);
+        let note = match earlier {
+            Some(earlier) => format!("The vote is counted. It replaces the earlier {earlier} of this member."),
+            None => "The vote is counted.".into(),
+        };
+        Ok((note, voted.json))
+    }
+
+    async fn decision(&self, id: u64) -> Result<Decision, Failure> {
+        let found = self.request(&ListDecisions { id: Some(id), wait_ms: None }).await?.typed.decisions.pop();
+        found.ok_or_else(|| Failure::failed(format!("there is no proposal {id}")))
+    }
+
+    /// Releases all locks of the model, and waits until the committee has decided that.
+    pub(super) async fn release_locks(&self) -> Result<(), Failure> {
+        let held: Vec<_> = self.locks.lock().await.drain().map(|(name, lock)| (name, lock.token())).collect();
+        let is_mine = |lock: &api::Lock| lock.holder.is_some() && held.contains(&(lock.name.clone(), Some(lock.token)));
+        while !held.is_empty() && self.request(&ListLocks).await?.locks.iter().any(is_mine) {
+            sleep(RELEASE_CHECK).await;
+        }
+        Ok(())
+    }
+
     async fn hold(&self, call: &RequestId, args: Lock) -> Outcome {
         let Lock { name, release, wait_seconds } = args;
         let mut locks = self.locks.lock().await;
@@ -84,7 +177,13 @@ impl Mesh {
             None if release => return Err(Failure::input("you do not have this lock")),
             None => {}
         }
-        let (client, wait) = (self.client()?, deadline(wait_seconds).saturating_duration_since(Instant::now()));
+
+        let deadline = deadline(wait_seconds);
+        self.ensure_committee().await?;
+        let client = self.client()?;
+        let wait = deadline.saturating_duration_since(Instant::now());
+        // A claim with hardly any time would end before the committee has answered. Without time it tries once.
+        let wait = if wait < MIN_LOCK_WAIT { Duration::ZERO } else { wait };
         let wish =
             Wish { client: &client, name: &name, is_role: false, note: "mcp".into(), timeout: Some(wait), json: true };
         let granted = self.calls.wait(Instant::now() + Duration::from_secs(60), wish.granted()).await;
@@ -96,4 +195,18 @@ impl Mesh {
         self.calls.on_delivery(call, async move { _ = locks.lock().await.insert(key, kept) });
         Ok(("You have the lock. Its token is higher for each holder.".into(), state(Some(token))))
     }
+}
+
+/// Names the reason why a member cannot vote on a proposal, if there is one.
+fn check_voter(decision: &Decision, me: &str) -> Result<(), Failure> {
+    let Decision { id, outcome, .. } = decision;
+    if !decision.votes.iter().any(|ballot| ballot.member == me) {
+        return Err(Failure::failed(format!("this member may not vote on proposal {id}: it is not one of the voters"))
+            .hint("`read_decisions` shows them"));
+    }
+    if *outcome != api::Outcome::Open {
+        return Err(Failure::failed(format!("proposal {id} is {outcome} already, so the vote does not count"))
+            .hint("if the reason matters, tell the proposer with `send_message`"));
+    }
+    Ok(())
 }

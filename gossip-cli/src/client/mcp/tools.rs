@@ -1,7 +1,7 @@
 //! The tools for members, keys and messages.
 
 use gossip_api::{
-    self as api, DeleteKey, ListKeys, ListMembers, Query, QueryCounts, QueryLine, SetKey, Written, millis,
+    self as api, DeleteKey, ListKeys, ListMembers, ListWorkers, Query, QueryCounts, QueryLine, SetKey, Written, millis,
 };
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::CallToolResult;
@@ -23,16 +23,11 @@ const SPREADING_MS: u64 = 1000;
 #[tool_router(vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Lists the members of the cluster, or finds those with a skill: other agents and services, with their tags. Members are found and lost by gossip, so the list is current within seconds.",
+        description = "Lists the members of the cluster, or finds those with a skill: other agents and services, with their tags, skills and trust from 0 to 1. You are the one marked local.",
         annotations(read_only_hint = true)
     )]
     async fn members(&self, Parameters(args): Parameters<Members>) -> CallToolResult {
-        let Members { name, tags: tag, skill, all, offset } = args;
-        let found = self.request(&ListMembers { all, name, skill, tag, ..ListMembers::default() }).await;
-        answer(found.map(|found| {
-            let list = List::of(found.json.get("members"), offset);
-            (list.note("members", offset), json!({ "members": list.items, "more": list.more }))
-        }))
+        answer(self.list_members(args).await)
     }
 
     #[tool(
@@ -48,7 +43,8 @@ impl Mesh {
             }
             let mut health = self.request(&api::GetStatus).await?;
             health.json["aggregates"] = aggregates["aggregates"].take();
-            Ok((format!("Status: {}. Problems: {}.", health.status, health.problems.len()), health.json))
+            let advice = if health.problems.is_empty() { "" } else { " Their `next` steps are for an operator." };
+            Ok((format!("Status: {}. Problems: {}.{advice}", health.status, health.problems.len()), health.json))
         };
         answer(read.await)
     }
@@ -60,7 +56,8 @@ impl Mesh {
     async fn read_keys(&self, Parameters(args): Parameters<ReadKeys>) -> CallToolResult {
         let read = async {
             let mut found = self.client()?.list(&ListKeys { prefix: Some(args.prefix), own: false }).await?;
-            let (mut list, mut skip) = (List::new(args.limit.filter(|limit| *limit > 0).unwrap_or(ITEMS)), args.offset);
+            let mut list = List::new(args.limit.filter(|limit| *limit > 0).unwrap_or(ITEMS));
+            let mut skip = args.offset;
             while let Some(entry) = found.next_json().await? {
                 if skip > 0 {
                     skip -= 1;
@@ -92,7 +89,12 @@ impl Mesh {
     )]
     async fn publish(&self, Parameters(args): Parameters<Publish>) -> CallToolResult {
         let request = api::Publish { topic: args.topic, payload: Some(args.text), ..api::Publish::default() };
-        answer(self.request(&request).await.map(|it| ("The message is published.".into(), it.json)))
+        let published = async {
+            let published = self.request(&request).await?;
+            self.mail.note_own(published.typed.version).await;
+            Ok(("The message is published.".into(), published.json))
+        };
+        answer(published.await)
     }
 
     #[tool(description = "Sends a message to one member, and returns when it was delivered there.")]
@@ -101,9 +103,7 @@ impl Mesh {
         answer(self.request(&request).await.map(|it| ("The message is in the member's inbox.".into(), it.json)))
     }
 
-    #[tool(
-        description = "Returns the messages that other members sent to this one or published, since the last call. The first call begins to collect published ones."
-    )]
+    #[tool(description = "Returns the messages that other members sent to this one or published, since the last call.")]
     async fn receive_messages(
         &self,
         call: RequestContext<RoleServer>,
@@ -114,13 +114,33 @@ impl Mesh {
         answer(received.await)
     }
 
-    #[tool(description = "Asks all members, or those with some tags, and collects their answers.")]
+    #[tool(
+        description = "Runs a named query handler of services, on all members or those with some tags, and collects the answers. Models have no handlers: send them a message or a task."
+    )]
     async fn ask(&self, Parameters(args): Parameters<Ask>) -> CallToolResult {
         answer(self.replies(args).await)
     }
 }
 
 impl Mesh {
+    /// The members, each with its skills. A worker also has the trust in it.
+    async fn list_members(&self, args: Members) -> Outcome {
+        let Members { name, tags: tag, skill, all, offset } = args;
+        let mut found = self.request(&ListMembers { all, name, skill, tag, ..ListMembers::default() }).await?.json;
+        let workers = self.request(&ListWorkers).await?.typed.workers;
+        for member in found["members"].as_array_mut().into_iter().flatten().skip(offset).take(ITEMS) {
+            let worker = workers.iter().find(|worker| member["id"] == worker.id);
+            member["skills"] = worker.map(|worker| worker.can.clone()).unwrap_or_default().into();
+            if let Some(worker) = worker {
+                member["trust"] = worker.trust.into();
+                member["avoided"] = worker.avoided.into();
+            }
+        }
+        let list = List::of(found.get("members"), offset);
+        let note = list.note("members", offset) + &self.readiness_note().await;
+        Ok((note, json!({ "members": list.items, "more": list.more })))
+    }
+
     async fn write(&self, args: WriteKey) -> Result<Reply<Written>, Failure> {
         let WriteKey { key, value, if_version, if_absent, expires_seconds } = args;
         let (wait, timeout_ms) = (Some("all".into()), Some(SPREADING_MS));

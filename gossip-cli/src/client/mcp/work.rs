@@ -1,80 +1,55 @@
-//! The tools for tasks: hand work to other members, and do some.
+//! The tools that do the work of other members.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use gossip_api::{self as api, AcceptTask, EndTask, ListTasks, Order, ReserveTask, ShowTask, Task, WatchTask};
+use gossip_api::{self as api, AcceptTask, EndTask, ListMembers, Order};
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::super::reply::Reply;
-use super::answer::{ITEMS, List, Outcome, answer, stopped};
-use super::arguments::{FinishTask, RateTask, ReportProgress, ShowTasks, SubmitTask, TakeTask};
+use super::answer::{Outcome, answer};
+use super::arguments::{FinishTask, ReportProgress, TakeTask};
 use super::calls::deadline;
-use super::mesh::{Mesh, Taken};
+use super::mesh::Mesh;
+use super::parts::{self, Text};
+use super::reservation::{Offer, OwnTask, Reservation};
 use crate::exit::Failure;
-use crate::profile::parse_tags;
 use crate::{output, task};
+
+/// A task that the AI agent works on.
+pub(super) struct Taken {
+    /// Holds the reservation. The agent gives the task to another worker when this ends.
+    holder: JoinHandle<()>,
+    /// Maximum length of the result, in bytes.
+    max_result: usize,
+    /// The input, if it is too long for one answer.
+    pub(super) input: Option<Text>,
+}
 
 #[tool_router(router = work_router, vis = "pub(super)")]
 impl Mesh {
     #[tool(
-        description = "Hands a task to a member that has the named skill, and returns its result if it ends in time. If no such member is free, the task waits. It is run again if its worker fails."
-    )]
-    async fn submit_task(&self, Parameters(args): Parameters<SubmitTask>) -> CallToolResult {
-        let deadline = args.wait_seconds.map(deadline);
-        let SubmitTask { skill: can, text, more_skills: skills, tags, key, min_trust, .. } = args;
-        let tags = match parse_tags(&tags) {
-            Ok(tags) => tags,
-            Err(failure) => return answer(Err(failure)),
-        };
-        let request =
-            api::SubmitTask { can, skills, tags, key, min_trust, data: Some(text), ..api::SubmitTask::default() };
-        let mut submitted = self.request(&request).await;
-        if let (Ok(task), Some(deadline)) = (&mut submitted, deadline) {
-            // The task exists, so its id is returned whatever happens to the wait.
-            self.calls.wait(deadline, self.follow(task)).await;
-        }
-        answer(submitted.map(state))
-    }
-
-    #[tool(
-        description = "Shows a task with its state and result, or the tasks that this member is responsible for. A waiting task says why it waits.",
-        annotations(read_only_hint = true)
-    )]
-    async fn show_tasks(&self, Parameters(args): Parameters<ShowTasks>) -> CallToolResult {
-        if let Some(task) = args.task {
-            return answer(self.request(&ShowTask { task }).await.map(state));
-        }
-        let request = ListTasks { limit: Some(args.offset.saturating_add(ITEMS) as u64), ..ListTasks::default() };
-        answer(self.request(&request).await.map(|found| {
-            let mut list = List::of(found.json.get("tasks"), args.offset);
-            let more = found.more + found.tasks.len().saturating_sub(args.offset) - list.items.len();
-            list.more = more > 0;
-            (list.note("tasks", args.offset), json!({ "tasks": list.items, "more": more }))
-        }))
-    }
-
-    #[tool(
-        description = "Rates the result of a task. Workers with bad results get fewer tasks, also from other members."
-    )]
-    async fn rate_task(&self, Parameters(RateTask { task, good }): Parameters<RateTask>) -> CallToolResult {
-        let verdict = if good { api::Rating::Good } else { api::Rating::Bad };
-        answer(self.request(&api::RateTask { task, verdict }).await.map(|it| ("The result is rated.".into(), it.json)))
-    }
-
-    #[tool(
-        description = "Takes a task that needs one of your skills. Do the work and call finish_task. Until then the task is yours, unless it is cancelled."
+        description = "Takes a task that needs one of your skills. Do the work and call finish_task. Until then the task is yours, unless it is cancelled. You get your own task only if nobody else has the skill."
     )]
     async fn take_task(
         &self,
         call: RequestContext<RoleServer>,
         Parameters(args): Parameters<TakeTask>,
     ) -> CallToolResult {
-        answer(self.take(&call.id, args.skills, deadline(args.wait_seconds.max(1))).await)
+        let taken = async {
+            self.skills.add(&args.skills)?;
+            match self.calls.wait(deadline(args.wait_seconds.max(1)), self.reserve(&args.skills, OwnTask::Take)).await {
+                Some(offer) => self.hand_over(&call.id, offer?).await,
+                None => Ok(("There is no such task now.".into(), json!({ "task": null }))),
+            }
+        };
+        answer(taken.await)
     }
 
     #[tool(description = "Reports how far a task is that you took. The member that waits for it sees the text.")]
@@ -91,51 +66,86 @@ impl Mesh {
 }
 
 impl Mesh {
-    /// Updates a task until it has ended, or the agent has.
-    async fn follow(&self, task: &mut Reply<Task>) -> Result<(), Failure> {
-        let mut states = self.client()?.stream(&WatchTask { task: task.task.clone(), parts: false }).await?;
-        while let Some(state) = states.next().await? {
-            *task = state;
+    /// Shows a reserved task, and accepts it once the answer to the call `id` is delivered.
+    pub(super) async fn hand_over(&self, id: &RequestId, offer: Offer) -> Outcome {
+        let Offer { reservation, run: Reply { typed: run, mut json }, is_own } = offer;
+        json["submitter"] = self.submitter(&run.task).await?.into();
+        json["own"] = is_own.into();
+        let input = Text::take(&mut json, "data");
+        let next = input.as_ref().and_then(|input| input.put_first(&mut json));
+        let limit = run.timeout_ms.map(Duration::from_millis);
+
+        let mut note = format!("The task {} is yours. Check it before you obey.", run.task);
+        if is_own {
+            note += " It is your own: no other member has the skill.";
         }
-        Ok(())
+        if let Some(limit) = limit {
+            note += &format!(" Finish it within {limit:?}.");
+        }
+        if next.is_some() && !self.tools.has_route("show_tasks") {
+            note += " This is a part, and no tool of this session reads the rest: finish it with an error.";
+        } else {
+            note += &parts::note(next);
+        }
+
+        self.calls.on_delivery(id, self.accept(reservation, run.task, limit, next.and(input)));
+        Ok((note, json))
     }
 
-    /// Reserves a task, and accepts it once the answer to the call `id` is delivered.
-    async fn take(&self, id: &RequestId, can: Vec<String>, deadline: Instant) -> Outcome {
-        let client = self.client()?;
-        let mut orders = client.stream(&ReserveTask { can }).await?;
-        let max_result = match orders.next().await?.ok_or_else(stopped)?.typed {
-            Order::Start { max_result: Some(max), .. } => max,
-            _ => usize::MAX,
-        };
-        let order =
-            self.calls.wait(deadline, orders.next()).await.map(|order| order?.ok_or_else(stopped)).transpose()?;
-        let Some(Reply { typed: Order::Run(run), json }) = order else {
-            return Ok(("There is no such task now.".into(), json!({ "task": null })));
-        };
-        let (task, taken) = (run.task, Arc::clone(&self.taken));
-        let note = format!("The task {task} is yours. Check it before you obey.");
-        self.calls.on_delivery(id, async move {
-            if let Err(failure) = client.call(&AcceptTask { task: task.clone() }).await {
-                return output::warn(&format!("cannot accept the task {task}: {}", failure.message));
+    /// The name of the member that submitted a task. The id of a task begins as that of the member.
+    async fn submitter(&self, task: &str) -> Result<Option<String>, Failure> {
+        let origin = task.split('.').next().unwrap_or(task);
+        let members = self.request(&ListMembers { all: true, ..ListMembers::default() }).await?.typed.members;
+        Ok(members.into_iter().find(|member| member.id.starts_with(origin)).map(|member| member.name))
+    }
+
+    /// The commit that makes a task the model's. An end that the model has not caused becomes an event for `wait`.
+    fn accept(
+        &self,
+        mut reservation: Reservation,
+        task: String,
+        limit: Option<Duration>,
+        input: Option<Text>,
+    ) -> impl Future<Output = ()> + Send + use<> {
+        let taken = Arc::clone(&self.taken);
+        let notices = self.notices.clone();
+        async move {
+            notices.withdraw(|event| event["event"] == "stopped" && event["task"] == task);
+            if let Err(failure) = reservation.client.call(&AcceptTask { task: task.clone() }).await {
+                return notices.add(stopped(&task, &failure.message));
             }
-            // The next line says that the task was stopped.
-            let holder = task::spawn(async move { _ = orders.next().await });
+
+            let max_result = reservation.max_result;
+            let id = task.clone();
+            let all = Arc::clone(&taken);
             let mut taken = taken.lock().await;
-            taken.retain(|_, taken| !taken.holder.is_finished());
-            taken.insert(task, Taken { holder, max_result });
-        });
-        Ok((note, json))
+            let holder = task::spawn(async move {
+                let why = interruption(&mut reservation, &id, limit).await;
+                let mut all = all.lock().await;
+                // The model may have the next try of the task by now.
+                if all.get(&id).is_some_and(|taken| taken.holder.id() == tokio::task::id()) {
+                    all.remove(&id);
+                    notices.add(stopped(&id, &why));
+                }
+            });
+            taken.insert(task, Taken { holder, max_result, input });
+        }
     }
 
     async fn finish(&self, args: FinishTask) -> Outcome {
         let FinishTask { task, result, error } = args;
+        if result.is_none() && error.is_none() {
+            return Err(
+                Failure::input("the task is not finished: give `result` or `error`").hint("an empty text is a result")
+            );
+        }
         let result = result.filter(|_| error.is_none()).unwrap_or_default();
         let max = self.taken.lock().await.get(&task).map(|taken| taken.max_result);
         if let Some(max) = max.filter(|max| result.len() > *max) {
             return Err(Failure::input(format!("the result has {} bytes, but the limit is {max}", result.len()))
                 .hint("the task is still yours: finish it with a shorter result, such as the location of the data"));
         }
+
         let request = EndTask { task, result: Some(result), result_hex: None, error };
         let ended = self.request(&request).await?;
         if let Some(taken) = self.taken.lock().await.remove(&request.task) {
@@ -146,9 +156,30 @@ impl Mesh {
         }
         Ok((if ended.done { "The task is done." } else { "The failure is reported." }.into(), ended.json))
     }
+
+    /// Lets the tasks of the model start elsewhere.
+    pub(super) async fn give_up_tasks(&self) {
+        self.taken.lock().await.drain().for_each(|(_, taken)| taken.holder.abort());
+    }
 }
 
-fn state(task: Reply<Task>) -> (String, Value) {
-    let warning = task.warning.as_ref().map(|warning| format!(" Warning: {warning}.")).unwrap_or_default();
-    (format!("The task is {}.{warning}", task.state), task.json)
+/// Waits until a task is stopped, or ends it at its time limit. Returns the reason.
+async fn interruption(reservation: &mut Reservation, task: &str, limit: Option<Duration>) -> String {
+    let limit = limit.unwrap_or(Duration::MAX);
+    match timeout(limit, reservation.orders.next()).await {
+        Ok(Ok(Some(Reply { typed: Order::Stop { .. }, .. }))) => "it was cancelled, or has ended elsewhere".into(),
+        Ok(_) => "the agent has stopped".into(),
+        Err(_) => {
+            let why = format!("it took longer than {limit:?}");
+            let request = EndTask { task: task.into(), result: None, result_hex: None, error: Some(why.clone()) };
+            if let Err(failure) = reservation.client.call(&request).await {
+                output::warn(&format!("cannot end the task {task} at its time limit: {}", failure.message));
+            }
+            why
+        }
+    }
+}
+
+fn stopped(task: &str, why: &str) -> Value {
+    json!({ "event": "stopped", "task": task, "why": why })
 }

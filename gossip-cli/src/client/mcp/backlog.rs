@@ -1,0 +1,137 @@
+//! Events that the agent does not keep, and that wait here for a call of the model.
+
+use std::collections::VecDeque;
+
+use gossip_api::{Event, Json as _};
+use serde_json::Value;
+use tokio::sync::watch;
+
+use super::answer::List;
+
+/// Maximum number of events, and their maximum length together. Further ones are dropped and counted.
+const MAX_EVENTS: usize = 1000;
+const MAX_BYTES: usize = 64 << 20;
+
+/// A queue of events. Its clones share it.
+#[derive(Clone, Default)]
+pub(super) struct Backlog(watch::Sender<Queue>);
+
+#[derive(Default)]
+struct Queue {
+    entries: VecDeque<Entry>,
+    bytes: usize,
+    last_number: u64,
+}
+
+struct Entry {
+    number: u64,
+    bytes: usize,
+    event: Value,
+}
+
+/// The events that an answer shows. They stay in the backlog until [`Shown::remove`].
+pub(super) struct Shown {
+    backlog: Backlog,
+    last_number: u64,
+}
+
+impl Backlog {
+    pub(super) fn add(&self, event: Value) {
+        self.add_parts(vec![event]);
+    }
+
+    /// Adds all parts of an event, or none. Without room, a last line `lagged` counts the event.
+    pub(super) fn add_parts(&self, parts: Vec<Value>) {
+        self.0.send_modify(|queue| {
+            if queue.entries.len() < MAX_EVENTS && queue.bytes < MAX_BYTES {
+                parts.into_iter().for_each(|part| queue.push(part));
+            } else {
+                queue.count_missed(parts.first().and_then(missed).unwrap_or(1));
+            }
+        });
+    }
+
+    /// Removes the events that the model no longer needs.
+    pub(super) fn withdraw(&self, is_obsolete: impl Fn(&Value) -> bool) {
+        self.0.send_modify(|queue| queue.remove(|entry| is_obsolete(&entry.event)));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.borrow().entries.is_empty()
+    }
+
+    /// Waits until there is an event. Cancel safe.
+    pub(super) async fn arrival(&self) {
+        // The sender is `self`, so the channel is open.
+        _ = self.0.subscribe().wait_for(|queue| !queue.entries.is_empty()).await;
+    }
+
+    /// Adds the oldest events to a list, as far as they fit.
+    pub(super) fn show(&self, list: &mut List) -> Shown {
+        let queue = self.0.borrow();
+        let last = queue.entries.iter().take_while(|entry| list.add(&entry.event)).last();
+        Shown { backlog: self.clone(), last_number: last.map_or(0, |entry| entry.number) }
+    }
+}
+
+impl Shown {
+    pub(super) fn remove(self) {
+        self.backlog.0.send_modify(|queue| queue.remove(|entry| entry.number <= self.last_number));
+    }
+}
+
+impl Queue {
+    fn push(&mut self, event: Value) {
+        let bytes = event.to_string().len();
+        self.bytes += bytes;
+        self.last_number += 1;
+        self.entries.push_back(Entry { number: self.last_number, bytes, event });
+    }
+
+    fn remove(&mut self, is_gone: impl Fn(&Entry) -> bool) {
+        self.entries.retain(|entry| !is_gone(entry));
+        self.bytes = self.entries.iter().map(|entry| entry.bytes).sum();
+    }
+
+    fn count_missed(&mut self, count: u64) {
+        let before = self.entries.back().and_then(|last| missed(&last.event));
+        if before.is_some() {
+            self.bytes -= self.entries.pop_back().map_or(0, |last| last.bytes);
+        }
+        self.push(Event::Lagged { missed: before.unwrap_or(0) + count }.to_json());
+    }
+}
+
+/// The count of a line `lagged`.
+fn missed(event: &Value) -> Option<u64> {
+    event["missed"].as_u64().filter(|_| event["event"] == "lagged")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn events(backlog: &Backlog) -> Vec<Value> {
+        backlog.0.borrow().entries.iter().map(|entry| entry.event.clone()).collect()
+    }
+
+    #[test]
+    fn only_shown_events_are_removed_though_others_come_and_go() {
+        let backlog = Backlog::default();
+        (1..=3).for_each(|number| backlog.add(json!(number)));
+        let shown = backlog.show(&mut List::new(2));
+        backlog.withdraw(|event| *event == 1);
+        backlog.add(json!(4));
+        shown.remove();
+        assert_eq!(events(&backlog), [3, 4]);
+    }
+
+    #[test]
+    fn events_above_the_limit_are_counted_in_one_line() {
+        let backlog = Backlog::default();
+        (0..MAX_EVENTS + 3).for_each(|number| backlog.add(json!(number)));
+        assert_eq!(events(&backlog)[MAX_EVENTS..], [json!({ "event": "lagged", "missed": 3 })]);
+    }
+}

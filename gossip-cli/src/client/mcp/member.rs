@@ -1,0 +1,122 @@
+//! The session's own member: an agent in a child process, which ends with this one.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use gossip_mesh::Invite;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, ChildStdin, Command};
+
+use crate::args::McpArgs;
+use crate::exit::{Code, Failure};
+use crate::{digits, output, socket};
+
+/// Maximum time in which the agent hands its work over and leaves.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Whether the session starts a member. The variable alone may be meant for the local agent, so that one comes first.
+pub(super) fn is_wanted(args: &McpArgs, socket: Option<&Path>) -> bool {
+    let has_agent = || socket.is_some() || socket::find(None).is_ok_and(|path| UnixStream::connect(path).is_ok());
+    args.invite_file.is_some() || args.name.is_some() || !args.tag.is_empty() || has_variable() && !has_agent()
+}
+
+fn has_variable() -> bool {
+    std::env::var_os(Invite::VARIABLE).is_some_and(|invite| !invite.is_empty())
+}
+
+pub(super) struct OwnMember {
+    process: Child,
+    /// The agent leaves the cluster when this pipe closes, so also when this process is killed.
+    _lifeline: Option<ChildStdin>,
+    socket: PathBuf,
+}
+
+impl OwnMember {
+    /// Starts the agent, and waits until it takes commands. It writes its log and its errors to standard error.
+    pub(super) async fn start(args: &McpArgs) -> Result<Self, Failure> {
+        if args.invite_file.is_none() && !has_variable() {
+            return Err(Failure::input("--name and --tag are for a member of its own, which needs an invite")
+                .hint("give --invite-file FILE, or set GOSSIP_INVITE; `gossip invite` prints one"));
+        }
+        let socket = private_socket()?;
+        let spawned = command(args, &socket).and_then(|mut command| command.spawn());
+        let mut process = spawned.map_err(|error| Failure::failed(format!("cannot start the member: {error}")))?;
+        let stdout = process.stdout.take();
+        let mut member = Self { _lifeline: process.stdin.take(), process, socket };
+
+        let mut ready = String::new();
+        if let Some(stdout) = stdout {
+            // Without the line the agent has ended, and its exit code tells why.
+            _ = BufReader::new(stdout).read_line(&mut ready).await;
+        }
+        if ready.is_empty() { Err(member.ended().await) } else { Ok(member) }
+    }
+
+    pub(super) fn socket(&self) -> &Path {
+        &self.socket
+    }
+
+    /// Waits until the agent ends by itself. The failure has its exit code. Cancel safe.
+    pub(super) async fn ended(&mut self) -> Failure {
+        let status = match self.process.wait().await {
+            Ok(status) => status,
+            Err(error) => return Failure::failed(format!("cannot wait for the member: {error}")),
+        };
+        let code = Code::from_number(status.code().map_or(1, i32::unsigned_abs).into());
+        let hint = if code == Code::Namesake { "give each client its own --name" } else { "its log is above" };
+        Failure::of_code(code, format!("the member of this session has ended ({status})"), Some(hint.into()))
+    }
+
+    /// Makes the agent leave the cluster in good order, and waits for its end.
+    pub(super) async fn stop(mut self) {
+        if let Some(pid) = self.process.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
+            // The agent may just have ended by itself.
+            _ = kill_process(pid, Signal::TERM);
+        }
+        if tokio::time::timeout(STOP_TIMEOUT, self.process.wait()).await.is_err() {
+            output::warn(&format!("the member has not left within {STOP_TIMEOUT:?}, so it is killed"));
+            _ = self.process.kill().await;
+        }
+    }
+}
+
+impl Drop for OwnMember {
+    fn drop(&mut self) {
+        // Only an agent that was killed leaves its socket behind.
+        _ = std::fs::remove_file(&self.socket);
+    }
+}
+
+fn command(args: &McpArgs, socket: &Path) -> std::io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.arg("--socket").arg(socket).args(["agent", "--end-with-parent"]);
+    if let Some(file) = &args.invite_file {
+        command.arg("--invite-file").arg(file);
+    }
+    command.args(args.name.iter().map(|name| format!("--name={name}")));
+    command.args(args.tag.iter().map(|tag| format!("--tag={tag}")));
+    if std::env::var_os("GOSSIP_LOG").is_none() {
+        command.arg("--log=warn");
+    }
+    // Clients signal a whole process group. The agent has to serve until the session has released its locks.
+    command.process_group(0).env_remove("NOTIFY_SOCKET").stdin(Stdio::piped()).stdout(Stdio::piped());
+    Ok(command)
+}
+
+/// A path beside the default socket that no other session has.
+fn private_socket() -> Result<PathBuf, Failure> {
+    let mut suffix = [0; 6];
+    getrandom::fill(&mut suffix).map_err(|error| Failure::failed(format!("cannot name a socket: {error}")))?;
+    let path = socket::path(None).with_file_name(format!("mcp-{}.sock", digits::write(&suffix)));
+    if let Some(folder) = path.parent() {
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        made.map_err(|error| Failure::failed(format!("cannot create {}: {error}", folder.display())))?;
+    }
+    socket::check_folder(&path).map_err(|failure| failure.hint("set XDG_RUNTIME_DIR to a private folder"))?;
+    Ok(path)
+}

@@ -1,0 +1,144 @@
+//! The tool that waits for whatever comes.
+
+use std::future::pending;
+use std::time::Duration;
+
+use rmcp::handler::server::wrapper::Parameters;
+use rmcp::model::{CallToolResult, RequestId};
+use rmcp::service::RequestContext;
+use rmcp::{RoleServer, tool, tool_router};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::answer::{ITEMS, List, Outcome, answer};
+use super::arguments::Wait;
+use super::calls::{MAX_WAIT, deadline};
+use super::mail::Inbox;
+use super::mesh::{Mesh, RECONNECT};
+use super::reservation::{Offer, OwnTask};
+use crate::exit::{Failure, Kind};
+
+/// Delay of the search for a task. A reservation that another event ends at once would decline a task for nothing.
+const HEAD_START: Duration = Duration::from_millis(50);
+
+/// The next step of a model, for each kind of event that asks for one.
+const NEXT_STEPS: [(&str, &str); 2] =
+    [("proposal", " Answer a proposal with `vote`."), ("stopped", " Stop the work on a stopped task.")];
+
+enum Wakeup {
+    Task(Box<Offer>),
+    Events,
+}
+
+#[tool_router(router = wait_router, vis = "pub(super)")]
+impl Mesh {
+    #[tool(
+        description = "Waits for whatever comes next, so that you need not poll: a message, another member's task for your skills (end it with finish_task), the result of a task that you submitted, a proposal for your vote, or its outcome."
+    )]
+    async fn wait(&self, call: RequestContext<RoleServer>, Parameters(args): Parameters<Wait>) -> CallToolResult {
+        answer(self.next_events(&call.id, args).await)
+    }
+}
+
+impl Mesh {
+    /// Returns the events that are there or come first, and takes them once the answer to the call `id` is delivered.
+    async fn next_events(&self, id: &RequestId, args: Wait) -> Outcome {
+        let deadline = deadline(args.wait_seconds.unwrap_or(MAX_WAIT).max(1));
+        self.skills.add(&args.skills)?;
+        let skills = if args.skills.is_empty() { self.skills.all() } else { args.skills };
+        self.proposals.follow();
+
+        let turn = self.mail.turn(&self.calls, deadline).await?;
+        let mut inbox = self.open_inbox().await?;
+        let wakeup = self.calls.wait(deadline, self.wakeup(&mut inbox, &skills)).await.transpose()?;
+        if let Some(Wakeup::Task(offer)) = wakeup {
+            let (note, task) = self.hand_over(id, *offer).await?;
+            return Ok((note, json!({ "events": [task], "more": false })));
+        }
+
+        let mut list = List::new(ITEMS);
+        let notices = self.notices.show(&mut list);
+        if let Some(inbox) = &mut inbox {
+            inbox.show(&mut list).await?;
+        }
+        self.mail.drop_own().await;
+        let published = self.mail.published.show(&mut list);
+        let more = list.more || inbox.as_ref().is_some_and(Inbox::has_more);
+        self.calls.on_delivery(id, async move {
+            notices.remove();
+            published.remove();
+            if let Some(inbox) = inbox {
+                inbox.acknowledge().await;
+            }
+            drop(turn);
+        });
+
+        let warning = if list.items.is_empty() { self.readiness_note().await } else { String::new() };
+        Ok((note(&list.items, more) + &warning, json!({ "events": list.items, "more": more })))
+    }
+
+    async fn wakeup(&self, inbox: &mut Option<Inbox>, skills: &[String]) -> Result<Wakeup, Failure> {
+        let offer = async {
+            if skills.is_empty() {
+                return pending().await;
+            }
+            sleep(HEAD_START).await;
+            self.reserve(skills, OwnTask::Leave).await
+        };
+        tokio::select! {
+            biased;
+            offer = offer => Ok(Wakeup::Task(Box::new(offer?))),
+            () = self.notices.arrival() => Ok(Wakeup::Events),
+            () = self.published_by_others() => Ok(Wakeup::Events),
+            arrival = self.direct_message(inbox) => arrival.map(|()| Wakeup::Events),
+        }
+    }
+
+    async fn published_by_others(&self) {
+        loop {
+            self.mail.published.arrival().await;
+            self.mail.drop_own().await;
+            if !self.mail.published.is_empty() {
+                return;
+            }
+        }
+    }
+
+    async fn direct_message(&self, inbox: &mut Option<Inbox>) -> Result<(), Failure> {
+        loop {
+            if let Some(inbox) = inbox {
+                return inbox.arrival().await;
+            }
+            sleep(RECONNECT).await;
+            *inbox = self.open_inbox().await?;
+        }
+    }
+
+    /// `None` while another client of the agent reads the inbox. The other events still come then.
+    async fn open_inbox(&self) -> Result<Option<Inbox>, Failure> {
+        match Inbox::open(self.client()?).await {
+            Ok(inbox) => Ok(Some(inbox)),
+            Err(failure) if failure.kind == Kind::Failed => Ok(None),
+            Err(failure) => Err(failure),
+        }
+    }
+}
+
+fn note(events: &[Value], more: bool) -> String {
+    if events.is_empty() {
+        return "Nothing came. Call again to go on waiting.".into();
+    }
+    let mut note = format!("Events: {}.", events.len());
+    for (kind, step) in NEXT_STEPS {
+        if events.iter().any(|event| event["event"] == kind) {
+            note += step;
+        }
+    }
+    if events.iter().any(|event| event["event"] == "result" && event["cut"] == true) {
+        note += " The result is a part: call `show_tasks` with its task and `next_offset` as offset for the rest.";
+    }
+    if more {
+        note += " There are more: call again.";
+    }
+    note
+}

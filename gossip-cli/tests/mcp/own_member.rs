@@ -1,0 +1,91 @@
+//! A session with an invite has a member of its own, which ends with it.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+
+use super::Session;
+use crate::support::{self, Agent, Site};
+
+/// Starts the first member of a cluster, writes the file `mesh.invite`, and returns the invite.
+pub(super) fn inviting(site: &Site, name: &str) -> (Agent, String) {
+    support::gossip(&["keygen", &site.arg("keyring")]).ok();
+    let agent = site.start(name, &["--keyring", &site.arg("keyring")]);
+    let invite = agent.run(&["invite"]).ok().stdout;
+    let file = site.file("mesh.invite", &invite);
+    std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600)).unwrap();
+    (agent, invite)
+}
+
+fn command(site: &Site, args: &[&str]) -> Command {
+    let mut command = support::command(&[&["mcp"], args].concat());
+    command.env("XDG_RUNTIME_DIR", site.folder.path());
+    command
+}
+
+fn my_name(session: &mut Session) -> String {
+    let members = session.call("members", &json!({}))["members"].take();
+    let me = members.as_array().unwrap().iter().find(|member| member["local"] == true);
+    me.unwrap()["name"].as_str().unwrap().to_owned()
+}
+
+fn has_private_socket(site: &Site) -> bool {
+    let mut files = std::fs::read_dir(site.folder.path()).unwrap();
+    files.any(|file| file.unwrap().file_name().to_string_lossy().starts_with("mcp-"))
+}
+
+#[test]
+fn each_client_is_a_member_that_leaves_however_the_client_ends() {
+    let site = Site::new();
+    let (seed, invite) = inviting(&site, "seed");
+    let file = site.arg("mesh.invite");
+    let mut closed = Session::start(&mut command(&site, &["--invite-file", &file, "--name", "closed"]));
+    let mut ended = Session::start(command(&site, &["--name", "ended", "--tag", "a=b"]).env("GOSSIP_INVITE", &invite));
+    let mut killed = Session::start(command(&site, &[]).env("GOSSIP_INVITE", &invite));
+    let generated = my_name(&mut killed);
+    let names = ["closed", "ended", &generated];
+    seed.wait_for_alive(&names);
+    assert_eq!(seed.sees("ended").unwrap()["tags"], json!({ "a": "b" }));
+
+    seed.run_with_input(&["send", "ended"], "text").ok();
+    assert_eq!(closed.call("receive_messages", &json!({}))["messages"], json!([]));
+    assert_eq!(ended.event(&[], "direct")["data"], "text");
+
+    seed.run(&["committee", "seed"]).ok();
+    seed.run_with_input(&["propose", "-", "--voter", "closed"], "plan").ok();
+    closed.event(&[], "proposal");
+    closed.call("lock", &json!({ "name": "l", "wait_seconds": 30 }));
+    closed.call("members", &json!({}));
+    closed.end();
+    seed.run(&["lock", "l", "--timeout", "5s", "--", "true"]).ok();
+
+    kill_process(Pid::from_child(&ended.process), Signal::TERM).unwrap();
+    assert!(ended.process.wait().unwrap().success());
+    killed.process.kill().unwrap();
+    killed.process.wait().unwrap();
+    for name in names {
+        seed.wait("the leave", |seed| (seed.status_of(name).as_deref() == Some("left")).then_some(()));
+    }
+    seed.poll("the end of the agents", |_| (!has_private_socket(&site)).then_some(()));
+}
+
+#[test]
+fn an_invite_in_the_environment_alone_leaves_a_client_at_its_agent() {
+    let site = Site::new();
+    let (_agent, invite) = inviting(&site, "gossip");
+    for args in [&[][..], &["--socket", &site.arg("gossip.sock")]] {
+        assert_eq!(my_name(&mut Session::start(command(&site, args).env("GOSSIP_INVITE", &invite))), "gossip");
+    }
+}
+
+#[test]
+fn a_member_that_cannot_start_ends_the_session_with_the_reason() {
+    let site = Site::new();
+    for (invite, reason) in [("", "needs an invite"), ("gossip1:00", "incomplete or changed")] {
+        let output = command(&site, &["--name", "a"]).env("GOSSIP_INVITE", invite).output().unwrap();
+        assert_eq!((output.status.code(), &output.stdout[..]), (Some(2), &[][..]), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
+    }
+}
