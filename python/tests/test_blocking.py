@@ -49,10 +49,11 @@ class BlockingTest(unittest.TestCase):
     def test_a_run_that_outlasts_the_shortcut_starts_once(self) -> None:
         runs: list[str] = []
         self.mesh.worker("note")(runs.append)
-        for name, seconds in ("unanswered", 1e-6), ("direct", PATIENCE):
-            with mock.patch("gossip_mesh._direct._WAIT_SECONDS", seconds):
-                self.assertIsNone(self.mesh.run("note", name, retries=0))
-        self.assertEqual(runs, ["unanswered", "direct"])
+        with mock.patch("gossip_mesh._direct._MAX_ANSWER", 0):
+            self.assertIsNone(self.mesh.run("note", "unanswered", retries=0))
+        self.assertIsNone(self.mesh.run("note", "late", delay=0.1, retries=0))
+        self.assertIsNone(self.mesh.run("note", "direct", retries=0))
+        self.assertEqual(runs, ["unanswered", "late", "direct"])
 
     def lose_lock(self, pause: float) -> None:
         self.mesh.set_committee("a")

@@ -1,20 +1,20 @@
 """A shortcut to the agent for threads that would otherwise wake an event loop, and wait to be woken by it."""
 
-import contextlib
 import json
 import socket
+import struct
 import threading
 import time
-from collections.abc import Iterator
-from typing import BinaryIO
 
 from ._http import MAX_IDLE_SECONDS, Client
+from ._loops import has_green_threads
 from ._values import Json
 
 # Longer requests gain nothing from the shortcut.
 MAX_BYTES = 16_000
-# The time for which the shortcut waits for the agent's next line.
-_WAIT_SECONDS = 0.05
+_MAX_ANSWER = 1 << 18
+# The time for which the shortcut waits for the agent's next bytes.
+_WAIT_MICROSECONDS = 50_000
 
 
 class Direct:
@@ -22,74 +22,72 @@ class Direct:
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self._is_usable = not client.address.startswith("http://") and not has_green_threads()
         self._turn = threading.Lock()
-        self._connection: tuple[socket.socket, BinaryIO] | None = None
+        self._connection: socket.socket | None = None
         self._idle_since = 0.0
 
-    @contextlib.contextmanager
-    def turn(self) -> Iterator[bool]:
-        """Gives whether the calling thread may use the connection in the block."""
-        if self._client.address.startswith("http://") or not self._turn.acquire(blocking=False):
-            yield False
-            return
-        try:
-            yield True
-        finally:
-            self._turn.release()
-            if self._client.is_closed:
-                self.close()
-
-    def exchange(self, request: bytes, lines: list[Json]) -> None:
-        """Sends a request in the caller's turn. Adds the lines of a successful answer, as far as they come in time."""
+    def exchange(self, request: bytes) -> list[Json] | None:
+        """Returns the lines of a successful answer, as far as they come in time. None means that nothing was sent."""
+        if not self._is_usable or not self._turn.acquire(blocking=False):
+            return None
+        answer = b""
+        is_sent = False
         is_complete = False
         try:
-            connection, answer = self._connect()
+            connection = self._connect()
             connection.sendall(request)
-            is_complete = _read(answer, lines)
+            is_sent = True
+            while not is_complete and len(answer) < _MAX_ANSWER and (more := connection.recv(1 << 16)):
+                answer += more
+                is_complete = _is_complete(answer)
         except (OSError, ValueError):
             pass
         finally:
             self._idle_since = time.monotonic()
-            if not is_complete:
+            if not is_complete or self._client.is_closed:
                 self._disconnect()
+            self._turn.release()
+        return _lines(answer) if is_sent else None
 
     def close(self) -> None:
-        """A thread that has the turn closes the connection at its end."""
+        """A thread in `exchange` closes the connection itself."""
         if self._turn.acquire(blocking=False):
             self._disconnect()
             self._turn.release()
 
-    def _connect(self) -> tuple[socket.socket, BinaryIO]:
+    def _connect(self) -> socket.socket:
         if not self._connection or time.monotonic() - self._idle_since > MAX_IDLE_SECONDS:
             self._disconnect()
-            connection = socket.socket(socket.AF_UNIX)
-            self._connection = connection, connection.makefile("rb")
-            connection.settimeout(_WAIT_SECONDS)
-            connection.connect(self._client.address)
+            self._connection = socket.socket(socket.AF_UNIX)
+            # A timeout of Python would cost a further system call for each read and write.
+            self._connection.setblocking(True)
+            for option in (socket.SO_RCVTIMEO, socket.SO_SNDTIMEO):
+                wait = struct.pack("ll", *divmod(_WAIT_MICROSECONDS, 1_000_000))
+                self._connection.setsockopt(socket.SOL_SOCKET, option, wait)
+            self._connection.connect(self._client.address)
         return self._connection
 
     def _disconnect(self) -> None:
-        for part in self._connection or ():
-            part.close()
+        if self._connection:
+            self._connection.close()
         self._connection = None
 
 
-def _read(answer: BinaryIO, lines: list[Json]) -> bool:
-    """Returns whether the answer was a success, and has been read to its end."""
-    if not answer.readline().startswith(b"HTTP/1.1 200"):
-        return False
-    length = None
-    while header := answer.readline().strip().lower():
-        if header.startswith(b"content-length:"):
-            length = int(header.partition(b":")[2])
-    if length is not None:
-        lines.append(json.loads(answer.read(length)))
-        return True
-    pending = b""
-    while size := int(answer.readline(), 16):
-        *complete, pending = (pending + answer.read(size + 2)[:-2]).split(b"\n")
-        lines.extend(json.loads(line) for line in complete if line)
-        # A long result is read faster in the usual way.
-        if len(pending) > 16 * MAX_BYTES:
-            return False
-    return answer.read(2) == b"\r\n"
+def _is_complete(answer: bytes) -> bool:
+    head, separator, body = answer.partition(b"\r\n\r\n")
+    if length := head.lower().partition(b"\r\ncontent-length:")[2].partition(b"\r")[0]:
+        return bool(separator) and len(body) >= int(length)
+    return body.endswith(b"\r\n0\r\n\r\n")
+
+
+def _lines(answer: bytes) -> list[Json]:
+    """Reads the whole lines of an answer that may be cut off."""
+    head, _, body = answer.partition(b"\r\n\r\n")
+    if not head.startswith(b"HTTP/1.1 200"):
+        return []
+    if b"chunked" not in head:
+        return [json.loads(body)] if _is_complete(answer) else []
+    # Sizes and chunks take turns. The agent's JSON has no carriage return.
+    lines = b"".join(body.split(b"\r\n")[1::2]).split(b"\n")[:-1]
+    return [json.loads(line) for line in lines if line]

@@ -30,7 +30,7 @@ def reader(kind: object) -> Reader:
     """Raises InvalidInput for a kind of which no value can be made."""
     if kind is None:
         return restore
-    if not isinstance(kind, abc.Hashable) or isinstance(kind, str | int | float | tuple):
+    if isinstance(kind, str | int | float | tuple | list | dict):
         raise InvalidInput(f"{kind!r:.80} is no type", "for several arguments, pass call(skill, first, second)")
     try:
         return _cached_reader(kind)

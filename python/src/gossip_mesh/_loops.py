@@ -32,10 +32,14 @@ def loop_in_thread(name: str) -> asyncio.AbstractEventLoop:
     return _loops[key]
 
 
+def has_green_threads() -> bool:
+    """gevent runs all its threads in one real thread, which can have one loop only."""
+    return not inspect.isbuiltin(_thread.start_new_thread)
+
+
 def service_loop() -> asyncio.AbstractEventLoop:
     """The loop of workers and executors. It runs no code of the user, so it keeps time while that code blocks."""
-    # gevent runs all its threads in one real thread, which can have one loop only.
-    if not inspect.isbuiltin(_thread.start_new_thread):
+    if has_green_threads():
         return running_loop() or loop_in_thread(BLOCKING)
     return loop_in_thread("gossip-service")
 

@@ -62,15 +62,13 @@ class Submitter:
 
     def run_briefly(self, ticket: Ticket) -> None:
         """Submits a task from the calling thread, and waits a moment. `submit` goes on with one that has not ended."""
-        lines: list[Json] = []
-        with self._direct.turn() as has_turn:
-            if has_turn and ticket.size <= MAX_BYTES:
-                request = self.client.encode(
-                    "POST /v1/tasks/batch", {"tasks": [ticket.request(self.has_past)], "wait": True}
-                )
-                ticket.was_sent = True
-                self._direct.exchange(request, lines)
-        for line in lines:
+        if ticket.size > MAX_BYTES:
+            return
+        request = self.client.encode("POST /v1/tasks/batch", {"tasks": [ticket.request(self.has_past)], "wait": True})
+        ticket.was_sent = True
+        lines = self._direct.exchange(request)
+        ticket.was_sent = lines is not None
+        for line in lines or ():
             if line["event"] == "accepted":
                 self._accept(ticket, line)
             elif line["event"] == "ended":

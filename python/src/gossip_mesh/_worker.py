@@ -8,7 +8,7 @@ from collections import deque
 
 from ._direct import MAX_BYTES, Direct
 from ._http import Client, Interrupted, log
-from ._loops import running_loop, service_loop, spawn, tell
+from ._loops import running_loop, spawn, tell
 from ._run import CurrentTask, Function, Run
 from ._session import take_batch
 from ._signature import definition
@@ -184,14 +184,12 @@ class Worker:
 
     def _pass_end(self, run: Run, end: Json) -> None:
         """Runs in the thread of the user's code. A lone result goes straight to the agent, and others in batches."""
-        answer: list[Json] = []
+        answer = None
         is_short = "result" in end and len(end["result"]) <= MAX_BYTES
         if is_short and len(self._open) == 1 and not run.task.is_stopped and not running_loop():
-            with self._direct.turn() as has_turn:
-                if has_turn:
-                    request = self._client.encode("POST /v1/tasks/ends", {"tasks": [end | {"task": run.task.id}]})
-                    self._direct.exchange(request, answer)
-        tell(service_loop(), lambda: self._returned(run, end, is_reported=bool(answer)))
+            ends = [end | {"task": run.task.id}]
+            answer = self._direct.exchange(self._client.encode("POST /v1/tasks/ends", {"tasks": ends}))
+        tell(self._client.loop, lambda: self._returned(run, end, is_reported=bool(answer)))
 
     def _returned(self, run: Run, end: Json, *, is_reported: bool) -> None:
         self._busy.discard(run)
