@@ -4,10 +4,11 @@ import asyncio
 import os
 import signal
 import unittest
+from unittest import mock
 
 from gossip_mesh import Busy, Conflict, LockLost
 
-from .support import LONG, Case, agent_pid, soon
+from .support import LONG, Case, agent_pid, eventually, soon
 
 
 class CommitteeTest(Case):
@@ -81,3 +82,20 @@ class CommitteeTest(Case):
         self.assertEqual(await a.get_agreed("k"), ([1], version))
         await a.delete_agreed("k", if_version=version)
         self.assertEqual(await a.get_agreed("k"), (None, 0))
+
+    async def test_seats_without_disks_and_a_silent_committee_are_logged(self) -> None:
+        a, b = await self.pair()
+
+        async def has_two_seats() -> bool:
+            return sum(bool(it["seat"]) for it in (await a.api.call("GET /v1/committee"))["members"]) == 2
+
+        with self.assertLogs("gossip_mesh") as logged:
+            await a.set_committee("a", "b")
+            self.assertIn("a has no data_dir", "".join(logged.output))
+            await eventually(has_two_seats)
+            os.kill(agent_pid(b), signal.SIGSTOP)
+            self.addCleanup(os.kill, agent_pid(b), signal.SIGCONT)
+            with mock.patch("gossip_mesh._committee._ANSWER_SECONDS", 0.01):
+                claim = asyncio.create_task(a.lock("l").__aenter__())
+                self.addCleanup(claim.cancel)
+                await eventually(lambda: asyncio.sleep(0, "has not answered the claim" in "".join(logged.output)))

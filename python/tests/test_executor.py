@@ -2,7 +2,6 @@
 
 import asyncio
 import concurrent.futures
-import threading
 from concurrent.futures import Future
 from unittest import mock
 
@@ -51,26 +50,24 @@ class ExecutorTest(Case):
 
     async def test_only_a_call_that_has_not_started_can_be_cancelled(self) -> None:
         a = await self.member("a")
-        began, gate = threading.Event(), self.gate()
+        gate = self.gate()
         runs: list[int] = []
 
-        @a.worker("wait")
+        @a.worker("wait", slots=2)
         def wait(number: int) -> int:
             runs.append(number)
-            began.set()
             gate.wait()
             return number
 
         pool = a.executor()
-        running = pool.submit(wait, 0)
-        began.wait(PATIENCE)
-        await eventually(lambda: asyncio.sleep(0, running.running()))
+        running = [pool.submit(wait, 0) for _ in range(2)]
+        await eventually(lambda: asyncio.sleep(0, len(runs) == 2 and running[1].running()))
         waiting = [pool.submit(wait, number) for number in (1, 2)]
-        self.assertEqual([running.cancel(), running.running(), waiting[0].cancel()], [False, True, True])
+        self.assertEqual([running[0].cancel(), waiting[0].running(), waiting[0].cancel()], [False, False, True])
         pool.shutdown(wait=False, cancel_futures=True)
         gate.set()
         pool.shutdown()
-        self.assertEqual((running.result(0), runs), (0, [0]))
+        self.assertEqual(([it.result(0) for it in running], runs), ([0, 0], [0, 0]))
         self.assertEqual(concurrent.futures.wait(waiting, 0).done, {it for it in waiting if it.cancelled()})
         self.assertTrue(waiting[1].cancelled())
 

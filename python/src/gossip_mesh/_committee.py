@@ -128,9 +128,9 @@ class Committee(Session):
             with contextlib.suppress(Interrupted):
                 async with contextlib.AsyncExitStack() as attempt:
                     request = self.api.stream("POST /v1/committee/lock", name=name, brief=True, **fields)
-                    lease, other = _Lease(await attempt.enter_async_context(request)), None
                     silence = self._loop.call_later(_ANSWER_SECONDS, log.warning, _SILENT, name, _ANSWER_SECONDS)
                     attempt.callback(silence.cancel)
+                    lease, other = _Lease(await attempt.enter_async_context(request)), None
                     while (line := await lease.next())["event"] != "lost":
                         if line["event"] == "granted" or line.get("holder"):
                             silence.cancel()

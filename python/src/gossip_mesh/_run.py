@@ -155,8 +155,6 @@ class Run:
             self._coroutine.cancel()
 
     def _call(self) -> Any:
-        if self.task.is_stopped:
-            return b""
         args, kwargs = _converted(self._function.signature.read, self._data)
         self._data = b""
         return self._function.call(*args, **kwargs)

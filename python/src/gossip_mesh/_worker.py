@@ -170,6 +170,12 @@ class Worker:
             name = self.function.signature.name
             log.warning("task %s of %s was stopped, but %s: its slot stays taken", run.task.id, name, cause)
             await self._offer()
+            spawn(self._offer_when_unblocked(run))
+
+    async def _offer_when_unblocked(self, run: Run) -> None:
+        while run.awaits_loop and self._seat is not None:
+            await asyncio.sleep(_STOP_SECONDS)
+        await self._offer()
 
     async def _offer(self) -> None:
         """Tells the agent the number of slots that can be used."""
