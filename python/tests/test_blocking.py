@@ -15,7 +15,7 @@ import gossip_mesh
 from gossip_mesh import Change, LockLost
 from gossip_mesh.blocking import Mesh
 
-from .support import LOOPBACK, PATIENCE, Case, agent_pid, soon
+from .support import LOOPBACK, PATIENCE, Case, agent_pid, eventually, soon
 
 
 class BlockingTest(unittest.TestCase):
@@ -54,6 +54,18 @@ class BlockingTest(unittest.TestCase):
         self.assertIsNone(self.mesh.run("note", "late", delay=0.1, retries=0))
         self.assertIsNone(self.mesh.run("note", "direct", retries=0))
         self.assertEqual(runs, ["unanswered", "late", "direct"])
+
+    def test_a_task_that_waits_for_its_own_slot_is_told_so(self) -> None:
+        self.mesh.worker("descend")(lambda depth: depth and self.mesh.run("descend", 0))
+        with (
+            mock.patch("gossip_mesh._stalls._CHECK_SECONDS", 0.1),
+            mock.patch("gossip_mesh.mesh._FINISH_SECONDS", 0),
+            ThreadPoolExecutor() as threads,
+            self.mesh,
+            self.assertLogs("gossip_mesh") as logged,
+        ):
+            threads.submit(self.mesh.run, "descend", 1)
+            asyncio.run(eventually(lambda: asyncio.sleep(0, "keeps its own slot" in "".join(logged.output))))
 
     def lose_lock(self, pause: float) -> None:
         self.mesh.set_committee("a")

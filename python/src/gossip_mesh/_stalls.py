@@ -59,7 +59,7 @@ class Stalls:
         while self._awaited and not self._client.is_closed:
             await asyncio.sleep(_CHECK_SECONDS)
             # The newest task of a group is the last one to start.
-            newest = {_needs(it): it for it in self._awaited if it.id}
+            newest = {_needs(it): it for it in sorted(self._awaited, key=lambda it: it.created) if it.id}
             self._checks = {needs: self._checks.get(needs, 0) + 1 for needs in newest}
             for needs, count in list(self._checks.items()):
                 if count > 1 and count.bit_count() == 1:
