@@ -58,9 +58,9 @@ class BlockingTest(unittest.TestCase):
     def test_a_task_that_waits_for_its_own_slot_is_told_so(self) -> None:
         self.mesh.worker("descend")(lambda depth: depth and self.mesh.run("descend", 0))
         with (
-            mock.patch("gossip_mesh._stalls._CHECK_SECONDS", 0.1),
+            mock.patch("gossip_mesh._stalls._CHECK_SECONDS", 0.3),
             # The inner task reaches the loop while the outer one is still on the shortcut.
-            mock.patch("gossip_mesh._direct._WAIT_MICROSECONDS", 500_000),
+            mock.patch("gossip_mesh._direct._WAIT_MICROSECONDS", 200_000),
             mock.patch("gossip_mesh.mesh._FINISH_SECONDS", 0),
             ThreadPoolExecutor() as threads,
             self.mesh,
