@@ -17,8 +17,6 @@ clients_mcp() {
 # Installs the wheel outside the checkout. WHEEL names a wheel that is built already, and PYTHON another interpreter.
 clients_python() {
     local place wheel source interpreter=${PYTHON:-python3}
-    # These versions also run on Python 3.10.
-    local libraries=(fastapi==0.162.5 gunicorn==27.0.1 'langgraph>=1,<1.4' mypy==2.5.0 pydantic==2.14.4 uvicorn==0.54.0)
     place=$(mktemp -d)
     # shellcheck disable=SC2064
     trap "rm -rf '$place'" EXIT
@@ -31,9 +29,10 @@ clients_python() {
     PATH=$place/wheel/bin pip install -q --no-index "$wheel"
     PATH=$place/wheel/bin gossip --version
     PATH=$place/wheel/bin python -m unittest discover -s python -k first_program
-    "$place/wheel/bin/pip" install -q "${libraries[@]}"
+    "$place/wheel/bin/pip" install -q -r .ci/python-libraries.txt
     "$place/wheel/bin/mypy" --strict --cache-dir "$place/mypy" python/examples
-    PATH=$place/wheel/bin:/usr/bin:/bin GOSSIP_LONG=1 python -m unittest discover -s python
+    PATH=$place/wheel/bin:/usr/bin:/bin GOSSIP_LONG=1 python -m unittest discover -s python 2>&1 | tee "$place/log"
+    grep -qx OK "$place/log" || fail 1 "tests were skipped; .ci/python-libraries.txt may lack a library"
     # An install from git compiles the binary again.
     $long || return 0
     source=git+file://$PWD@$(git rev-parse HEAD)#subdirectory=python
