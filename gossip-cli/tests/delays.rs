@@ -11,12 +11,12 @@ fn a_delay_outlives_a_restart_and_a_retry_by_hand_has_none() {
     let data = site.arg("a.data");
     let agent = site.start("a", &["--data-dir", &data]);
     agent.run(&["submit", "--can", "x", "--text", "x", "--delay", "9000h"]).refused(2, &["a year at most"]);
-    let task = agent.ask(&["submit", "--can", "x", "--text", "x", "--delay", "1h"]);
+    let task = agent.ask(&["submit", "--can", "x", "--text", "x", "--delay", "89m"]);
     agent.kill();
 
     let agent = site.start("a", &["--data-dir", &data]);
     let why = agent.ask(&["tasks"])["tasks"][0]["why"].clone();
-    assert!(why.as_str().unwrap().starts_with("it has a delay, and starts in 35"), "{why}");
+    assert!(why.as_str().unwrap().starts_with("it has a delay, and starts in 1 h 2"), "{why}");
     let id = task["task"].as_str().unwrap();
     agent.run(&["task", "cancel", id]).ok();
     assert_eq!(agent.ask(&["task", "retry", id])["why"], "no live member can \"x\"");
@@ -44,8 +44,5 @@ fn a_worker_asks_for_a_later_try_or_for_none() {
     let later = end(json!({ "retry_after_ms": 600_000 }));
     assert!(later["why"].as_str().unwrap().starts_with("its worker has asked for a later try"), "{later}");
     let never = end(json!({ "final": true }));
-    assert_eq!(
-        [&never["state"], &never["result"], &never["try"]],
-        [&json!("failed"), &json!("status 429"), &json!(1)]
-    );
+    assert_eq!([&never["state"], &never["result"], &never["try"]], [&json!("failed"), &json!("status 429"), &json!(1)]);
 }

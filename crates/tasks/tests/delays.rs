@@ -86,4 +86,7 @@ fn a_worker_can_refuse_further_tries() {
     let id = world.id(job);
     let state = world.with(0, |tasks, _, _| tasks.get(id).unwrap().state.clone());
     assert!(matches!(state, State::Ended { outcome: Outcome::Failed, result, .. } if *result == *b"status 429"));
+    for keeper in [1, 2] {
+        assert_eq!(world.with(keeper, |tasks, _, _| tasks.get(id).unwrap().starts), 1, "the copies count the try");
+    }
 }

@@ -5,6 +5,7 @@ use gossip_core::{Instant, NodeId};
 use gossip_mesh::tasks::View;
 use gossip_tasks::{Advert, Copies, Counters, Evidence, Outcome, Record, Skill, State, TaskId, Tasks, Verdict, Why};
 
+use crate::client::span;
 use crate::profile::Profile;
 
 /// Maximum length of the reason for a failure in a list. The result of the task has all of it.
@@ -59,7 +60,7 @@ pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
 fn delay(record: &Record, now: Instant) -> Option<String> {
     let left = Some(record.delay_left(now)).filter(|left| !left.is_zero() && record.state == State::Waiting)?;
     let cause = if record.starts == 0 { "it has a delay" } else { "its worker has asked for a later try" };
-    Some(format!("{cause}, and starts in {:.1} s", left.as_secs_f64()))
+    Some(format!("{cause}, and starts in {}", span(millis(left).saturating_add(999))))
 }
 
 pub(super) fn shortage(Copies { held, promised }: Copies) -> String {

@@ -182,6 +182,9 @@ impl Tasks {
         let (known, new) = (mine.end_rank(), theirs.end_rank());
         if new > known {
             let since = theirs.changed();
+            if let Some(mine) = self.store.local_mut(id) {
+                mine.starts = mine.starts.max(theirs.starts);
+            }
             return self.close(id, theirs.state, theirs.is_final, since);
         }
         if known.is_some() {
