@@ -83,6 +83,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
     }
 
     let mut is_orphan = false;
+    let mut is_signalled = false;
     let outcome = loop {
         tokio::select! {
             () = &mut parent => {
@@ -92,6 +93,7 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
             }
             name = signals.recv() => {
                 tracing::info!("received {name}: leaving the cluster");
+                is_signalled = true;
                 break Ok(());
             }
             () = state.left() => {
@@ -105,10 +107,18 @@ pub(crate) async fn run(args: AgentArgs, socket: Option<PathBuf>, json: bool) ->
         }
     };
     drop(reload_requests);
+    // Only a second signal cuts the drain short. A system that shuts down sends its first one whatever has begun.
+    let second_signal = async {
+        if !is_signalled {
+            let name = signals.recv().await;
+            tracing::info!("received {name}: already leaving the cluster");
+        }
+        signals.recv().await
+    };
     tokio::select! {
         () = stop(servers, reloader, handlers, &state) => outcome,
         () = tokio::time::sleep(ORPHANED), if is_orphan => Ok(()),
-        name = signals.recv() => Err(Failure::failed(format!("received {name} again: stopped without leaving the cluster"))),
+        name = second_signal => Err(Failure::failed(format!("received {name} again: stopped without leaving the cluster"))),
     }
 }
 

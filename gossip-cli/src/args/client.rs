@@ -376,7 +376,7 @@ pub(crate) struct McpArgs {
     /// variable GOSSIP_INVITE, if --name or --tag is given, or if no socket is named and no local agent runs
     #[arg(long, value_name = "FILE")]
     pub(crate) invite_file: Option<PathBuf>,
-    /// Name of that member, unique in the cluster. Default: the host name and a suffix
+    /// Name of that member. A further session on this machine gets NAME-2, and so on. Default: the host name and a suffix
     #[arg(long)]
     pub(crate) name: Option<String>,
     /// Tag of that member. Repeatable

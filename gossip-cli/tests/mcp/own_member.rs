@@ -47,7 +47,7 @@ fn each_client_is_a_member_that_leaves_however_the_client_ends() {
     let generated = my_name(&mut killed);
     let names = ["closed", "ended", &generated];
     seed.wait_for_alive(&names);
-    assert_eq!(seed.sees("ended").unwrap()["tags"], json!({ "a": "b" }));
+    assert_eq!(seed.sees("ended").unwrap()["tags"], json!({ "a": "b", "mcp": "true" }));
 
     seed.run_with_input(&["send", "ended"], "text").ok();
     assert_eq!(closed.call("receive_messages", &json!({}))["messages"], json!([]));
@@ -88,4 +88,38 @@ fn a_member_that_cannot_start_ends_the_session_with_the_reason() {
         assert_eq!((output.status.code(), &output.stdout[..]), (Some(2), &[][..]), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
     }
+}
+
+#[test]
+fn a_second_window_gets_a_name_of_its_own_and_a_vote() {
+    let site = Site::new();
+    let (seed, invite) = inviting(&site, "seed");
+    seed.run(&["committee", "seed"]).ok();
+    let start = || Session::start(command(&site, &["--name", "coder"]).env("GOSSIP_INVITE", &invite));
+    let mut windows = [start(), start()];
+    assert_eq!(windows.each_mut().map(my_name), ["coder", "coder-2"]);
+    seed.wait_for_alive(&["coder", "coder-2"]);
+    seed.poll("both models", |_| {
+        let models = windows[0].call("members", &json!({ "tags": ["mcp=true"] }))["members"].take();
+        (models.as_array()?.len() == 2).then_some(())
+    });
+    let mut voters = windows[0].call("propose", &json!({ "text": "plan" }))["voters"].take();
+    voters.as_array_mut().unwrap().sort_by_key(ToString::to_string);
+    assert_eq!(voters, json!(["coder", "coder-2"]));
+}
+
+#[test]
+fn a_committee_that_a_client_founds_outlives_all_clients_beside_a_lasting_member() {
+    let site = Site::new();
+    support::gossip(&["keygen", &site.arg("keyring")]).ok();
+    let keep = site.start("keep", &["--keyring", &site.arg("keyring"), "--data-dir", &site.arg("data")]);
+    let invite = keep.run(&["invite"]).ok().stdout;
+    let mut clients =
+        ["a", "b"].map(|name| Session::start(command(&site, &["--name", name]).env("GOSSIP_INVITE", &invite)));
+    keep.wait_for_alive(&["a", "b"]);
+    clients[0].call("lock", &json!({ "name": "l", "wait_seconds": 30 }));
+    let members = keep.ask(&["committee"])["members"].take();
+    let seats: Vec<_> =
+        members.as_array().unwrap().iter().filter(|it| it["seat"] == true).map(|it| &it["name"]).collect();
+    assert_eq!(seats, ["keep"]);
 }

@@ -55,7 +55,7 @@ fn skills_last_between_calls_and_across_a_restart_and_end_with_the_session() {
 #[test]
 fn one_tool_tells_of_messages_tasks_results_and_proposals() {
     let site = Site::new();
-    let [(_a, mut a), (_b, mut b)] = two(&site);
+    let [(agent, mut a), (_b, mut b)] = two(&site);
     a.call("publish", &json!({ "topic": "plan", "text": "before the first wait" }));
     assert_eq!(b.event(&[], "message")["payload"], "before the first wait");
 
@@ -66,6 +66,7 @@ fn one_tool_tells_of_messages_tasks_results_and_proposals() {
     b.call("finish_task", &json!({ "task": id, "result": "fine" }));
     assert_eq!(a.event(&[], "result")["result"], "fine");
 
+    agent.run(&["committee", "a", "b"]).ok();
     let proposal = a.call("propose", &json!({ "text": "merge", "voters": ["a", "b"], "threshold": "0.5" }));
     assert_eq!(proposal["needed"], 1);
     assert_eq!(b.event(&[], "proposal")["text"], "merge");
@@ -185,4 +186,13 @@ fn a_model_hears_that_its_member_has_not_joined() {
         let note = session.call(tool, &arguments)["note"].to_string();
         assert!(note.contains("not ready"), "{note}");
     }
+}
+
+#[test]
+fn no_tool_founds_a_committee_at_an_operators_agent() {
+    let site = Site::new();
+    let (agent, mut session) = one(&site, &[]);
+    let refusal = session.fail("lock", &json!({ "name": "l" }));
+    assert!(refusal.contains("operator"), "{refusal}");
+    assert_eq!(agent.ask(&["committee"])["mode"], "none");
 }

@@ -20,6 +20,7 @@ const ABOUT: &str = "Requests that a gossip agent answers at its Unix socket and
 const MARK: &str = "Any value. It shows that no web page sent the request. Not needed at the Unix socket, or with \
     Content-Type: application/json.";
 const VERSION: &str = "Version of the member's program; null for 0.1.2 and earlier, and while it is not known.";
+const HAS_DATA_DIR: &str = "Whether the member has a data directory; null as for `version`.";
 const REFUSED: &str = "Refused: 400 invalid input, 401 token missing or wrong, 403 client not allowed, 404 not found, \
     405 wrong method, 409 not possible now, 412 the key does not match the condition, 413 too large, 503 busy or not ready.";
 
@@ -40,6 +41,7 @@ pub fn openapi(config: &Value) -> Value {
     // The released Rust type cannot get another field.
     if let Some(member) = schemas.get_mut("Member") {
         member["properties"]["version"] = json!({ "type": ["string", "null"], "description": VERSION });
+        member["properties"]["has_data_dir"] = json!({ "type": ["boolean", "null"], "description": HAS_DATA_DIR });
     }
     let mut config = schema_like(config);
     if let Some(kind) = config.pointer_mut("/properties/agent/properties/committee/type") {

@@ -223,7 +223,7 @@ pub(super) struct Health {
 pub(super) struct Propose {
     /// The proposal, at most 8192 bytes.
     pub(super) text: String,
-    /// Names of the voters. Without voters and tags, the committee votes: usually three members.
+    /// Names of the voters. Without voters and tags: all models, or at a shared agent the committee.
     #[serde(default)]
     pub(super) voters: Vec<String>,
     /// Members with all of these tags vote too, each as KEY=VALUE.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_api::{
-    self as api, Decision, GetCommittee, GetConfig, GetInfo, GetStatus, ListDecisions, ListLocks, Mode, millis,
+    self as api, Decision, GetCommittee, GetConfig, GetInfo, GetStatus, ListDecisions, ListLocks, ListMembers, Mode,
+    millis,
 };
 use rmcp::handler::server::wrapper::Parameters;
 use rmcp::model::{CallToolResult, RequestId};
@@ -18,7 +19,8 @@ use super::super::committee::held_lock::HeldLock;
 use super::answer::{List, Outcome, answer, stopped};
 use super::arguments::{Lock, Propose, ReadDecisions, Vote, milliseconds};
 use super::calls::deadline;
-use super::mesh::Mesh;
+use super::member;
+use super::mesh::{Agent, Mesh};
 use crate::exit::Failure;
 
 /// Number of seats of a committee that a tool founds. It begins with the members that are there, and grows.
@@ -73,7 +75,8 @@ impl Mesh {
 }
 
 impl Mesh {
-    /// Founds a committee if the cluster has none, and if nothing says that one is hidden or about to come.
+    /// Founds a committee if the cluster has none, and if nothing says that one is hidden or about to come. Only a
+    /// session with its own member does: the seats of a lasting cluster are its operator's choice.
     async fn ensure_committee(&self) -> Result<(), Failure> {
         let is_missing = async || Ok::<_, Failure>(self.request(&GetCommittee).await?.mode == Mode::None);
         if !is_missing().await? {
@@ -93,20 +96,42 @@ impl Mesh {
             "the declared one waits for its members"
         } else if !has_joined {
             "this member has not joined its cluster yet"
+        } else if self.agent == Agent::Shared {
+            "the operator of this agent has to found one"
         } else if members.alive <= members.suspect + members.down {
             "this member does not reach most of the cluster"
         } else {
             let timeout_ms = Some(FOUNDING_TIMEOUT_MS);
-            let request = api::SetCommittee { size: Some(SEATS), timeout_ms, ..api::SetCommittee::default() };
+            let size = Some(self.committee_size().await?);
+            let request = api::SetCommittee { size, timeout_ms, ..api::SetCommittee::default() };
             return self.request(&request).await.map(drop);
         };
         Err(Failure::failed(format!("there is no committee yet: {obstacle}"))
             .hint("`health` shows more; call again later"))
     }
 
+    /// Clients come and go all day, and often together. So they get seats only if no member has a data directory.
+    async fn committee_size(&self) -> Result<u64, Failure> {
+        let members = self.request(&ListMembers::default()).await?.json["members"].take();
+        let lasting = members.as_array().into_iter().flatten().filter(|member| member["has_data_dir"] == true).count();
+        Ok(if (1..SEATS).contains(&(lasting as u64)) { 1 } else { SEATS })
+    }
+
+    /// Fails while the cluster has two committees, because each of them would grant a lock.
+    async fn check_single_committee(&self) -> Result<(), Failure> {
+        let problems = self.request(&GetStatus).await?.typed.problems;
+        match problems.into_iter().find(|problem| problem.kind == "second_committee") {
+            Some(problem) => Err(Failure::failed(problem.problem).hint("an operator has to end one of the committees")),
+            None => Ok(()),
+        }
+    }
+
     async fn open_proposal(&self, args: Propose) -> Outcome {
         let Propose { text, voters, tags, threshold, open_seconds } = args;
         let mut request = api::Propose { text, voters, tags, ..api::Propose::default() };
+        if self.agent == Agent::Own && request.voters.is_empty() && request.tags.is_empty() {
+            request.tags.push(member::TAG.into());
+        }
         request.open_ms = milliseconds(open_seconds);
         let threshold = threshold.unwrap_or_else(|| "2/3".into());
         match threshold.trim().parse::<f64>() {
@@ -173,13 +198,17 @@ impl Mesh {
                     .hint("check your work, and take the lock again"));
             }
             Some(_) if release => return Ok(("The lock is released.".into(), state(None))),
-            Some(token) => return Ok(("You still have the lock.".into(), state(token))),
+            Some(token) => {
+                self.check_single_committee().await?;
+                return Ok(("You still have the lock.".into(), state(token)));
+            }
             None if release => return Err(Failure::input("you do not have this lock")),
             None => {}
         }
 
         let deadline = deadline(wait_seconds);
         self.ensure_committee().await?;
+        self.check_single_committee().await?;
         let client = self.client()?;
         let wait = deadline.saturating_duration_since(Instant::now());
         // A claim with hardly any time would end before the committee has answered. Without time it tries once.

@@ -7,15 +7,19 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use gossip_api::{Drain, Request as _};
 use gossip_mesh::Invite;
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, Command};
 
+use super::name::Name;
 use crate::args::McpArgs;
+use crate::client::http::Client;
 use crate::exit::{Code, Failure};
 use crate::{digits, output, socket};
 
+/// The tag of such members. They are the voters of a proposal that names none.
+pub(super) const TAG: &str = "mcp=true";
 /// Maximum time in which the agent hands its work over and leaves.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -32,8 +36,9 @@ fn has_variable() -> bool {
 pub(super) struct OwnMember {
     process: Child,
     /// The agent leaves the cluster when this pipe closes, so also when this process is killed.
-    _lifeline: Option<ChildStdin>,
+    lifeline: Option<ChildStdin>,
     socket: PathBuf,
+    _name: Option<Name>,
 }
 
 impl OwnMember {
@@ -44,10 +49,11 @@ impl OwnMember {
                 .hint("give --invite-file FILE, or set GOSSIP_INVITE; `gossip invite` prints one"));
         }
         let socket = private_socket()?;
-        let spawned = command(args, &socket).and_then(|mut command| command.spawn());
+        let name = Name::claim(args, &socket).await?;
+        let spawned = command(args, name.as_ref(), &socket).and_then(|mut command| command.spawn());
         let mut process = spawned.map_err(|error| Failure::failed(format!("cannot start the member: {error}")))?;
         let stdout = process.stdout.take();
-        let mut member = Self { _lifeline: process.stdin.take(), process, socket };
+        let mut member = Self { lifeline: process.stdin.take(), process, socket, _name: name };
 
         let mut ready = String::new();
         if let Some(stdout) = stdout {
@@ -74,11 +80,15 @@ impl OwnMember {
 
     /// Makes the agent leave the cluster in good order, and waits for its end.
     pub(super) async fn stop(mut self) {
-        if let Some(pid) = self.process.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-            // The agent may just have ended by itself.
-            _ = kill_process(pid, Signal::TERM);
-        }
-        if tokio::time::timeout(STOP_TIMEOUT, self.process.wait()).await.is_err() {
+        let client = Client::new(self.socket.clone());
+        let stopping = async {
+            // A system that shuts down has signalled the agent too, and a second signal would cut its drain short. The
+            // request fails if the agent is nearly gone, or if its socket was removed. The end of the pipe reaches it then.
+            _ = client.exchange(Drain.encode()).await;
+            drop(self.lifeline.take());
+            self.process.wait().await
+        };
+        if tokio::time::timeout(STOP_TIMEOUT, stopping).await.is_err() {
             output::warn(&format!("the member has not left within {STOP_TIMEOUT:?}, so it is killed"));
             _ = self.process.kill().await;
         }
@@ -92,14 +102,14 @@ impl Drop for OwnMember {
     }
 }
 
-fn command(args: &McpArgs, socket: &Path) -> std::io::Result<Command> {
+fn command(args: &McpArgs, name: Option<&Name>, socket: &Path) -> std::io::Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("--socket").arg(socket).args(["agent", "--end-with-parent"]);
     if let Some(file) = &args.invite_file {
         command.arg("--invite-file").arg(file);
     }
-    command.args(args.name.iter().map(|name| format!("--name={name}")));
-    command.args(args.tag.iter().map(|tag| format!("--tag={tag}")));
+    command.args(name.map(|name| format!("--name={}", name.text)));
+    command.args(args.tag.iter().map(String::as_str).chain([TAG]).map(|tag| format!("--tag={tag}")));
     if std::env::var_os("GOSSIP_LOG").is_none() {
         command.arg("--log=warn");
     }

@@ -28,6 +28,7 @@ pub(super) const RECONNECT: Duration = Duration::from_millis(200);
 /// The cluster as the AI agent sees it, through a gossip agent.
 pub(super) struct Mesh {
     pub(super) link: Link,
+    pub(super) agent: Agent,
     pub(super) calls: Arc<Calls>,
     pub(super) mail: Mail,
     /// The events for `wait` that are neither messages nor tasks.
@@ -40,6 +41,15 @@ pub(super) struct Mesh {
     /// The locks that the AI agent has taken, by name.
     pub(super) locks: Arc<Mutex<HashMap<String, HeldLock>>>,
     pub(super) tools: ToolRouter<Self>,
+}
+
+/// The session's relation to its gossip agent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Agent {
+    /// The session has started it.
+    Own,
+    /// An operator runs it.
+    Shared,
 }
 
 /// The way to the gossip agent.
@@ -57,7 +67,7 @@ impl Link {
 }
 
 impl Mesh {
-    pub(super) fn new(socket: Option<PathBuf>, tools: ToolRouter<Self>) -> Self {
+    pub(super) fn new(socket: Option<PathBuf>, agent: Agent, tools: ToolRouter<Self>) -> Self {
         let link = Link { socket };
         let notices = Backlog::default();
         Self {
@@ -69,6 +79,7 @@ impl Mesh {
             taken: Arc::default(),
             locks: Arc::default(),
             link,
+            agent,
             notices,
             tools,
         }

@@ -10,6 +10,7 @@ mod hints;
 mod mail;
 mod member;
 mod mesh;
+mod name;
 mod parts;
 mod proposals;
 mod reservation;
@@ -40,7 +41,7 @@ use crate::args::McpArgs;
 use crate::exit::Failure;
 use crate::supervisor::{Signal, Signals};
 use member::OwnMember;
-use mesh::Mesh;
+use mesh::{Agent, Mesh};
 use transport::{MAX_LINE, Stdio};
 
 /// Maximum duration of a call. Clients usually give up after 60 seconds.
@@ -54,12 +55,12 @@ const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn serve(socket: Option<PathBuf>, args: &McpArgs) -> Result<(), Failure> {
     let tools = catalogue::chosen(args)?;
     if !member::is_wanted(args, socket.as_deref()) {
-        return converse(Arc::new(Mesh::new(socket, tools))).await;
+        return converse(Arc::new(Mesh::new(socket, Agent::Shared, tools))).await;
     }
 
     let mut signals = Signals::unless_ignored(&[Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP])?;
     let mut member = OwnMember::start(args).await?;
-    let mesh = Arc::new(Mesh::new(Some(member.socket().into()), tools));
+    let mesh = Arc::new(Mesh::new(Some(member.socket().into()), Agent::Own, tools));
     let outcome = tokio::select! {
         outcome = converse(Arc::clone(&mesh)) => outcome,
         _ = signals.recv() => Ok(()),

@@ -52,24 +52,25 @@ pub(crate) fn members(state: &State, request: &ListMembers) -> Result<Versioned,
         rows.collect()
     });
     members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-    let versions = state.handle.inspect(|node, _| {
-        let version = |member: &api::Member| Placement::of(&node.members().get(member.id.parse().ok()?)?).version;
-        members.iter().map(version).collect()
+    let placements = state.handle.inspect(|node, _| {
+        let placement = |member: &api::Member| Some(Placement::of(&node.members().get(member.id.parse().ok()?)?));
+        members.iter().map(|member| placement(member).unwrap_or_default()).collect()
     });
-    Ok(Versioned { list: api::Members { members }, versions })
+    Ok(Versioned { list: api::Members { members }, placements })
 }
 
-/// The members, and the version of each. The released type has no field for it.
+/// The members, and the version and the disk of each. The released type has no fields for those.
 pub(crate) struct Versioned {
     pub(crate) list: api::Members,
-    versions: Vec<Option<String>>,
+    placements: Vec<Placement>,
 }
 
 impl Reply<api::Members> for Versioned {
     fn into_answer(self) -> Answer {
         let mut json = api::Json::to_json(&self.list);
-        for (member, version) in json["members"].as_array_mut().into_iter().flatten().zip(self.versions) {
-            member["version"] = version.into();
+        for (member, placement) in json["members"].as_array_mut().into_iter().flatten().zip(self.placements) {
+            member["version"] = placement.version.into();
+            member["has_data_dir"] = placement.has_disk.into();
         }
         Answer::Json(json)
     }
