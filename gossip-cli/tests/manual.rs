@@ -122,7 +122,11 @@ fn follow(page: &str, is_pasted: bool) -> Shell {
         let (line, printed) = step.split_once('\n').unwrap_or((step, ""));
         match line.strip_suffix(" &") {
             Some(job) => shell.start(&format!("exec {job}")),
-            None if line == "kill $!" => shell.run(&format!("kill {}", shell.jobs.last().unwrap().id()), printed),
+            None if line.contains("submit --can count") && page == "docs/start.md" => {
+                shell.run(line, printed);
+                // The text below that block asks for this.
+                shell.run(&format!("kill {}", shell.jobs.last().unwrap().id()), "");
+            }
             None if line.starts_with("cargo ") => check_names(line),
             None => shell.run(line, printed),
         }

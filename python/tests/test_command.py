@@ -11,7 +11,7 @@ from .support import LOOPBACK, Case, eventually, soon
 from .test_agent import is_running
 
 MODULE = """
-import os, pathlib, signal, time
+import os, pathlib, re, signal, time
 from gossip_mesh import worker
 
 @worker
@@ -19,6 +19,8 @@ def work(order: str) -> int:
     print(os.getpid())
     if order == "crash":
         os.kill(os.getpid(), signal.SIGKILL)
+    if order == "hold the interpreter":
+        re.fullmatch("(a+)+", "a" * 100 + "!")
     while order and not pathlib.Path(__file__).with_name(order).exists():
         time.sleep(0.01)
     return os.getpid()
@@ -49,11 +51,11 @@ class CommandTest(Case):
         a = await self.member("a")
         await self.command("chores", "--grace=0", f"--socket={a.address}")
         pids = {await soon(a.run("work"))}
-        for order in ("crash", "go"):
+        for order in ("crash", "go", "hold the interpreter"):
             with self.assertRaises(TaskFailed):
                 await soon(a.run("work", order, retries=0, timeout=0.5))
             pids.add(await soon(a.run("work")))
-        self.assertEqual(len(pids), 3)
+        self.assertEqual(len(pids), 4)
 
     async def test_a_second_signal_kills_the_processes(self) -> None:
         a = await self.member("a")

@@ -7,7 +7,9 @@ import signal
 import unittest
 from unittest import mock
 
-from gossip_mesh import Busy, Error, Fail, NotFound, Retry, TaskFailed, WaitTimeout, current_task
+from gossip_mesh import Busy, Error, Fail, NotFound, Retry, TaskFailed, WaitTimeout, call, current_task
+from gossip_mesh._http import Connection
+from gossip_mesh.errors import from_agent
 
 from .support import LONG, PATIENCE, Case, agent_pid, eventually, soon
 
@@ -58,7 +60,7 @@ class JobTest(Case):
             raise Retry(after=3600) if how == "later" else Fail("never")
 
         async def pauses() -> bool:
-            return "starts in 3" in ((await later.status()).why or "")
+            return "asked for a later try" in ((await later.status()).why or "")
 
         later = await a.submit("steer", "later")
         await eventually(pauses)
@@ -161,3 +163,43 @@ class JobTest(Case):
             self.assertGreaterEqual(len(list(values)), 7)
             a.worker("size")(len)
             self.assertEqual(set(await soon(mapping)), {100})
+
+    async def test_a_job_that_an_old_worker_cannot_read_goes_to_a_new_one(self) -> None:
+        old, new = await self.pair()
+
+        @old.worker("mail")
+        def mail(to: str) -> str:
+            return "old"
+
+        @new.worker("mail")
+        def translated_mail(to: str, language: str = "en") -> str:
+            return language
+
+        await self.has_slots(old, 2)
+        self.assertEqual(await soon(old.run(call("mail", "a", language="de"))), "de")
+
+    async def test_a_function_that_forgets_its_bytes_fails(self) -> None:
+        a = await self.member("a")
+
+        @a.worker("draw")
+        def draw(page: int) -> bytes:
+            return None  # type: ignore[return-value]
+
+        with self.assertRaisesRegex(TaskFailed, "should return bytes"):
+            await soon(a.run(draw, 1))
+
+    async def test_a_worker_waits_for_an_agent_that_is_leaving(self) -> None:
+        a = await self.member("a")
+        refusal = {"error": "this node is leaving the cluster", "exit": 1, "kind": "leaving"}
+        send = Connection.send
+        refused: list[bytes] = []
+
+        async def refuse_once(connection: Connection, request: bytes) -> None:
+            if request.startswith(b"POST /v1/tasks/work") and not refused:
+                refused.append(request)
+                raise from_agent(refusal)
+            await send(connection, request)
+
+        with mock.patch.object(Connection, "send", refuse_once):
+            a.worker("upper")(str.upper)
+            self.assertEqual((await soon(a.run("upper", "a")), len(refused)), ("A", 1))

@@ -76,11 +76,13 @@ pub enum Kind {
     OwnAddress,
     /// The agent is joining, is draining, or has stopped.
     NotReady,
+    /// The agent is leaving the cluster, and has changed nothing.
+    Leaving,
 }
 
 impl Kind {
     /// The kinds without a field.
-    const PLAIN: [Self; 14] = [
+    const PLAIN: [Self; 15] = [
         Self::Failed,
         Self::Invalid,
         Self::NoAgent,
@@ -95,6 +97,7 @@ impl Kind {
         Self::UnknownRequest,
         Self::OwnAddress,
         Self::NotReady,
+        Self::Leaving,
     ];
 
     /// The kind of a failure of which only the exit code is known.
@@ -136,6 +139,7 @@ impl Kind {
             Self::TaskNotSafe(_) => "task_not_safe",
             Self::OwnAddress => "own_address",
             Self::NotReady => "not_ready",
+            Self::Leaving => "leaving",
         }
     }
 }

@@ -193,7 +193,8 @@ class Client:
                 yield connection
                 return
             except Error as error:
-                if is_answered or not isinstance(error, Busy) or time.monotonic() >= started + self.patience:
+                may_pass = isinstance(error, Busy) or error.kind == "leaving"
+                if is_answered or not may_pass or time.monotonic() >= started + self.patience:
                     raise
             except (OSError, EOFError) as error:
                 if is_answered or (connection and not route.startswith("GET")):

@@ -13,6 +13,7 @@ from types import ModuleType
 
 from ._http import log
 from ._loops import start_service, tell
+from ._watchdog import watchdog
 from .errors import Error, InvalidInput
 from .mesh import Mesh
 
@@ -57,6 +58,7 @@ async def _work(modules: list[ModuleType], lifeline: socket.socket, grace: float
         tell(loop, stop.set)
 
     async with Mesh.connect() as mesh:
+        watchdog.grace = max(grace, _MIN_HUNG_SECONDS) + _MIN_HUNG_SECONDS
         mesh.offer(*modules)
         watch = start_service(_replace_when_hung(mesh, grace))
         await mesh._seated()

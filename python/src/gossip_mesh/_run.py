@@ -79,14 +79,18 @@ class Function:
 
 
 class _Unfit(Exception):
-    """An input or a result cannot be converted. Another try would not change that."""
+    """An input or a result cannot be converted."""
 
 
-def _converted(convert: Callable[[Any], Any], value: object) -> Any:
+class _UnfitInput(_Unfit):
+    """During a deploy, another worker may have the function that takes this input. So the task keeps its tries."""
+
+
+def _converted(convert: Callable[[Any], Any], value: object, unfit: type[_Unfit] = _Unfit) -> Any:
     try:
         return convert(value)
     except InvalidInput as error:
-        raise _Unfit(f"InvalidInput: {error}") from None
+        raise unfit(f"InvalidInput: {error}") from None
 
 
 def _describe(error: BaseException) -> str:
@@ -103,7 +107,7 @@ def _describe(error: BaseException) -> str:
 def _failure(error: BaseException) -> Json:
     text = str(error)[:_MAX_TRACEBACK] if isinstance(error, _Unfit) else _describe(error)
     end: Json = {"error": text.encode(errors="replace").decode()}
-    if isinstance(error, Fail | _Unfit):
+    if isinstance(error, Fail | _Unfit) and not isinstance(error, _UnfitInput):
         end["final"] = True
     elif isinstance(error, Retry) and error.after is not None:
         end["retry_after_ms"] = millis(error.after)
@@ -155,7 +159,7 @@ class Run:
             self._coroutine.cancel()
 
     def _call(self) -> Any:
-        args, kwargs = _converted(self._function.signature.read, self._data)
+        args, kwargs = _converted(self._function.signature.read, self._data, _UnfitInput)
         self._data = b""
         return self._function.call(*args, **kwargs)
 
@@ -178,7 +182,7 @@ class Run:
             result = produce()
             if inspect.isawaitable(result) or isinstance(result, AsyncIterator):
                 return functools.partial(self._to_loop, lambda: result)
-            end = self._send_parts(result) if isinstance(result, Iterator) else _result(result)
+            end = self._send_parts(result) if isinstance(result, Iterator) else self._result(result)
         except BaseException as error:  # noqa: BLE001
             end = _failure(error)
         return functools.partial(self._end, end)
@@ -212,7 +216,8 @@ class Run:
             if isinstance(result, Iterator):
                 self._to_thread(lambda: result)
             else:
-                self._end(await self._stream_parts(result) if isinstance(result, AsyncIterator) else _result(result))
+                is_stream = isinstance(result, AsyncIterator)
+                self._end(await self._stream_parts(result) if is_stream else self._result(result))
         except BaseException as error:
             self._end(_failure(error))
             if _may_be_ctrl_c(error):
@@ -233,6 +238,9 @@ class Run:
         is_empty_list = not self._has_parts and self._function.signature.yields_records
         return to_field("result", RECORD_END if is_empty_list else b"")
 
-
-def _result(value: object) -> Json:
-    return to_field("result", _converted(encode, value))
+    def _result(self, value: object) -> Json:
+        signature = self._function.signature
+        # The reader of bytes takes any result as it is stored, so only this side can see the mistake.
+        if signature.result_kind is bytes and not isinstance(value, bytes | bytearray | memoryview | str):
+            raise _Unfit(f"InvalidInput: {signature.name} should return bytes, but returned {type(value).__name__}")
+        return to_field("result", _converted(encode, value))

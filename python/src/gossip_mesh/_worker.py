@@ -14,6 +14,7 @@ from ._session import take_batch
 from ._signature import definition
 from ._threads import Threads
 from ._values import Json
+from ._watchdog import watchdog
 from .errors import AgentUnreachable, Error
 
 # Time for tasks to arrive that the agent has handed out just before the slots were closed.
@@ -133,9 +134,11 @@ class Worker:
         self._busy.add(run)
         if run.timeout:
             run.timer = asyncio.get_running_loop().call_later(run.timeout, self._time_out, run)
+            watchdog.watch(run, run.timeout)
         run.start()
 
     def _clear_waits(self, run: Run) -> None:
+        watchdog.forget(run)
         if run.timer:
             run.timer.cancel()
         if run in self._queued:

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Mapping
+from datetime import timedelta
 from typing import Any
 
 
@@ -65,7 +66,9 @@ class TaskFailed(Error):
 class Retry(Error):
     """A worker raises this to end a try. The next one starts `after` seconds later at the earliest, if one is left."""
 
-    def __init__(self, message: str = "", *, after: float | None = None) -> None:
+    def __init__(self, message: str = "", *, after: float | timedelta | None = None) -> None:
+        if isinstance(after, timedelta):
+            after = after.total_seconds()
         if after is not None and not 0 <= after < math.inf:
             raise InvalidInput(f"cannot retry after {after!r} seconds")
         super().__init__(message)

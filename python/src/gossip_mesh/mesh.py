@@ -220,7 +220,7 @@ class Mesh(Keys, Messages, Tasks, Committee):
         while (running := answering() | {it for it in finishing if not it.done()}) and self._loop.time() < deadline:
             await asyncio.wait(running, timeout=deadline - self._loop.time())
         if late := len(answering()) + sum(it.unfinished(caller) for it in workers):
-            log.warning("the mesh is closed, which stops %d running tasks or handlers", late)
+            log.warning("the mesh is closed, which stops %d running tasks or handlers; a task loses a try", late)
 
     async def serve(self, *, grace: float = GRACE_SECONDS) -> None:
         """Lets workers and handlers run until the mesh is closed. Raises the error if one of them cannot go on.

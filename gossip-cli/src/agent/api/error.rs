@@ -88,6 +88,11 @@ impl From<Invalid> for ApiError {
 /// The hint for a request that a draining agent refuses.
 const AFTER_RESTART: &str = "nothing was changed: try again at another member, or after this agent's restart";
 
+fn leaving(message: impl Display) -> ApiError {
+    let failure = Failure::failed(message).hint(AFTER_RESTART).of_kind(Kind::Leaving);
+    ApiError { status: StatusCode::CONFLICT, failure }
+}
+
 /// The error for a request that is too long, if the limit for values is the reason.
 pub(super) fn of_long_value(handle: &Handle<SocketAddr>, longest_body: usize) -> Option<ApiError> {
     let max = handle.inspect(|node, _| node.config().kv.max_value);
@@ -126,7 +131,7 @@ pub(super) fn of_key(key: &str, error: KvError) -> ApiError {
             .hint("try again when other writes are acknowledged, or raise kv.max_awaited in the agent's configuration"),
         KvError::OnlyPlain => ApiError::input(message).hint("use a shared key for counters, sets and other types"),
         KvError::TooDeep => ApiError::input(message).hint("use --field fewer times"),
-        KvError::Leaving => ApiError::failed(message).hint(AFTER_RESTART),
+        KvError::Leaving => leaving(message),
         KvError::Disabled => ApiError::failed(message).hint("set kv.enabled in the agent's configuration"),
         _ => ApiError::failed(message),
     }
@@ -169,10 +174,22 @@ pub(super) fn of_message(error: BroadcastError) -> ApiError {
         BroadcastError::Busy { retry_after } => ApiError::from(Failure::busy(message))
             .with_status(StatusCode::SERVICE_UNAVAILABLE)
             .hint(format!("nothing was sent: try again in {} ms, or publish less at a time", retry_after.as_millis())),
-        BroadcastError::Leaving => ApiError::failed(message).hint(AFTER_RESTART),
+        BroadcastError::Leaving => leaving(message),
         BroadcastError::Disabled => {
             ApiError::failed(message).hint("set broadcast.enabled in the agent's configuration")
         }
         _ => ApiError::failed(message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_can_tell_that_the_agent_is_leaving() {
+        for error in [of_key("work", KvError::Leaving), of_message(BroadcastError::Leaving)] {
+            assert_eq!((error.status, error.failure.kind.name()), (StatusCode::CONFLICT, "leaving"));
+        }
     }
 }
