@@ -16,7 +16,7 @@ use super::super::reply::{Reply, Stream};
 use super::answer::{ITEMS, List, Outcome, stopped};
 use super::backlog::Backlog;
 use super::calls::Calls;
-use super::mesh::{Link, RECONNECT};
+use super::link::{Link, RECONNECT};
 use super::parts;
 use crate::exit::Failure;
 use crate::{output, task};

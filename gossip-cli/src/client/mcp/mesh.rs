@@ -3,27 +3,24 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use gossip_api::{GetReadiness, Json, Request};
 use rmcp::handler::server::router::tool::ToolRouter;
 use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
 
 use super::super::committee::held_lock::HeldLock;
 use super::super::http::Client;
 use super::super::reply::Reply;
 use super::backlog::Backlog;
 use super::calls::Calls;
+use super::link::Link;
 use super::mail::Mail;
+use super::parts::Text;
 use super::proposals::Proposals;
 use super::skills::Skills;
 use super::submitted::Submitted;
-use super::work::Taken;
 use crate::exit::{Failure, Kind};
-use crate::socket;
-
-/// Pause between two attempts to reach an agent that has stopped.
-pub(super) const RECONNECT: Duration = Duration::from_millis(200);
 
 /// The cluster as the AI agent sees it, through a gossip agent.
 pub(super) struct Mesh {
@@ -43,6 +40,16 @@ pub(super) struct Mesh {
     pub(super) tools: ToolRouter<Self>,
 }
 
+/// A task that the AI agent works on.
+pub(super) struct Taken {
+    /// Holds the reservation. The agent gives the task to another worker when this ends.
+    pub(super) holder: JoinHandle<()>,
+    /// Maximum length of the result, in bytes.
+    pub(super) max_result: usize,
+    /// The input, if it is too long for one answer.
+    pub(super) input: Option<Text>,
+}
+
 /// The session's relation to its gossip agent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Agent {
@@ -50,20 +57,6 @@ pub(super) enum Agent {
     Own,
     /// An operator runs it.
     Shared,
-}
-
-/// The way to the gossip agent.
-#[derive(Clone)]
-pub(super) struct Link {
-    /// The socket that the user named, or that of the session's own member.
-    socket: Option<PathBuf>,
-}
-
-impl Link {
-    /// Looks for the socket on each call, since the agent may start after the session.
-    pub(super) fn client(&self) -> Result<Client, Failure> {
-        socket::find(self.socket.clone()).map(Client::new)
-    }
 }
 
 impl Mesh {

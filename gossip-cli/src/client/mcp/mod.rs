@@ -7,6 +7,7 @@ mod calls;
 mod catalogue;
 mod decide;
 mod hints;
+mod link;
 mod mail;
 mod member;
 mod mesh;

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::answer::stopped;
 use super::backlog::Backlog;
-use super::mesh::{Link, RECONNECT};
+use super::link::{Link, RECONNECT};
 use crate::exit::Failure;
 use crate::task;
 

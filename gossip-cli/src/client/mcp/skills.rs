@@ -7,7 +7,7 @@ use gossip_tasks::Skill;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::mesh::Link;
+use super::link::Link;
 use crate::exit::Failure;
 use crate::{output, task};
 

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::super::http::Client;
 use super::super::reply::Reply;
 use super::backlog::Backlog;
-use super::mesh::{Link, RECONNECT};
+use super::link::{Link, RECONNECT};
 use super::parts::Text;
 use crate::exit::{Failure, Kind};
 use crate::task;

@@ -13,8 +13,9 @@ use tokio::time::sleep;
 use super::answer::{ITEMS, List, Outcome, answer};
 use super::arguments::Wait;
 use super::calls::{MAX_WAIT, deadline};
+use super::link::RECONNECT;
 use super::mail::Inbox;
-use super::mesh::{Mesh, RECONNECT};
+use super::mesh::Mesh;
 use super::reservation::{Offer, OwnTask};
 use crate::exit::{Failure, Kind};
 

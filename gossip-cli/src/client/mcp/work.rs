@@ -9,28 +9,17 @@ use rmcp::model::{CallToolResult, RequestId};
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, tool, tool_router};
 use serde_json::{Value, json};
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::super::reply::Reply;
 use super::answer::{Outcome, answer};
 use super::arguments::{FinishTask, ReportProgress, TakeTask};
 use super::calls::deadline;
-use super::mesh::Mesh;
+use super::mesh::{Mesh, Taken};
 use super::parts::{self, Text};
 use super::reservation::{Offer, OwnTask, Reservation};
 use crate::exit::Failure;
 use crate::{output, task};
-
-/// A task that the AI agent works on.
-pub(super) struct Taken {
-    /// Holds the reservation. The agent gives the task to another worker when this ends.
-    holder: JoinHandle<()>,
-    /// Maximum length of the result, in bytes.
-    max_result: usize,
-    /// The input, if it is too long for one answer.
-    pub(super) input: Option<Text>,
-}
 
 #[tool_router(router = work_router, vis = "pub(super)")]
 impl Mesh {
