@@ -17,7 +17,8 @@
 //! - Network input never panics, never blocks, and never grows memory without bound. A panic is a bug of this crate.
 //! - If a call that takes network input returns an error, nothing but counters has changed.
 //! - Every table and queue has a limit. [`Config`] has those that can be set, and says what happens at each.
-//! - A packet is built when it is polled, into the caller's slice. The queues hold intents, not bytes.
+//! - A packet is built when it is polled, into the caller's slice. The queues hold intents. Only relayed packets wait
+//!   as bytes.
 //! - Payloads go in and out as slices or as [`Bytes`]. The methods whose names end in `bytes` share a large payload with
 //!   the application instead of copying it.
 //!

@@ -194,7 +194,7 @@ impl<P: Address> Mesh<P> {
     }
 
     /// The node below the member, for direct messages, acknowledged writes and its other functions. Its writes of keys
-    /// reach the disk only with the next snapshot: [`Mesh::write`] waits for the disk.
+    /// return at once, and reach the journal within a second. [`Mesh::write`] waits for the disk.
     pub fn handle(&self) -> &Handle<P> {
         &self.shared.handle
     }

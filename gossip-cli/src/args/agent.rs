@@ -84,7 +84,8 @@ pub(crate) struct AgentArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// Shell command to run on events, with the event as one line of JSON on standard input. KIND is one event kind, or
-    /// several separated by commas. Default: all kinds except key, message, gap, unacknowledged and reload. Repeatable
+    /// several separated by commas. Default: member, partition, healed, namesake, address, stranger, join, left and
+    /// lagged. Repeatable
     #[arg(long, value_name = "[KIND=]CMD")]
     pub(crate) on_event: Vec<String>,
     /// Shell command that answers queries named NAME. It gets the query's data on standard input and writes the answer

@@ -366,6 +366,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Sets the Unix time in milliseconds, which orders concurrent writes. Without it, this node's own time does.
+    /// It also tells how long keys that expire were on disk, and how old the values of aggregates are.
     pub fn handle_wall_clock(&mut self, now: Instant, unix_ms: u64) {
         self.shared.advance(now);
         self.shared.wall = (self.shared.now, unix_ms);
