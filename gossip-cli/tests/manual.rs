@@ -155,11 +155,11 @@ fn the_program_of_the_readme_is_the_example_of_gossip_mesh() {
 }
 
 #[test]
-fn the_readme_lists_every_page() {
-    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+fn the_contents_list_every_page() {
+    let contents = fs::read_to_string(root().join("docs/README.md")).unwrap();
     for entry in fs::read_dir(root().join("docs")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        let is_page = Path::new(&name).extension().is_some_and(|extension| extension == "md");
-        assert!(!is_page || readme.contains(&format!("](docs/{name}) |")), "add docs/{name} to the table in README.md");
+        let is_page = Path::new(&name).extension().is_some_and(|extension| extension == "md") && name != "README.md";
+        assert!(!is_page || contents.contains(&format!("]({name}) |")), "add {name} to a table in docs/README.md");
     }
 }
