@@ -3,7 +3,7 @@
 use gossip_api::{self as api, Request};
 
 /// The check of each request, in the order of [`api::ROUTES`].
-const CHECKS: [fn(&[u8]); 75] = [
+const CHECKS: [fn(&[u8]); 76] = [
     check::<api::GetPage>,
     check::<api::GetInfo>,
     check::<api::GetStatus>,
@@ -79,6 +79,7 @@ const CHECKS: [fn(&[u8]); 75] = [
     check::<api::Reload>,
     check::<api::SaveSnapshot>,
     check::<api::RestoreSnapshot>,
+    check::<api::StandBy>,
 ];
 
 /// Takes the first byte as the number of a route, and the others as its query and as its body. No agent runs.
