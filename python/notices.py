@@ -94,7 +94,7 @@ def crate(package: Any) -> Component:
             f"{name} lacks the text of its licence ({licence}), or that licence is new\n"
             " hint: a new licence belongs in PHRASES of python/notices.py, and in `license` of python/pyproject.toml"
         )
-    return Component(name, licence, f"https://crates.io/crates/{package['name']}/{package['version']}", texts)
+    return Component(name, licence, f"https://docs.rs/crate/{package['name']}/{package['version']}/source/", texts)
 
 
 def crates(wanted: set[tuple[str, str]], *options: str | Path) -> list[Component]:

@@ -13,7 +13,7 @@ const AFTER_END: &[u8] = b" ms]";
 /// Maximum length of that line.
 pub(crate) const MAX_LINE: usize = AFTER.len() + 20 + AFTER_END.len();
 
-/// What follows if a run fails, for [`Tasks::set_retry`](crate::Tasks::set_retry). Such a failure does not count against
+/// The step after a failed run, for [`Tasks::set_retry`](crate::Tasks::set_retry). Such a failure does not count against
 /// the worker. Owners up to version 0.1.2 retry as usual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,4 +1,4 @@
-//! What this node knows about its paths to other members. These rules are below all protocols, and depend on none.
+//! This node's paths to other members. These rules are below all protocols, and depend on none.
 //! The protocols report what they observe, and ask before they send. The layers above the node ask
 //! `Node::stream_health`.
 //!

@@ -157,7 +157,8 @@ impl<P: Peer> Relay<P> {
 
     /// Chooses the way for a packet that was made for a lane.
     pub(crate) fn way(&self, table: &Table<P>, now: Instant, row: MemberIndex, lane: Lane) -> Way<P> {
-        let (ways, wanted) = (self.known(table, row), table.preferred_lane(row, now, lane));
+        let ways = self.known(table, row);
+        let wanted = table.preferred_lane(row, now, lane);
         if !ways.is_some_and(|ways| ways.route.needs_no_relay(now, wanted)) {
             let own = self.nat.first().filter(|_| self.nat.is_stream_only() && !self.is_hidden(table, row));
             let relays = || ways.and_then(|ways| ways.route.via).into_iter().chain(self.named(table, row)).chain(own);

@@ -71,7 +71,7 @@ impl Opinion {
 
 /// The opinions that count, lowest first. Members that never check a result cannot outvote those that do.
 ///
-/// Of the members that are gone, only the strongest warning counts, and only as far as live members with verdicts have
+/// Members that are gone count with their strongest warning alone, and only as far as live members with verdicts have
 /// less than one voice together. So a machine gains no voice by joining again and again.
 pub(super) fn select(mut opinions: Vec<Opinion>) -> Vec<Opinion> {
     let praise = |opinion: &&Opinion| opinion.weight * (opinion.score - Score::NEUTRAL);
