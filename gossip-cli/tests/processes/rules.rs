@@ -97,7 +97,10 @@ fn a_killed_supervisor_gives_up_nothing_before_its_guard_has_ended_the_command()
         trial.start("exec sh run");
         let child = trial.pid("child");
         let is_guard = |pid: &Pid| fs::read(format!("/proc/{pid}/cmdline")).unwrap().starts_with(b"gossip-guard");
-        let guard = children(trial.pid("supervisor")).into_iter().find(is_guard).unwrap();
+        let find_guard = || children(trial.pid("supervisor")).into_iter().find(is_guard);
+        // A program's arguments appear in `/proc` a moment after its start. The command can overtake the guard.
+        until("the guard's start", || find_guard().is_some());
+        let guard = find_guard().unwrap();
         // The guard acts when its pipe has no writer left.
         let delay = File::options().write(true).open(format!("/proc/{guard}/fd/0")).unwrap();
         trial.signal(Signal::SIGKILL);
@@ -106,10 +109,10 @@ fn a_killed_supervisor_gives_up_nothing_before_its_guard_has_ended_the_command()
             User::Work => trial.ask(&["tasks"]).json()["tasks"][0]["state"] == "running",
             _ => trial.ask(&["locks"]).json()["locks"][0]["holder"] == "a",
         };
-        assert!(held() && held() && held());
+        assert!(held() && held() && held(), "it was given up while the guard still waited");
         drop(delay);
         until("the release", || !held());
-        assert_eq!(state(child), None);
+        assert_eq!(state(child), None, "the command outlived the release");
     });
 }
 
