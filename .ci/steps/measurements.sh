@@ -57,12 +57,12 @@ compare_servers() {
     done
     python3 -m venv "$tools"
     "$tools/bin/pip" install -q --disable-pip-version-check -r benches/compare/requirements.txt mypy==2.5.0
-    MYPYPATH=python/src "$tools/bin/mypy" --strict --config-file benches/compare/mypy.ini --cache-dir "$tools/mypy" \
-        benches/compare
+    MYPYPATH=python/src:.ci "$tools/bin/mypy" --strict --config-file benches/compare/mypy.ini \
+        --cache-dir "$tools/mypy" benches/compare
     [ -n "${GOSSIP_BIN:-}" ] || cargo build --locked --release -p gossip-cli -p gossip-bench-member
     rows=$(in_rotation messages 'agreed|linearizable|lock' 'tasks|Python' 'writes|keys' | paste -sd '|')
     read -ra options <<< "${COMPARE:---rows $rows --rounds $(size 1 5) --seconds $(size 0.3 1)}"
     # An installed package has its bytecode, so the time of an import must not include the compiler's.
-    PYTHONPATH=benches:python/src PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
+    PYTHONPATH=benches:python/src:.ci PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX=$(realpath "$tools")/bytecode \
         "$tools/bin/python" -m compare "${GOSSIP_BIN:-$gossip}" "${options[@]}"
 }

@@ -69,8 +69,7 @@ async def _restart(count: int, cluster: Gossip, _: float) -> Figure:
         return await _entries(cluster) >= count
 
     await _fill(cluster, count)
-    cluster.processes[0].terminate()
-    await asyncio.to_thread(cluster.processes[0].wait, 120)
+    await cluster.processes[0].stop_async(120)
     cluster.start(0)
     await wait_until("the restart", has_all, 180)
     return proc_sum(cluster, "status", "VmHWM") / 1024

@@ -6,8 +6,9 @@ import sys
 from functools import partial
 
 from gossip_mesh import Mesh
+from launcher import free_ports
 
-from .servers import HOST, Gossip, Redis, free_ports
+from .servers import HOST, Gossip, Redis
 from .trial import Figure, Row, Trial
 
 _PROGRAM = [sys.executable, "-m", f"{__package__}.programs"]

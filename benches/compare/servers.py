@@ -4,9 +4,6 @@ import asyncio
 import contextlib
 import json
 import os
-import random
-import socket
-import subprocess
 import tempfile
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -17,6 +14,7 @@ import nats
 import nats.errors
 import redis.asyncio
 from gossip_mesh import Error, Mesh
+from launcher import Process, agent_command, free_ports
 from nats.aio.client import Client as NatsClient
 
 HOST = "127.0.0.1"
@@ -37,19 +35,6 @@ async def wait_until(what: str, check: Callable[[], Awaitable[object]], seconds:
     raise TimeoutError(f"waited {seconds} s for {what}{reason}")
 
 
-def free_ports(count: int) -> list[int]:
-    """Takes them from below the range in which the kernel chooses the ports of clients."""
-    ports: list[int] = []
-    for port in random.sample(range(10_000, 32_000), 1000):
-        with contextlib.suppress(OSError), socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
-            tcp.bind((HOST, port))
-            udp.bind((HOST, port))
-            ports.append(port)
-        if len(ports) == count:
-            return ports
-    raise OSError("there are too few free ports")
-
-
 class Cluster:
     """Server processes with a common folder. `cleanup` closes the clients of a row."""
 
@@ -57,7 +42,7 @@ class Cluster:
 
     def __init__(self, size: int, *, disks: bool = False) -> None:
         self.size, self.disks, self.members = size, disks, range(size)
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.processes: dict[int, Process] = {}
         self.cleanup = contextlib.AsyncExitStack()
         self.folder = Path()
         self.client_ports: list[int] = []
@@ -74,11 +59,7 @@ class Cluster:
         return [process.pid for process in self.processes.values()]
 
     def start(self, member: int, command: list[str] | None = None) -> None:
-        environment = {name: value for name, value in os.environ.items() if name != "GOSSIP_INVITE"}
-        with open(self.folder / f"{member}.log", "ab") as log:
-            self.processes[member] = subprocess.Popen(
-                command or self.command(member), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
-            )
+        self.processes[member] = Process(command or self.command(member), log=self.folder / f"{member}.log")
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
@@ -100,7 +81,6 @@ class Cluster:
             finally:
                 for process in reversed(self.processes.values()):
                     process.kill()
-                    process.wait()
 
 
 class Gossip(Cluster):
@@ -117,15 +97,14 @@ class Gossip(Cluster):
 
     def command(self, member: int) -> list[str]:
         options = {
-            "socket": self.socket(member),
-            "name": f"m{member}",
             "cluster": self.folder.name,
             "bind": f"{HOST}:{self.peer_ports[member]}",
             "http": f"{HOST}:{self.client_ports[member]}",
             "join": f"{HOST}:{self.peer_ports[0]}" if member else None,
             "data-dir": self.folder / str(member) if self.disks else None,
         }
-        return [os.environ["GOSSIP_BIN"], "agent", *(f"--{name}={it}" for name, it in options.items() if it)]
+        arguments = [f"--{name}={value}" for name, value in options.items() if value]
+        return agent_command(os.environ["GOSSIP_BIN"], f"m{member}", *arguments, socket=self.socket(member))
 
     async def client(self, member: int) -> Mesh:
         return await self.cleanup.enter_async_context(Mesh.connect(f"http://{HOST}:{self.client_ports[member]}"))
