@@ -1,14 +1,14 @@
-"""The processes of `gossip agent`, and their cluster."""
+"""The agents of a run, and their cluster. An `Agent` outlives restarts: each start gives it a new `process`."""
 
 import asyncio
-import os
 import shutil
 import signal
-import subprocess
 from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import Path
 from random import Random
+
+from launcher import STOP_TIMEOUT, Process, agent_command
 
 from .api import Answer, Api, Json
 from .clock import eventually, now
@@ -74,6 +74,8 @@ class Cluster:
 
 
 class Agent(Api):
+    process_type = Process
+
     def __init__(self, cluster: Cluster, host: int) -> None:
         self.cluster, self.host, self.name = cluster, host, f"n{host}"
         super().__init__(self.file("sock"))
@@ -83,7 +85,7 @@ class Agent(Api):
         # The owner in the names of its own keys: its name, or the id of its key pair.
         self.owner = self.name
         self.options: list[str] = []
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Process | None = None
         self.wiped_at = -1.0
 
     @property
@@ -119,7 +121,7 @@ class Agent(Api):
         return await asyncio.to_thread(execute, self.cluster.binary, f"--socket={self.socket}", *arguments)
 
     def command(self) -> list[str]:
-        return [self.binary, "agent", f"--name={self.name}", f"--socket={self.socket}", *self.arguments()]
+        return agent_command(self.binary, self.name, *self.arguments(), socket=self.socket)
 
     def arguments(self) -> list[str]:
         place = [
@@ -132,11 +134,9 @@ class Agent(Api):
     def spawn(self) -> None:
         self.file("hosts").touch()
         resolver = ["sh", "-c", OWN_RESOLVER, "sh", str(self.file("hosts")), str(self.cluster.folder / "nsswitch.conf")]
-        command = ["ip", "netns", "exec", self.namespace, *resolver, *self.command()]
-        variables = {name: os.environ[name] for name in os.environ if not name.startswith("GOSSIP_")}
         with self.file("log").open("a") as log:
-            print(f"== start at second {now():.2f} of the run", file=log, flush=True)
-            self.process = subprocess.Popen(command, env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            print(f"== start at second {now():.2f} of the run", file=log)
+        self.process = self.process_type([*resolver, *self.command()], log=self.file("log"), namespace=self.namespace)
 
     async def answers(self, limit: float) -> bool:
         """Waits until the process answers or is gone."""
@@ -149,14 +149,13 @@ class Agent(Api):
 
     def send(self, number: signal.Signals) -> None:
         if self.process is not None:
-            self.process.send_signal(number)
+            self.process.send(number)
 
     def kill(self) -> None:
         self.report_exit()
         process, self.process = self.process, None
         if process is not None:
             process.kill()
-            process.wait()
 
     def wipe(self) -> None:
         self.kill()
@@ -165,23 +164,19 @@ class Agent(Api):
 
     async def stop(self) -> None:
         """Stops the agent in order. It must end with exit code 0."""
-        self.send(signal.SIGCONT)
-        self.send(signal.SIGTERM)
         process, self.process = self.process, None
         if process is None:
             return
-        deadline = now() + 40
         try:
-            while process.poll() is None and now() < deadline:
-                await asyncio.sleep(0.01)
-            if process.returncode != 0:
-                self.cluster.report.violation("exit", f"SIGTERM ended {self.name} with the code {process.returncode}")
-        finally:
-            process.kill()
-            process.wait()
+            code = await process.stop_async()
+        except TimeoutError:
+            self.cluster.report.violation("exit", f"SIGTERM has not ended {self.name} within {STOP_TIMEOUT} s")
+            return
+        if code != 0:
+            self.cluster.report.violation("exit", f"SIGTERM ended {self.name} with the code {code}")
 
     def report_exit(self) -> None:
-        if self.process is not None and (code := self.process.poll()) is not None:
+        if self.process is not None and (code := self.process.exit_code()) is not None:
             self.process = None
             self.cluster.report.violation("exit", f"{self.name} exited with the code {code}: {self.log()[-2:]}")
 

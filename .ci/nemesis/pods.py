@@ -15,6 +15,7 @@ import sys
 from pathlib import Path
 
 import yaml  # type: ignore[import-untyped]
+from launcher import Process
 
 from .agents import Agent, Cluster
 from .api import Json
@@ -50,8 +51,20 @@ class Manifest:
         require(self.spec["podManagementPolicy"] == "Parallel", "the pods start together")
 
 
+class PodProcess(Process):
+    """The `unshare` command whose child is process 1 of a pod. It ends when that child does."""
+
+    def send(self, number: signal.Signals) -> None:
+        """Signals process 1 of the pod, because `unshare` passes nothing on."""
+        if self.exit_code() is None:
+            for child in Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split():
+                os.kill(int(child), number)
+
+
 class Pod(Agent):
     """The agent is process 1 in a read-only root directory, which has the host's libraries."""
+
+    process_type = PodProcess
 
     def __init__(self, cluster: Cluster, host: int, manifest: Manifest) -> None:
         super().__init__(cluster, host)
@@ -111,19 +124,6 @@ class Pod(Agent):
         start += [f"--userspec={self.security['runAsUser']}:{self.security['runAsGroup']}", str(self.root)]
         script = "\n".join(map(shlex.join, [*self.mounts(), start + self.manifest.entrypoint + arguments]))
         return ["unshare", "--pid", "--fork", "--mount-proc", "sh", "-ec", script]
-
-    def send(self, number: signal.Signals) -> None:
-        """Signals process 1 of the pod, because `unshare` passes nothing on."""
-        if self.process is not None and self.process.poll() is None:
-            for child in Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split():
-                os.kill(int(child), number)
-
-    def kill(self) -> None:
-        self.report_exit()
-        self.send(signal.SIGKILL)
-        if self.process is not None:
-            self.process.wait()
-            self.process = None
 
     async def passes(self, probe: str, limit: float = 30) -> bool:
         """Repeats a probe from outside the pod until it passes."""
