@@ -107,20 +107,20 @@ pub struct Kv<'a> {
     #[cfg(feature = "reports")]
     awaiting: &'a Awaiting,
     stability: &'a Stability,
-    merges: &'a [(Vec<u8>, Merge)],
+    merge_functions: &'a [(Vec<u8>, Merge)],
     fingerprint: u64,
     pub(super) now: Instant,
 }
 
 impl<'a> Kv<'a> {
     pub(super) fn new<P: Peer>(state: &'a KvState<P>, now: Instant) -> Self {
-        let KvState { store, stability, merges, .. } = state;
+        let KvState { store, stability, merge_functions, .. } = state;
         Self {
             store,
             #[cfg(feature = "reports")]
             awaiting: &state.awaiting,
             stability,
-            merges,
+            merge_functions,
             fingerprint: state.fingerprint(),
             now,
         }
@@ -180,8 +180,11 @@ impl<'a> Kv<'a> {
     /// returns the value of [`Self::get`].
     pub fn merged(&self, scope: Scope, key: &[u8]) -> Option<Vec<u8>> {
         let siblings = self.siblings(scope, key);
-        let merge =
-            self.merges.iter().filter(|(prefix, _)| key.starts_with(prefix)).max_by_key(|(prefix, _)| prefix.len());
+        let merge = self
+            .merge_functions
+            .iter()
+            .filter(|(prefix, _)| key.starts_with(prefix))
+            .max_by_key(|(prefix, _)| prefix.len());
         match (siblings.as_slice(), merge) {
             ([_, _, ..], Some((_, merge))) => {
                 let values: Vec<&[u8]> = siblings.iter().map(|(_, value)| value.as_slice()).collect();

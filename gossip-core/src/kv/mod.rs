@@ -1,10 +1,18 @@
-//! The key-value store. Each write has a dot: its writer, the writer's life and a counter. A replica keeps a causal
-//! context, which is the set of all dots it has seen, and for each key the writes that no later write replaced.
-//! Siblings exist only for concurrent writes. A write that the context covers and the key-value store does not hold is
-//! gone: it never comes back.
+//! The replicated key-value store. Every member holds all keys, and any member can write without coordination.
 //!
-//! A key *shows* a write that is one of its heads or that still has a part in its content. Values and contexts come
-//! from `gossip-crdt`. `gossip-reconcile` finds the keys in which two members differ.
+//! A new write is pushed to the other members. *Anti-entropy* repairs what they miss: probes carry a hash of the store,
+//! its *fingerprint*, and two members whose fingerprints differ exchange the writes that one of them lacks.
+//!
+//! - A *writer* is one run of a member. It numbers its writes with a counter.
+//! - A *dot*, or [`Version`], names one write by its writer and counter.
+//! - The *causal context* is the set of all dots that a member has seen. A write that is in the context but not in the
+//!   store was overwritten or deleted, and is not accepted again.
+//! - The *heads* of a key are its writes that no later write has replaced. There are several only after concurrent
+//!   writes.
+//! - A key *shows* a write if the write is one of its heads, or still contributes to its content.
+//!
+//! The types of values and contexts come from `gossip-crdt`. `gossip-reconcile` finds the keys in which two members
+//! differ.
 
 mod data;
 mod error;
@@ -39,7 +47,7 @@ pub use write::{Expect, KvMut, WriteOptions};
 
 use alloc::vec::Vec;
 
-use gossip_crdt::Clock;
+use gossip_crdt::{Clock, Dot};
 
 use self::data::context::{Context, encode_beyond};
 use self::data::stable::Stability;
@@ -53,7 +61,7 @@ use self::repair::frames_in_flight::FramesInFlight;
 use self::repair::pull::{Pull, Span};
 use self::repair::sync::{DeltaIntent, MAX_BEYOND};
 use self::reports::acks::Awaiting;
-use self::sending::push::Hot;
+use self::sending::push::RumourQueue;
 #[cfg(feature = "broadcast")]
 use self::sending::spread;
 #[cfg(feature = "broadcast")]
@@ -68,103 +76,127 @@ use crate::time::{Instant, earliest};
 use crate::wire::kv::{Fetch, Receipt, Section, Seen};
 use crate::wire::{ClusterKey, Item as _, Writer, tag};
 
-const MAX_INTENTS: usize = 1024;
-/// Accepted size of a key from another member, as a multiple of `kv.max_value`: concurrent writes add up.
-const MAX_ITEM: usize = 8;
+/// Maximum number of packets that the key-value store queues for sending.
+const MAX_QUEUED_INTENTS: usize = 1024;
+/// The size up to which a key from another member is accepted, as a multiple of `kv.max_value`. Merged concurrent writes
+/// can make a key larger than one write may be.
+const MAX_ITEM_SIZE_FACTOR: usize = 8;
 
-/// A queued packet, by its purpose. Its bytes are written when it is sent.
+/// The purpose of a queued packet. The packet is encoded only when it is sent, so it carries the latest state.
 #[derive(Clone, Debug)]
 pub(crate) enum Intent {
-    /// New entries.
+    /// Push recent writes to a random member.
     Push,
-    /// A page of the causal context.
+    /// Send a page of the causal context, so that the receiver can tell which writes either side lacks.
     Context {
+        /// Whether the page responds to a page from the receiver.
         reply: bool,
+        /// The range of writers that the page covers.
         span: Span,
     },
-    /// Writes that the receiver has not seen.
+    /// Send writes that the receiver has not seen.
     Delta(DeltaIntent),
-    /// Awaited writes, and the question whether the receiver has them.
+    /// Send this member the writes for which the application awaits its acknowledgement, and request that.
     #[cfg(feature = "reports")]
-    Ask(NodeId),
-    /// The question which writes of this node the receiver has seen.
-    AskReceipt,
-    /// Which writes of this writer this node has seen.
+    RequestAck(NodeId),
+    /// Ask the receiver which of this node's writes it has seen.
+    RequestReceipt,
+    /// Tell the receiver which writes of this writer this node has seen.
     Receipt(Identity),
-    /// A message of a comparison.
+    /// Send the next message of a key-by-key comparison with the receiver.
     Compare(compare::Intent),
-    /// A request for parts of a large key, and the parts that answer one.
+    /// Request parts of a key that is too large for one packet.
     Fetch(Fetch),
+    /// Send the parts of large keys that the receiver has requested.
     Parts,
 }
 
 impl Urgency for Intent {
-    /// Pushes come last. A member that passes on many entries would otherwise hardly catch up itself.
+    /// Sends pushes after all other packets. Otherwise a member that forwards many writes would rarely get to request
+    /// those that it lacks.
     fn rank(&self) -> usize {
         usize::from(matches!(self, Self::Push))
     }
 }
 
-/// State of one replica of the store.
+/// This node's replica of the key-value store, and the state of the protocols that keep it up to date.
 #[derive(Debug)]
 pub(crate) struct KvState<P> {
+    /// The packets that wait to be sent.
     intents: Intents<P, Intent>,
+    /// The keys with their values, and the tombstones of deleted keys.
     store: Store,
+    /// The set of all writes that this node has seen.
     context: Context,
-    /// The keys whose remaining time rests on this node's date.
-    dated: gossip_collections::BTreeSet<data::key::Key>,
+    /// The keys whose remaining lifetime was shortened by the time that this node was off, measured by its wall clock.
+    /// That clock may be wrong, so their expiry here must not delete other members' writes elsewhere.
+    wall_clock_expiries: gossip_collections::BTreeSet<data::key::Key>,
+    /// The hybrid logical clock whose timestamps decide between concurrent values.
     clock: Clock,
     /// Time of the last `ClockSkew` event.
-    skew_told: Option<Instant>,
-    /// Random bits that distinguish this process from another one with the same identity.
-    salt: u16,
-    /// This node as a writer, and the counter of its last write.
-    counter: (Identity, u64),
-    /// The counter up to which another member is known to have the writes of this node.
-    confirmed: u64,
+    skew_reported_at: Option<Instant>,
+    /// Random bits that keep this process's versions distinct from those of another one with the same identity.
+    writer_salt: u16,
+    /// The writer and counter of this node's latest write. The counter is 0 before the first write.
+    last_write: Dot<Identity>,
+    /// Another member is known to have this node's writes up to this counter.
+    confirmed_through: u64,
+    /// The progress of catching up with the keys of one chosen member, if the application has asked for that.
     catching_up: Option<CatchingUp>,
-    /// Whether this node tells others that it may lack keys.
+    /// Whether this node's probes announce that it is still joining, and so may lack keys.
     pub(crate) is_joining: bool,
-    hot: Hot,
+    /// The writes that wait to be pushed to random members, if the broadcast tree is not in use.
+    rumours: RumourQueue,
+    /// The send timer: when the next new writes go out, as broadcast messages or as rumours.
     push_at: Option<Instant>,
     #[cfg(feature = "broadcast")]
-    progress: spread::BroadcastProgress,
+    broadcast_progress: spread::BroadcastProgress,
+    /// This node's anti-entropy requests: the one in flight, and the next one.
     pull: Pull<P>,
-    /// Number of context pages that differed while few versions were missing.
-    mismatches: u32,
+    /// Counts the received context pages that showed a different store but few missing writes. Every so many of them
+    /// start a key-by-key comparison.
+    mismatched_pages: u32,
+    /// The last anti-entropy response that went to each member over a stream, to notice if it is lost or late.
     frames_in_flight: FramesInFlight<P>,
+    /// The key-by-key comparison that this node has started with another member.
     comparison: Comparison<P>,
+    /// The large keys that this node is downloading in parts.
     fetching: Fetching<P>,
+    /// Other members' requests for parts of large keys.
     serving: Serving<P>,
+    /// Tracks which writes every member is known to have seen.
     stability: Stability,
+    /// The writes for which the application awaits acknowledgements from other members.
     awaiting: Awaiting,
+    /// Signs and verifies the values of keys that only their owner may write.
     own: OwnKeys,
-    /// Merge functions by key prefix.
-    merges: Vec<(Vec<u8>, Merge)>,
-    /// Exists if the node keeps a journal.
+    /// The application's functions for combining concurrent values, each with the key prefix that it applies to.
+    merge_functions: Vec<(Vec<u8>, Merge)>,
+    /// Tracks the changes for the next record of the journal on disk. `None` if the node keeps no journal.
     pub(crate) tracking: Option<Tracking>,
 }
 
 impl<P: Peer> KvState<P> {
-    pub(crate) fn new(now: Instant, config: &KvConfig, hashes: &ClusterKey, salt: u16) -> Self {
+    pub(crate) fn new(now: Instant, config: &KvConfig, hashes: &ClusterKey, writer_salt: u16) -> Self {
+        let placeholder_writer = Identity::new(NodeId::from_bytes([0; 16]), 0);
         Self {
-            intents: Intents::new(MAX_INTENTS),
+            intents: Intents::new(MAX_QUEUED_INTENTS),
             store: Store::new(hashes, config.max_entries),
             context: Context::default(),
             clock: Clock::new(u64::try_from(config.max_clock_drift.as_millis()).unwrap_or(u64::MAX)),
-            dated: gossip_collections::BTreeSet::new(),
-            skew_told: None,
-            salt,
-            counter: (Identity::new(NodeId::from_bytes([0; 16]), 0), 0),
-            confirmed: 0,
+            wall_clock_expiries: gossip_collections::BTreeSet::new(),
+            skew_reported_at: None,
+            writer_salt,
+            last_write: Dot::new(placeholder_writer, 0),
+            confirmed_through: 0,
             catching_up: None,
             is_joining: false,
-            hot: Hot::default(),
+            rumours: RumourQueue::default(),
             push_at: None,
             #[cfg(feature = "broadcast")]
-            progress: spread::BroadcastProgress::new(Identity::new(NodeId::from_bytes([0; 16]), 0)),
+            broadcast_progress: spread::BroadcastProgress::new(placeholder_writer),
             pull: Pull::new(now),
-            mismatches: 0,
+            mismatched_pages: 0,
             frames_in_flight: FramesInFlight::new(),
             comparison: Comparison::default(),
             fetching: Fetching::default(),
@@ -172,16 +204,17 @@ impl<P: Peer> KvState<P> {
             stability: Stability::default(),
             awaiting: Awaiting::default(),
             own: OwnKeys::default(),
-            merges: Vec::new(),
+            merge_functions: Vec::new(),
             tracking: None,
         }
     }
 
+    /// Returns the read-only view of the store that the application uses.
     pub(crate) fn facade(&self, now: Instant) -> Kv<'_> {
         Kv::new(self, now)
     }
 
-    /// Equal on two members that have seen the same writes and hold the same entries.
+    /// Returns a hash that is equal on two members that have seen the same writes and hold the same keys.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.context.fingerprint() ^ self.store.fingerprint().rotate_left(32)
     }
@@ -191,57 +224,80 @@ impl<P: Peer> KvState<P> {
         self.context.writes()
     }
 
-    /// Number of writes that this node has made as `writer`.
-    fn counter(&self, writer: Identity) -> u64 {
-        let seen = self.context.dots().last(&writer);
-        if self.counter.0 == writer { self.counter.1.max(seen) } else { seen }
+    /// Returns the highest counter that this node has used or seen for `writer`, or 0 if there is none.
+    fn last_counter(&self, writer: Identity) -> u64 {
+        let last_seen = self.context.dots().last(&writer);
+        if self.last_write.writer == writer { self.last_write.counter.max(last_seen) } else { last_seen }
     }
 
-    /// This node's identity as a writer.
-    fn writer(&self, me: Identity) -> Identity {
-        writer_of(me, self.salt)
+    /// Returns the identity that this node's writes carry: `me`, with this process's random bits in the generation.
+    fn writer_identity(&self, me: Identity) -> Identity {
+        writer_of(me, self.writer_salt)
     }
 
-    /// Checks a report that `writer` has made writes up to `counter`. If `writer` has this node's id and its generation
-    /// or a later one, but this process does not remember the writes, then the node lost its state or was started
-    /// twice. It continues under a new generation.
-    fn check_memory(&self, cx: &mut Cx<'_, P>, writer: Identity, counter: u64) {
-        let (generation, me) = (generation_of(writer.generation), self.writer(*cx.me));
-        let is_this = writer == me && counter <= self.counter(me);
-        if writer.id == cx.me.id && generation >= cx.me.generation && !is_this {
+    /// Checks another member's report that `writer` has made writes up to `counter`.
+    ///
+    /// The report may name writes that this process has not made, under this node's id and its generation or a later
+    /// one. Then the node has lost its state, or was started twice. It moves to a higher generation, so that no version
+    /// is used twice.
+    fn check_identity_conflict(&self, cx: &mut Cx<'_, P>, writer: Identity, counter: u64) {
+        let reported_generation = generation_of(writer.generation);
+        let local_writer = self.writer_identity(*cx.me);
+        let is_by_this_process = writer == local_writer && counter <= self.last_counter(local_writer);
+        if writer.id == cx.me.id && reported_generation >= cx.me.generation && !is_by_this_process {
             cx.stats.kv_namesakes += 1;
-            cx.me.generation = generation.saturating_add(1);
+            cx.me.generation = reported_generation.saturating_add(1);
         }
     }
 
-    /// Reports which writes of `writer` this node has seen.
+    /// Writes a receipt into the packet, which says which writes of `writer` this node has seen.
     fn write_receipt(&self, writer: Identity, packet: &mut Writer<'_>) {
-        let through = self.context.through(writer);
-        let beyond = encode_beyond(self.context.runs(writer), through, MAX_BEYOND);
-        let answer = Receipt::Answer(Seen::new(writer, through, &beyond));
-        _ = packet.section(tag::KV_RECEIPT, |w| answer.write(w));
+        let contiguous_through = self.context.through(writer);
+        let ranges_after_gaps = encode_beyond(self.context.runs(writer), contiguous_through, MAX_BEYOND);
+        let receipt = Receipt::Answer(Seen::new(writer, contiguous_through, &ranges_after_gaps));
+        _ = packet.section(tag::KV_RECEIPT, |section| receipt.write(section));
     }
 
-    /// Records that local writes were stored: those of this life after `before`, up to `version`.
-    fn wrote(&mut self, cx: &mut Cx<'_, P>, before: u64, version: Version) {
+    /// Marks a stored local write as seen, and schedules it for the other members. The write has used the counters
+    /// after `previous_counter`, up to that of `version`.
+    fn on_local_write(&mut self, cx: &mut Cx<'_, P>, previous_counter: u64, version: Version) {
         let writer = version.writer();
-        self.counter = (writer, version.counter);
+        self.last_write = version.dot();
         #[cfg(feature = "broadcast")]
-        self.progress.begin(writer, before);
-        self.confirmed = self.confirmed.min(before);
-        let added = self.context.add(cx.hashes, usize::MAX, writer, before + 1, version.counter);
-        debug_assert!(added, "this node's own writes have no holes");
-        self.push(cx, version);
+        self.broadcast_progress.reset_if_new_writer(writer, previous_counter);
+        // A new generation counts from 0 again, so what was confirmed for the old one no longer applies.
+        self.confirmed_through = self.confirmed_through.min(previous_counter);
+
+        let is_added = self.context.add(cx.hashes, usize::MAX, writer, previous_counter + 1, version.counter);
+        debug_assert!(is_added, "this node's own writes have no holes");
+        self.schedule_push(cx, version);
     }
 
-    /// Whether new writes are sent as broadcast messages.
+    /// Compares the fingerprint of another member's store with the local one. Schedules anti-entropy if they differ.
+    fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u64) {
+        self.update_stability(cx);
+
+        if fingerprint == self.fingerprint() {
+            // The sender has seen every write that this node has seen, so this also acknowledges all of them.
+            self.confirmed_through = self.last_write.counter;
+            if from.is_known() {
+                self.stability.has_all(from.sender);
+                self.awaiting.acknowledge(cx, from.sender.id, |_| true);
+            }
+        } else if from.is_known() {
+            self.stability.has(from.sender, fingerprint);
+            self.on_fingerprint_mismatch(cx, from.addr);
+        }
+    }
+
+    /// Whether new writes are sent as broadcast messages. Otherwise they are pushed to random members.
     #[cfg(feature = "broadcast")]
-    fn is_by_message(cx: &Cx<'_, P>) -> bool {
-        spread::is_by_message(cx.config)
+    fn uses_broadcast(cx: &Cx<'_, P>) -> bool {
+        spread::uses_broadcast(cx.config)
     }
 
     #[cfg(not(feature = "broadcast"))]
-    const fn is_by_message(_: &Cx<'_, P>) -> bool {
+    const fn uses_broadcast(_: &Cx<'_, P>) -> bool {
         false
     }
 }
@@ -254,40 +310,28 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         if !cx.config.kv.enabled {
             return;
         }
-        let known = from.is_known();
-        if self.catching_up.is_some() && known {
-            self.hear_source(cx, from, &section);
+        let is_known_sender = from.is_known();
+        if self.catching_up.is_some() && is_known_sender {
+            self.track_catch_up(cx, from, &section);
         }
-        self.note_summary();
-        if matches!(section, Section::Summary(_)) {
-            self.tend_stability(cx);
-        }
+        self.record_fingerprint();
+
+        // Writes and fingerprints are accepted from any sender. All other sections are ignored unless it is known.
         match section {
             Section::Entries(entries) => self.handle_entries(cx, from, entries),
-            Section::Delta(delta) => self.handle_answered(cx, from, delta),
-            Section::Summary(fingerprint) if fingerprint == self.fingerprint() => {
-                self.confirmed = self.counter.1;
-                if known {
-                    self.stability.has_all(from.sender);
-                    // Equal fingerprints: the sender has seen all that this node has seen, awaited writes included.
-                    self.awaiting.acknowledge(cx, from.sender.id, |_| true);
-                }
-            }
-            Section::Summary(fingerprint) if known => {
-                self.stability.has(from.sender, fingerprint);
-                self.mismatch(cx, from.addr);
-            }
-            Section::Context(page) if known => self.handle_context(cx, from, page),
-            Section::Receipt(Receipt::Question(writer)) if known => {
+            Section::Delta(delta) => self.handle_repair_delta(cx, from, delta),
+            Section::Summary(fingerprint) => self.handle_fingerprint(cx, from, fingerprint),
+            Section::Context(page) if is_known_sender => self.handle_context(cx, from, page),
+            Section::Receipt(Receipt::Question(writer)) if is_known_sender => {
                 self.intents.push(cx.stats, Target::answer(from), Intent::Receipt(writer));
             }
-            Section::Receipt(Receipt::Answer(seen)) if known => self.handle_receipt(cx, from, &seen),
-            Section::Question(question) if known => self.handle_question(cx, from, question),
-            Section::Answer(answer) if known => self.handle_answer(cx, from, answer),
-            Section::Wants(wants) if known => self.handle_wants(cx, from, wants),
-            Section::States(states) if known => self.handle_states(cx, from, states),
-            Section::Part(part) if known => self.handle_part(cx, from, part),
-            Section::Fetch(fetch) if known => {
+            Section::Receipt(Receipt::Answer(seen)) if is_known_sender => self.handle_receipt(cx, from, &seen),
+            Section::Question(question) if is_known_sender => self.handle_question(cx, from, question),
+            Section::Answer(answer) if is_known_sender => self.handle_answer(cx, from, answer),
+            Section::Wants(wants) if is_known_sender => self.handle_wants(cx, from, wants),
+            Section::States(states) if is_known_sender => self.handle_states(cx, from, states),
+            Section::Part(part) if is_known_sender => self.handle_part(cx, from, part),
+            Section::Fetch(fetch) if is_known_sender => {
                 self.handle_fetch(cx, Target::answer(from), fetch);
             }
             _ => (),
@@ -300,15 +344,15 @@ impl<P: Peer> Protocol<P> for KvState<P> {
         self.compare_if_due(cx);
         self.fetch_if_due(cx);
         self.ask_if_due(cx);
-        self.forget(cx);
+        self.remove_expired(cx);
     }
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, from: Option<&Source<'_, P>>) {
         if let Some(from) = from {
-            self.meet(cx, from);
+            self.request_priority_keys(cx, from);
         }
         #[cfg(not(feature = "broadcast"))]
-        self.fetch_more(cx, |_, _| false);
+        self.request_more_parts(cx, |_, _| false);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
@@ -336,27 +380,31 @@ impl<P: Peer> Protocol<P> for KvState<P> {
             Intent::Push => self.write_push(cx, packet),
             Intent::Context { reply, span } => self.write_context(cx, to, (span, reply), packet),
             Intent::Compare(intent) => {
-                let (part, before) = (intent.part(), packet.len());
+                let comparison_part = intent.part();
+                let len_before = packet.len();
                 self.write_comparison(cx, to, intent, packet);
-                self.note_sent(&to.addr, part, packet.len() - before);
+                self.note_sent(&to.addr, comparison_part, packet.len() - len_before);
             }
-            Intent::Fetch(fetch) => _ = packet.section(tag::KV_FETCH, |w| fetch.write(w)),
+            Intent::Fetch(fetch) => _ = packet.section(tag::KV_FETCH, |section| fetch.write(section)),
             Intent::Parts => self.write_parts(cx, packet),
             Intent::Delta(delta) => self.write_delta(cx, to, delta, packet),
             #[cfg(feature = "reports")]
-            Intent::Ask(member) => self.write_question(cx, member, packet),
-            Intent::AskReceipt => _ = packet.section(tag::KV_RECEIPT, |w| Receipt::Question(self.counter.0).write(w)),
+            Intent::RequestAck(member) => self.write_question(cx, member, packet),
+            Intent::RequestReceipt => {
+                let request = Receipt::Question(self.last_write.writer);
+                _ = packet.section(tag::KV_RECEIPT, |section| request.write(section));
+            }
             Intent::Receipt(writer) => self.write_receipt(writer, packet),
         }
     }
 
     fn has_gossip(&self) -> bool {
-        self.hot.len() > 0
+        self.rumours.len() > 0
     }
 
     fn piggyback(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         if self.has_gossip() {
-            _ = self.hot.write(&self.store, cx.now, packet);
+            _ = self.rumours.write(&self.store, cx.now, packet);
         }
     }
 

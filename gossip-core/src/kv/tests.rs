@@ -50,7 +50,7 @@ fn add(node: &mut Node<u64>, key: &[u8], element: &[u8]) {
 fn packet(node: &mut Node<u64>, write: impl FnOnce(&KvState<u64>, Identity, &mut Writer<'_>)) -> Vec<u8> {
     let kv = node.kv_mut(Instant::ZERO);
     let (mut buf, mut ids) = (alloc::vec![0; 4096], Vec::new());
-    let me = kv.state.writer(*kv.cx.me);
+    let me = kv.state.writer_identity(*kv.cx.me);
     let mut packet = Writer::new(&mut buf, &mut ids, kv.cx.hashes, me, true).unwrap();
     write(kv.state, me, &mut packet);
     let len = packet.finish(kv.cx.hashes);
@@ -80,7 +80,7 @@ fn hear_of(node: &mut Node<u64>, sender: NodeId, bytes: &[u8]) {
 
 fn holes(of: &mut Node<u64>, writer: &mut Node<u64>, last: u64) -> Vec<u64> {
     let kv = writer.kv_mut(Instant::ZERO);
-    let writer = kv.state.writer(*kv.cx.me);
+    let writer = kv.state.writer_identity(*kv.cx.me);
     let context = &of.kv_mut(Instant::ZERO).state.context;
     (1..=last).filter(|counter| !context.contains(&Dot::new(writer, *counter))).collect()
 }
@@ -220,9 +220,9 @@ fn what_was_seen_is_taken_over_from_who_holds_the_same_deletions_included() {
 
 fn message(node: &mut Node<u64>) -> Vec<u8> {
     let mut kv = node.kv_mut(Instant::ZERO);
-    let (message, through) = kv.state.next_message(&mut kv.cx).unwrap();
-    kv.state.mark_broadcast(through);
-    message
+    let message = kv.state.next_message(&mut kv.cx).unwrap();
+    kv.state.mark_sent(message.last_counter);
+    message.payload
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn who_missed_what_a_change_is_based_on_leaves_it_unseen() {
 fn a_write_for_which_no_version_is_left_changes_nothing() {
     let mut node = start("a", u64::MAX, Config::lan());
     let mut kv = node.kv_mut(Instant::ZERO);
-    let me = kv.state.writer(*kv.cx.me);
+    let me = kv.state.writer_identity(*kv.cx.me);
     let last = Item::deletion(Dot::new(me, u64::MAX));
     kv.state.join(&mut kv.cx, &Key::new(Scope::Shared, b"other"), &last);
     assert_eq!(kv.set(Scope::Shared, b"k", b"3"), Err(KvError::Exhausted));
@@ -324,7 +324,7 @@ fn a_key_that_differs_under_equal_heads_is_fetched_once_requests_bring_nothing()
     for (idle, is_fetched) in [(0, false), (MAX_DOUBLINGS, true)] {
         kv.state.pull.idle = idle;
         kv.state.handle_part(&mut kv.cx, &from, part);
-        kv.state.fetch_more(&mut kv.cx, |_, _| false);
+        kv.state.request_more_parts(&mut kv.cx, |_, _| false);
         assert_eq!(kv.state.fetching.poll_timeout().is_some(), is_fetched);
     }
 }
@@ -337,9 +337,9 @@ fn parts_of_a_write_that_was_replaced_are_not_awaited() {
     let part = Part { expires: None, writer, counter: 1, total: 900, sum: 1, number: 0, bytes: &[] };
     let from = Source { addr: &2, sender: writer, row: None, max_answer: Some(0), lane: Lane::Datagram };
     kv.state.handle_part(&mut kv.cx, &from, part);
-    kv.state.fetch_more(&mut kv.cx, |_, _| true);
+    kv.state.request_more_parts(&mut kv.cx, |_, _| true);
     assert_eq!(kv.state.fetching.poll_timeout(), None, "a message with it is arriving");
-    kv.state.fetch_more(&mut kv.cx, |_, _| false);
+    kv.state.request_more_parts(&mut kv.cx, |_, _| false);
     assert!(kv.state.fetching.poll_timeout().is_some());
     kv.state.handle_part(&mut kv.cx, &from, Part { total: 0, ..part });
     assert_eq!(kv.state.fetching.poll_timeout(), None);
@@ -365,7 +365,7 @@ fn announced_keys_of_a_member_that_crashed_hold_up_no_others() {
             kv.state.handle_part(&mut kv.cx, &from, part);
         }
         kv.state.fetch_if_due(&mut kv.cx);
-        kv.state.fetch_more(&mut kv.cx, |_, _| false);
+        kv.state.request_more_parts(&mut kv.cx, |_, _| false);
         while let Some((to, Intent::Fetch(fetch))) = kv.state.intents.pop(Lane::Datagram) {
             asked.extend((to.addr == 3 && second == 5).then_some(fetch.counter));
         }
@@ -384,7 +384,7 @@ fn a_stalled_fetch_begins_again_if_its_key_has_become_shorter() {
         kv.state.fetch_if_due(&mut kv.cx);
         let part = Part { expires: None, writer, counter: 1, total, sum: total as u64, number: 0, bytes: &[] };
         kv.state.handle_part(&mut kv.cx, &from, part);
-        kv.state.fetch_more(&mut kv.cx, |_, _| false);
+        kv.state.request_more_parts(&mut kv.cx, |_, _| false);
         while let Some((_, Intent::Fetch(fetch))) = kv.state.intents.pop(Lane::Datagram) {
             masks.push(fetch.mask.count_ones());
         }
@@ -403,7 +403,7 @@ fn a_request_that_was_a_guess_does_not_hold_up_one_for_writes_that_are_known_to_
         kv.state.pull.answers.sample(core::time::Duration::from_secs(3));
         if is_guess {
             kv.state.leave();
-            kv.state.mismatch(&mut kv.cx, &2);
+            kv.state.on_fingerprint_mismatch(&mut kv.cx, &2);
             kv.state.pull_if_due(&mut kv.cx);
         } else {
             kv.state.pull_from(&mut kv.cx, &Source { addr: &2, ..from }, Span::default());
@@ -420,7 +420,7 @@ fn a_page_replaces_the_queued_answer_to_the_same_page_of_the_same_member() {
     let (mut a, mut b) = (node("a"), node("b"));
     add(&mut a, b"set", b"x");
     let mut kv = a.kv_mut(Instant::ZERO);
-    let (sender, writer) = (b.identity(), kv.state.writer(*kv.cx.me));
+    let (sender, writer) = (b.identity(), kv.state.writer_identity(*kv.cx.me));
     // The last page lists only the writers after `a`.
     for (addr, after) in [(2, None), (3, None), (2, None), (3, Some(writer))] {
         let bytes = packet(&mut b, |_, _, packet| {

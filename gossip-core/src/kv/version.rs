@@ -1,4 +1,7 @@
-//! Versions, which name writes, scopes, which separate keys, and the event of a changed key.
+//! The public types that describe a write: its version, the scope of its key, and the event that reports it.
+//!
+//! A *writer* is one run of a member. It is represented as an [`Identity`] whose generation field holds the member's
+//! generation in its upper 48 bits, and random bits in its lower 16. [`Version::life`] is that field.
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -7,15 +10,20 @@ use gossip_crdt::{Codec, DecodeError, Dot, Reader};
 
 use crate::identity::{Identity, NodeId};
 
-/// The permanent name of a write: its writer, the writer's life, and the number of the write in that life.
+/// Number of random low bits in a writer's generation field.
+const SALT_BITS: u32 = 16;
+/// The highest generation that fits above the random bits.
+const MAX_WRITER_GENERATION: u64 = u64::MAX >> SALT_BITS;
+
+/// Identifies one write for good: by the member that made it, the run of that member, and a counter within that run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     /// The member that made the write.
     pub node: NodeId,
-    /// The life of that member: its generation, at most 2^48 - 1, times 65 536, plus 16 random bits. The random bits
+    /// The run of that member: its generation, at most 2^48 - 1, times 65 536, plus 16 random bits. The random bits
     /// keep versions distinct if two processes run under one identity by mistake.
     pub life: u64,
-    /// The number of the write in that life, from 1.
+    /// The number of the write in that run, starting at 1.
     pub counter: u64,
 }
 
@@ -38,13 +46,14 @@ impl Version {
     }
 }
 
-/// Returns a member's identity as a writer. `salt` has the random bits of its life.
+/// Returns the identity that a member's writes carry. `salt` holds the random bits of the current run.
 pub(super) fn writer_of(me: Identity, salt: u16) -> Identity {
-    Identity::new(me.id, me.generation.min((1 << 48) - 1) << 16 | u64::from(salt))
+    Identity::new(me.id, me.generation.min(MAX_WRITER_GENERATION) << SALT_BITS | u64::from(salt))
 }
 
-pub(super) fn generation_of(life: u64) -> u64 {
-    life >> 16
+/// Returns the member's generation from a writer's generation field, by removing the random bits.
+pub(super) fn generation_of(salted_generation: u64) -> u64 {
+    salted_generation >> SALT_BITS
 }
 
 impl From<&Dot<Identity>> for Version {
@@ -66,10 +75,10 @@ impl Codec for Identity {
     }
 }
 
-/// Writes changes to a value. Each change gets a dot of its own.
+/// Gives each change to a counter, set, map or register its version. The methods that change such a value take one.
 pub type Pen<'a> = gossip_crdt::Pen<'a, Identity>;
 
-/// Shows the first eight hexadecimal digits of the node, the life and the counter: `0011aabb.115593420800000123.42`.
+/// Shows the first eight hexadecimal digits of `node`, then `life` and `counter`: `0011aabb.115593420800000123.42`.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.node.as_bytes()[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
@@ -77,7 +86,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// The space that a key is in. The same key in two spaces is two keys.
+/// The namespace of a key, which decides who may write it. The same name in two scopes makes two different keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
     /// Any member may write the key.
@@ -93,8 +102,8 @@ pub struct KvEvent {
     pub scope: Scope,
     /// The key.
     pub key: Arc<[u8]>,
-    /// The write that changed the key. If the key expired or is gone, its last write.
+    /// The write that changed the key. If the key expired or was removed without a write, this is its last write.
     pub version: Version,
-    /// Whether the key holds nothing any more.
+    /// Whether the key no longer has a value.
     pub deleted: bool,
 }

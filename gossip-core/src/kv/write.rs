@@ -1,14 +1,26 @@
-//! Write access to the key-value store.
+//! Local writes to the key-value store.
+//!
+//! A write is validated, applied to a copy of the key's item, and then committed. The commit stores the copy, emits an
+//! event, and schedules the write for the other members. A write that fails leaves the key as it was.
+//!
+//! - An *item* is all that this node knows of one key: its content, and the writes that made it.
+//! - A *writer* is one run of a member. It numbers its writes with a counter.
+//! - A *version*, or *dot*, names one write by its writer and counter.
+//! - The *heads* of an item are its latest writes. There are several only after concurrent writes.
+//! - An *own key* has the scope [`Scope::Own`]: only one member, its owner, may write it.
 
 use core::time::Duration;
 
 use bytes::Bytes;
 use gossip_crdt::{Codec as _, Dot, Stamp, Value as _};
 
-use super::data::content::{Blob, Content, LONG};
-use super::data::context::first_writes;
+use super::data::content::{Blob, Content, MIN_ZERO_COPY_LEN};
+use super::data::context::max_writers_for_local_write;
 use super::data::item::{Held, Item};
+use super::data::join::Visibility;
 use super::data::key::Key;
+#[cfg(feature = "broadcast")]
+use super::sending::pending::MIN_LARGE_ITEM_SIZE;
 use super::version::generation_of;
 use super::{KvError, KvState, Merge, Pen, Scope, Version, own};
 use crate::identity::Identity;
@@ -17,12 +29,12 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol as _};
 use crate::wire::kv::MAX_KEY;
 
-/// The state of a key that a write requires.
+/// The precondition of a conditional write: the state in which the key must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
-    /// The key holds nothing.
+    /// The key has no value.
     Absent,
-    /// This is the last write of the key, and there is no concurrent one.
+    /// The key's latest write has this version, and no other write is concurrent with it.
     Version(Version),
 }
 
@@ -36,7 +48,7 @@ pub struct WriteOptions {
     pub expect: Option<Expect>,
 }
 
-/// Write access to the store, from [`crate::Node::kv_mut`].
+/// Write access to the key-value store, from [`crate::Node::kv_mut`].
 #[derive(Debug)]
 pub struct KvMut<'a, P: Peer> {
     pub(super) state: &'a mut KvState<P>,
@@ -44,23 +56,25 @@ pub struct KvMut<'a, P: Peer> {
     pub(super) cx: Cx<'a, P>,
 }
 
-/// Signs a value if own keys are signed.
-type Sign<'a> = &'a dyn Fn(Blob) -> Blob;
+/// A function that appends this node's signature to a value. It returns the value unchanged if the key needs none.
+type SignFn<'a> = &'a dyn Fn(Blob) -> Blob;
 
-/// A write that is not stored yet.
-struct Draft<R> {
+/// A write that has been applied to a copy of the key's item, but is not stored yet.
+struct PreparedWrite<R> {
+    /// The item after the write.
     item: Item,
-    /// The writer, perhaps with a new generation.
-    me: Identity,
+    /// This node's identity after the write. A write to an own key may raise the generation.
+    local_identity: Identity,
     /// The writer's counter before this write.
-    before: u64,
+    previous_counter: u64,
     version: Version,
-    /// Whether the key held anything before.
-    was: bool,
-    /// The item before the write, if it is large.
+    /// Whether the key had a value before this write.
+    was_visible: bool,
+    /// The item before the write, if it is so large that only the difference should be broadcast.
     #[cfg(feature = "broadcast")]
-    large: Option<Item>,
-    result: R,
+    previous_large_item: Option<Item>,
+    /// The return value of the closure that changed the content.
+    change_result: R,
 }
 
 impl<'a, P: Peer> KvMut<'a, P> {
@@ -68,7 +82,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Self { state, membership, cx }
     }
 
-    /// Sets a key's value, here at once and soon on all members. It replaces everything that this node sees of the key.
+    /// Sets a key's value. This node sees it at once, and the other members get it in the background. The value replaces
+    /// all values of the key that this node knows.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -89,15 +104,15 @@ impl<'a, P: Peer> KvMut<'a, P> {
         options: &WriteOptions,
     ) -> Result<Version, KvError> {
         self.check(scope, key, value.len())?;
-        let name = Key::new(scope, key);
-        if let Some(version) = self.set_again(&name, value, options) {
+        let scoped_key = Key::new(scope, key);
+        if let Some(version) = self.try_overwrite_in_place(&scoped_key, value, options) {
             return Ok(version);
         }
         self.set_blob(scope, key, value.into(), options)
     }
 
     /// Sets a key's value like [`Self::set_with`]. The store holds a value of 1 KiB or more without copying it, unless
-    /// it has to sign the value. A slice holds its whole buffer.
+    /// it has to sign the value. If `value` is a slice of a larger buffer, that whole buffer stays in memory.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -109,41 +124,48 @@ impl<'a, P: Peer> KvMut<'a, P> {
         value: Bytes,
         options: &WriteOptions,
     ) -> Result<Version, KvError> {
-        if value.len() < LONG {
+        if value.len() < MIN_ZERO_COPY_LEN {
             return self.set_with(scope, key, &value, options);
         }
         self.check(scope, key, value.len())?;
         self.set_blob(scope, key, value.into(), options)
     }
 
+    /// Replaces the key's content by one value. This is the general path of `set`, for any key and any options.
     fn set_blob(&mut self, scope: Scope, key: &[u8], value: Blob, options: &WriteOptions) -> Result<Version, KvError> {
-        let set = |content: &mut Content, pen: &mut Pen<'_>, stamp, sign: Sign<'_>| {
+        let replace_content = |content: &mut Content, pen: &mut Pen<'_>, stamp, sign: SignFn<'_>| {
             content.reset(pen);
             content.register().set(pen, stamp, sign(value));
         };
-        self.write(scope, key, options, set).map(|(version, ())| version)
+        let (version, ()) = self.write(scope, key, options, replace_content)?;
+        Ok(version)
     }
 
-    /// The fast path for the usual write: this node has set the key last, in this life. Looks only at what it changes.
-    fn set_again(&mut self, key: &Key, value: &[u8], options: &WriteOptions) -> Option<Version> {
+    /// The fast path of `set`: overwrites a plain value that this node wrote in its current run, without copying the
+    /// item. Returns `None`, and changes nothing, if the write needs the general path.
+    fn try_overwrite_in_place(&mut self, key: &Key, value: &[u8], options: &WriteOptions) -> Option<Version> {
         let state = &mut *self.state;
-        let is_signed = state.own.are_signed() && matches!(key.scope(), Scope::Own(_));
-        if *options != WriteOptions::default() || is_signed {
+        let needs_signature = state.own.are_signed() && matches!(key.scope(), Scope::Own(_));
+        if *options != WriteOptions::default() || needs_signature {
             return None;
         }
-        let writer = state.writer(*self.cx.me);
-        let before = state.counter(writer);
-        let version = Version::new(writer, before.checked_add(1)?);
-        let slot = state.store.last_set_by(key, writer)?;
+
+        let writer = state.writer_identity(*self.cx.me);
+        let previous_counter = state.last_counter(writer);
+        let version = Version::new(writer, previous_counter.checked_add(1)?);
+        let slot = state.store.slot_if_last_set_by(key, writer)?;
+
         let stamp = state.clock.stamp(self.cx.unix_ms());
         state.store.set_again(slot, version.counter, stamp, value);
-        state.tell(&mut self.cx, key, version, true, true);
-        state.wrote(&mut self.cx, before, version);
+        state.emit_key_event(&mut self.cx, key, version, Visibility { before: true, after: true });
+        state.on_local_write(&mut self.cx, previous_counter, version);
         Some(version)
     }
 
-    /// Deletes a key that this node sees. Concurrent writes by other members stay. It may also be an own key of a member
-    /// that has left or is forgotten. That takes no write: the result is the removed version, and cannot be awaited.
+    /// Deletes a key that has a value on this node. Concurrent writes by other members survive the deletion.
+    ///
+    /// Any member may delete an own key whose owner has left the cluster or is no longer known. Such a deletion is not
+    /// a new write: it returns the version that it removed, and its acknowledgements cannot be awaited.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -157,33 +179,43 @@ impl<'a, P: Peer> KvMut<'a, P> {
     /// See [`KvError`].
     pub fn delete_with(&mut self, scope: Scope, key: &[u8], options: &WriteOptions) -> Result<Version, KvError> {
         let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
-        let is_abandoned =
-            is_visible && matches!(scope, Scope::Own(owner) if owner != self.cx.me.id && self.is_gone(owner));
+        let is_abandoned = is_visible
+            && matches!(scope, Scope::Own(owner) if owner != self.cx.me.id && self.has_left_or_is_unknown(owner));
+        // Any member may delete a key whose owner is gone, so such a key is checked like a shared one.
         self.check_key(if is_abandoned { Scope::Shared } else { scope }, key)?;
+
         if !is_visible {
-            self.check_expected(&Item::default(), options)?;
+            Self::check_precondition(&Item::default(), options)?;
             return Err(KvError::NotFound);
         }
         if is_abandoned {
-            return self.remove_abandoned(&Key::new(scope, key), options);
+            return self.remove_abandoned_key(&Key::new(scope, key), options);
         }
-        let options = WriteOptions { expires: None, ..*options };
-        self.write(scope, key, &options, |content, pen, _, _| content.reset(pen)).map(|(version, ())| version)
-    }
 
-    /// Removes a key without a write, because an own key holds only writes of its owner. Those stay in the context, so
-    /// the next comparison removes the key at the other members, as after an expiry.
-    fn remove_abandoned(&mut self, key: &Key, options: &WriteOptions) -> Result<Version, KvError> {
-        let item = self.state.store.open(key).unwrap_or_default();
-        self.check_expected(&item, options)?;
-        let version = item.heads().last().map(Version::from).ok_or(KvError::NotFound)?;
-        self.state.tell(&mut self.cx, key, version, true, false);
-        self.state.put(&self.cx, key, Item::default());
+        let options = WriteOptions { expires: None, ..*options };
+        let (version, ()) = self.write(scope, key, &options, |content, pen, _, _| content.reset(pen))?;
         Ok(version)
     }
 
-    /// Changes what a key holds: counts, adds to a set, writes into a map. `change` gets the current content, which is
-    /// empty for a new key, and a pen to write with. Concurrent changes by other members are merged with this one.
+    /// Removes an own key whose owner is gone. Only the owner may write the key, so this node cannot store a tombstone.
+    ///
+    /// The key's writes stay marked as seen, and a write that is seen but not stored counts as deleted. So the other
+    /// members remove the key when they next compare their keys with this node's.
+    fn remove_abandoned_key(&mut self, key: &Key, options: &WriteOptions) -> Result<Version, KvError> {
+        let item = self.state.store.open(key).unwrap_or_default();
+        Self::check_precondition(&item, options)?;
+        let version = item.heads().last().map(Version::from).ok_or(KvError::NotFound)?;
+
+        self.state.emit_key_event(&mut self.cx, key, version, Visibility { before: true, after: false });
+        self.state.store_item(&self.cx, key, Item::default());
+        Ok(version)
+    }
+
+    /// Changes a key's content in place, for example to increment a counter, add to a set or write into a map.
+    /// Concurrent changes by other members are merged with this one.
+    ///
+    /// `change` gets the current content, which is empty for a new key. It also gets a [`Pen`], which gives each
+    /// modification its version.
     ///
     /// ```
     /// # use gossip_core::{Config, Identity, Instant, Node, NodeId, kv::Scope};
@@ -205,7 +237,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.update_with(scope, key, &WriteOptions::default(), change)
     }
 
-    /// Changes what a key holds like [`Self::update`], with options.
+    /// Changes a key's content like [`Self::update`], with options.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -217,12 +249,12 @@ impl<'a, P: Peer> KvMut<'a, P> {
         change: impl FnOnce(&mut Content, &mut Pen<'_>) -> R,
     ) -> Result<(Version, R), KvError> {
         self.check(scope, key, 0)?;
-        self.check_kind(scope)?;
+        self.check_update_allowed(scope)?;
         self.write(scope, key, options, |content, pen, _, _| change(content, pen))
     }
 
-    /// Checks whether [`Self::update`] would take a change after `ahead` other versions of this node. Returns how many
-    /// versions the change would use. Nothing is written.
+    /// Checks whether [`Self::update`] would accept a change, without writing it. `ahead` is the number of versions that
+    /// this node will use for other writes first. Returns the number of versions that the change would use.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -234,53 +266,59 @@ impl<'a, P: Peer> KvMut<'a, P> {
         change: impl FnOnce(&mut Content, &mut Pen<'_>),
     ) -> Result<u64, KvError> {
         self.check(scope, key, 0)?;
-        self.check_kind(scope)?;
-        let change = |content: &mut Content, pen: &mut Pen<'_>, _, _: Sign<'_>| change(content, pen);
-        let draft = self.draft(&Key::new(scope, key), ahead, &WriteOptions::default(), change)?;
-        Ok(draft.version.counter - draft.before)
+        self.check_update_allowed(scope)?;
+
+        let change = |content: &mut Content, pen: &mut Pen<'_>, _, _: SignFn<'_>| change(content, pen);
+        let prepared = self.prepare_write(&Key::new(scope, key), ahead, &WriteOptions::default(), change)?;
+        Ok(prepared.version.counter - prepared.previous_counter)
     }
 
-    /// Returns a stamp for a register in a map, later than all seen within `kv.max_clock_drift`: see [`Self::update`].
+    /// Returns a new timestamp, for setting a register inside a map with [`Self::update`]. It is later than every
+    /// timestamp that this node has seen, except those more than `kv.max_clock_drift` ahead of its clock.
     pub fn stamp(&mut self) -> Stamp {
         self.state.clock.stamp(self.cx.unix_ms())
     }
 
-    /// Sets or deletes several keys of this node, all or none, and returns the last version. The writes are sent
+    /// Sets or deletes several own keys of this node, all or none, and returns the last version. The writes are sent
     /// together, but another member may see some of them before the others. Deletions of missing keys are skipped.
     ///
     /// # Errors
     /// The errors of [`Self::set`] for any of the keys, and [`KvError::NotFound`] if there was nothing to write.
     pub fn transact(&mut self, writes: &[(&[u8], Option<&[u8]>)]) -> Result<Version, KvError> {
-        let own = Scope::Own(self.cx.me.id);
-        let mut new = 0;
+        let scope = Scope::Own(self.cx.me.id);
+
+        // Validate all writes before the first one is made.
+        let mut new_keys = 0;
         for (key, value) in writes {
-            self.check(own, key, value.map_or(0, <[u8]>::len))?;
-            new += usize::from(!self.state.store.contains(&Key::new(own, key)));
+            self.check(scope, key, value.map_or(0, <[u8]>::len))?;
+            new_keys += usize::from(!self.state.store.contains(&Key::new(scope, key)));
         }
-        let max = self.cx.config.kv.max_entries;
-        if self.state.store.len() + new > max {
-            return Err(KvError::Full { max });
+        let max_entries = self.cx.config.kv.max_entries;
+        if self.state.store.len() + new_keys > max_entries {
+            return Err(KvError::Full { max: max_entries });
         }
-        let mut last = Err(KvError::NotFound);
+
+        let mut last_version = None;
         for (key, value) in writes {
-            match (value, self.state.store.get(&Key::new(own, key)).is_some_and(Held::is_visible)) {
-                (Some(value), _) => last = Ok(self.set(own, key, value)?),
-                (None, true) => last = Ok(self.delete(own, key)?),
-                (None, false) => (),
+            let is_visible = self.state.store.get(&Key::new(scope, key)).is_some_and(Held::is_visible);
+            match value {
+                Some(value) => last_version = Some(self.set(scope, key, value)?),
+                None if is_visible => last_version = Some(self.delete(scope, key)?),
+                None => (),
             }
         }
-        last
+        last_version.ok_or(KvError::NotFound)
     }
 
     /// Registers the function with which [`Kv::merged`](super::Kv::merged) combines the values of keys that begin with
     /// `prefix`. It replaces the function that was registered for the same prefix. Nothing is written.
     pub fn merge_with(&mut self, prefix: &[u8], merge: Merge) {
-        self.state.merges.retain(|(known, _)| known != prefix);
-        self.state.merges.push((prefix.to_vec(), merge));
+        self.state.merge_functions.retain(|(registered_prefix, _)| registered_prefix != prefix);
+        self.state.merge_functions.push((prefix.to_vec(), merge));
     }
 
-    /// Checks whether [`KvMut::set`] would take a value of `len` bytes. It may still refuse the value if the store is
-    /// full or knows too many writers, or if too much remains of the content that the value replaces.
+    /// Checks whether [`KvMut::set`] would accept this key with a value of `len` bytes. The write may still fail if
+    /// the store is full, if it knows too many writers, or if the key's content is too large after the write.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -289,134 +327,181 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if matches!(scope, Scope::Shared) && key.first() == Some(&b'@') {
             return Err(KvError::ReservedKey);
         }
-        let max = self.cx.config.kv.max_value;
-        if len > max { Err(KvError::TooLarge { max }) } else { Ok(()) }
-    }
-
-    pub(super) fn check_running(&self) -> Result<(), KvError> {
-        match () {
-            () if !self.cx.config.kv.enabled => Err(KvError::Disabled),
-            () if !self.membership.takes_commands() => Err(KvError::Leaving),
-            () => Ok(()),
+        let max_value = self.cx.config.kv.max_value;
+        if len > max_value {
+            return Err(KvError::TooLarge { max: max_value });
         }
+        Ok(())
     }
 
+    /// Fails if the key-value store is disabled, or if this node is leaving the cluster.
+    pub(super) fn check_running(&self) -> Result<(), KvError> {
+        if !self.cx.config.kv.enabled {
+            return Err(KvError::Disabled);
+        }
+        if !self.membership.takes_commands() {
+            return Err(KvError::Leaving);
+        }
+        Ok(())
+    }
+
+    /// Checks that the store is running, that the key is not too long, and that no other member owns it.
     fn check_key(&self, scope: Scope, key: &[u8]) -> Result<(), KvError> {
         self.check_running()?;
-        match scope {
-            _ if key.len() > MAX_KEY => Err(KvError::InvalidKey),
-            Scope::Own(owner) if owner != self.cx.me.id => Err(KvError::NotOwner),
-            _ => Ok(()),
+        if key.len() > MAX_KEY {
+            return Err(KvError::InvalidKey);
         }
+        if matches!(scope, Scope::Own(owner) if owner != self.cx.me.id) {
+            return Err(KvError::NotOwner);
+        }
+        Ok(())
     }
 
-    fn is_gone(&self, member: crate::NodeId) -> bool {
-        self.cx.table.find(member).is_none_or(|row| self.cx.table.row(row).status == crate::Status::Left)
+    fn has_left_or_is_unknown(&self, member: crate::NodeId) -> bool {
+        self.cx.table.find(member).is_none_or(|index| self.cx.table.row(index).status == crate::Status::Left)
     }
 
-    /// Only plain values can be signed.
-    fn check_kind(&self, scope: Scope) -> Result<(), KvError> {
-        let is_own = matches!(scope, Scope::Own(_));
-        if is_own && self.state.own.are_signed() { Err(KvError::OnlyPlain) } else { Ok(()) }
+    /// Refuses an `update` of an own key while own keys are signed. Only a plain value can carry a signature: a
+    /// counter, a set or a map cannot.
+    fn check_update_allowed(&self, scope: Scope) -> Result<(), KvError> {
+        if matches!(scope, Scope::Own(_)) && self.state.own.are_signed() {
+            return Err(KvError::OnlyPlain);
+        }
+        Ok(())
     }
 
-    fn check_expected(&self, known: &Item, options: &WriteOptions) -> Result<(), KvError> {
-        let found = known.heads().last().filter(|_| known.is_visible()).map(Version::from);
-        let holds = match options.expect {
+    /// Checks that the key's current item is in the state that `options.expect` requires.
+    fn check_precondition(current: &Item, options: &WriteOptions) -> Result<(), KvError> {
+        let current_version = current.heads().last().filter(|_| current.is_visible()).map(Version::from);
+        let is_met = match options.expect {
             None => true,
-            Some(Expect::Absent) => found.is_none(),
-            Some(Expect::Version(version)) => found == Some(version) && known.heads().len() == 1,
+            Some(Expect::Absent) => current_version.is_none(),
+            Some(Expect::Version(expected)) => current_version == Some(expected) && current.heads().len() == 1,
         };
-        if holds { Ok(()) } else { Err(KvError::Changed { found }) }
+        if is_met { Ok(()) } else { Err(KvError::Changed { found: current_version }) }
     }
 
+    /// Applies `change` to the key's content, stores the result, and schedules it for the other members.
     fn write<R>(
         &mut self,
         scope: Scope,
         key: &[u8],
         options: &WriteOptions,
-        change: impl FnOnce(&mut Content, &mut Pen<'_>, Stamp, Sign<'_>) -> R,
+        change: impl FnOnce(&mut Content, &mut Pen<'_>, Stamp, SignFn<'_>) -> R,
     ) -> Result<(Version, R), KvError> {
         let key = Key::new(scope, key);
-        let draft = self.draft(&key, 0, options, change)?;
-        #[cfg(feature = "broadcast")]
-        let large = draft.large;
-        let Draft { mut item, me, before, version, was, result, .. } = draft;
+        let prepared = self.prepare_write(&key, 0, options, change)?;
+        let PreparedWrite { mut item, previous_counter, version, .. } = prepared;
         item.expires = options.expires.map(|ttl| self.cx.now + ttl);
-        *self.cx.me = me;
+
+        // If the write has raised this node's generation, the membership protocol must adopt the new one.
+        *self.cx.me = prepared.local_identity;
         self.membership.settle(&mut self.cx, None);
-        self.state.tell(&mut self.cx, &key, version, was, item.is_visible());
+
+        let visibility = Visibility { before: prepared.was_visible, after: item.is_visible() };
+        self.state.emit_key_event(&mut self.cx, &key, version, visibility);
         #[cfg(feature = "broadcast")]
-        if let Some(large) = large {
-            self.state.note_change(&self.cx, &key, before, &large, &item);
+        if let Some(previous_item) = prepared.previous_large_item {
+            self.state.track_large_change(&self.cx, &key, previous_counter, &previous_item, &item);
         }
-        self.state.put(&self.cx, &key, item);
-        self.state.wrote(&mut self.cx, before, version);
-        Ok((version, result))
+
+        self.state.store_item(&self.cx, &key, item);
+        self.state.on_local_write(&mut self.cx, previous_counter, version);
+        Ok((version, prepared.change_result))
     }
 
-    /// Returns the result of a write that comes after `ahead` others of this node. Nothing is stored yet.
-    fn draft<R>(
+    /// Applies `change` to a copy of the key's item, and gives the write its version. Nothing is stored.
+    ///
+    /// `reserved_versions` is the number of versions to leave for writes that come before this one.
+    fn prepare_write<R>(
         &mut self,
         key: &Key,
-        ahead: u64,
+        reserved_versions: u64,
         options: &WriteOptions,
-        change: impl FnOnce(&mut Content, &mut Pen<'_>, Stamp, Sign<'_>) -> R,
-    ) -> Result<Draft<R>, KvError> {
-        let state = &mut *self.state;
-        let known = state.store.open(key);
-        let max = self.cx.config.kv.max_entries;
-        if known.is_none() && state.store.len() >= max {
-            return Err(KvError::Full { max });
-        }
-        let mut item = known.unwrap_or_default();
-        self.check_expected(&item, options)?;
+        change: impl FnOnce(&mut Content, &mut Pen<'_>, Stamp, SignFn<'_>) -> R,
+    ) -> Result<PreparedWrite<R>, KvError> {
+        let mut item = self.copy_item_for_write(key)?;
+        Self::check_precondition(&item, options)?;
+        // Drop the history that is no longer needed because every member has seen it.
         item.prune(|dot| self.state.stability.is_stable(dot));
-        let mut me = *self.cx.me;
-        if let (Scope::Own(_), Some(last)) = (key.scope(), item.heads().last()) {
-            // The last writer had a higher generation, because its clock was ahead. An owned key shows its highest
-            // version, so this write needs a generation above that.
-            if last.writer.generation > self.state.writer(me).generation {
-                me.generation = generation_of(last.writer.generation).saturating_add(1);
-            }
-        }
+
+        let was_visible = item.is_visible();
         #[cfg(feature = "broadcast")]
-        let large = (item.size() >= super::sending::pending::LARGE).then(|| item.clone());
+        let previous_large_item = (item.size() >= MIN_LARGE_ITEM_SIZE).then(|| item.clone());
+
+        // Choose the timestamp, the writer and the counter of the write.
+        let local_identity = self.identity_for_write(key, &item);
         let stamp = self.state.clock.stamp(self.cx.unix_ms());
-        let writer = self.state.writer(me);
-        let (before, was) = (self.state.counter(writer).saturating_add(ahead), item.is_visible());
-        let max = first_writes(self.cx.config);
-        if !self.state.context.has_place(max, writer) {
-            return Err(KvError::TooManyWriters { max });
+        let writer = self.state.writer_identity(local_identity);
+        let previous_counter = self.state.last_counter(writer).saturating_add(reserved_versions);
+        let max_writers = max_writers_for_local_write(self.cx.config);
+        if !self.state.context.has_room_for_writer(max_writers, writer) {
+            return Err(KvError::TooManyWriters { max: max_writers });
         }
-        let dot = Dot::new(writer, before.saturating_add(1));
-        let (own, hashes) = (&self.state.own, self.cx.hashes);
-        let sign = |value| own.sign(hashes, key, &dot, value);
-        let written = item.write(writer, before, |content, pen| change(content, pen, stamp, &sign));
-        let (result, counter) = written.ok_or(KvError::Exhausted)?;
-        self.check_item(&item)?;
-        Ok(Draft {
+
+        let first_dot = Dot::new(writer, previous_counter.saturating_add(1));
+        let sign = |value| self.state.own.sign(self.cx.hashes, key, &first_dot, value);
+        let (change_result, last_counter) = item
+            .write(writer, previous_counter, |content, pen| change(content, pen, stamp, &sign))
+            .ok_or(KvError::Exhausted)?;
+        self.check_item_limits(&item)?;
+
+        Ok(PreparedWrite {
             item,
-            me,
-            before,
-            version: Version::new(writer, counter),
-            was,
+            local_identity,
+            previous_counter,
+            version: Version::new(writer, last_counter),
+            was_visible,
             #[cfg(feature = "broadcast")]
-            large,
-            result,
+            previous_large_item,
+            change_result,
         })
     }
 
-    /// Checks whether the item is small and flat enough to be sent.
-    fn check_item(&self, item: &Item) -> Result<(), KvError> {
+    /// Returns a copy of the key's item, or an empty item for a new key. Fails if the store has no room for a new key.
+    fn copy_item_for_write(&self, key: &Key) -> Result<Item, KvError> {
+        let max_entries = self.cx.config.kv.max_entries;
+        match self.state.store.open(key) {
+            Some(item) => Ok(item),
+            None if self.state.store.len() >= max_entries => Err(KvError::Full { max: max_entries }),
+            None => Ok(Item::default()),
+        }
+    }
+
+    /// Returns the identity under which this node must write the key. Usually that is its current identity.
+    ///
+    /// Readers of an own key see the write with the highest version. An earlier run of this member may have had a
+    /// higher generation, because its clock was ahead. The new write then needs a generation above that one.
+    fn identity_for_write(&self, key: &Key, item: &Item) -> Identity {
+        let mut identity = *self.cx.me;
+        let (Scope::Own(_), Some(latest_write)) = (key.scope(), item.heads().last()) else { return identity };
+        if latest_write.writer.generation > self.state.writer_identity(identity).generation {
+            identity.generation = generation_of(latest_write.writer.generation).saturating_add(1);
+        }
+        identity
+    }
+
+    /// Checks that the item's content is neither nested too deeply nor larger than `kv.max_value`.
+    fn check_item_limits(&self, item: &Item) -> Result<(), KvError> {
         if item.content().is_too_deep() {
             return Err(KvError::TooDeep);
         }
+
         let len = match item.content().as_register() {
-            Some(register) => register.values().map(|(_, _, value)| own::split(value).0.len()).max().unwrap_or(0),
+            // The limit applies to each concurrent value by itself, without its signature.
+            Some(register) => register.values().map(|(_, _, value)| unsigned_len(value)).max().unwrap_or(0),
             None => item.content().size(),
         };
-        let max = self.cx.config.kv.max_value;
-        if len > max && !item.is_deletion() { Err(KvError::TooLarge { max }) } else { Ok(()) }
+        let max_value = self.cx.config.kv.max_value;
+        if len > max_value && !item.is_deletion() {
+            return Err(KvError::TooLarge { max: max_value });
+        }
+        Ok(())
     }
+}
+
+/// Returns the length of a value in bytes, without the signature that may follow it.
+fn unsigned_len(value: &[u8]) -> usize {
+    let (unsigned_value, _signature) = own::split(value);
+    unsigned_value.len()
 }

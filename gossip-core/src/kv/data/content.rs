@@ -22,7 +22,7 @@ pub type Content = gossip_crdt::Content<Identity, Blob>;
 pub struct Blob(Storage);
 
 /// Length from which a value is shared instead of copied. A shorter one might hold a much larger buffer.
-pub(in crate::kv) const LONG: usize = 1024;
+pub(in crate::kv) const MIN_ZERO_COPY_LEN: usize = 1024;
 
 #[derive(Clone)]
 enum Storage {
@@ -42,7 +42,7 @@ impl From<&[u8]> for Blob {
 /// Shares a long value, and copies a short one.
 impl From<Bytes> for Blob {
     fn from(bytes: Bytes) -> Self {
-        if bytes.len() < LONG { Self::from(&*bytes) } else { Self(Storage::Shared(Arc::new(bytes))) }
+        if bytes.len() < MIN_ZERO_COPY_LEN { Self::from(&*bytes) } else { Self(Storage::Shared(Arc::new(bytes))) }
     }
 }
 

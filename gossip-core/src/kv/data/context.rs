@@ -17,11 +17,11 @@ const RUN_BYTES: usize = 2;
 /// Maximum number of writers in the context. Every member may write for the first time before it hears that others did,
 /// so this limit leaves room for one more writer per member than the limit for local writes.
 pub(crate) fn max_writers(config: &Config) -> usize {
-    first_writes(config).saturating_add(config.membership.max_members)
+    max_writers_for_local_write(config).saturating_add(config.membership.max_members)
 }
 
 /// Number of known writers at which this node may not become another one.
-pub(crate) fn first_writes(config: &Config) -> usize {
+pub(crate) fn max_writers_for_local_write(config: &Config) -> usize {
     config.kv.max_writers.saturating_add(config.membership.max_members)
 }
 
@@ -71,7 +71,7 @@ impl Context {
     }
 
     /// Whether the writer is known, or there is room for another one.
-    pub(crate) fn has_place(&self, max_writers: usize, writer: Identity) -> bool {
+    pub(crate) fn has_room_for_writer(&self, max_writers: usize, writer: Identity) -> bool {
         self.dots.writers() < max_writers || !self.runs(writer).is_empty()
     }
 

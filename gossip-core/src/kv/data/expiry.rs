@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::item::Item;
+use super::join::Visibility;
 use crate::kv::{KvState, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -13,11 +14,12 @@ impl<P: Peer> KvState<P> {
         while let Some(key) = self.store.expired(cx.now) {
             let before = self.store.open(&key).unwrap_or_default();
             if let Some(head) = before.heads().last() {
-                self.tell(cx, &key, Version::from(head), before.is_visible(), false);
+                let visibility = Visibility { before: before.is_visible(), after: false };
+                self.emit_key_event(cx, &key, Version::from(head), visibility);
             }
             // The writes stay in the context, and there is no value: every member treats that as gone.
-            self.put(cx, &key, Item::default());
-            if self.dated.remove(&key) {
+            self.store_item(cx, &key, Item::default());
+            if self.wall_clock_expiries.remove(&key) {
                 // But one member's date deletes nothing of others. If it was wrong, their writes arrive again.
                 for dot in before.dots().iter().filter(|dot| dot.writer.id != cx.me.id) {
                     self.context.forget(cx.hashes, dot);
@@ -25,7 +27,7 @@ impl<P: Peer> KvState<P> {
             }
         }
         if !self.store.has_expiring() {
-            self.dated = Default::default();
+            self.wall_clock_expiries = Default::default();
         }
     }
 
@@ -34,7 +36,7 @@ impl<P: Peer> KvState<P> {
         for key in self.store.expiring_keys() {
             let Some(mut item) = self.store.open(&key) else { continue };
             item.expires = item.expires.map(|at| cx.now + at.since(cx.now).saturating_sub(time));
-            self.put(cx, &key, item);
+            self.store_item(cx, &key, item);
         }
         self.expire(cx);
     }
@@ -42,7 +44,7 @@ impl<P: Peer> KvState<P> {
     /// Counts the time for which the node was off. Only the date tells it, and that may be wrong.
     pub(in crate::kv) fn count_absence(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
         if !time.is_zero() {
-            self.dated.extend(self.store.expiring_keys());
+            self.wall_clock_expiries.extend(self.store.expiring_keys());
             self.count_sleep(cx, time);
         }
     }

@@ -1,4 +1,7 @@
-//! All that is known of a key, and how it is kept in memory.
+//! An *item* is all that a member knows of one key: its content, the writes that made it, and its expiry time.
+//!
+//! The store keeps an item as a [`Held`], which is compact in the common case of one plain value. A *dot* names one write
+//! by its writer and counter. The *heads* of an item are its latest writes: several only after concurrent writes.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -8,7 +11,7 @@ use bytes::Bytes;
 use gossip_collections::SmallVec;
 use gossip_crdt::{Dot, Stamp};
 
-use super::content::{Blob, LONG, winner};
+use super::content::{Blob, MIN_ZERO_COPY_LEN, winner};
 use crate::identity::{Identity, NodeId};
 use crate::kv::own;
 use crate::time::Instant;
@@ -16,28 +19,30 @@ use crate::time::Instant;
 /// All that one replica knows of a key.
 pub(crate) type Item = gossip_crdt::Keyed<Identity, Blob, Instant>;
 
-/// Remaining lifetime in milliseconds.
+/// Returns the milliseconds from `now` until the expiry time, if there is one.
 pub(crate) fn expires_in(expires: Option<Instant>, now: Instant) -> Option<u64> {
     expires.map(|at| u64::try_from(at.since(now).as_millis()).unwrap_or(u64::MAX - 1))
 }
 
-/// Whether one member made all writes that an item shows.
+/// Whether the member `id` made all writes that the item holds.
 pub(crate) fn is_of(item: &Item, id: NodeId) -> bool {
     item.dots().iter().all(|dot| dot.writer.id == id)
 }
 
-/// An item in memory. The plain form holds a register that was written once, in a quarter of the space.
+/// An item as the store keeps it. `Plain` holds one value from one write without an expiry time, in a quarter of the
+/// space. `Rich` holds any other item.
 #[derive(Debug)]
 pub(crate) enum Held {
     Plain { writer: Arc<Identity>, counter: u64, stamp: Stamp, value: Value },
     Rich(Box<Item>),
 }
 
-/// The value of a plain item.
+/// The bytes of a [`Held::Plain`] item.
 #[derive(Debug)]
 pub(crate) enum Value {
-    /// Copied when the item is opened, which saves the counters of a blob.
+    /// A short value. It is copied for each reader, which saves the memory for reference counts.
     Short(Box<[u8]>),
+    /// A long value. Readers share it without copying.
     Long(Box<Blob>),
 }
 
@@ -45,14 +50,18 @@ const _: () = assert!(size_of::<Value>() == size_of::<Box<[u8]>>());
 
 impl Value {
     fn new(blob: &Blob) -> Self {
-        if blob.len() < LONG { Self::Short(Box::from(&**blob)) } else { Self::Long(Box::new(blob.clone())) }
+        if blob.len() < MIN_ZERO_COPY_LEN {
+            Self::Short(Box::from(&**blob))
+        } else {
+            Self::Long(Box::new(blob.clone()))
+        }
     }
 
     /// Replaces the value, in place if possible.
     pub(crate) fn set(&mut self, value: &[u8]) {
         match self {
             Self::Short(held) if held.len() == value.len() => held.copy_from_slice(value),
-            _ if value.len() < LONG => *self = Self::Short(value.into()),
+            _ if value.len() < MIN_ZERO_COPY_LEN => *self = Self::Short(value.into()),
             _ => *self = Self::Long(Box::new(value.into())),
         }
     }
@@ -77,15 +86,17 @@ impl Deref for Value {
 }
 
 impl Held {
-    pub(crate) fn new(item: Item, name: impl FnOnce(Identity) -> Arc<Identity>) -> Self {
+    /// Converts an item to its stored form. `intern_writer` returns the shared copy of a writer's identity.
+    pub(crate) fn new(item: Item, intern_writer: impl FnOnce(Identity) -> Arc<Identity>) -> Self {
         match item.as_plain() {
             Some((dot, Some((stamp, value)))) if item.expires.is_none() => {
-                Self::Plain { writer: name(dot.writer), counter: dot.counter, stamp, value: Value::new(value) }
+                Self::Plain { writer: intern_writer(dot.writer), counter: dot.counter, stamp, value: Value::new(value) }
             }
             _ => Self::Rich(Box::new(item)),
         }
     }
 
+    /// Returns a copy of the item in its full form, which can be changed or merged.
     pub(crate) fn open(&self) -> Item {
         match self {
             Self::Plain { writer, counter, stamp, value } => {
@@ -102,7 +113,7 @@ impl Held {
         }
     }
 
-    /// Returns the writes that the item shows.
+    /// Returns the item's latest writes, and all earlier ones that still contribute to its content.
     pub(crate) fn dots(&self) -> SmallVec<[Dot<Identity>; 2]> {
         match self {
             Self::Plain { .. } => self.heads(),
@@ -117,7 +128,7 @@ impl Held {
         }
     }
 
-    /// Returns the value of [`Self::value`] without copying a long one.
+    /// Returns the same value as [`Self::value`], as owned bytes. A long value is not copied.
     pub(crate) fn bytes(&self, own: bool) -> Option<Bytes> {
         let blob = match self {
             Self::Plain { value, .. } => value.to_blob(),
@@ -127,7 +138,8 @@ impl Held {
         Some(Bytes::from(blob).slice(..len))
     }
 
-    /// Returns the register's value that readers see, and the write that set it. `own` says that the key has an owner.
+    /// Returns the value that readers see, and the write that set it. `None` if the key holds no plain value. `own`
+    /// says that the key has an owner, so that its value may end with a signature, which is removed.
     pub(crate) fn value(&self, own: bool) -> Option<(Dot<Identity>, &[u8])> {
         match self {
             Self::Plain { writer, counter, value, .. } => Some((Dot::new(**writer, *counter), own::seen(own, value))),

@@ -1,4 +1,13 @@
-//! Merges what other members and snapshots know of keys, and reports the changes to the application.
+//! Merges another member's state of a key into the local store, and emits an event if the key changes.
+//!
+//! The merge is the *join* of a CRDT: it gives the same result in any order, and repeating it changes nothing.
+//!
+//! - An *item* is all that one member knows of one key: its content, and the writes that made it.
+//! - A *dot* names one write by its writer and a counter. A writer is one run of a member.
+//! - The *heads* of an item are its latest writes. There are several only after concurrent writes.
+//! - The *context* is the set of all dots that this node has seen. A write that is in the context but not in the store
+//!   was overwritten or deleted, so a join does not bring it back.
+//! - A write is *stable* when every member is known to have seen it.
 
 use core::time::Duration;
 
@@ -10,132 +19,190 @@ use super::key::Key;
 use crate::config::Safeguard;
 use crate::event::Event;
 use crate::identity::Identity;
-use crate::kv::{KvEvent, KvState, MAX_ITEM, Version};
+use crate::kv::{KvEvent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::peer::Peer;
 use crate::protocol::Cx;
 
 /// Minimum time between two `ClockSkew` events.
-const SKEW_PERIOD: Duration = Duration::from_secs(60);
+const SKEW_EVENT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Maximum number of bytes for a dot and a total beside it.
-const DOT: usize = 64;
+/// Bytes that each write may add to an item besides its value: its dot, and its total if the key is a counter.
+const MAX_OVERHEAD_PER_WRITE: usize = 64;
 
-/// The result of merging what another member knows of a key.
+/// The result of merging another member's state of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::kv) enum Joined {
+pub(in crate::kv) enum JoinOutcome {
+    /// The local item has changed.
     Changed,
-    Known,
-    /// There was no room for it.
-    Full,
+    /// The other member's item had nothing that this node needs to store.
+    Unchanged,
+    /// The item was not stored, because it exceeds a limit or its owner's signature could not be verified.
+    Rejected,
+}
+
+/// Whether a key had a value that readers can see, before a change and after it.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) struct Visibility {
+    pub(in crate::kv) before: bool,
+    pub(in crate::kv) after: bool,
 }
 
 impl<P: Peer> KvState<P> {
-    /// Merges what another member knows of a key, if there is room for it.
-    pub(in crate::kv) fn take(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
-        if !self.is_by_owner(cx, key, other) || !self.has_room(cx, key, other) {
-            return Joined::Full;
+    /// Merges an item that came from another member, after checking its signatures and the limits of the store.
+    pub(in crate::kv) fn join_remote(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
+        if !self.is_by_owner(cx, key, incoming) || !self.has_room_for_item(cx, key, incoming) {
+            return JoinOutcome::Rejected;
         }
-        let joined = self.join(cx, key, other);
-        cx.stats.kv_dropped += u64::from(joined == Joined::Full);
-        joined
+
+        let outcome = self.join(cx, key, incoming);
+        if outcome == JoinOutcome::Rejected {
+            cx.stats.kv_dropped += 1;
+        }
+        outcome
     }
 
-    /// Merges what another member or a snapshot knows of a key, and reports the change to the application.
+    /// Merges an item from another member or from a snapshot into the local one. Emits an event if the key changes.
     #[inline(never)]
-    pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, other: &Item) -> Joined {
-        let before = self.store.open(key);
-        let known = before.is_some();
-        let mut before = before.unwrap_or_default();
-        self.own.keep_deleted(cx.me.id, key, &mut before, other);
-        for stamp in other.stamps() {
-            self.observe(cx, stamp);
+    pub(in crate::kv) fn join(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
+        let stored = self.store.open(key);
+        let was_stored = stored.is_some();
+        let mut before = stored.unwrap_or_default();
+        // If this node has deleted a signed key that it owns, writes of its earlier runs must not bring the key back.
+        self.own.keep_deleted(cx.me.id, key, &mut before, incoming);
+
+        for stamp in incoming.stamps() {
+            self.advance_clock(cx, stamp);
         }
-        // Writes that were already replaced here count as seen, even if they never arrived.
-        let shown = other.dots();
-        for dot in shown.iter().filter(|dot| before.covers(dot)) {
-            self.note(cx, dot);
+        // An incoming write that the local item has already superseded will not be stored, but it counts as seen.
+        for dot in incoming.dots().iter().filter(|dot| before.covers(dot)) {
+            self.mark_seen(cx, dot);
         }
+
         let mut after = before.clone();
-        // The new head is not stable yet. Without this step, a key would remember every generation that wrote it.
+        // An item drops its old writers only while all its heads are stable, and an incoming head is not stable yet.
+        // So prune before the join as well. Otherwise a busy key would remember every generation that ever wrote it.
         after.prune(|dot| self.stability.is_stable(dot));
-        let nothing = gossip_crdt::Context::new();
-        let covers = known || cx.config.keeps(Safeguard::Covering);
-        after.join(if covers { self.context.dots() } else { &nothing }, other);
+        // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
+        let uses_context = was_stored || cx.config.keeps(Safeguard::Covering);
+        let empty_context = gossip_crdt::Context::new();
+        after.join(if uses_context { self.context.dots() } else { &empty_context }, incoming);
         after.prune(|dot| self.stability.is_stable(dot));
+
         if is_too_large(&after, cx.config.kv.max_value) && after.size() > before.size() {
-            return Joined::Full;
+            return JoinOutcome::Rejected;
         }
         if after.heads().is_empty() {
-            // No head is left: a write that is not here replaced the last one. Only that write tells which of the
-            // remaining values are still live, so mark them as unseen. Those that are live arrive again with it.
-            after.dots().iter().for_each(|dot| self.context.forget(cx.hashes, dot));
+            // All heads were superseded by a write that has not arrived. Only that write tells which of the remaining
+            // values are still valid. So drop them and mark them as unseen: the valid ones will arrive again with it.
+            for dot in &after.dots() {
+                self.context.forget(cx.hashes, dot);
+            }
             after = Item::default();
         }
-        after.dots().iter().for_each(|dot| self.note(cx, dot));
+        for dot in &after.dots() {
+            self.mark_seen(cx, dot);
+        }
+
+        // If the join has changed a signed key that this node owns, the node will write its own value again.
         self.own.defend((cx.now, cx.me.id), key, &before, &after);
-        if after == before || !known && after.is_nothing() {
-            return Joined::Known;
+        if after == before || (!was_stored && after.is_nothing()) {
+            return JoinOutcome::Unchanged;
         }
-        let is_new = |head: &&Dot<Identity>| before.heads().binary_search(head).is_err();
-        let head = after.heads().iter().find(is_new).or(before.heads().last()).or(after.heads().last());
-        if let Some(head) = head.filter(|_| before.heads() != after.heads() || before.content() != after.content()) {
-            self.tell(cx, key, Version::from(head), before.is_visible(), after.is_visible());
-        }
-        self.put(cx, key, after);
-        Joined::Changed
+
+        self.emit_join_event(cx, key, &before, &after);
+        self.store_item(cx, key, after);
+        JoinOutcome::Changed
     }
 
-    pub(in crate::kv) fn put(&mut self, cx: &Cx<'_, P>, key: &Key, item: Item) {
+    /// Emits the event for a join that turned `before` into `after`, unless heads and content are both unchanged.
+    fn emit_join_event(&self, cx: &mut Cx<'_, P>, key: &Key, before: &Item, after: &Item) {
+        if before.heads() == after.heads() && before.content() == after.content() {
+            return;
+        }
+
+        // The event names the write that caused the change. If the join added no head, it names the key's last write.
+        let new_head = after.heads().iter().find(|head| before.heads().binary_search(head).is_err());
+        let Some(head) = new_head.or(before.heads().last()).or(after.heads().last()) else { return };
+        let visibility = Visibility { before: before.is_visible(), after: after.is_visible() };
+        self.emit_key_event(cx, key, Version::from(head), visibility);
+    }
+
+    /// Replaces the key's item. If the item is a deletion, its tombstone stays for at least `kv.tombstone_ttl`.
+    pub(in crate::kv) fn store_item(&mut self, cx: &Cx<'_, P>, key: &Key, item: Item) {
         self.store.put(key, item, cx.now + cx.config.kv.tombstone_ttl);
     }
 
-    pub(in crate::kv) fn note(&mut self, cx: &Cx<'_, P>, dot: &Dot<Identity>) {
+    /// Adds a write to the set of writes that this node has seen. The limit on the number of writers does not apply.
+    pub(in crate::kv) fn mark_seen(&mut self, cx: &Cx<'_, P>, dot: &Dot<Identity>) {
         if !self.context.contains(dot) {
             _ = self.context.add(cx.hashes, usize::MAX, dot.writer, dot.counter, dot.counter);
         }
     }
 
-    fn observe(&mut self, cx: &mut Cx<'_, P>, stamp: gossip_crdt::Stamp) {
+    /// Advances the hybrid logical clock to the timestamp of an incoming write, but no further than
+    /// `kv.max_clock_drift` ahead of the wall clock. A timestamp beyond that limit is reported as clock skew.
+    fn advance_clock(&mut self, cx: &mut Cx<'_, P>, stamp: gossip_crdt::Stamp) {
         let Err(skew) = self.clock.observe(cx.unix_ms(), stamp) else { return };
         cx.stats.kv_skewed += 1;
-        let told = self.skew_told.is_some_and(|at| cx.now < at + SKEW_PERIOD);
-        // Until the node is given the wall clock time, every stamp looks far ahead.
-        if !told && cx.wall.1 > 0 {
-            self.skew_told = Some(cx.now);
+
+        let was_reported_recently = self.skew_reported_at.is_some_and(|at| cx.now < at + SKEW_EVENT_INTERVAL);
+        // Until the driver has given this node the wall clock time, every timestamp looks far ahead.
+        let (_, last_unix_ms) = cx.wall;
+        if !was_reported_recently && last_unix_ms > 0 {
+            self.skew_reported_at = Some(cx.now);
             cx.events.push(Event::ClockSkew { ahead_ms: skew.ahead_ms });
         }
     }
 
-    pub(in crate::kv) fn tell(&self, cx: &mut Cx<'_, P>, key: &Key, version: Version, was: bool, is: bool) {
-        if was || is {
-            cx.events.push(Event::Kv(KvEvent { scope: key.scope(), key: key.name().into(), version, deleted: !is }));
+    /// Tells the application that a key has changed, unless the key had no value before the change and has none now.
+    pub(in crate::kv) fn emit_key_event(
+        &self,
+        cx: &mut Cx<'_, P>,
+        key: &Key,
+        version: Version,
+        visibility: Visibility,
+    ) {
+        if visibility.before || visibility.after {
+            let event = KvEvent { scope: key.scope(), key: key.name().into(), version, deleted: !visibility.after };
+            cx.events.push(Event::Kv(event));
         }
     }
 
-    /// Whether the context has room for the writes of an entry. Without that the entry must not be stored: once a later
-    /// deletion is forgotten, only the context keeps the entry from coming back.
-    fn has_room(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
-        let max = max_writers(cx.config);
-        if self.store.len() >= cx.config.kv.max_entries && !self.store.contains(key)
-            || item.dots().iter().any(|dot| !self.context.has_place(max, dot.writer))
-        {
+    /// Whether the store has room for the key, and the context for all writes of the item. Counts a refusal in the
+    /// statistics.
+    ///
+    /// An item must not be stored unless its writes fit into the context. If the key is deleted later and its tombstone
+    /// expires, only the context keeps those writes from coming back.
+    fn has_room_for_item(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
+        let max_writers = max_writers(cx.config);
+        let is_store_full = self.store.len() >= cx.config.kv.max_entries && !self.store.contains(key);
+        if is_store_full || item.dots().iter().any(|dot| !self.context.has_room_for_writer(max_writers, dot.writer)) {
             cx.stats.kv_dropped += 1;
             return false;
         }
-        let has_room = |dot: &Dot<Identity>| {
-            self.context.contains(dot) || self.context.has_room(max, dot.writer, dot.counter, dot.counter)
-        };
-        let has_room = item.dots().iter().all(has_room);
-        cx.stats.kv_postponed += u64::from(!has_room);
-        has_room
+
+        // The context also limits the gaps in a writer's counters. An item that exceeds this limit is only postponed:
+        // it fits when the missing writes have arrived.
+        let fits_context = item.dots().iter().all(|dot| {
+            self.context.contains(dot) || self.context.has_room(max_writers, dot.writer, dot.counter, dot.counter)
+        });
+        if !fits_context {
+            cx.stats.kv_postponed += 1;
+        }
+        fits_context
     }
 }
 
-/// Whether a key holds more than this member accepts. Concurrent values count one by one: if a member refused a key
-/// that others have accepted, the members would stay different for good.
+/// Whether a merged item is larger than this node accepts.
+///
+/// The limit grows with the number of concurrent writes. With a fixed limit, a member might refuse a write that others
+/// accepted in another order, and the members would never converge.
 fn is_too_large(item: &Item, max_value: usize) -> bool {
     match item.content().as_register() {
-        Some(register) => register.values().any(|(_, _, value)| value.len() > MAX_ITEM * max_value),
-        None => item.content().size() > item.dots().len().max(MAX_ITEM) * (max_value + DOT),
+        Some(register) => register.values().any(|(_, _, value)| value.len() > MAX_ITEM_SIZE_FACTOR * max_value),
+        None => {
+            let max_size = item.dots().len().max(MAX_ITEM_SIZE_FACTOR) * (max_value + MAX_OVERHEAD_PER_WRITE);
+            item.content().size() > max_size
+        }
     }
 }

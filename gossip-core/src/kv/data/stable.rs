@@ -82,13 +82,13 @@ impl Stability {
 
 impl<P: Peer> KvState<P> {
     /// Notes the current fingerprint before another member's report is compared with it.
-    pub(in crate::kv) fn note_summary(&mut self) {
+    pub(in crate::kv) fn record_fingerprint(&mut self) {
         let summary = self.fingerprint();
         self.stability.note(summary);
     }
 
     /// Checks how far all members have come. Those that left or were forgotten hold nothing up.
-    pub(in crate::kv) fn tend_stability(&mut self, cx: &Cx<'_, P>) {
+    pub(in crate::kv) fn update_stability(&mut self, cx: &Cx<'_, P>) {
         let (me, stability) = (cx.me.id, &mut self.stability);
         if cx.now < stability.tended + PERIOD {
             return;
@@ -112,10 +112,10 @@ impl<P: Peer> KvState<P> {
         }
     }
     /// Removes entries that have expired, and tombstones whose time is over and that all members have seen.
-    pub(in crate::kv) fn forget(&mut self, cx: &mut Cx<'_, P>) {
+    pub(in crate::kv) fn remove_expired(&mut self, cx: &mut Cx<'_, P>) {
         self.expire(cx);
         if self.store.next_tombstone().is_some_and(|at| at <= cx.now) {
-            self.tend_stability(cx);
+            self.update_stability(cx);
         }
         let (later, stability) = (cx.now + GRAVE_PERIOD, &self.stability);
         let by_time_alone = !cx.config.keeps(Safeguard::Stability);

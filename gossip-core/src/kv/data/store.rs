@@ -160,7 +160,7 @@ impl Store {
     }
 
     /// Returns the slot of a key that holds only a plain value, set by this writer.
-    pub(crate) fn last_set_by(&self, key: &Key, by: Identity) -> Option<Slot> {
+    pub(crate) fn slot_if_last_set_by(&self, key: &Key, by: Identity) -> Option<Slot> {
         let slot = self.index.slot(key.as_ref())?;
         matches!(self.at(slot)?, Held::Plain { writer, .. } if **writer == by).then_some(slot)
     }

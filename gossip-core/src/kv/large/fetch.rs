@@ -11,7 +11,7 @@ use super::parts::{PART, encode};
 use crate::identity::{Identity, NodeId};
 use crate::kv::persist::read_item;
 use crate::kv::repair::pull::{patience, spread};
-use crate::kv::{Intent, KvState, MAX_ITEM, Version};
+use crate::kv::{Intent, KvState, MAX_ITEM_SIZE_FACTOR, Version};
 use crate::path::RoundTrip;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
@@ -252,7 +252,11 @@ impl<P: Peer> KvState<P> {
 
     /// Requests more parts when half of the window is free. `is_arriving` says whether a message with writes of this
     /// member is arriving in parts: it likely has the announced key.
-    pub(in crate::kv) fn fetch_more(&mut self, cx: &mut Cx<'_, P>, is_arriving: impl Fn(&Cx<'_, P>, NodeId) -> bool) {
+    pub(in crate::kv) fn request_more_parts(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        is_arriving: impl Fn(&Cx<'_, P>, NodeId) -> bool,
+    ) {
         if self.fetching.waiting.is_empty() && self.fetching.open.is_empty() {
             return;
         }
@@ -339,5 +343,5 @@ impl<P: Peer> KvState<P> {
 
 /// Returns the maximum length of a key, and of all keys that are fetched at once.
 fn max_len<P>(cx: &Cx<'_, P>) -> usize {
-    (MAX_ITEM * cx.config.kv.max_value).saturating_add(HEAD)
+    (MAX_ITEM_SIZE_FACTOR * cx.config.kv.max_value).saturating_add(HEAD)
 }

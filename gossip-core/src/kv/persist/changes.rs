@@ -12,6 +12,7 @@ use core::time::Duration;
 use super::{identity, item, put_identity, put_item, skip_item, u64};
 use crate::identity::{Identity, NodeId};
 use crate::kv::data::item::Item;
+use crate::kv::data::join::Visibility;
 use crate::kv::data::key::Key;
 use crate::kv::{KvState, Version};
 use crate::peer::Peer;
@@ -202,9 +203,10 @@ impl<P: Peer> KvState<P> {
         }
         let live = self.store.live();
         let (head, is_visible) = (item.heads().last().map(Version::from), item.is_visible());
-        self.put(cx, &key, item);
+        self.store_item(cx, &key, item);
         if let Some(head) = head {
-            self.tell(cx, &key, head, self.store.live() < live, is_visible);
+            let visibility = Visibility { before: self.store.live() < live, after: is_visible };
+            self.emit_key_event(cx, &key, head, visibility);
         }
         Ok(true)
     }
@@ -214,7 +216,7 @@ impl<P: Peer> KvState<P> {
         for key in core::mem::take(&mut replay.ahead) {
             let dots = self.store.open(&key).unwrap_or_default().dots();
             if !dots.iter().all(|dot| self.context.contains(dot)) {
-                dots.iter().for_each(|dot| self.note(cx, dot));
+                dots.iter().for_each(|dot| self.mark_seen(cx, dot));
                 self.store.note_changed(&key);
             }
         }
@@ -225,7 +227,7 @@ impl<P: Peer> KvState<P> {
         for key in self.store.expiring_keys() {
             let Some(mut item) = self.store.open(&key) else { continue };
             item.expires = item.expires.map(|at| cx.now + at.since(cx.now).saturating_sub(replay.passed()));
-            self.put(cx, &key, item);
+            self.store_item(cx, &key, item);
         }
         self.store.track_changes();
         self.context.track_changes();

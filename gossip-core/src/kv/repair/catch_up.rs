@@ -109,7 +109,7 @@ impl<P: Peer> KvState<P> {
 
     /// Reads the fingerprints and pages of the source.
     #[cold]
-    pub(in crate::kv) fn hear_source(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
+    pub(in crate::kv) fn track_catch_up(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: &Section<'_>) {
         let own_fingerprint = self.fingerprint();
         let Some(state) = self.catching_up.as_mut().filter(|state| state.source == from.sender) else { return };
         let is_first_answer = !core::mem::replace(&mut state.has_answered, true);

@@ -13,7 +13,7 @@ use gossip_reconcile::{Found, Session, Slot, Want};
 use super::pull::patience;
 use crate::identity::Identity;
 use crate::kv::data::item::Item;
-use crate::kv::data::join::Joined;
+use crate::kv::data::join::JoinOutcome;
 use crate::kv::data::key::Key;
 use crate::kv::large::parts::sibling;
 use crate::kv::reports::diff::Report;
@@ -275,10 +275,10 @@ impl<P: Peer> KvState<P> {
         told: &mut Vec<State>,
     ) {
         for dot in item.dots() {
-            self.check_memory(cx, dot.writer, dot.counter);
+            self.check_identity_conflict(cx, dot.writer, dot.counter);
         }
         let seen: SmallVec<[_; 2]> = item.dots().into_iter().filter(|dot| self.context.contains(dot)).collect();
-        if self.take(cx, key, item) == Joined::Full || !wants_answer {
+        if self.join_remote(cx, key, item) == JoinOutcome::Rejected || !wants_answer {
             return;
         }
         let known = self.store.open(key).unwrap_or_default();

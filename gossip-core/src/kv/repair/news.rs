@@ -6,7 +6,7 @@ use gossip_crdt::{Change, Codec as _, Dot};
 use crate::identity::Identity;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
-use crate::kv::sending::push::{checked, key_of, read_entry};
+use crate::kv::sending::push::{finish_decoded_item, key_of, read_entry};
 use crate::kv::{Blob, KvState};
 use crate::peer::Peer;
 use crate::protocol::Cx;
@@ -23,7 +23,7 @@ pub(in crate::kv) enum Refused {
 
 impl<P: Peer> KvState<P> {
     /// Reads an entry. Returns none if all writes that it shows were seen.
-    pub(in crate::kv) fn read_news(
+    pub(in crate::kv) fn read_unseen_entry(
         &self,
         cx: &mut Cx<'_, P>,
         entry: &Entry<'_>,
@@ -59,7 +59,7 @@ impl<P: Peer> KvState<P> {
         };
         let known = self.store.open(&key_of(entry)).unwrap_or_default();
         match change.complete(&known) {
-            Some(item) => Ok(checked(entry, item, cx.now)),
+            Some(item) => Ok(finish_decoded_item(entry, item, cx.now)),
             None => Err(Refused::Ahead(change.counters().collect())),
         }
     }

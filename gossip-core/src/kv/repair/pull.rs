@@ -179,7 +179,7 @@ impl<P: Peer> KvState<P> {
 
     /// Plans a request because a member's fingerprint differs. The missing writes are usually on their way, so the
     /// request waits a little. The wait is random, so that not both ends ask.
-    pub(in crate::kv) fn mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
+    pub(in crate::kv) fn on_fingerprint_mismatch(&mut self, cx: &mut Cx<'_, P>, with: &P) {
         match &mut self.pull.next {
             Some(Next { why: why @ (Why::Gap(_) | Why::Page), .. }) => *why = Why::Summary,
             Some(_) => (),
@@ -189,7 +189,7 @@ impl<P: Peer> KvState<P> {
 
     /// Asks the first live member that this node hears for the keys under `kv.priority`. A node that has seen any
     /// writes does not need to ask.
-    pub(in crate::kv) fn meet(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
+    pub(in crate::kv) fn request_priority_keys(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if self.pull.met || !cx.config.kv.enabled {
             return;
         }
@@ -204,7 +204,7 @@ impl<P: Peer> KvState<P> {
 
     /// Plans a request because a push shows that earlier writes are missing. They are usually on their way as well. If
     /// they are not here soon, this request asks for them before the next probe shows a difference.
-    pub(in crate::kv) fn gap(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
+    pub(in crate::kv) fn on_missing_writes(&mut self, cx: &mut Cx<'_, P>, with: &P, writer: Identity) {
         if self.pull.next.is_none() {
             self.pull_later(cx, with, Why::Gap(writer));
         }
@@ -313,7 +313,7 @@ impl<P: Peer> KvState<P> {
             open.is_heard || open.is_promising || cx.now < self.pull.last + patience(cx, &open.with) * 2
         };
         if self.pull.open.as_ref().is_some_and(|open| open.until > cx.now && may_come(open)) {
-            return self.mismatch(cx, from.addr);
+            return self.on_fingerprint_mismatch(cx, from.addr);
         }
         _ = self.pull.close();
         self.pull.next = None;

@@ -12,7 +12,7 @@ use super::pull::Span;
 use crate::identity::Identity;
 use crate::kv::data::context::{encode_beyond, max_writers, missing};
 use crate::kv::data::item::Item;
-use crate::kv::data::join::Joined;
+use crate::kv::data::join::JoinOutcome;
 use crate::kv::data::key::Key;
 use crate::kv::sending::push::with_entry;
 use crate::kv::{Intent, KvState};
@@ -131,11 +131,11 @@ impl<P: Peer> KvState<P> {
         // equal under constant writes, so compare now and then as well, but not while one side still lacks many
         // versions.
         if lacking.max(versions) <= MANY_VERSIONS {
-            self.mismatches = self.mismatches.wrapping_add(1);
+            self.mismatched_pages = self.mismatched_pages.wrapping_add(1);
             // The difference is in other pages, of which there may be many.
             let is_elsewhere = lacking + versions == 0 && (page.cut || page.after.is_some());
             let is_same = page.fingerprints.0 == self.context.fingerprint();
-            if is_same || is_elsewhere || self.mismatches % LOOK_CLOSER == 0 {
+            if is_same || is_elsewhere || self.mismatched_pages % LOOK_CLOSER == 0 {
                 self.compare(cx, from);
             }
         }
@@ -179,7 +179,7 @@ impl<P: Peer> KvState<P> {
     fn hear(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, page: ContextPage<'_>) {
         for seen in page.writers.iter() {
             let last = seen.runs().last().map_or(0, |run| run.1);
-            self.check_memory(cx, seen.writer, last);
+            self.check_identity_conflict(cx, seen.writer, last);
             self.awaiting.receive(cx, from.sender.id, &seen);
         }
     }
@@ -249,113 +249,129 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Writes a writer's entries from `first` on. `shorter` may give a change to send instead of a whole key. Returns
-    /// the last version that the section covers, or none if there was no room.
+    /// Writes a delta section with as many of the writer's writes from `first` to `last` as fit. Returns the last
+    /// counter that the section covers, or `None` if there was no room.
+    ///
+    /// `more` tells the receiver that it lacks further writes. `encode_change` may return an encoded change to send in
+    /// place of a whole key.
     pub(in crate::kv) fn write_range(
         &self,
         now: Instant,
         (writer, first, last): Range,
         more: bool,
         packet: &mut Writer<'_>,
-        shorter: &dyn Fn(&Key, &Item) -> Option<Vec<u8>>,
+        encode_change: &dyn Fn(&Key, &Item) -> Option<Vec<u8>>,
     ) -> Option<u64> {
         let mut entries = self.store.written(writer, first, last).peekable();
-        let mut through = last;
-        let section = packet.section(tag::KV_DELTA, |w| {
-            w.u8(u8::from(more))?;
-            w.id(writer.id)?;
-            w.varint(writer.generation)?;
-            w.u64(first - 1)?;
-            let through_at = w.position();
-            w.u64(last)?;
+        let mut covered_through = last;
+        let result = packet.section(tag::KV_DELTA, |section| {
+            section.u8(u8::from(more))?;
+            section.id(writer.id)?;
+            section.varint(writer.generation)?;
+            section.u64(first - 1)?;
+            let range_end_position = section.position();
+            section.u64(last)?;
+
             let mut previous = Previous::new(first - 1);
-            let written = w.items(|w| {
+            let written_entries = section.items(|list| {
                 let Some((counter, key, item)) = entries.peek() else { return Ok(false) };
                 let dot = Dot::new(writer, *counter);
-                let change = shorter(key, item);
+                let change = encode_change(key, item);
                 let alone = item.alone(&dot);
                 with_entry(key, alone.as_ref().unwrap_or(item), &dot, now, |entry| {
                     let state = change.as_deref().map_or(entry.state, State::Full);
-                    previous.write(&Entry { state, ..*entry }, w)
+                    previous.write(&Entry { state, ..*entry }, list)
                 })?;
                 entries.next();
                 Ok(true)
             });
-            if let Some((counter, ..)) = entries.peek() {
-                through = counter - 1;
-                if written == 0 && through < first {
+
+            // If the packet is full, end the section's range before the first write that did not fit.
+            if let Some((first_unwritten, ..)) = entries.peek() {
+                covered_through = first_unwritten - 1;
+                if written_entries == 0 && covered_through < first {
                     return Err(NoSpace);
                 }
-                w.patch(through_at, &through.to_be_bytes());
+                section.patch(range_end_position, &covered_through.to_be_bytes());
             }
             Ok(())
         });
-        section.ok().map(|()| through)
+        result.ok().map(|()| covered_through)
     }
 
-    /// Takes a part of an answer.
-    pub(in crate::kv) fn handle_answered(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, delta: Delta<'_>) {
-        let (before, writer) = (self.context.fingerprint(), delta.writer);
-        if self.handle_delta(cx, delta) && from.is_known() {
-            self.mismatch(cx, from.addr);
+    /// Applies a delta that another member has sent directly, and records the progress of the anti-entropy request.
+    pub(in crate::kv) fn handle_repair_delta(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, delta: Delta<'_>) {
+        let fingerprint_before = self.context.fingerprint();
+        let depends_on_missing_writes = self.handle_delta(cx, delta);
+        if depends_on_missing_writes && from.is_known() {
+            self.on_fingerprint_mismatch(cx, from.addr);
         }
-        let is_new = self.context.fingerprint() != before;
-        let torn = Some(Dot::new(writer, delta.after)).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
-        self.note_part(cx, from.addr, is_new, delta.more, torn);
+
+        let has_new_writes = self.context.fingerprint() != fingerprint_before;
+        let preceding_write = Dot::new(delta.writer, delta.after);
+        let missing_predecessor = Some(preceding_write).filter(|dot| dot.counter > 0 && !self.context.contains(dot));
+        self.note_part(cx, from.addr, has_new_writes, delta.more, missing_predecessor);
     }
 
-    /// Takes in writes. Returns whether some build on writes that are missing here.
+    /// Merges the entries of a delta, and marks its range of counters as seen. Returns whether an entry was a change
+    /// that builds on writes which this node lacks.
     pub(in crate::kv) fn handle_delta(&mut self, cx: &mut Cx<'_, P>, delta: Delta<'_>) -> bool {
         let writer = delta.writer;
-        self.check_memory(cx, writer, delta.through);
-        if !self.context.has_place(max_writers(cx.config), writer) {
+        self.check_identity_conflict(cx, writer, delta.through);
+        if !self.context.has_room_for_writer(max_writers(cx.config), writer) {
             cx.stats.kv_dropped += 1;
             return false;
         }
-        let (mut first, mut is_readable, mut is_ahead) = (delta.after + 1, true, false);
-        // Refused entries, and all writes that they show, stay unseen. So they are sent again.
+
+        let mut first_unmarked = delta.after + 1;
+        let mut were_all_readable = true;
+        let mut depends_on_missing_writes = false;
+        // The counters of the writes in refused entries. They stay unseen, so that anti-entropy sends them again.
         let mut refused: SmallVec<[u64; 4]> = SmallVec::new();
         for entry in delta.entries() {
-            if is_readable {
-                self.note_range(cx, (writer, first, entry.counter - 1), &refused);
-                first = entry.counter;
+            if were_all_readable {
+                self.mark_range_seen(cx, (writer, first_unmarked, entry.counter - 1), &refused);
+                first_unmarked = entry.counter;
             }
-            match self.read_news(cx, &entry) {
+            match self.read_unseen_entry(cx, &entry) {
                 Ok(None) => (),
-                // It might show any of the writes that follow, so none of them counts as seen.
-                Err(Refused::Unreadable) => is_readable = false,
+                // An unreadable entry may hold any of the later writes in the range, so none of them counts as seen.
+                Err(Refused::Unreadable) => were_all_readable = false,
                 Err(Refused::Ahead(counters)) => {
-                    is_ahead = true;
-                    refused.extend(counters.into_iter().filter(|at| !self.context.contains(&Dot::new(writer, *at))));
+                    depends_on_missing_writes = true;
+                    let is_unseen = |counter: &u64| !self.context.contains(&Dot::new(writer, *counter));
+                    refused.extend(counters.into_iter().filter(is_unseen));
                     refused.sort_unstable();
                 }
                 Ok(Some((key, item))) => {
-                    // The write that replaced a stale entry may still be on its way, and brings what is still live.
+                    // An item is stale if this node has seen all its latest writes. Its other writes stay unseen: the
+                    // write that replaced the item may still be in flight, and brings those that are still valid.
                     let is_stale = item.is_stale(self.context.dots());
-                    if self.take(cx, &key, &item) == Joined::Full || is_stale {
-                        let is_left_out = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
-                        refused.extend(item.dots().iter().filter(is_left_out).map(|dot| dot.counter));
+                    if self.join_remote(cx, &key, &item) == JoinOutcome::Rejected || is_stale {
+                        let is_unseen = |dot: &&Dot<_>| dot.writer == writer && !self.context.contains(dot);
+                        refused.extend(item.dots().iter().filter(is_unseen).map(|dot| dot.counter));
                         refused.sort_unstable();
                     }
                 }
             }
         }
-        if is_readable {
-            self.note_range(cx, (writer, first, delta.through), &refused);
+
+        if were_all_readable {
+            self.mark_range_seen(cx, (writer, first_unmarked, delta.through), &refused);
         }
-        is_ahead
+        depends_on_missing_writes
     }
 
-    /// Notes a range as seen, except for the writes in `but`, which ascend.
-    fn note_range(&mut self, cx: &mut Cx<'_, P>, (writer, mut first, last): Range, but: &[u64]) {
-        let max = max_writers(cx.config);
-        let holes = but.iter().copied().filter(|hole| (first..=last).contains(hole));
-        let ends = holes.map(|hole| (hole - 1, hole.saturating_add(1))).chain([(last, last)]);
-        for (end, next) in ends.collect::<SmallVec<[_; 4]>>() {
-            if first <= end && !self.context.add(cx.hashes, max, writer, first, end) {
+    /// Marks a writer's counters from `first` to `last` as seen, without those in `excluded`, which must be sorted.
+    fn mark_range_seen(&mut self, cx: &mut Cx<'_, P>, (writer, mut first, last): Range, excluded: &[u64]) {
+        let max_writers = max_writers(cx.config);
+        let holes = excluded.iter().copied().filter(|hole| (first..=last).contains(hole));
+        let boundaries = holes.map(|hole| (hole - 1, hole.saturating_add(1))).chain([(last, last)]);
+        for (run_end, next_run_start) in boundaries.collect::<SmallVec<[_; 4]>>() {
+            if first <= run_end && !self.context.add(cx.hashes, max_writers, writer, first, run_end) {
                 cx.stats.kv_postponed += 1;
             }
-            first = next;
+            first = next_run_start;
         }
     }
 }

@@ -320,7 +320,7 @@ impl<P: Peer> KvState<P> {
             // Members that are down are not asked. They may come back.
             if let Some(row) = cx.table.find(id).filter(|row| cx.table.row(*row).status.is_live()) {
                 let to = Target::member(cx.table, row);
-                self.intents.push(cx.stats, to, Intent::Ask(id));
+                self.intents.push(cx.stats, to, Intent::RequestAck(id));
             }
         }
     }
@@ -343,7 +343,7 @@ impl<P: Peer> KvState<P> {
     /// Notes what a member has seen. Sends it the awaited writes that it still lacks, once for each question.
     pub(in crate::kv) fn handle_receipt(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, seen: &Seen<'_>) {
         let member = from.sender.id;
-        self.check_memory(cx, seen.writer, seen.runs().last().map_or(0, |run| run.1));
+        self.check_identity_conflict(cx, seen.writer, seen.runs().last().map_or(0, |run| run.1));
         self.awaiting.receive(cx, member, seen);
         let Some(asked) = self.awaiting.members.get_mut(&member) else { return };
         if !core::mem::take(&mut asked.open) {

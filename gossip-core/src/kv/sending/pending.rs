@@ -1,5 +1,7 @@
-//! Changes of large keys that were not broadcast yet. A message carries only the change, not the whole key. A receiver
-//! that does not know the state before the change leaves the write unseen, and anti-entropy brings the whole key.
+//! Tracks the local changes of large keys until they are broadcast, so that a message can carry only the change.
+//!
+//! A change applies to a *base*: the key's latest writes (its *heads*) before the change. A receiver that lacks the base
+//! ignores the change, and gets the whole key later by anti-entropy. A *dot* names one write by its writer and counter.
 
 use alloc::vec::Vec;
 
@@ -11,60 +13,80 @@ use crate::kv::Blob;
 use crate::kv::data::item::Item;
 use crate::kv::data::key::Key;
 
-/// Size in bytes from which on only the change of a key is sent.
-pub(in crate::kv) const LARGE: usize = 256;
-/// Maximum number of keys whose changes are tracked.
-const MAX_CHANGED: usize = 64;
+/// Size in bytes from which an item counts as large, so that its changes are tracked.
+pub(in crate::kv) const MIN_LARGE_ITEM_SIZE: usize = 256;
+/// Maximum number of keys whose changes are tracked. Further keys are broadcast whole.
+const MAX_TRACKED_KEYS: usize = 64;
 
-/// Tracked changes by key.
+/// The changes that have not been broadcast yet, by key.
 #[derive(Debug, Default)]
-pub(in crate::kv) struct PendingChanges(BTreeMap<Key, Changed>);
+pub(in crate::kv) struct PendingChanges {
+    by_key: BTreeMap<Key, PendingChange>,
+}
 
+/// The combined effect of this node's unsent writes to one key.
 #[derive(Debug)]
-struct Changed {
+struct PendingChange {
     writer: Identity,
-    /// The writer's first write that was not broadcast when it changed the key. `last` is its last write to the key.
-    first: u64,
-    last: u64,
-    /// Heads that these writes replaced, without the writes themselves.
+    /// The counter of the writer's oldest unsent write, to any key, when the tracking of this key began.
+    first_counter: u64,
+    /// The counter of the writer's latest write to this key.
+    last_counter: u64,
+    /// The earlier writes that the change builds on. A receiver must have seen them to apply it.
     base: BTreeSet<Dot<Identity>>,
+    /// The writes that the change has removed from the item.
     removed: BTreeSet<Dot<Identity>>,
 }
 
 impl PendingChanges {
-    /// Tracks the write `head`, which turned `before` into `after`. `told` is the last broadcast write of its writer.
-    pub(in crate::kv) fn note(&mut self, key: &Key, head: Dot<Identity>, told: u64, before: &Item, after: &Item) {
-        let mut changed =
-            self.0.remove(key).filter(|changed| changed.writer == head.writer).unwrap_or_else(|| Changed {
-                writer: head.writer,
-                first: told.saturating_add(1),
-                last: 0,
+    /// Adds `write`, which turned `before` into `after`, to the key's pending change. `sent_through` is the counter of
+    /// the writer's last broadcast write.
+    ///
+    /// If the write cannot be sent as a change, the tracking of the key ends, and the whole key will be sent.
+    pub(in crate::kv) fn record_write(
+        &mut self,
+        key: &Key,
+        write: Dot<Identity>,
+        sent_through: u64,
+        before: &Item,
+        after: &Item,
+    ) {
+        let mut change = match self.by_key.remove(key) {
+            Some(change) if change.writer == write.writer => change,
+            _ => PendingChange {
+                writer: write.writer,
+                first_counter: sent_through.saturating_add(1),
+                last_counter: 0,
                 base: BTreeSet::new(),
                 removed: BTreeSet::new(),
-            });
-        let last = Dot::new(head.writer, changed.last);
-        changed.base.extend(before.heads().iter().copied().filter(|dot| *dot != last));
-        // A write that was neither broadcast nor tracked cannot be a base: no other member has it.
-        let is_told = |dot: &Dot<Identity>| dot.writer != head.writer || dot.counter < changed.first;
-        if after.is_deletion() || self.0.len() == MAX_CHANGED || !changed.base.iter().all(is_told) {
+            },
+        };
+
+        let last_tracked_write = Dot::new(write.writer, change.last_counter);
+        change.base.extend(before.heads().iter().copied().filter(|head| *head != last_tracked_write));
+
+        // An unsent write of this node cannot be a base, because no other member has it.
+        let is_unsent = |dot: &Dot<Identity>| dot.writer == write.writer && dot.counter >= change.first_counter;
+        if after.is_deletion() || self.by_key.len() == MAX_TRACKED_KEYS || change.base.iter().any(is_unsent) {
             return;
         }
-        changed.last = head.counter;
-        let left: BTreeSet<_> = after.dots().into_iter().collect();
-        changed.removed.extend(before.dots().into_iter().filter(|dot| !left.contains(dot)));
-        self.0.insert(key.clone(), changed);
+
+        change.last_counter = write.counter;
+        let remaining: BTreeSet<_> = after.dots().into_iter().collect();
+        change.removed.extend(before.dots().into_iter().filter(|dot| !remaining.contains(dot)));
+        self.by_key.insert(key.clone(), change);
     }
 
-    /// Returns the change to send instead of the whole key, if it is smaller.
-    pub(in crate::kv) fn of(&self, key: &Key, item: &Item) -> Option<Vec<u8>> {
-        let Changed { writer, first, last, base, removed } = self.0.get(key)?;
-        let change = Change::<Identity, Blob>::new(item, Dot::new(*writer, *last), *first, base, removed)?;
-        let bytes = change.to_bytes();
+    /// Encodes the key's pending change. Returns `None` if there is none, or if it is no smaller than the whole item.
+    pub(in crate::kv) fn encode_change(&self, key: &Key, item: &Item) -> Option<Vec<u8>> {
+        let PendingChange { writer, first_counter, last_counter, base, removed } = self.by_key.get(key)?;
+        let last_write = Dot::new(*writer, *last_counter);
+        let bytes = Change::<Identity, Blob>::new(item, last_write, *first_counter, base, removed)?.to_bytes();
         (bytes.len() < item.size()).then_some(bytes)
     }
 
-    /// Forgets changes up to `through`, which have been broadcast.
-    pub(in crate::kv) fn mark_broadcast(&mut self, through: u64) {
-        self.0.retain(|_, changed| changed.last > through);
+    /// Removes the changes whose writes all have a counter up to `sent_through`.
+    pub(in crate::kv) fn remove_sent(&mut self, sent_through: u64) {
+        self.by_key.retain(|_, change| change.last_counter > sent_through);
     }
 }

@@ -1,12 +1,18 @@
-//! Pushes new entries that are not sent as broadcast messages. Each goes to a few random members, which pass it on to a
-//! few others (rumour mongering, infect and die). Anti-entropy finds what members missed.
+//! Spreads new writes as rumours if the broadcast tree is not in use, and converts keys to and from their wire form.
+//!
+//! A *rumour* is a write that this node pushes to a few random members. Each member to which it is new pushes it on in
+//! the same way (rumour mongering, infect and die). *Anti-entropy*, the comparison of state between two members, repairs
+//! what a member has missed.
+//!
+//! An *item* is all that a member knows of one key. An *entry* is a key with its item on the wire. A *dot* names one
+//! write by its writer and counter.
 
 use gossip_collections::VecDeque;
 use gossip_crdt::{Codec as _, Dot, Stamp};
 
 use crate::identity::Identity;
 use crate::kv::data::item::{Item, expires_in, is_of};
-use crate::kv::data::join::Joined;
+use crate::kv::data::join::JoinOutcome;
 use crate::kv::data::key::Key;
 use crate::kv::data::store::Store;
 use crate::kv::{Blob, Intent, KvState, Scope, Version};
@@ -16,52 +22,65 @@ use crate::time::Instant;
 use crate::wire::kv::{Entry, State};
 use crate::wire::{self, Item as _, List, NoSpace, Writer};
 
-/// Maximum number of entries queued for pushing. Anti-entropy is cheaper for more, so the oldest are left to it.
-const MAX_HOT: usize = 1024;
+/// Maximum number of queued rumours. Beyond it the oldest are dropped, because anti-entropy is cheaper for so many.
+const MAX_RUMOURS: usize = 1024;
+/// Estimated number of rumours that fit into one packet.
+const RUMOURS_PER_PACKET: usize = 8;
+/// Maximum number of packets with rumours in one `kv.push_interval`.
+const MAX_PACKETS_PER_PUSH: usize = 16;
 
-/// Entries queued for pushing, and how often each is still to be pushed.
-#[derive(Debug, Default)]
-pub(crate) struct Hot {
-    queue: VecDeque<(Version, usize)>,
+/// A write that this node is still pushing to other members.
+#[derive(Clone, Copy, Debug)]
+struct Rumour {
+    version: Version,
+    remaining_pushes: usize,
 }
 
-impl Hot {
-    /// Queues an entry. Returns whether another one was dropped for it before it had been pushed often enough.
+/// The writes that wait to be pushed, in round-robin order.
+#[derive(Debug, Default)]
+pub(crate) struct RumourQueue {
+    queue: VecDeque<Rumour>,
+}
+
+impl RumourQueue {
+    /// Queues a write to be pushed `fanout` times. Returns true if the queue was full and dropped its first rumour.
     pub(crate) fn add(&mut self, version: Version, fanout: usize) -> bool {
-        let full = self.queue.len() == MAX_HOT;
-        if full {
+        let was_full = self.queue.len() == MAX_RUMOURS;
+        if was_full {
             self.queue.pop_front();
         }
-        self.queue.push_back((version, fanout));
-        full
+        self.queue.push_back(Rumour { version, remaining_pushes: fanout });
+        was_full
     }
 
     pub(crate) fn len(&self) -> usize {
         self.queue.len()
     }
 
-    /// Drops the first entry. Returns whether there was one.
-    pub(crate) fn pop(&mut self) -> bool {
+    /// Drops the first rumour. Returns false if the queue was empty.
+    pub(crate) fn drop_first(&mut self) -> bool {
         self.queue.pop_front().is_some()
     }
 
-    /// Writes each queued entry once, as many as fit. Returns how many were written.
+    /// Writes as many rumours into the packet as fit, each at most once. Returns how many were written.
     pub(crate) fn write(&mut self, store: &Store, now: Instant, packet: &mut Writer<'_>) -> usize {
-        let mut waiting = self.queue.len();
-        packet.list(wire::tag::KV_ENTRIES, |w| {
-            while waiting > 0 {
-                let Some((version, left)) = self.queue.front().copied() else { break };
-                let Some((key, item)) = store.find(&version) else {
-                    // The entry was replaced meanwhile. The newer one is queued as well.
+        let mut unvisited = self.queue.len();
+        // The packet calls the closure for one entry at a time, until it returns false or runs out of space.
+        packet.list(wire::tag::KV_ENTRIES, |list| {
+            while unvisited > 0 {
+                let Some(rumour) = self.queue.front().copied() else { break };
+                let Some((key, item)) = store.find(&rumour.version) else {
+                    // The write was overwritten meanwhile. The newer write has a rumour of its own.
                     self.queue.pop_front();
-                    waiting -= 1;
+                    unvisited -= 1;
                     continue;
                 };
-                write_entry(w, key, &item, &version.dot(), now)?;
+
+                write_entry(list, key, &item, &rumour.version.dot(), now)?;
                 self.queue.pop_front();
-                waiting -= 1;
-                if left > 1 {
-                    self.queue.push_back((version, left - 1));
+                unvisited -= 1;
+                if rumour.remaining_pushes > 1 {
+                    self.queue.push_back(Rumour { remaining_pushes: rumour.remaining_pushes - 1, ..rumour });
                 }
                 return Ok(true);
             }
@@ -71,20 +90,24 @@ impl Hot {
 }
 
 impl<P: Peer> KvState<P> {
-    pub(in crate::kv) fn push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
+    /// Schedules a write that is new to this node for sending, as a broadcast message or as a rumour.
+    pub(in crate::kv) fn schedule_push(&mut self, cx: &mut Cx<'_, P>, version: Version) {
         #[cfg(feature = "broadcast")]
-        if Self::is_by_message(cx) {
-            if version.writer() == self.writer(*cx.me) {
-                self.push_at.get_or_insert(self.progress.next_turn(cx.now, cx.config.kv.push_interval));
+        if Self::uses_broadcast(cx) {
+            // A broadcast reaches all members, so only the member that made the write sends it.
+            if version.writer() == self.writer_identity(*cx.me) {
+                self.push_at.get_or_insert(self.broadcast_progress.next_flush_at(cx.now, cx.config.kv.push_interval));
             }
             return;
         }
-        let others = cx.table.live().len().saturating_sub(1).max(1);
-        let dropped = self.hot.add(version, cx.config.kv.fanout.min(others));
-        cx.stats.kv_unpushed += u64::from(dropped);
+
+        let other_members = cx.table.live().len().saturating_sub(1).max(1);
+        let has_dropped_rumour = self.rumours.add(version, cx.config.kv.fanout.min(other_members));
+        cx.stats.kv_unpushed += u64::from(has_dropped_rumour);
         self.push_at.get_or_insert(cx.now + cx.config.kv.push_interval);
     }
 
+    /// Merges the entries that another member has pushed, and passes on those that changed a key.
     pub(in crate::kv) fn handle_entries(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -92,102 +115,112 @@ impl<P: Peer> KvState<P> {
         entries: List<'_, Entry<'_>>,
     ) {
         for entry in entries.iter() {
-            let Ok(Some((key, item))) = self.read_news(cx, &entry) else { continue };
-            self.check_memory(cx, entry.writer, entry.counter);
-            let joined = self.take(cx, &key, &item);
-            if joined == Joined::Full {
+            let Ok(Some((key, item))) = self.read_unseen_entry(cx, &entry) else { continue };
+            self.check_identity_conflict(cx, entry.writer, entry.counter);
+            let outcome = self.join_remote(cx, &key, &item);
+            if outcome == JoinOutcome::Rejected {
                 continue;
             }
+
             if from.is_known() && self.context.has_gap(entry.writer) {
-                self.gap(cx, from.addr, entry.writer);
+                self.on_missing_writes(cx, from.addr, entry.writer);
             }
-            if joined == Joined::Changed {
-                self.push(cx, Version::new(entry.writer, entry.counter));
+            if outcome == JoinOutcome::Changed {
+                self.schedule_push(cx, Version::new(entry.writer, entry.counter));
             }
         }
     }
 
-    /// Writes new entries into a packet of their own.
+    /// Fills an empty packet with rumours.
     pub(in crate::kv) fn write_push(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
-        // An entry that does not fit here fits no packet of this node. Drop it, so that the next ones go out.
-        while self.hot.write(&self.store, cx.now, packet) == 0 && self.hot.pop() {
+        // A rumour that does not fit into an empty packet can never be pushed. Drop it, or it would block the queue.
+        while self.rumours.write(&self.store, cx.now, packet) == 0 && self.rumours.drop_first() {
             cx.stats.kv_dropped += 1;
         }
     }
 
+    /// Queues packets with rumours for random members, if the send timer has expired.
     pub(in crate::kv) fn push_if_due(&mut self, cx: &mut Cx<'_, P>) {
-        if self.push_at.is_none_or(|at| at > cx.now) || Self::is_by_message(cx) {
+        if self.push_at.is_none_or(|at| at > cx.now) || Self::uses_broadcast(cx) {
             return;
         }
         self.push_at = None;
-        if self.hot.len() == 0 {
+        if self.rumours.len() == 0 {
             return;
         }
-        // A packet holds a few entries, so send more packets if many entries are queued.
-        let packets = (self.hot.len() / 8).clamp(cx.config.kv.fanout, 16);
-        let members = cx.table.pick(cx.rng, packets, |_| true);
-        for index in members.iter().cycle().take(packets) {
-            self.intents.push(cx.stats, Target::member(cx.table, *index), Intent::Push);
+
+        let packet_count = (self.rumours.len() / RUMOURS_PER_PACKET).clamp(cx.config.kv.fanout, MAX_PACKETS_PER_PUSH);
+        let members = cx.table.pick(cx.rng, packet_count, |_| true);
+        for member in members.iter().cycle().take(packet_count) {
+            self.intents.push(cx.stats, Target::member(cx.table, *member), Intent::Push);
         }
         self.push_at = Some(cx.now + cx.config.kv.push_interval);
     }
 }
 
-/// Writes what is known of a key, named by a write that it shows. If nothing is known, that write is sent as gone.
+/// Writes a key and its item into a packet. `dot` is the write of the item that identifies the entry. An empty item
+/// tells the receiver that this write no longer exists.
 pub(crate) fn write_entry(
-    w: &mut Writer<'_>,
+    packet: &mut Writer<'_>,
     key: &Key,
     item: &Item,
-    head: &Dot<Identity>,
+    dot: &Dot<Identity>,
     now: Instant,
 ) -> Result<(), NoSpace> {
-    with_entry(key, item, head, now, |entry| entry.write(w))
+    with_entry(key, item, dot, now, |entry| entry.write(packet))
 }
 
-/// Calls `then` with the entry that [`write_entry`] writes.
+/// Builds the wire form of a key and its item, and passes it to `use_entry`. The entry cannot be returned, because it
+/// may borrow a temporary buffer.
 pub(crate) fn with_entry<R>(
     key: &Key,
     item: &Item,
-    head: &Dot<Identity>,
+    dot: &Dot<Identity>,
     now: Instant,
-    then: impl FnOnce(&Entry<'_>) -> R,
+    use_entry: impl FnOnce(&Entry<'_>) -> R,
 ) -> R {
-    let bytes;
+    let encoded_item;
     let state = match item.as_plain() {
         _ if item.is_nothing() => State::Gone,
         Some((_, Some((stamp, value)))) => State::Value { stamp: stamp.to_u64(), value },
         Some((_, None)) => State::Deleted,
         None => {
-            bytes = item.to_bytes();
-            State::Full(&bytes)
+            encoded_item = item.to_bytes();
+            State::Full(&encoded_item)
         }
     };
     let expires = expires_in(item.expires, now);
-    let own = matches!(key.scope(), Scope::Own(_));
-    then(&Entry { writer: head.writer, counter: head.counter, own, expires, key: key.name(), state })
+    let is_own_key = matches!(key.scope(), Scope::Own(_));
+    use_entry(&Entry { writer: dot.writer, counter: dot.counter, own: is_own_key, expires, key: key.name(), state })
 }
 
-/// Reads what another member knows of a key. Returns none if the entry is invalid.
+/// Decodes an entry from another member into a key and its item. Returns `None` if the entry is invalid.
 pub(crate) fn read_entry(entry: &Entry<'_>, now: Instant) -> Option<(Key, Item)> {
-    let head = Dot::new(entry.writer, entry.counter);
+    let dot = Dot::new(entry.writer, entry.counter);
     let item = match entry.state {
-        State::Value { stamp, value } => Item::value(head, Stamp::from_u64(stamp), Blob::from(value)),
-        State::Deleted => Item::deletion(head),
-        State::Gone => Item::gone(&head),
-        State::Full(bytes) => Item::from_bytes(bytes).ok().filter(|item| item.dots().contains(&head))?,
+        State::Value { stamp, value } => Item::value(dot, Stamp::from_u64(stamp), Blob::from(value)),
+        State::Deleted => Item::deletion(dot),
+        State::Gone => Item::gone(&dot),
+        State::Full(bytes) => Item::from_bytes(bytes).ok().filter(|item| item.dots().contains(&dot))?,
     };
-    checked(entry, item, now)
+    finish_decoded_item(entry, item, now)
 }
 
-/// Returns the key of an entry and what is known of it. Returns none if others than its owner wrote an owned key.
-pub(in crate::kv) fn checked(entry: &Entry<'_>, mut item: Item, now: Instant) -> Option<(Key, Item)> {
+/// Gives a decoded item the expiry time of its entry, and returns it with its key. Returns `None` if the key has an
+/// owner, and the item holds a write of another member.
+pub(in crate::kv) fn finish_decoded_item(entry: &Entry<'_>, mut item: Item, now: Instant) -> Option<(Key, Item)> {
     let ttl = entry.expires.map(core::time::Duration::from_millis);
     item.expires = ttl.map(|ttl| now + ttl);
-    (!entry.own || is_of(&item, entry.writer.id)).then(|| (key_of(entry), item))
+    if entry.own && !is_of(&item, entry.writer.id) {
+        return None;
+    }
+    Some((key_of(entry), item))
 }
 
+/// Returns the entry's key with its scope. If the key has an owner, that is the entry's writer.
 pub(in crate::kv) fn key_of(entry: &Entry<'_>) -> Key {
-    Key::new(if entry.own { Scope::Own(entry.writer.id) } else { Scope::Shared }, entry.key)
+    let scope = if entry.own { Scope::Own(entry.writer.id) } else { Scope::Shared };
+    Key::new(scope, entry.key)
 }
 
 #[cfg(test)]
@@ -196,10 +229,11 @@ mod tests {
     use crate::identity::{Identity, NodeId};
 
     #[test]
-    fn what_makes_room_for_a_later_entry_is_told() {
-        let mut hot = Hot::default();
+    fn a_full_queue_reports_each_dropped_rumour() {
+        let mut rumours = RumourQueue::default();
         let writer = Identity::new(NodeId::from_name("a"), 1);
-        let dropped = (1..=MAX_HOT as u64 + 3).filter(|counter| hot.add(Version::new(writer, *counter), 2)).count();
-        assert_eq!((dropped, hot.len()), (3, MAX_HOT));
+        let dropped =
+            (1..=MAX_RUMOURS as u64 + 3).filter(|counter| rumours.add(Version::new(writer, *counter), 2)).count();
+        assert_eq!((dropped, rumours.len()), (3, MAX_RUMOURS));
     }
 }

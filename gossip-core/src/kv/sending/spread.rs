@@ -1,13 +1,19 @@
-//! Sends new writes to all members as broadcast messages. A message is a packet with one delta, which holds this node's
-//! writes since the last message that were not replaced yet. Anti-entropy finds what members missed.
+//! Sends this node's new writes to all members as broadcast messages, and applies the messages of other members.
 //!
-//! A write leaves at once while writes are few. Frequent writes share a message, because each message costs every
-//! member far more than a write does. Many waiting writes go as one large message.
+//! A node numbers its writes with a counter. A message holds one *delta*: the writes in a range of counters, without
+//! those that were overwritten meanwhile. Delivery is best effort. *Anti-entropy*, the comparison of state between two
+//! members, repairs what a member has missed.
+//!
+//! Each message costs every member far more than a write does, so messages are paced:
+//!
+//! - An occasional write is sent at once.
+//! - Frequent writes wait for `kv.push_interval`, and share messages of the size of a datagram.
+//! - A long backlog goes as one *bulk message*, which the broadcast protocol splits into parts.
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_crdt::Codec as _;
+use gossip_crdt::{Codec as _, Dot};
 
 use super::pending::PendingChanges;
 use crate::broadcast::{Broadcast, MessageId, SendOptions};
@@ -24,197 +30,276 @@ use crate::time::Instant;
 use crate::wire::kv::Section;
 use crate::wire::{self, Packet, Writer};
 
-/// Topic of these messages. Topics of applications never begin with a zero byte.
+/// The broadcast topic of messages that carry writes. It is reserved, so no application can use it.
 pub(crate) const TOPIC: &[u8] = crate::reserved::topic::KV;
-/// Lifetime of a message. Members that miss it find its writes by anti-entropy.
-const MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
-/// Lifetime of a message in parts. Slow links take that long, and members exchange the parts at less cost than
-/// anti-entropy sends them. It ends so that outdated values do not pile up if writes exceed the capacity of the links.
-const LIFE_IN_PARTS: Duration = Duration::from_secs(30);
-/// Lifetime of any message in typical round trips, if that is longer.
-const ROUND_TRIPS: u32 = 16;
-/// Bytes of a datagram that are kept free for the headers around a message.
-const HEAD: usize = 128;
-/// Maximum length of a message. A message that fits no datagram goes in parts.
-const MAX_MESSAGE_LEN: usize = 1 << 17;
-/// Maximum number of messages sent at once. Further ones wait for `kv.push_interval`.
-const AT_ONCE: usize = 16;
-/// Number of times in a row that writes leave without a pause. After that they leave once in each `kv.push_interval`.
-const BURST: u32 = 4;
-/// Waiting writes go as one large message if they are at least `MANY_WRITES`, and fill `MANY_DATAGRAMS`.
-const MANY_WRITES: u64 = 16;
-const MANY_DATAGRAMS: usize = 8;
-/// Maximum length of such a message. One leaves in two intervals, so an import leaves room for other payloads.
-const BATCH_LEN: usize = 1 << 16;
-/// Maximum number of writes that a node without other members keeps for broadcasting.
-const MOST_KEPT: u64 = 32;
 
-/// Tracks which of its writes this node has broadcast.
+/// Minimum lifetime of a message that fits into one datagram. A member that misses it gets the writes by anti-entropy.
+const DATAGRAM_MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
+/// Minimum lifetime of a message that is too long for one datagram.
+///
+/// It is long enough for slow links, because broadcast delivers such a message more cheaply than anti-entropy would. It
+/// is limited so that outdated values do not pile up when writes exceed the capacity of the links.
+const LONG_MESSAGE_LIFETIME: Duration = Duration::from_secs(30);
+/// Every message also lives for at least this many typical round-trip times.
+const MIN_LIFETIME_IN_ROUND_TRIPS: u32 = 16;
+
+/// Bytes of a datagram that are reserved for the packet and broadcast headers around a message.
+const HEADER_RESERVE: usize = 128;
+/// Maximum length in bytes of a message. A write that needs more is left to anti-entropy.
+const MAX_MESSAGE_LEN: usize = 1 << 17;
+
+/// Maximum number of messages in one flush of the unsent writes. The rest wait for `kv.push_interval`.
+const MAX_MESSAGES_PER_FLUSH: usize = 16;
+/// Number of flushes that may follow each other without a pause. After such a burst there is one per
+/// `kv.push_interval`.
+const MAX_FLUSH_BURST: u32 = 4;
+
+/// Minimum number of unsent writes for a bulk message.
+const MIN_BULK_WRITES: u64 = 16;
+/// Minimum total size of the unsent writes for a bulk message, in datagrams.
+const MIN_BULK_DATAGRAMS: usize = 8;
+/// Maximum length in bytes of a bulk message.
+const MAX_BULK_MESSAGE_LEN: usize = 1 << 16;
+/// A bulk message takes at most `broadcast.bulk_bytes` divided by this number.
+const BULK_BUDGET_DIVISOR: usize = 16;
+/// The pause after a bulk message, as a multiple of `kv.push_interval`. It leaves bandwidth for other broadcasts during
+/// a large import.
+const BULK_PAUSE_INTERVALS: u32 = 2;
+
+/// Maximum number of unsent writes that a node keeps for broadcasting while it knows no other live member.
+const MAX_UNSENT_WHILE_ALONE: u64 = 32;
+
+/// Tracks which of this node's writes have been broadcast, and when the next ones may be.
 #[derive(Debug)]
 pub(in crate::kv) struct BroadcastProgress {
+    /// The identity under which this node makes the tracked writes.
     writer: Identity,
-    through: u64,
-    pending: PendingChanges,
-    /// Each sending moves this one interval ahead, as in the generic cell rate algorithm.
-    busy_until: Instant,
+    /// Writes up to this counter have been broadcast, or are left to anti-entropy.
+    sent_through: u64,
+    /// The unsent changes of large keys. A message carries such a change in place of the whole key.
+    pending_changes: PendingChanges,
+    /// The state of the rate limiter, a leaky bucket: each flush moves this time one `kv.push_interval` ahead.
+    bucket_empty_at: Instant,
+}
+
+/// An encoded broadcast message with writes of this node.
+pub(in crate::kv) struct DeltaMessage {
+    pub(in crate::kv) payload: Vec<u8>,
+    /// The counter of the last write that the message covers.
+    pub(in crate::kv) last_counter: u64,
 }
 
 impl BroadcastProgress {
     pub(in crate::kv) fn new(writer: Identity) -> Self {
-        Self { writer, through: 0, pending: PendingChanges::default(), busy_until: Instant::ZERO }
+        Self { writer, sent_through: 0, pending_changes: PendingChanges::default(), bucket_empty_at: Instant::ZERO }
     }
 
-    /// Returns when the next writes may leave.
-    pub(in crate::kv) fn next_turn(&self, now: Instant, interval: Duration) -> Instant {
-        now.max(self.busy_until.saturating_sub(interval * (BURST - 1)))
+    /// Returns the earliest time at which the rate limiter allows the next flush of unsent writes.
+    pub(in crate::kv) fn next_flush_at(&self, now: Instant, interval: Duration) -> Instant {
+        now.max(self.bucket_empty_at.saturating_sub(interval * (MAX_FLUSH_BURST - 1)))
     }
 
-    /// Starts anew if the node writes under another identity. Other members have its earlier writes or will find them.
-    pub(in crate::kv) fn begin(&mut self, writer: Identity, before: u64) {
+    /// Restarts the tracking after `previous_counter` if this node now writes under another identity. Unsent writes of
+    /// the old identity are left to anti-entropy.
+    pub(in crate::kv) fn reset_if_new_writer(&mut self, writer: Identity, previous_counter: u64) {
         if self.writer != writer {
-            *self = Self { through: before, ..Self::new(writer) };
+            *self = Self { sent_through: previous_counter, ..Self::new(writer) };
         }
     }
 }
 
-/// Whether new writes are sent as broadcast messages.
-pub(in crate::kv) fn is_by_message(config: &Config) -> bool {
+/// Whether new writes are sent as broadcast messages. Otherwise they are pushed to random members.
+pub(in crate::kv) fn uses_broadcast(config: &Config) -> bool {
     config.broadcast.enabled && config.broadcast.mode == BroadcastMode::Tree
 }
 
-/// Returns the options for sending a message of this length.
-fn options<P: Peer>(cx: &Cx<'_, P>, len: usize) -> SendOptions<'static> {
-    let fits = len <= cx.config.transport.datagram_mtu.saturating_sub(HEAD);
-    let least = if fits { MESSAGE_LIFETIME } else { LIFE_IN_PARTS };
-    SendOptions::new().expires(least.max(cx.table.typical_round_trip() * ROUND_TRIPS))
+/// Returns the length in bytes of the longest message that fits into one datagram.
+fn max_datagram_message_len(config: &Config) -> usize {
+    config.transport.datagram_mtu.saturating_sub(HEADER_RESERVE)
+}
+
+/// Returns how long the members keep and forward a message of `len` bytes.
+fn message_lifetime<P: Peer>(cx: &Cx<'_, P>, len: usize) -> Duration {
+    let fits_datagram = len <= max_datagram_message_len(cx.config);
+    let min_lifetime = if fits_datagram { DATAGRAM_MESSAGE_LIFETIME } else { LONG_MESSAGE_LIFETIME };
+    min_lifetime.max(cx.table.typical_round_trip() * MIN_LIFETIME_IN_ROUND_TRIPS)
 }
 
 impl<P: Peer> KvState<P> {
-    /// Reads the writes that have arrived as broadcast messages, and sends new ones of this node.
+    /// Applies the writes that have arrived as broadcast messages, and broadcasts this node's writes if they are due.
     pub(crate) fn exchange(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
         if broadcast.has_internal() {
             for message in broadcast.take_internal().iter().filter(|message| message.topic() == TOPIC) {
                 self.handle_message(cx, message.id, message.payload());
             }
         }
-        self.fetch_more(cx, |cx, writer| broadcast.is_arriving_in_parts(cx, writer, TOPIC));
-        if !Self::is_by_message(cx) || !self.is_message_due(cx) {
-            return;
+
+        // A large key need not be fetched while a long message of its writer is arriving: that probably holds the key.
+        self.request_more_parts(cx, |cx, writer| broadcast.is_arriving_in_parts(cx, writer, TOPIC));
+
+        if Self::uses_broadcast(cx) && self.poll_flush_due(cx) {
+            self.flush_unsent_writes(cx, broadcast);
         }
+    }
+
+    /// Clears the send timer if it has expired, and returns whether the unsent writes should be broadcast now.
+    ///
+    /// A node that has just started knows no other member. It keeps a few writes until it does, because anti-entropy
+    /// alone would take long to spread them.
+    fn poll_flush_due(&mut self, cx: &Cx<'_, P>) -> bool {
+        let unsent_writes = if self.broadcast_progress.writer == self.last_write.writer {
+            self.last_write.counter.saturating_sub(self.broadcast_progress.sent_through)
+        } else {
+            0
+        };
+        let has_timer_expired = self.push_at.take_if(|at| *at <= cx.now).is_some();
+
+        let is_alone = cx.table.live().len() <= 1;
+        if is_alone {
+            if has_timer_expired && unsent_writes > MAX_UNSENT_WHILE_ALONE {
+                self.mark_sent(self.last_write.counter);
+            }
+            return false;
+        }
+
+        // Unsent writes without a timer are those that the node kept while it was alone.
+        has_timer_expired || (self.push_at.is_none() && unsent_writes > 0)
+    }
+
+    /// Broadcasts unsent writes, as one bulk message or as several ordinary ones. Sets the send timer if some may remain.
+    fn flush_unsent_writes(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
         let interval = cx.config.kv.push_interval;
-        self.progress.busy_until = self.progress.busy_until.max(cx.now) + interval;
-        if self.next_batch(cx).is_some_and(|batch| self.publish(cx, broadcast, batch)) {
-            self.push_at = Some(cx.now + interval * 2);
+        self.broadcast_progress.bucket_empty_at = self.broadcast_progress.bucket_empty_at.max(cx.now) + interval;
+
+        let is_bulk_sent = match self.next_bulk_message(cx) {
+            Some(message) => self.try_publish(cx, broadcast, message),
+            None => false,
+        };
+        if is_bulk_sent {
+            self.push_at = Some(cx.now + interval * BULK_PAUSE_INTERVALS);
             return;
         }
-        for _ in 0..AT_ONCE {
+
+        for _ in 0..MAX_MESSAGES_PER_FLUSH {
             let Some(message) = self.next_message(cx) else { return };
-            if !self.publish(cx, broadcast, message) {
+            if !self.try_publish(cx, broadcast, message) {
                 break;
             }
         }
         self.push_at = Some(cx.now + interval);
     }
 
-    /// Sends a message with the writes up to `through`. Returns whether broadcast took it.
-    fn publish(
-        &mut self,
-        cx: &mut Cx<'_, P>,
-        broadcast: &mut Broadcast<P>,
-        (payload, through): (Vec<u8>, u64),
-    ) -> bool {
-        let options = options(cx, payload.len());
+    /// Hands a message to the broadcast protocol, and marks its writes as sent. Returns false if broadcast refuses it.
+    fn try_publish(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, message: DeltaMessage) -> bool {
+        let DeltaMessage { payload, last_counter } = message;
+        let options = SendOptions::new().expires(message_lifetime(cx, payload.len()));
         let payload = if payload.len() > cx.config.transport.datagram_mtu {
-            // The buffer loses its spare capacity, because broadcast counts only its length.
+            // Free the buffer's spare capacity: broadcast keeps the buffer, but counts only its length against its limit.
             Payload::Owned(payload.into_boxed_slice().into())
         } else {
             Payload::Borrowed(&payload)
         };
-        let is_sent = broadcast.publish(cx, &options, TOPIC, payload).is_ok();
-        if is_sent {
-            self.mark_broadcast(through);
+
+        let is_accepted = broadcast.publish(cx, &options, TOPIC, payload).is_ok();
+        if is_accepted {
+            self.mark_sent(last_counter);
         }
-        is_sent
+        is_accepted
     }
 
-    /// Returns one large message, if many small writes wait.
-    fn next_batch(&self, cx: &Cx<'_, P>) -> Option<(Vec<u8>, u64)> {
-        let ((writer, last), through) = (self.counter, self.progress.through);
-        let (mtu, len) = (cx.config.transport.datagram_mtu, BATCH_LEN.min(cx.config.broadcast.bulk_bytes / 16));
-        // In a small cluster all members are a hop or two away, and parts would only race with anti-entropy.
-        let is_small = cx.table.live().len() <= cx.config.broadcast.fanout + 1;
-        if is_small || last.saturating_sub(through) < MANY_WRITES || len < MANY_DATAGRAMS * mtu {
+    /// Encodes the unsent writes as one bulk message. Returns `None` unless there is a long backlog of small writes.
+    fn next_bulk_message(&self, cx: &Cx<'_, P>) -> Option<DeltaMessage> {
+        let Dot { writer, counter: last_counter } = self.last_write;
+        let sent_through = self.broadcast_progress.sent_through;
+        let mtu = cx.config.transport.datagram_mtu;
+        let min_len = MIN_BULK_DATAGRAMS * mtu;
+        let max_len = MAX_BULK_MESSAGE_LEN.min(cx.config.broadcast.bulk_bytes / BULK_BUDGET_DIVISOR);
+
+        // In a small cluster every member is one or two hops away. The parts of a bulk message would only race with
+        // anti-entropy there.
+        let is_small_cluster = cx.table.live().len() <= cx.config.broadcast.fanout + 1;
+        if is_small_cluster || last_counter.saturating_sub(sent_through) < MIN_BULK_WRITES || max_len < min_len {
             return None;
         }
-        // A key that fits no datagram has a message of its own.
-        let sizes = self.store.written(writer, through + 1, last).map(|(_, key, item)| key.name().len() + item.size());
-        let mut sum = 0;
-        let is_many = sizes.take_while(|size| *size < mtu).any(|size| {
-            sum += size;
-            sum >= MANY_DATAGRAMS * mtu
-        });
-        is_many.then(|| self.message_of(cx, (writer, through + 1, last), len))?
-    }
 
-    /// Whether new writes are to be broadcast now. A node that knows no other member, because it has just started, keeps a
-    /// few writes until it does. Anti-entropy alone would take long to spread them.
-    fn is_message_due(&mut self, cx: &Cx<'_, P>) -> bool {
-        let (writer, last) = self.counter;
-        let waiting = if self.progress.writer == writer { last.saturating_sub(self.progress.through) } else { 0 };
-        let is_due = self.push_at.take_if(|at| *at <= cx.now).is_some();
-        if cx.table.live().len() > 1 {
-            return is_due || self.push_at.is_none() && waiting > 0;
-        }
-        if is_due && waiting > MOST_KEPT {
-            self.mark_broadcast(last);
-        }
-        false
-    }
-
-    /// Returns the next message, if one is due, and the last write in it. Call [`Self::mark_broadcast`] after sending it.
-    pub(in crate::kv) fn next_message(&mut self, cx: &mut Cx<'_, P>) -> Option<(Vec<u8>, u64)> {
-        let (writer, last) = self.counter;
-        while self.progress.through < last {
-            let range = (writer, self.progress.through + 1, last);
-            let lens = [cx.config.transport.datagram_mtu.saturating_sub(HEAD), MAX_MESSAGE_LEN];
-            let message = lens.into_iter().find_map(|len| self.message_of(cx, range, len));
-            if message.is_some() {
-                return message;
+        let mut backlog_bytes = 0;
+        for (_, key, item) in self.store.written(writer, sent_through + 1, last_counter) {
+            let size = key.name().len() + item.size();
+            if size >= mtu {
+                // A key that is too large for a datagram does not count as backlog: it gets a long message anyway.
+                return None;
             }
-            // The first of these writes fits no message. Anti-entropy sends it in parts.
-            let next = self.store.written(writer, range.1, last).next();
-            self.progress.through = next.map_or(last, |(counter, ..)| counter);
+            backlog_bytes += size;
+            if backlog_bytes >= min_len {
+                return self.encode_message(cx, (writer, sent_through + 1, last_counter), max_len);
+            }
         }
         None
     }
 
-    fn message_of(&self, cx: &Cx<'_, P>, range: Range, len: usize) -> Option<(Vec<u8>, u64)> {
-        let (mut buf, mut ids) = (alloc::vec![0; len], Vec::new());
-        let mut packet = Writer::new(&mut buf, &mut ids, cx.hashes, range.0, false).ok()?;
-        let shorter = |key: &Key, item: &Item| self.progress.pending.of(key, item);
-        let through = self.write_range(cx.now, range, false, &mut packet, &shorter)?;
-        let len = packet.finish(cx.hashes);
-        buf.truncate(len);
-        Some((buf, through))
-    }
+    /// Encodes the oldest unsent writes as a message, within one datagram if possible. Returns `None` if all writes are
+    /// sent. Call [`Self::mark_sent`] after sending the message.
+    pub(in crate::kv) fn next_message(&mut self, cx: &mut Cx<'_, P>) -> Option<DeltaMessage> {
+        let Dot { writer, counter: last_counter } = self.last_write;
+        while self.broadcast_progress.sent_through < last_counter {
+            let first_unsent = self.broadcast_progress.sent_through + 1;
+            for max_len in [max_datagram_message_len(cx.config), MAX_MESSAGE_LEN] {
+                if let Some(message) = self.encode_message(cx, (writer, first_unsent, last_counter), max_len) {
+                    return Some(message);
+                }
+            }
 
-    /// Notes that writes up to `through` were broadcast.
-    pub(in crate::kv) fn mark_broadcast(&mut self, through: u64) {
-        self.progress.through = through;
-        self.progress.pending.mark_broadcast(through);
-    }
-
-    /// Tracks a write that turned `before` into `after`. `last` is the writer's counter before it.
-    pub(in crate::kv) fn note_change(&mut self, cx: &Cx<'_, P>, key: &Key, last: u64, before: &Item, after: &Item) {
-        let head = after.heads().last().filter(|_| Self::is_by_message(cx));
-        if let Some(head) = head {
-            self.progress.begin(head.writer, last);
-            self.progress.pending.note(key, *head, self.progress.through, before, after);
+            // The oldest unsent write is too large for any message. Skip it: anti-entropy will send it in parts.
+            let oversized_write = self.store.written(writer, first_unsent, last_counter).next();
+            self.broadcast_progress.sent_through = oversized_write.map_or(last_counter, |(counter, ..)| counter);
         }
+        None
     }
 
-    /// Takes a message from another member.
-    pub(in crate::kv) fn handle_message(&mut self, cx: &mut Cx<'_, P>, origin: MessageId, payload: &[u8]) {
+    /// Encodes as many writes of `range` as fit into `max_len` bytes. Returns `None` if not even the first one fits.
+    fn encode_message(&self, cx: &Cx<'_, P>, range: Range, max_len: usize) -> Option<DeltaMessage> {
+        let (writer, ..) = range;
+        let mut payload = alloc::vec![0; max_len];
+        let mut node_ids = Vec::new();
+        let mut packet = Writer::new(&mut payload, &mut node_ids, cx.hashes, writer, false).ok()?;
+
+        let encode_change = |key: &Key, item: &Item| self.broadcast_progress.pending_changes.encode_change(key, item);
+        let last_counter = self.write_range(cx.now, range, false, &mut packet, &encode_change)?;
+
+        let len = packet.finish(cx.hashes);
+        payload.truncate(len);
+        Some(DeltaMessage { payload, last_counter })
+    }
+
+    /// Records that this node's writes up to `last_counter` need no further broadcast.
+    pub(in crate::kv) fn mark_sent(&mut self, last_counter: u64) {
+        self.broadcast_progress.sent_through = last_counter;
+        self.broadcast_progress.pending_changes.remove_sent(last_counter);
+    }
+
+    /// Records how a local write turned a large item from `before` into `after`, so that the next message can carry
+    /// only the difference. `previous_counter` is the writer's counter before that write.
+    pub(in crate::kv) fn track_large_change(
+        &mut self,
+        cx: &Cx<'_, P>,
+        key: &Key,
+        previous_counter: u64,
+        before: &Item,
+        after: &Item,
+    ) {
+        if !Self::uses_broadcast(cx) {
+            return;
+        }
+        let Some(new_write) = after.heads().last() else { return };
+
+        let progress = &mut self.broadcast_progress;
+        progress.reset_if_new_writer(new_write.writer, previous_counter);
+        progress.pending_changes.record_write(key, *new_write, progress.sent_through, before, after);
+    }
+
+    /// Applies the writes in another member's broadcast message. Schedules anti-entropy with that member if the message
+    /// shows that this node has missed earlier writes.
+    pub(in crate::kv) fn handle_message(&mut self, cx: &mut Cx<'_, P>, id: MessageId, payload: &[u8]) {
         if !cx.config.kv.enabled {
             return;
         }
@@ -222,20 +307,26 @@ impl<P: Peer> KvState<P> {
             cx.stats.kv_malformed += 1;
             return;
         };
-        for section in packet.sections::<P>(origin.origin) {
+
+        for section in packet.sections::<P>(id.origin) {
             let wire::Section::Kv(Section::Delta(delta)) = section else {
                 cx.stats.kv_malformed += 1;
                 continue;
             };
-            let is_ahead = self.handle_delta(cx, delta);
-            // News of a new member may come later than its first writes.
-            let row = cx.table.find(origin.origin).map(|row| cx.table.row(row)).filter(|row| row.status.is_live());
-            let Some(with) = row.map(|row| row.addr.clone()) else { continue };
-            if is_ahead {
-                self.mismatch(cx, &with);
+            let depends_on_missing_writes = self.handle_delta(cx, delta);
+
+            // A new member's first writes may arrive before this node learns of the member. It cannot be asked then.
+            let Some(origin) = cx.table.find(id.origin).map(|index| cx.table.row(index)) else { continue };
+            if !origin.status.is_live() {
+                continue;
+            }
+            let origin_addr = origin.addr.clone();
+
+            if depends_on_missing_writes {
+                self.on_fingerprint_mismatch(cx, &origin_addr);
             }
             if self.context.has_gap(delta.writer) {
-                self.gap(cx, &with, delta.writer);
+                self.on_missing_writes(cx, &origin_addr, delta.writer);
             }
         }
     }
