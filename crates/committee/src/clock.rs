@@ -11,7 +11,7 @@ use crate::wire::context::Id;
 /// Maximum number of proposals whose time is noted.
 const MAX_SEEN: usize = 64;
 /// Time by which the decided time may be ahead of a member's own clock, for values of members that may lie.
-pub(crate) const HASTE: Duration = Duration::from_secs(1);
+pub(crate) const MAX_CLOCK_LEAD: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
@@ -52,11 +52,11 @@ impl Clock {
     /// The latest decided time that this member agrees to.
     pub(crate) fn latest(&self, now: Instant) -> u64 {
         let (since, decided) = self.anchor;
-        decided.saturating_add((now.since(since) + HASTE).as_millis() as u64)
+        decided.saturating_add((now.since(since) + MAX_CLOCK_LEAD).as_millis() as u64)
     }
 
     /// Notes when a value was proposed.
-    pub(crate) fn see(&mut self, now: Instant, id: Id) {
+    pub(crate) fn on_proposal_seen(&mut self, now: Instant, id: Id) {
         if self.seen.len() < MAX_SEEN && self.seen.iter().all(|(other, _)| *other != id) {
             self.seen.push((id, now));
         }

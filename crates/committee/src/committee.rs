@@ -1,4 +1,12 @@
-//! The layer above a node: a member that has a seat, follows the committee, or only knows of it.
+//! [`Committee`], the state of one member in the consensus protocol. Other modules add the methods of each role.
+//!
+//! The committee is a small group of members that replicates a state machine for the whole cluster.
+//!
+//! - A *seat* is the right to vote. A member without one may *follow*: it gets the decisions, and applies them too.
+//! - A *decision* is one batch of commands on which a quorum of the seats has agreed. Its *height* is its position.
+//! - The *state* is the result of all decisions so far: the state machine, and the list of seats.
+//! - The *notice* is an entry in the gossiped key-value store. It tells members without a state who has the seats.
+//! - A *generation* is one run of a member's program.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -23,7 +31,7 @@ use crate::machine::{Machine, Moment};
 use crate::proof::Proof;
 use crate::refused::Refused;
 use crate::requests::Requests;
-use crate::requests::own::Ticket;
+use crate::requests::pending::Ticket;
 use crate::requests::reading::Reads;
 use crate::signing::{Faults, Signing};
 use crate::state::{self, Answer, MAX_SEATS, State};
@@ -31,82 +39,106 @@ use crate::voter::Voter;
 
 /// Port of the committee's direct messages.
 pub const PORT: u8 = gossip_core::reserved::port::COMMITTEE;
-/// Maximum length of a command. Members of version 0.1.1 need a stream lane for those over about 800 bytes.
+/// Maximum length of a command in bytes. Members of version 0.1.1 need a stream transport, such as TCP, for commands
+/// over about 800 bytes.
 pub const MAX_COMMAND: usize = 16 << 10;
 
-/// A member's part in the committee. It is a [`gossip_core::Layer`]: the program that drives the node drives it too.
+/// One member's state in the consensus protocol. It is a [`gossip_core::Layer`]: the program that drives the node
+/// drives it too.
 ///
-/// The application has two duties. It makes each [`Write`] and calls [`Self::written`] once that is on disk. And it takes
-/// the [`News`].
+/// The application has two duties. It writes each [`Write`] to the log and calls [`Self::written`] once that is on
+/// disk. And it takes the events, [`News`].
 pub struct Committee<M: Machine> {
     pub(crate) me: NodeId,
+    /// Signs votes and commands. Only a committee that tolerates Byzantine faults needs it.
     pub(crate) key: Option<Arc<KeyPair>>,
-    /// The state after the last decision that this member knows.
+    /// The replicated state after the last decision that this member knows.
     pub(crate) state: Option<State<M>>,
-    /// The generation in which the log of this member began, if it has one.
-    pub(crate) born: Option<u64>,
-    /// Grows with each change of the state, the seats or the mode.
+    /// The generation in which this member began its log, if it has one. A seat is bound to this number, so a member
+    /// that has lost its log cannot vote in its old seat.
+    pub(crate) log_generation: Option<u64>,
+    /// A change counter. It grows whenever the state, the seats or the ability to decide changes.
     pub(crate) revision: u64,
-    pub(crate) journal: Journal<Item<M>>,
+    /// Buffers records for the log, and holds output back until they are on disk.
+    pub(crate) journal: Journal<HeldOutput<M>>,
+    /// Events that are ready for the application.
     pub(crate) news: VecDeque<News<M>>,
 
-    // The roles. Only its own module sees the fields of each.
+    // The roles of a member. The fields of each are private to its module.
+    /// Proposes and votes, if this member has a seat.
     pub(crate) voter: Voter,
+    /// Keeps the state current, if this member has no seat.
     pub(crate) follower: Follower,
+    /// Fetches missed decisions, or the whole state, from other members.
     pub(crate) learner: Learner,
+    /// Serves recent decisions, or the whole state, to members that are behind.
     pub(crate) helper: Helper,
+    /// This member's own commands, from their submission to their result.
     pub(crate) requests: Requests,
+    /// This member's linearizable reads, which usually need no decision.
     pub(crate) reads: Reads,
 
     // The parts that serve all roles.
+    /// Finds the cluster's committee, or founds one.
     pub(crate) discovery: Discovery,
+    /// Schedules the periodic messages by which members notice that they are behind.
     pub(crate) heartbeat: Heartbeat,
+    /// Detects members whose sequence of decisions differs from this member's.
     pub(crate) history: History,
+    /// Relates the committee's agreed time to this member's clock.
     pub(crate) clock: Clock,
+    /// Schedules the checkpoints and flushes of the log.
     pub(crate) log: Log,
+    /// Tracks which seats are reachable.
     pub(crate) links: Links,
+    /// Packs messages into datagrams, and tracks those in flight.
     pub(crate) outbox: Outbox,
+    /// Tracks which protocol version each other member speaks.
     pub(crate) versions: Versions,
 }
 
-/// Something that may have to wait for the log.
-pub(crate) enum Item<M: Machine> {
-    /// A message, which shares a datagram with others.
+/// Output that the journal holds back until the log records before it are on disk.
+pub(crate) enum HeldOutput<M: Machine> {
+    /// An encoded message to a member. It may share a datagram with other messages.
     Send(NodeId, Arc<[u8]>),
+    /// A complete datagram to a member.
     Datagram(NodeId, Vec<u8>),
+    /// The list of seats, to be published in the key-value store.
     Notice(Notice),
+    /// An event for the application.
     News(News<M>),
 }
 
-/// News for the application.
+/// An event for the application, from [`Committee::take_news`].
 #[non_exhaustive]
 pub enum News<M: Machine> {
     /// A command of this member is decided.
     Answer {
-        /// The command.
+        /// The ticket that the command got when it was submitted.
         ticket: Ticket,
-        /// The answer. `None` if it was decided while this member was out of touch, so that only the state can tell.
+        /// The result. `None` if this member missed the decision: only the state can then tell what the command did.
         answer: Option<Answer<M::Answer>>,
     },
     /// Changes that a decision made.
     Events(Moment, Vec<M::Event>),
-    /// This member was out of touch and has the present state now. It has no events of what came between.
+    /// This member had fallen behind, and has received a copy of the current state. The decisions in between cause no
+    /// events.
     Restored,
-    /// The committee can decide again, or no longer.
+    /// The committee has lost its quorum, or has regained it.
     Mode(Mode),
     /// The committee that this member followed is gone, with its state. Commands in flight get no answer.
     Replaced,
 }
 
 impl<M: Machine> Committee<M> {
-    /// Creates the part of a member that has no log.
+    /// Creates the layer for a member that has no log.
     pub fn new<P: Peer>(node: &Node<P>) -> Self {
         let me = node.identity();
         Self {
             me: me.id,
             key: None,
             state: None,
-            born: None,
+            log_generation: None,
             revision: 0,
             journal: Journal::default(),
             news: VecDeque::new(),
@@ -132,7 +164,7 @@ impl<M: Machine> Committee<M> {
         self.key.is_some() || self.faults() == Faults::Crashes
     }
 
-    /// Asks for a committee of these members. Those that are no longer wanted leave once the new ones have joined.
+    /// Submits a change of the seats to these members. The others lose their seats once all of these have one.
     ///
     /// # Errors
     /// [`Refused::NoCommittee`], [`Refused::Members`], [`Refused::Busy`].
@@ -146,42 +178,43 @@ impl<M: Machine> Committee<M> {
         self.submit(node, now, state::want(members))
     }
 
-    /// Takes bytes that have to be added to the log, or replace it.
+    /// Takes the next write to the log, if one is due.
     pub fn take_write(&mut self) -> Option<Write> {
         self.journal.take_write()
     }
 
-    /// Takes the next news.
+    /// Takes the next event.
     pub fn take_news(&mut self) -> Option<News<M>> {
         self.news.pop_front()
     }
 
-    /// The machine after the last decision that this member knows. It may be ahead of the log: act on [`News`] only.
+    /// The state machine after the last decision that this member knows. That decision may not be on disk yet, so act
+    /// only on [`News`].
     pub fn machine(&self) -> Option<&M> {
         self.state.as_ref().map(|state| &state.machine)
     }
 
-    /// The last decision that this member knows.
+    /// The height and the agreed time of the last decision that this member knows.
     pub fn moment(&self) -> Moment {
         self.state.as_ref().map_or(Moment::default(), |state| state.now)
     }
 
-    /// An estimate of the decided time in milliseconds, if a decision were made now. It is too low at a member that
-    /// has not seen the last decision being made.
+    /// An estimate of the committee's agreed time in milliseconds, if a decision were made now. It is too low at a
+    /// member that has not seen the last decision being made.
     pub fn decided_time(&self, now: Instant) -> u64 {
         self.moment().clock.saturating_add(self.clock.elapsed(now))
     }
 
-    /// The seats that this member knows of.
+    /// The members that have a seat, from this member's state or else from the key-value store.
     pub fn seats(&self) -> Vec<NodeId> {
-        let known = self.state.as_ref().map(|state| state.seats.iter().map(|seat| seat.id).collect());
-        known.or_else(|| self.discovery.notice().map(|notice| notice.seats.clone())).unwrap_or_default()
+        let from_state = self.state.as_ref().map(|state| state.seats.iter().map(|seat| seat.id).collect());
+        from_state.or_else(|| self.discovery.notice().map(|notice| notice.seats.clone())).unwrap_or_default()
     }
 
-    /// The members that shall have a seat.
+    /// The members that are meant to have a seat. It differs from [`Self::seats`] while the seats change.
     pub fn wanted(&self) -> &[NodeId] {
-        let known = self.state.as_ref().map(|state| &state.wanted);
-        known.or_else(|| self.discovery.notice().map(|notice| &notice.wanted)).map_or(&[], Vec::as_slice)
+        let from_state = self.state.as_ref().map(|state| &state.wanted);
+        from_state.or_else(|| self.discovery.notice().map(|notice| &notice.wanted)).map_or(&[], Vec::as_slice)
     }
 
     /// The member that proposes the next decision, unless it fails.
@@ -191,31 +224,32 @@ impl<M: Machine> Committee<M> {
 
     /// The faults that the committee tolerates.
     pub fn faults(&self) -> Faults {
-        let known = self.state.as_ref().map(|state| state.faults);
-        known.or_else(|| self.discovery.notice().map(|notice| notice.faults)).unwrap_or_default()
+        let from_state = self.state.as_ref().map(|state| state.faults);
+        from_state.or_else(|| self.discovery.notice().map(|notice| notice.faults)).unwrap_or_default()
     }
 
-    /// Proofs against members that have lied, one for each.
+    /// Proofs that a member has signed conflicting votes, at most one for each member.
     pub fn proofs(&self) -> &[Proof] {
         self.state.as_ref().map_or(&[], |state| &state.proofs)
     }
 
     pub(crate) fn signing(&self) -> Signing {
-        Signing { faults: self.faults(), committee: self.name(), key: self.key.clone() }
+        Signing { faults: self.faults(), committee: self.wire_id(), key: self.key.clone() }
     }
 
-    /// The number that tells committees apart, if this member knows of one.
+    /// The committee's id, if this member knows of a committee.
     pub fn id(&self) -> Option<u64> {
-        let known = self.state.as_ref().map(|state| state.committee);
-        known.or_else(|| self.discovery.notice().map(|notice| notice.committee))
+        let from_state = self.state.as_ref().map(|state| state.committee);
+        from_state.or_else(|| self.discovery.notice().map(|notice| notice.committee))
     }
 
-    /// The number with which messages begin.
-    pub(crate) fn name(&self) -> u64 {
+    /// The committee's id as it begins each datagram. It is 0 if no committee is known.
+    pub(crate) fn wire_id(&self) -> u64 {
         self.id().unwrap_or(0)
     }
 }
 
+/// Checks that a list of seats has no duplicates, and from 1 to [`MAX_SEATS`] entries.
 pub(crate) fn check_members(members: &[NodeId]) -> Result<(), Refused> {
     let is_distinct = members.iter().enumerate().all(|(index, id)| !members[..index].contains(id));
     if is_distinct && (1..=MAX_SEATS).contains(&members.len()) { Ok(()) } else { Err(Refused::Members) }

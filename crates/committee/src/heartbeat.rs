@@ -68,7 +68,7 @@ impl<M: Machine> Committee<M> {
             self.poll_source(now, others);
         } else if !others.is_empty() {
             self.heartbeat.rotate();
-            self.send([self.heartbeat.pick(&others)], &Message::At(self.next()));
+            self.send([self.heartbeat.pick(&others)], &Message::At(self.next_height()));
         }
     }
 }

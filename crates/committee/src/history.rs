@@ -135,7 +135,7 @@ impl<M: Machine> Committee<M> {
         let Some(difference) = self.history.differing.get_mut(&from) else { return self.is_outvoted() };
         if difference.tell_at <= now {
             difference.tell_at = now + TELL_AGAIN;
-            self.outbox.hurry(from, Message::At(self.next()));
+            self.outbox.send_without_sync(from, Message::At(self.next_height()));
         }
         true
     }

@@ -23,7 +23,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                 match (reader.fixed(), direct.from.id) {
                     (Some(committee), from) if Some(committee) == self.id() => self.receive(now, from, reader),
                     (Some(0), from) => match Note::read(&mut reader) {
-                        Some(Note::Rival(other)) if other != self.name() && self.has_vote() => {
+                        Some(Note::Rival(other)) if other != self.wire_id() && self.has_vote() => {
                             self.meet_rival(now, from);
                         }
                         Some(note) => self.handle_note(node, now, from, note),
@@ -31,10 +31,10 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
                     },
                     _ => {}
                 }
-                self.finish(node, now);
+                self.make_progress(node, now);
                 true
             }
-            Event::Sent { id, result } if self.outbox.settle(*id) => {
+            Event::Sent { id, result } if self.outbox.on_send_result(*id) => {
                 self.note_link(node, now, id.to, *result);
                 self.note_mode(node, now);
                 true
@@ -46,17 +46,17 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
             }
             Event::Lagged(_) => {
                 self.outbox.forget_sent();
-                self.look(node, now);
-                self.finish(node, now);
+                self.refresh_discovery(node, now);
+                self.make_progress(node, now);
                 false
             }
             Event::Kv(event) if &*event.key == KEY => {
-                self.look(node, now);
-                self.finish(node, now);
+                self.refresh_discovery(node, now);
+                self.make_progress(node, now);
                 false
             }
             Event::Members(_) => {
-                self.finish(node, now);
+                self.make_progress(node, now);
                 false
             }
             _ => false,
@@ -66,7 +66,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         self.start_clock(now);
         self.handle_round_timeout(now);
-        self.repeat_commands(now, node.identity().generation);
+        self.handle_command_timeouts(now, node.identity().generation);
         self.beat(now);
         self.flush_if_due(now);
         if self.links.poll_timeout().is_some_and(|at| at <= now) {
@@ -75,7 +75,7 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
         if self.discovery.poll_timeout().is_some_and(|due| due <= now) {
             self.found_next(node, now);
         }
-        self.finish(node, now);
+        self.make_progress(node, now);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
@@ -98,21 +98,21 @@ impl<P: Peer, M: Machine> Layer<P> for Committee<M> {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Sends and reports what may leave, and brings the cluster's notice up to date.
+    /// Runs after each input: advances consensus and reads, and releases the output that no longer waits for the disk.
     #[inline(never)]
-    pub(crate) fn finish<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+    pub(crate) fn make_progress<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.yield_to_restored(now);
         self.review_history(node);
         self.note_mode(node, now);
         self.find_down_seats(node, now);
-        self.settle(now);
+        self.advance_consensus(now);
         if self.advance_reads(now) {
-            self.settle(now);
+            self.advance_consensus(now);
         }
-        self.note_waiting(now);
+        self.update_waiting_since(now);
         self.publish();
-        self.plan_flush(now);
-        self.release(node, now);
-        self.time_write(now);
+        self.schedule_flush(now);
+        self.release_held_output(node, now);
+        self.start_write_timer(now);
     }
 }

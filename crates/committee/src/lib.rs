@@ -12,8 +12,8 @@ mod clock;
 #[path = "../tests/faults/cluster.rs"]
 mod cluster;
 mod committee;
-mod deciding;
 mod discovery;
+mod dispatch;
 mod follower;
 mod heartbeat;
 mod history;
@@ -38,7 +38,7 @@ pub use log::journal::Write;
 pub use machine::{Machine, Moment};
 pub use proof::Proof;
 pub use refused::Refused;
-pub use requests::own::Ticket;
+pub use requests::pending::Ticket;
 pub use signing::Faults;
 pub use state::{Answer, MAX_SEATS, Seat};
 pub use trouble::Trouble;

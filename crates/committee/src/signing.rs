@@ -46,7 +46,7 @@ impl Faults {
 
     /// Length of a batch from which on nothing more is added. With the signatures of a quorum it fits a datagram, unless
     /// the committee is large.
-    pub(crate) fn full_batch(self, seats: usize) -> usize {
+    pub(crate) fn target_batch_len(self, seats: usize) -> usize {
         match self {
             Self::Crashes => 800,
             Self::Lies => 800_usize.saturating_sub(self.quorum(seats) * (LEN + 2)).max(300),
@@ -99,23 +99,23 @@ impl Signing {
     }
 
     /// A command as it is sent: the signature of its member follows it.
-    pub(crate) fn seal(&self, generation: u64, number: u64, mut command: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn sign_command(&self, generation: u64, number: u64, mut command: Vec<u8>) -> Vec<u8> {
         if let Signature(Some(signature)) = self.sign(&of_command(generation, number, &command)) {
             command.extend_from_slice(&signature[..]);
         }
         command
     }
 
-    /// Whether a sealed command comes from this member.
-    pub(crate) fn is_sealed(&self, from: NodeId, generation: u64, number: u64, sealed: &[u8]) -> bool {
-        let Some(command) = unsealed(self.faults, sealed) else { return false };
-        let signature = sealed[command.len()..].try_into().ok().map(|bytes: [u8; LEN]| Arc::new(bytes));
+    /// Whether a signed command comes from this member.
+    pub(crate) fn is_command_signed(&self, from: NodeId, generation: u64, number: u64, signed: &[u8]) -> bool {
+        let Some(command) = strip_signature(self.faults, signed) else { return false };
+        let signature = signed[command.len()..].try_into().ok().map(|bytes: [u8; LEN]| Arc::new(bytes));
         self.is_signed(from, &of_command(generation, number, command), &Signature(signature))
     }
 
-    pub(crate) fn are_sealed(&self, commands: &Commands) -> bool {
+    pub(crate) fn are_commands_signed(&self, commands: &Commands) -> bool {
         let mut all = (commands.first..).zip(&commands.list);
-        all.all(|(number, sealed)| self.is_sealed(commands.from, commands.generation, number, sealed))
+        all.all(|(number, signed)| self.is_command_signed(commands.from, commands.generation, number, signed))
     }
 
     /// A signature counts in this committee only.
@@ -124,11 +124,11 @@ impl Signing {
     }
 }
 
-/// A sealed command without its signature.
-pub(crate) fn unsealed(faults: Faults, sealed: &[u8]) -> Option<&[u8]> {
+/// A signed command without its signature.
+pub(crate) fn strip_signature(faults: Faults, signed: &[u8]) -> Option<&[u8]> {
     match faults {
-        Faults::Crashes => Some(sealed),
-        Faults::Lies => sealed.len().checked_sub(LEN).map(|len| &sealed[..len]),
+        Faults::Crashes => Some(signed),
+        Faults::Lies => signed.len().checked_sub(LEN).map(|len| &signed[..len]),
     }
 }
 
@@ -145,19 +145,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_sealed_for_its_member_its_number_and_its_committee() {
+    fn a_command_is_signed_for_its_member_its_number_and_its_committee() {
         let key = Arc::new(KeyPair::new(&[1; 32]));
         let (me, other) = (key.id(), KeyPair::new(&[2; 32]).id());
         let signing = Signing { faults: Faults::Lies, committee: 7, key: Some(key) };
-        let sealed = signing.seal(1, 2, b"do".to_vec());
-        assert_eq!(unsealed(Faults::Lies, &sealed), Some(&b"do"[..]));
-        assert!(signing.is_sealed(me, 1, 2, &sealed));
-        assert!(!signing.is_sealed(other, 1, 2, &sealed) && !signing.is_sealed(me, 1, 3, &sealed));
-        assert!(!signing.is_sealed(me, 1, 2, b"do"));
-        assert!(!Signing { committee: 8, ..signing.clone() }.is_sealed(me, 1, 2, &sealed));
+        let signed = signing.sign_command(1, 2, b"do".to_vec());
+        assert_eq!(strip_signature(Faults::Lies, &signed), Some(&b"do"[..]));
+        assert!(signing.is_command_signed(me, 1, 2, &signed));
+        assert!(!signing.is_command_signed(other, 1, 2, &signed) && !signing.is_command_signed(me, 1, 3, &signed));
+        assert!(!signing.is_command_signed(me, 1, 2, b"do"));
+        assert!(!Signing { committee: 8, ..signing.clone() }.is_command_signed(me, 1, 2, &signed));
         let trusting = Signing { faults: Faults::Crashes, ..signing };
-        assert_eq!(trusting.seal(1, 2, b"do".to_vec()), b"do");
-        assert!(trusting.is_sealed(other, 9, 9, b"do"));
+        assert_eq!(trusting.sign_command(1, 2, b"do".to_vec()), b"do");
+        assert!(trusting.is_command_signed(other, 9, 9, b"do"));
     }
 
     #[test]

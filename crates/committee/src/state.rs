@@ -7,7 +7,7 @@ use siphasher::sip::SipHasher13;
 
 use crate::machine::{Machine, Moment};
 use crate::proof::Proof;
-use crate::signing::{Faults, Signing, unsealed};
+use crate::signing::{Faults, Signing, strip_signature};
 use crate::wire::batch::Batch;
 use crate::wire::bytes::{Put, Reader};
 use crate::wire::context::Place;
@@ -142,7 +142,7 @@ impl<M: Machine> State<M> {
     }
 
     /// The number of the next command that is accepted from a member. `None` if it has a newer generation.
-    pub(crate) fn next(&self, from: NodeId, generation: u64) -> Option<u64> {
+    pub(crate) fn next_command_number(&self, from: NodeId, generation: u64) -> Option<u64> {
         match self.clients.get(&from) {
             Some(client) if client.generation > generation => None,
             Some(client) if client.generation == generation => Some(client.last + 1),
@@ -161,7 +161,7 @@ impl<M: Machine> State<M> {
     }
 
     /// The proposer of the next decision.
-    pub(crate) fn first(&self) -> Place {
+    pub(crate) fn first_proposer(&self) -> Place {
         Place(self.seats.iter().position(|seat| seat.id == self.leader).unwrap_or(0) as u8)
     }
 
@@ -184,7 +184,7 @@ impl<M: Machine> State<M> {
         for commands in &batch.commands {
             let (from, generation) = (commands.from, commands.generation);
             for (number, command) in (commands.first..).zip(&commands.list) {
-                if self.next(from, generation) != Some(number) {
+                if self.next_command_number(from, generation) != Some(number) {
                     continue;
                 }
                 self.make_room(from);
@@ -244,8 +244,8 @@ impl<M: Machine> State<M> {
         }
     }
 
-    fn command(&mut self, from: NodeId, sealed: &[u8], events: &mut Vec<M::Event>) -> Answer<M::Answer> {
-        let Some(command) = unsealed(self.faults, sealed) else { return Answer::Invalid };
+    fn command(&mut self, from: NodeId, signed: &[u8], events: &mut Vec<M::Event>) -> Answer<M::Answer> {
+        let Some(command) = strip_signature(self.faults, signed) else { return Answer::Invalid };
         let mut reader = Reader::new(command);
         match reader.byte() {
             Some(FOR_MACHINE) => return Answer::Machine(self.machine.apply(self.now, from, &command[1..], events)),
@@ -271,7 +271,8 @@ impl<M: Machine> State<M> {
             Some(SIT) => return Answer::Roster,
             Some(ACCUSE) => {
                 let signing = Signing { faults: self.faults, committee: self.committee, key: None };
-                let proof = Proof::read(&mut reader).filter(|proof| proof.is_valid(&signing) && self.is_news(proof.by));
+                let proof = Proof::read(&mut reader)
+                    .filter(|proof| proof.is_valid(&signing) && self.needs_proof_against(proof.by));
                 self.proofs.extend(proof);
                 return Answer::Roster;
             }
@@ -290,7 +291,7 @@ impl<M: Machine> State<M> {
     }
 
     /// Whether a proof against this member would be the first one.
-    pub(crate) fn is_news(&self, liar: NodeId) -> bool {
+    pub(crate) fn needs_proof_against(&self, liar: NodeId) -> bool {
         let has_seat = self.seats.iter().any(|seat| seat.id == liar);
         has_seat && self.proofs.len() < MAX_PROOFS && self.proofs.iter().all(|proof| proof.by != liar)
     }

@@ -83,14 +83,15 @@ impl Helper {
 
 impl<M: Machine> Committee<M> {
     /// Keeps the decision that was just applied, and forgets those that no member is likely to need.
-    pub(crate) fn remember(&mut self, decision: Decision) {
+    pub(crate) fn keep_for_catch_up(&mut self, decision: Decision) {
         let (Some(state), recent) = (&self.state, &mut self.helper.recent) else { return };
         recent.bytes += decision.value.bytes().len() + OVERHEAD;
         recent.decisions.push_back(decision);
-        let cheap = if self.born.is_some() { state.machine.size().min(RECENT_BYTES) } else { 0 };
+        let cheap = if self.log_generation.is_some() { state.machine.size().min(RECENT_BYTES) } else { 0 };
         // A member that receives the state goes on with the decisions after it.
         let needed = self.helper.outgoing.as_ref().filter(|outgoing| {
-            state.faults == Faults::Lies && self.born.is_some() || recent.bytes <= outgoing.len() + RECENT_BYTES
+            state.faults == Faults::Lies && self.log_generation.is_some()
+                || recent.bytes <= outgoing.len() + RECENT_BYTES
         });
         let needed = needed.map_or(0, |outgoing| state.now.height.saturating_sub(outgoing.height) as usize);
         while recent.decisions.len() > RECENT.max(needed) && recent.bytes > cheap {
@@ -124,7 +125,7 @@ impl<M: Machine> Committee<M> {
     /// Answers a vote for a height that is decided. A seat that is only slow votes late at each height, and has the
     /// decisions on their way.
     pub(crate) fn help_late_voter(&mut self, now: Instant, voter: NodeId, height: u64) {
-        let is_far_behind = height + 1 < self.next() && now >= self.helper.helped_at + LATE;
+        let is_far_behind = height + 1 < self.next_height() && now >= self.helper.helped_at + LATE;
         if is_far_behind || now >= self.clock.decided_at() + LATE {
             self.helper.helped_at = now;
             self.help(now, voter, height);
@@ -141,17 +142,17 @@ impl<M: Machine> Committee<M> {
             self.helper.followers.insert(from, now);
             self.versions.note_follower(from);
         }
-        if height < self.next() {
+        if height < self.next_height() {
             self.help(now, from, height);
         } else {
-            self.send([from], &Message::At(self.next()));
+            self.send([from], &Message::At(self.next_height()));
         }
     }
 
     /// Sends the decisions from this height on, or the whole state if they are too many.
     pub(crate) fn help(&mut self, now: Instant, to: NodeId, height: u64) {
         let (missing, recent) =
-            (usize::try_from(self.next() - height).unwrap_or(usize::MAX), &self.helper.recent.decisions);
+            (usize::try_from(self.next_height() - height).unwrap_or(usize::MAX), &self.helper.recent.decisions);
         let Some(first) = recent.len().checked_sub(missing).filter(|_| height > 0) else {
             return self.part_needed(now, to, height, 0);
         };
@@ -165,7 +166,7 @@ impl<M: Machine> Committee<M> {
             .map(|(height, decision)| Message::Decided(height, decision.clone()))
             .collect();
         decisions.iter().for_each(|decision| self.send([to], decision));
-        self.send([to], &Message::At(self.next()));
+        self.send([to], &Message::At(self.next_height()));
     }
 
     /// Sends parts of the state at a height, or of the present state if that one is gone.
@@ -173,7 +174,7 @@ impl<M: Machine> Committee<M> {
         let Some(state) = &self.state else { return };
         let newest = state.now.height;
         if newest < height {
-            return self.send([to], &Message::At(self.next()));
+            return self.send([to], &Message::At(self.next_height()));
         }
         // A member that has the state goes on with the decisions after it, so these must be at hand.
         let is_usable = |outgoing: &Outgoing| {

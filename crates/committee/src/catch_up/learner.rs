@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, NodeId};
 
-use crate::committee::{Committee, Item, News};
+use crate::committee::{Committee, HeldOutput, News};
 use crate::machine::Machine;
 use crate::signing::Faults;
 use crate::state::State;
@@ -142,7 +142,7 @@ impl<M: Machine> Committee<M> {
 
     /// Keeps a message about a later height, and asks for the decisions before it.
     pub(crate) fn keep_early(&mut self, now: Instant, from: NodeId, height: u64, message: Message) {
-        let next = self.next();
+        let next = self.next_height();
         self.note_gap(now, from, height);
         if height > next + 1 || self.state.is_none() {
             self.need(now, from);
@@ -166,7 +166,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn missing(&self) -> Message {
         match &self.learner.incoming {
             Some(incoming) => Message::NeedPart { height: incoming.height, part: incoming.missing },
-            None => Message::Need(self.next()),
+            None => Message::Need(self.next_height()),
         }
     }
 
@@ -180,13 +180,13 @@ impl<M: Machine> Committee<M> {
     fn ask_for_decisions(&mut self, now: Instant, from: NodeId) {
         self.learner.needed_at = now;
         self.learner.needed_of = Some(from);
-        self.learner.needed_from = self.next();
-        self.send([from], &Message::Need(self.next()));
+        self.learner.needed_from = self.next_height();
+        self.send([from], &Message::Need(self.next_height()));
     }
 
     /// Asks for more decisions as soon as the last ones have come, so that it gains on a busy committee.
     pub(crate) fn catch_up(&mut self, now: Instant) {
-        let next = self.next();
+        let next = self.next_height();
         self.learner.incoming.take_if(|incoming| incoming.height < next);
         self.learner.drop_expired(now);
         self.repeat_transfer(now);
@@ -227,18 +227,18 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn at(&mut self, now: Instant, from: NodeId, height: u64) {
         self.follower.hear(now);
         if self.follower.wake() && !self.requests.is_empty() {
-            self.ask(now);
+            self.schedule_commands(now);
         }
         let may_end_transfer = self.faults() == Faults::Crashes || self.learner.is_source(from);
         if may_end_transfer && self.learner.incoming.as_ref().is_some_and(|incoming| incoming.height >= height) {
             // The member that is to send the state lacks it itself.
             self.learner.incoming = None;
             self.heartbeat.rotate();
-        } else if height > self.next() {
+        } else if height > self.next_height() {
             self.learner.ahead = Some((from, height));
             self.note_gap(now, from, height);
             self.need(now, from);
-        } else if height < self.next() {
+        } else if height < self.next_height() {
             self.help(now, from, height);
         }
     }
@@ -270,14 +270,14 @@ impl<M: Machine> Committee<M> {
         }
         if now >= self.learner.needed_at + ASK_AGAIN {
             self.learner.needed_at = now;
-            self.send(sources.into_iter().filter(|id| *id != from), &Message::At(self.next()));
+            self.send(sources.into_iter().filter(|id| *id != from), &Message::At(self.next_height()));
         }
         false
     }
 
     /// Receives a part of the state.
     pub(crate) fn part(&mut self, now: Instant, from: NodeId, height: u64, len: u64, part: u64, bytes: Vec<u8>) {
-        if height < self.next() || !self.wants_part(now, from) {
+        if height < self.next_height() || !self.wants_part(now, from) {
             return;
         }
         if self.learner.incoming.as_ref().is_none_or(|incoming| incoming.height < height) {
@@ -303,7 +303,7 @@ impl<M: Machine> Committee<M> {
             self.vouched(now, from, height, sum);
             if self.learner.unproven.is_some() {
                 self.learner.unproven_since.get_or_insert(now);
-                self.send(self.others(), &Message::Sum { height, sum, asks: true });
+                self.send(self.other_seats(), &Message::Sum { height, sum, asks: true });
             }
         }
     }
@@ -319,21 +319,21 @@ impl<M: Machine> Committee<M> {
         unproven.vouchers.insert(from);
         if unproven.vouchers.len() >= faults.believable(seats.len()) {
             let state = self.learner.unproven.take().and_then(|unproven| State::read(&unproven.state));
-            let least = self.discovery.dropped_height(self.name()).max(self.next());
+            let least = self.discovery.dropped_height(self.wire_id()).max(self.next_height());
             let Some(state) = state.filter(|state| state.now.height >= least) else { return };
             if self.state.as_ref().is_some_and(|own| !state.may_follow(own)) {
                 self.history.note_difference(now, from);
             } else {
                 self.restore(now, state);
                 // The copy may be old, and the seats that it names may be gone.
-                self.note_gap(now, from, self.next() + 1);
+                self.note_gap(now, from, self.next_height() + 1);
             }
         }
     }
 
     /// Takes over a state that others have decided.
     fn restore(&mut self, now: Instant, state: State<M>) {
-        let decided = state.next(self.me, self.requests.generation()).map_or(0, |next| next - 1);
+        let decided = state.next_command_number(self.me, self.requests.generation()).map_or(0, |next| next - 1);
         self.clock.reset(now, state.now.clock);
         self.state = Some(state);
         self.revision += 1;
@@ -342,12 +342,12 @@ impl<M: Machine> Committee<M> {
         self.follower.wake();
         self.reads.hurry(now);
         self.helper.forget_history();
-        self.voter.end_height();
-        if self.born.is_some() {
+        self.voter.discard_replay_inputs();
+        if self.log_generation.is_some() {
             self.begin_log(now);
         }
 
-        self.journal.hold(Item::News(News::Restored));
+        self.journal.hold(HeldOutput::News(News::Restored));
         self.skip_commands(now, decided);
         self.claim_seat(now);
         self.heartbeat.schedule(now);

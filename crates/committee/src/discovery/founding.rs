@@ -12,7 +12,7 @@ use crate::committee::{Committee, check_members};
 use crate::log::record::Record;
 use crate::machine::Machine;
 use crate::refused::Refused;
-use crate::requests::own::Ticket;
+use crate::requests::pending::Ticket;
 use crate::signing::Faults;
 use crate::state::{self, Seat, State};
 use crate::wire::note::{Attempt, Note};
@@ -72,7 +72,7 @@ impl<M: Machine> Committee<M> {
         faults: Faults,
     ) -> Result<(), Refused> {
         self.start_clock(now);
-        self.look(node, now);
+        self.refresh_discovery(node, now);
         if self.state.is_some() || self.discovery.notice.is_some() {
             return Err(Refused::Exists);
         }
@@ -81,7 +81,7 @@ impl<M: Machine> Committee<M> {
             return Err(Refused::NoKey);
         }
         self.begin(now, self.first_state(node, members, faults));
-        self.finish(node, now);
+        self.make_progress(node, now);
         Ok(())
     }
 
@@ -97,13 +97,13 @@ impl<M: Machine> Committee<M> {
     /// Begins a committee with its first state. Returns the ticket of its first command.
     pub(super) fn begin(&mut self, now: Instant, state: State<M>) -> Ticket {
         let first = state::want(&state.wanted);
-        self.born = state.seats.first().map(|founder| founder.born);
+        self.log_generation = state.seats.first().map(|founder| founder.born);
         self.state = Some(state);
         self.clock.reset(now, 0);
         self.begin_log(now);
         self.discovery.announce();
         // The first decision removes the founder if it is not wanted.
-        self.request(now, first)
+        self.enqueue_command(now, first)
     }
 
     /// Begins to found a committee by consent, instead of an earlier wish of this member.
@@ -124,7 +124,7 @@ impl<M: Machine> Committee<M> {
             (self.discovery.founding.wish, self.discovery.founding.since) = (wish, None);
         }
         self.found_next(node, now);
-        self.finish(node, now);
+        self.make_progress(node, now);
         Ok(())
     }
 
@@ -133,12 +133,12 @@ impl<M: Machine> Committee<M> {
         self.start_clock(now);
         self.abandon(now);
         self.discovery.founding.wish = None;
-        self.finish(node, now);
+        self.make_progress(node, now);
     }
 
     /// Repeats what may have been lost, and begins an attempt if one is due.
     pub(crate) fn found_next<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        if self.roster().is_some()
+        if self.validator_config().is_some()
             || self.discovery.founding.wish.is_none() && self.discovery.founding.consent.is_none()
         {
             return self.end_founding();

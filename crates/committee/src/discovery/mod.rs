@@ -6,7 +6,7 @@ mod restoring;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::committee::{Committee, Item, News};
+use crate::committee::{Committee, HeldOutput, News};
 use crate::heartbeat::BEAT;
 use crate::history::History;
 use crate::machine::Machine;
@@ -77,7 +77,7 @@ impl Discovery {
 
 impl<M: Machine> Committee<M> {
     /// Looks for news of the committee in the key-value store.
-    pub(crate) fn look<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
+    pub(crate) fn refresh_discovery<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
         let notice = Notice::find(node);
         if notice == self.discovery.notice {
             return;
@@ -110,7 +110,7 @@ impl<M: Machine> Committee<M> {
 
     /// The other members that may know decisions: the seats of the state, and those that came later.
     pub(crate) fn sources(&self) -> Vec<NodeId> {
-        let mut sources = self.others();
+        let mut sources = self.other_seats();
         for id in self.later_notice().into_iter().flat_map(|notice| &notice.seats) {
             if *id != self.me && !sources.contains(id) {
                 sources.push(*id);
@@ -136,10 +136,10 @@ impl<M: Machine> Committee<M> {
         }
         self.discovery.unanswered = self.discovery.unanswered.saturating_add(1);
         // Messages that wait for the log must not leave under another committee's number.
-        if self.discovery.unanswered <= DOUBTS || !self.journal.is_idle() {
+        if self.discovery.unanswered <= DOUBTS || !self.journal.holds_nothing() {
             return;
         }
-        let before = self.name();
+        let before = self.wire_id();
         self.drop_state();
         if self.id() != Some(before) {
             self.leave();
@@ -147,9 +147,9 @@ impl<M: Machine> Committee<M> {
     }
 
     fn drop_state(&mut self) {
-        self.discovery.dropped = Some((self.name(), self.moment().height));
+        self.discovery.dropped = Some((self.wire_id(), self.moment().height));
         self.state = None;
-        self.born = None;
+        self.log_generation = None;
         self.revision += 1;
         self.history = History::default();
         self.helper.abandon();
@@ -162,7 +162,7 @@ impl<M: Machine> Committee<M> {
         self.outbox.abandon();
         self.clock.forget_proposals();
         self.voter.forget_accused();
-        self.journal.hold(Item::News(News::Replaced));
+        self.journal.hold(HeldOutput::News(News::Replaced));
         self.abandon_requests();
     }
 
@@ -178,22 +178,22 @@ impl<M: Machine> Committee<M> {
         if let Some(state) = self.state.as_ref().filter(|_| self.discovery.must_announce) {
             self.discovery.must_announce = false;
             // A founder that crashes before its log is on disk must leave no notice behind.
-            self.journal.hold(Item::Notice(Notice::of(state)));
+            self.journal.hold(HeldOutput::Notice(Notice::of(state)));
         }
     }
 
     /// Whether this member has a log, and a seat or the prospect of one. It never leaves such a committee by itself.
     fn is_bound(&self) -> bool {
-        self.born.is_some() && (self.wanted().contains(&self.me) || self.seats().contains(&self.me))
+        self.log_generation.is_some() && (self.wanted().contains(&self.me) || self.seats().contains(&self.me))
     }
 
     /// Whether the cluster has a committee, as far as this member knows. The state of a former one does not count.
     pub fn exists(&self) -> bool {
-        self.roster().is_some()
+        self.validator_config().is_some()
     }
 
     /// The members and the faults of the cluster's committee, if it has one.
-    pub(crate) fn roster(&self) -> Option<(&[NodeId], Faults)> {
+    pub(crate) fn validator_config(&self) -> Option<(&[NodeId], Faults)> {
         let own = self.is_bound().then(|| (self.wanted(), self.faults()));
         own.or_else(|| self.discovery.notice.as_ref().map(|notice| (&notice.wanted[..], notice.faults)))
     }
@@ -203,7 +203,7 @@ impl<M: Machine> Committee<M> {
         if self.discovery.rival.take_if(|rival| now.since(rival.seen) > 3 * BEAT).is_some() {
             self.revision += 1;
         }
-        let name = self.name();
+        let name = self.wire_id();
         let Some(other) = self.discovery.notice.as_ref().filter(|notice| notice.committee != name) else { return };
         if self.is_bound() && !restoring::replaces(self.moment().height, other.height) {
             for seat in other.seats.clone() {

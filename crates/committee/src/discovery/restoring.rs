@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::committee::{Committee, Item, check_members};
+use crate::committee::{Committee, HeldOutput, check_members};
 use crate::machine::Machine;
 use crate::refused::Refused;
 use crate::registry::LEASE_MS;
-use crate::requests::own::Ticket;
+use crate::requests::pending::Ticket;
 use crate::signing::Faults;
 use crate::state::State;
 
@@ -51,7 +51,7 @@ impl<M: Machine> Committee<M> {
             return Err(Refused::NoKey);
         }
         self.start_clock(now);
-        self.look(node, now);
+        self.refresh_discovery(node, now);
 
         // No committee gives out a million tokens a second. So the date puts a restore above all that it never heard of.
         let known = highest.max(self.moment().height).max(self.discovery.notice().map_or(0, |notice| notice.height));
@@ -63,11 +63,11 @@ impl<M: Machine> Committee<M> {
 
         if self.id().is_some() {
             self.give_up_committee();
-            self.voter.pause(now + LEASES);
+            self.voter.pause_until(now + LEASES);
         }
         self.end_founding();
         let ticket = self.begin(now, state);
-        self.finish(node, now);
+        self.make_progress(node, now);
         Ok(ticket)
     }
 
@@ -82,7 +82,7 @@ impl<M: Machine> Committee<M> {
     /// Waits for the leases of a former committee again, if the founder has restarted before its first decision.
     pub(crate) fn resume_restore(&mut self, now: Instant) {
         if self.state.as_ref().is_some_and(|state| state.now.height >= RESTORED && state.is_new()) {
-            self.voter.pause(now + LEASES);
+            self.voter.pause_until(now + LEASES);
         }
     }
 
@@ -90,7 +90,7 @@ impl<M: Machine> Committee<M> {
     pub(crate) fn yield_to_restored(&mut self, now: Instant) {
         let Some((state, notice)) = self.state.as_ref().zip(self.discovery.notice()) else { return };
         if notice.committee != state.committee && replaces(notice.height, state.now.height) {
-            if self.born.is_some() {
+            if self.log_generation.is_some() {
                 self.store_consent(None);
             }
             self.give_up_committee();
@@ -100,7 +100,7 @@ impl<M: Machine> Committee<M> {
 
     fn give_up_committee(&mut self) {
         // Messages that wait for the log must not leave under another committee's number.
-        self.journal.retain(|item| matches!(item, Item::News(_)));
+        self.journal.retain_held(|item| matches!(item, HeldOutput::News(_)));
         self.drop_state();
         self.leave();
     }

@@ -61,7 +61,7 @@ impl<M: Machine> Committee<M> {
         // The seat that was asked may have restarted, and lack the state too.
         let silence = now.since(self.follower.heard_at);
         let is_unanswered = self.state.is_none() && !self.learner.is_receiving() && silence >= BEAT / 4;
-        if is_unanswered || silence > 2 * BEAT || self.is_late(now) {
+        if is_unanswered || silence > 2 * BEAT || self.is_answer_overdue(now) {
             self.heartbeat.rotate();
             self.learner.drop_transfer();
         }
@@ -72,7 +72,7 @@ impl<M: Machine> Committee<M> {
     }
 
     fn needs_decisions(&self) -> bool {
-        let is_wanted = self.wanted().contains(&self.me) || self.born.is_some();
+        let is_wanted = self.wanted().contains(&self.me) || self.log_generation.is_some();
         let is_asking = !self.requests.is_empty() || self.reads.len() > 0;
         // A state that nobody keeps current would hide a later list of seats, which may name this member.
         is_wanted || self.follower.follows || is_asking || self.later_notice().is_some()

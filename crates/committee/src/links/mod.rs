@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use gossip_core::direct::Undelivered;
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
-use crate::committee::{Committee, Item, News};
+use crate::committee::{Committee, HeldOutput, News};
 use crate::heartbeat::BEAT;
 use crate::machine::Machine;
 use crate::wire::bytes::Put;
@@ -89,13 +89,13 @@ impl<M: Machine> Committee<M> {
 
     /// Probes all seats, again and again while one that the cluster holds live is silent.
     pub(crate) fn probe<P: Peer>(&mut self, node: &Node<P>, now: Instant) {
-        let mut seats = self.others();
+        let mut seats = self.other_seats();
         seats.retain(|id| is_live(node, *id));
         self.links.heard.retain(|id, _| seats.contains(id));
         self.links.probe_at = self.links.heard.values().any(Option::is_none).then_some(now + BEAT / 2);
         let mut bytes = Vec::new();
-        bytes.put_fixed(self.name());
-        seats.into_iter().for_each(|id| self.journal.hold(Item::Datagram(id, bytes.clone())));
+        bytes.put_fixed(self.wire_id());
+        seats.into_iter().for_each(|id| self.journal.hold(HeldOutput::Datagram(id, bytes.clone())));
     }
 
     /// Whether enough seats seem to be alive for a decision. Seats that the cluster considers down still count as
@@ -116,7 +116,7 @@ impl<M: Machine> Committee<M> {
             self.doubt_source(now);
         }
         self.links.down = down;
-        self.note_down();
+        self.update_down_seats();
     }
 
     /// Reports a change of the mode. A member that has just started knows few others, so it waits for a majority first.

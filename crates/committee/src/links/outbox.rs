@@ -1,11 +1,15 @@
-//! Messages in datagrams and frames: packing, sending and unpacking.
+//! Packs the committee's messages for the node's direct messaging, sends them, and unpacks those that arrive.
+//!
+//! Short messages to one member share a *datagram*. A longer one travels as a *frame* on a stream transport such as TCP
+//! (a *stream lane*). If that fails, it is cut into *pieces* that each fit a datagram. A *digest* at the end is a hash
+//! of the sender's history of decisions.
 
 use std::collections::BTreeMap;
 
 use gossip_core::direct::DirectId;
 use gossip_core::{CommandError, Instant, Node, NodeId, Peer, StreamHealth};
 
-use crate::committee::{Committee, Item, PORT};
+use crate::committee::{Committee, HeldOutput, PORT};
 use crate::links::versions::{LARGE_BATCH, Version};
 use crate::log::record::sum;
 use crate::machine::Machine;
@@ -14,20 +18,20 @@ use crate::wire::message::Message;
 
 use super::pieces::{self, Pieces};
 
-/// Length of a message from which on nothing more is added.
-const FULL: usize = 1000;
+/// Messages to one member are packed together up to this length.
+const TARGET_DATAGRAM_BYTES: usize = 1000;
 /// Maximum number of equal datagrams that are in flight to one member. A long message has one copy, since more would
 /// choke a narrow link.
-const COPIES: usize = 3;
+const MAX_COPIES_IN_FLIGHT: usize = 3;
 /// Maximum length of a vote, which may join a long proposal.
-const VOTE: usize = 160;
+const MAX_VOTE_BYTES: usize = 160;
 /// Room that [`Message::Version`] takes.
-const VERSION: usize = 2;
+const VERSION_TRAILER_BYTES: usize = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     /// Messages that do not wait for the log. Each gets a datagram of its own.
-    prompt: Vec<(NodeId, Message)>,
+    without_sync: Vec<(NodeId, Message)>,
     /// Messages in flight, with the checksums of their content.
     sent: BTreeMap<DirectId, u64>,
     pieces: Pieces,
@@ -35,19 +39,19 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     /// Queues a message that does not wait for the log.
-    pub(crate) fn hurry(&mut self, to: NodeId, message: Message) {
-        self.prompt.push((to, message));
+    pub(crate) fn send_without_sync(&mut self, to: NodeId, message: Message) {
+        self.without_sync.push((to, message));
     }
 
-    /// Notes that a message has an outcome. Returns false if another protocol sent it.
-    pub(crate) fn settle(&mut self, id: DirectId) -> bool {
+    /// Forgets a message that was acknowledged or has failed. Returns false if another protocol sent it.
+    pub(crate) fn on_send_result(&mut self, id: DirectId) -> bool {
         self.sent.remove(&id).is_some()
     }
 
     /// The number of messages to a member that have this checksum, and no outcome yet.
-    fn in_flight<P: Peer>(&self, node: &Node<P>, to: NodeId, content: u64) -> usize {
+    fn in_flight<P: Peer>(&self, node: &Node<P>, to: NodeId, checksum: u64) -> usize {
         let sent = self.sent.range(DirectId { to, sequence: 0 }..=DirectId { to, sequence: u64::MAX });
-        sent.filter(|(id, other)| **other == content && node.directs().is_pending(**id)).count()
+        sent.filter(|(id, other)| **other == checksum && node.directs().is_pending(**id)).count()
     }
 
     /// Stops waiting for outcomes, which may be among events that are lost.
@@ -57,11 +61,12 @@ impl Outbox {
 
     /// Drops the messages to a committee that is gone.
     pub(crate) fn abandon(&mut self) {
-        self.prompt.clear();
+        self.without_sync.clear();
     }
 }
 
 impl<M: Machine> Committee<M> {
+    /// Queues a message for these members. It is sent once the log records before it are on disk.
     pub(crate) fn send(&mut self, to: impl IntoIterator<Item = NodeId>, message: &Message) {
         let mut bytes = Vec::new();
         message.write(&mut bytes);
@@ -69,10 +74,10 @@ impl<M: Machine> Committee<M> {
         for to in to {
             #[cfg(test)]
             if let Some(lie) = crate::voter::liars::lie(self, to, message) {
-                self.journal.hold(Item::Send(to, lie));
+                self.journal.hold(HeldOutput::Send(to, lie));
                 continue;
             }
-            self.journal.hold(Item::Send(to, bytes.clone()));
+            self.journal.hold(HeldOutput::Send(to, bytes.clone()));
         }
     }
 
@@ -107,51 +112,55 @@ impl<M: Machine> Committee<M> {
         };
         compare(self);
         if !self.ignores(now, from) {
-            let next = self.next();
-            messages.into_iter().for_each(|message| self.handle(now, from, message));
+            let next = self.next_height();
+            messages.into_iter().for_each(|message| self.handle_message(now, from, message));
             // The messages may have brought this member to the height of the digest.
-            if self.next() > next {
+            if self.next_height() > next {
                 compare(self);
             }
         }
     }
 
-    /// Sends and reports what does not wait for the log any longer.
-    pub(crate) fn release<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        let mut open: Vec<(NodeId, Vec<u8>)> = Vec::new();
-        let (committee, datagram) = (self.name(), node.directs().max_len().saturating_sub(VERSION));
-        for (to, message) in std::mem::take(&mut self.outbox.prompt) {
+    /// Sends the messages and reports the events that no longer wait for the disk.
+    pub(crate) fn release_held_output<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        let mut unsent_by_peer: Vec<(NodeId, Vec<u8>)> = Vec::new();
+        let committee = self.wire_id();
+        let max_datagram_len = node.directs().max_len().saturating_sub(VERSION_TRAILER_BYTES);
+        for (to, message) in std::mem::take(&mut self.outbox.without_sync) {
             let mut bytes = Vec::new();
             bytes.put_fixed(committee);
             message.write(&mut bytes);
             self.send_messages(node, now, to, bytes);
         }
-        while let Some(item) = self.journal.release() {
+        while let Some(item) = self.journal.pop_ready() {
             let (to, message) = match item {
-                Item::News(news) => {
+                HeldOutput::News(news) => {
                     self.news.push_back(news);
                     continue;
                 }
-                Item::Notice(notice) => {
+                HeldOutput::Notice(notice) => {
                     notice.publish(node, now);
                     continue;
                 }
-                Item::Datagram(to, bytes) => {
+                HeldOutput::Datagram(to, bytes) => {
                     self.transmit(node, now, to, &bytes);
                     continue;
                 }
-                Item::Send(to, message) => (to, message),
+                HeldOutput::Send(to, message) => (to, message),
             };
-            let index = open.iter().position(|(other, _)| *other == to).unwrap_or_else(|| {
-                open.push((to, Vec::new()));
-                open.len() - 1
+            let index = unsent_by_peer.iter().position(|(other, _)| *other == to).unwrap_or_else(|| {
+                unsent_by_peer.push((to, Vec::new()));
+                unsent_by_peer.len() - 1
             });
-            let bytes = &mut open[index].1;
+            let bytes = &mut unsent_by_peer[index].1;
             let len = bytes.len() + message.len();
             // A seat that gets a proposal with its proposer's vote needs one write for both of its own votes.
-            let joins = message.len() <= VOTE
-                && (len <= datagram || bytes.len() > datagram && len <= LARGE_BATCH + FULL && self.versions.is_new(to));
-            if !bytes.is_empty() && len > FULL.min(datagram) && !joins {
+            let is_piggybacked_vote = message.len() <= MAX_VOTE_BYTES
+                && (len <= max_datagram_len
+                    || bytes.len() > max_datagram_len
+                        && len <= LARGE_BATCH + TARGET_DATAGRAM_BYTES
+                        && self.versions.is_new(to));
+            if !bytes.is_empty() && len > TARGET_DATAGRAM_BYTES.min(max_datagram_len) && !is_piggybacked_vote {
                 self.send_messages(node, now, to, std::mem::take(bytes));
             }
             if bytes.is_empty() {
@@ -159,17 +168,18 @@ impl<M: Machine> Committee<M> {
             }
             bytes.extend_from_slice(&message);
         }
-        open.into_iter().for_each(|(to, bytes)| self.send_messages(node, now, to, bytes));
+        unsent_by_peer.into_iter().for_each(|(to, bytes)| self.send_messages(node, now, to, bytes));
     }
 
     /// Sends messages with this member's version, in pieces if no stream lane takes them.
     fn send_messages<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, mut bytes: Vec<u8>) {
         Message::Version { has_old_follower: self.versions.has_old_follower() }.write(&mut bytes);
         if let Some(digest) = self.digest_for(to).filter(|_| !self.versions.is_old(to)) {
-            let (len, datagram) = (bytes.len(), node.directs().max_len());
+            let len = bytes.len();
+            let max_datagram_len = node.directs().max_len();
             digest.write(&mut bytes);
-            // A digest is not worth a frame.
-            if len <= datagram && bytes.len() > datagram {
+            // Leave the digest out if it alone would make the message too long for a datagram.
+            if len <= max_datagram_len && bytes.len() > max_datagram_len {
                 bytes.truncate(len);
             }
         }
@@ -189,16 +199,16 @@ impl<M: Machine> Committee<M> {
     /// Sends a long message in datagrams, unless a piece of it is still in flight.
     fn transmit_pieces<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, whole: &[u8]) {
         // A frame with the same bytes may be stuck in its lane, and must not count.
-        let content = !sum(whole);
-        if self.outbox.in_flight(node, to, content) > 0 {
+        let checksum = !sum(whole);
+        if self.outbox.in_flight(node, to, checksum) > 0 {
             return;
         }
         for piece in pieces::cut(whole, node.directs().max_len()) {
             let mut bytes = Vec::new();
-            bytes.put_fixed(self.name());
+            bytes.put_fixed(self.wire_id());
             piece.write(&mut bytes);
             if let Ok(id) = node.send_to(now, to, PORT, &bytes) {
-                self.outbox.sent.insert(id, content);
+                self.outbox.sent.insert(id, checksum);
             }
         }
     }
@@ -206,16 +216,16 @@ impl<M: Machine> Committee<M> {
     /// Sends a datagram or a frame, unless enough copies of it are in flight. The node repeats those by itself, and more of them
     /// would only make a slow receiver slower. Returns false if it is too long.
     fn transmit<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, to: NodeId, bytes: &[u8]) -> bool {
-        let content = sum(bytes);
+        let checksum = sum(bytes);
         let is_frame = bytes.len() > node.directs().max_len();
-        let allowed = if is_frame { 1 } else { COPIES };
-        if self.outbox.in_flight(node, to, content) >= allowed {
+        let allowed = if is_frame { 1 } else { MAX_COPIES_IN_FLIGHT };
+        if self.outbox.in_flight(node, to, checksum) >= allowed {
             return true;
         }
         // A receiver that is not live gets everything again once it is back.
         let sent = node.send_to(now, to, PORT, bytes);
         if let Ok(id) = sent {
-            self.outbox.sent.insert(id, content);
+            self.outbox.sent.insert(id, checksum);
         }
         !matches!(sent, Err(CommandError::TooLarge { .. }))
     }

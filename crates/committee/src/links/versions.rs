@@ -129,7 +129,7 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Whether every seat has shown a later version than 0.1.1, and has no follower of that version.
-    pub(crate) fn are_all_current(&self) -> bool {
+    pub(crate) fn are_all_upgraded(&self) -> bool {
         let is_current = |id| id == self.me || self.versions.get(id) == Some(Version::Current);
         self.state.as_ref().is_some_and(|state| state.seats.iter().all(|seat| is_current(seat.id)))
             && !self.versions.has_old_follower
@@ -147,9 +147,9 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Length of a batch from which on nothing more is added in the first round.
-    pub(crate) fn full_batch(&self) -> usize {
+    pub(crate) fn target_batch_len(&self) -> usize {
         let Some(state) = &self.state else { return 0 };
-        let small = state.faults.full_batch(state.seats.len());
-        if state.has_large_batches && self.are_all_current() { self.versions.batch.max(small) } else { small }
+        let small = state.faults.target_batch_len(state.seats.len());
+        if state.has_large_batches && self.are_all_upgraded() { self.versions.batch.max(small) } else { small }
     }
 }

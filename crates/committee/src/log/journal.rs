@@ -1,4 +1,10 @@
-//! Holds everything back that depends on the log until the application has synced it.
+//! The write-ahead buffer of the committee's log.
+//!
+//! A member must not send a vote that it could forget in a crash. So the journal keeps two things in order: the
+//! *records* that go to the log, and the *items* (messages and events) that depend on them. An item is *held* until all
+//! required records that were appended before it are on disk. A *lazy* record is not required: no item waits for it.
+//!
+//! The journal does no I/O. The application takes each [`Write`], syncs it, and reports its number back.
 
 use std::collections::VecDeque;
 
@@ -7,151 +13,177 @@ use crate::log::record::Record;
 /// Bytes for the log of a member. They must be on disk before the application calls [`crate::Committee::written`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// Its number. Writes are made in this order.
+    /// The sequence number of the write. Writes must reach the disk in this order.
     pub number: u64,
-    /// Whether the bytes replace the log, atomically. If not, they are added at its end.
+    /// Whether the bytes replace the whole log, atomically. If not, they are appended to it.
     pub replace: bool,
-    /// The bytes.
+    /// The encoded records.
     pub bytes: Vec<u8>,
 }
 
+/// The size of the log, including records that are not written yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LogSize {
+    /// Length of the record with which the log begins, usually a checkpoint of the whole state.
+    pub(crate) first_record_bytes: usize,
+    /// Length of all records after the first.
+    pub(crate) appended_bytes: usize,
+}
+
+/// An item that waits for the disk.
+#[derive(Debug)]
+struct HeldItem<T> {
+    /// The number of the write that must be on disk before the item is released.
+    required_write: u64,
+    item: T,
+}
+
+/// Records that wait to be written, and items of type `T` that wait for those records.
 #[derive(Debug)]
 pub(crate) struct Journal<T> {
-    bytes: Vec<u8>,
-    replace: bool,
-    /// The number of the write that `bytes` will be.
-    next: u64,
+    /// Encoded records for the next write.
+    buffer: Vec<u8>,
+    /// Whether `buffer` replaces the log. If not, it is appended.
+    buffer_replaces_log: bool,
+    /// Whether `buffer` is to be written even if no item waits for it.
+    flush_requested: bool,
+    /// The number that the next write gets.
+    next_write: u64,
     /// The number of the last write that replaces the log.
-    replaced: u64,
+    last_replacing_write: u64,
     /// The number of the last write that is on disk.
-    synced: u64,
-    /// The number of the last write with a record that later items depend on.
-    needed: u64,
-    /// Whether `bytes` are due although nothing waits for them.
-    is_due: bool,
-    /// Length of the log's first record, and of the rest.
-    lengths: (usize, usize),
-    /// Messages that leave once the write with this number is on disk.
-    waiting: VecDeque<(u64, T)>,
+    last_synced_write: u64,
+    /// The number of the last write with a required record. Items that are held from now on wait for it.
+    last_required_write: u64,
+    log_size: LogSize,
+    /// Items that are not released yet, oldest first.
+    held: VecDeque<HeldItem<T>>,
 }
 
 impl<T> Default for Journal<T> {
     fn default() -> Self {
         Self {
-            bytes: Vec::new(),
-            replace: false,
-            next: 1,
-            replaced: 0,
-            synced: 0,
-            needed: 0,
-            is_due: false,
-            lengths: (0, 0),
-            waiting: VecDeque::new(),
+            buffer: Vec::new(),
+            buffer_replaces_log: false,
+            flush_requested: false,
+            next_write: 1,
+            last_replacing_write: 0,
+            last_synced_write: 0,
+            last_required_write: 0,
+            log_size: LogSize::default(),
+            held: VecDeque::new(),
         }
     }
 }
 
 impl<T> Journal<T> {
-    /// Adds a record that all later items wait for.
+    /// Appends a required record. All items that are held from now on wait until it is on disk.
     pub(crate) fn append(&mut self, record: &Record) {
         self.append_lazily(record);
-        self.needed = self.next;
+        self.last_required_write = self.next_write;
     }
 
-    /// Adds a record that a crash may lose. It is written with the next one that is needed, or by [`Self::flush`].
+    /// Appends a record that a crash may lose. It goes to disk with the next write, which [`Self::flush`] can force.
     pub(crate) fn append_lazily(&mut self, record: &Record) {
-        let before = self.bytes.len();
-        record.write(&mut self.bytes);
-        self.lengths.1 += self.bytes.len() - before;
+        let len_before = self.buffer.len();
+        record.write(&mut self.buffer);
+        self.log_size.appended_bytes += self.buffer.len() - len_before;
     }
 
-    /// Whether records wait that nothing has asked for.
-    pub(crate) fn is_lazy(&self) -> bool {
-        !self.bytes.is_empty() && !self.has_write()
+    /// Whether records are buffered although no write is due. They need a [`Self::flush`] sooner or later.
+    pub(crate) fn has_lazy_records(&self) -> bool {
+        !self.buffer.is_empty() && !self.has_write()
     }
 
+    /// Makes a write of the buffered records due, even if no item waits for them.
     pub(crate) fn flush(&mut self) {
-        self.is_due = !self.bytes.is_empty();
+        self.flush_requested = !self.buffer.is_empty();
     }
 
-    /// Length of the log's first record, and of the rest.
-    pub(crate) fn lengths(&self) -> (usize, usize) {
-        self.lengths
+    pub(crate) fn log_size(&self) -> LogSize {
+        self.log_size
     }
 
-    /// Number of items that wait.
-    pub(crate) fn held(&self) -> usize {
-        self.waiting.len()
+    /// Number of items that are not released yet.
+    pub(crate) fn held_count(&self) -> usize {
+        self.held.len()
     }
 
-    /// Replaces the whole log by one record.
+    /// Replaces the whole log by one required record. Buffered records are dropped.
     pub(crate) fn replace(&mut self, record: &Record) {
-        self.bytes.clear();
-        self.replace = true;
-        (self.replaced, self.needed) = (self.next, self.next);
-        record.write(&mut self.bytes);
-        self.lengths = (self.bytes.len(), 0);
+        self.buffer.clear();
+        self.buffer_replaces_log = true;
+        self.last_replacing_write = self.next_write;
+        self.last_required_write = self.next_write;
+
+        record.write(&mut self.buffer);
+        self.log_size = LogSize { first_record_bytes: self.buffer.len(), appended_bytes: 0 };
     }
 
-    /// Adds something that must not leave before the needed records so far are on disk.
+    /// Holds an item until all required records so far are on disk. [`Self::pop_ready`] then returns it.
     pub(crate) fn hold(&mut self, item: T) {
-        self.waiting.push_back((self.needed, item));
+        self.held.push_back(HeldItem { required_write: self.last_required_write, item });
     }
 
-    /// Whether there is a write to take: something waits for it, or it shortens the log.
+    /// Whether a write is due: the buffered records replace the log, a flush was requested, or an item waits for them.
     pub(crate) fn has_write(&self) -> bool {
-        let is_awaited = self.waiting.back().is_some_and(|(needs, _)| *needs == self.next);
-        !self.bytes.is_empty() && (self.replace || self.is_due || is_awaited)
+        let is_awaited = self.held.back().is_some_and(|held| held.required_write == self.next_write);
+        !self.buffer.is_empty() && (self.buffer_replaces_log || self.flush_requested || is_awaited)
     }
 
+    /// Takes all buffered records as one write, if a write is due.
     pub(crate) fn take_write(&mut self) -> Option<Write> {
         if !self.has_write() {
             return None;
         }
+
         let write = Write {
-            number: self.next,
-            replace: std::mem::take(&mut self.replace),
-            bytes: std::mem::take(&mut self.bytes),
+            number: self.next_write,
+            replace: std::mem::take(&mut self.buffer_replaces_log),
+            bytes: std::mem::take(&mut self.buffer),
         };
-        self.next += 1;
-        self.is_due = false;
+        self.next_write += 1;
+        self.flush_requested = false;
         Some(write)
     }
 
-    /// Notes that all writes up to this number are on disk.
-    pub(crate) fn written(&mut self, number: u64) {
-        self.synced = self.synced.max(number.min(self.next - 1));
+    /// Records that all writes up to this number are on disk. Writes that were not taken yet never count as synced.
+    pub(crate) fn on_written(&mut self, number: u64) {
+        let last_taken_write = self.next_write - 1;
+        self.last_synced_write = self.last_synced_write.max(number.min(last_taken_write));
     }
 
-    /// Whether something waits for a write.
-    pub(crate) fn is_syncing(&self) -> bool {
-        self.waiting.back().is_some_and(|(needs, _)| *needs > self.synced)
+    /// Whether a held item waits for a write that is not on disk yet.
+    pub(crate) fn is_waiting_for_sync(&self) -> bool {
+        self.held.back().is_some_and(|held| held.required_write > self.last_synced_write)
     }
 
     /// Whether a write is due or in flight.
     pub(crate) fn is_writing(&self) -> bool {
-        self.has_write() || self.synced + 1 < self.next
+        self.has_write() || self.last_synced_write + 1 < self.next_write
     }
 
-    /// Drops the waiting items that `keeps` does not accept.
-    pub(crate) fn retain(&mut self, keeps: impl Fn(&T) -> bool) {
-        self.waiting.retain(|(_, item)| keeps(item));
+    /// Drops the held items for which `keep` returns false.
+    pub(crate) fn retain_held(&mut self, keep: impl Fn(&T) -> bool) {
+        self.held.retain(|held| keep(&held.item));
     }
 
-    /// Whether nothing waits for the log.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.waiting.is_empty()
+    /// Whether all items have been released.
+    pub(crate) fn holds_nothing(&self) -> bool {
+        self.held.is_empty()
     }
 
-    /// Whether the record with which the log begins is on disk.
-    pub(crate) fn is_stored(&self) -> bool {
-        self.synced >= self.replaced
+    /// Whether the record from the last [`Self::replace`] is on disk.
+    pub(crate) fn is_first_record_synced(&self) -> bool {
+        self.last_synced_write >= self.last_replacing_write
     }
 
-    /// Takes the next item that may leave.
-    pub(crate) fn release(&mut self) -> Option<T> {
-        let (needs, _) = self.waiting.front()?;
-        if *needs > self.synced { None } else { self.waiting.pop_front().map(|(_, item)| item) }
+    /// Releases the oldest held item, if the records that it waits for are on disk.
+    pub(crate) fn pop_ready(&mut self) -> Option<T> {
+        if self.held.front()?.required_write > self.last_synced_write {
+            return None;
+        }
+        self.held.pop_front().map(|held| held.item)
     }
 }
 
@@ -161,7 +193,7 @@ mod tests {
     use crate::wire::context::Value;
     use crate::wire::decision::Decision;
 
-    fn decided(value: &[u8]) -> Record {
+    fn decision_record(value: &[u8]) -> Record {
         let round = arc_malachitebft_core_types::Round::ZERO;
         Record::Decided(Decision { value: Value::new(value), round, votes: Vec::new() })
     }
@@ -170,27 +202,27 @@ mod tests {
     fn items_leave_in_order_once_what_they_depend_on_is_on_disk() {
         let mut journal = Journal::default();
         journal.hold('a');
-        assert_eq!((journal.release(), journal.take_write()), (Some('a'), None));
-        journal.append(&decided(b"x"));
+        assert_eq!((journal.pop_ready(), journal.take_write()), (Some('a'), None));
+        journal.append(&decision_record(b"x"));
         assert!(!journal.has_write(), "nothing waits for it");
         journal.hold('b');
         let first = journal.take_write().unwrap();
         journal.hold('c');
-        journal.append(&decided(b"y"));
+        journal.append(&decision_record(b"y"));
         journal.hold('d');
-        assert_eq!(journal.release(), None);
-        journal.written(first.number);
-        assert_eq!([journal.release(), journal.release(), journal.release()], [Some('b'), Some('c'), None]);
+        assert_eq!(journal.pop_ready(), None);
+        journal.on_written(first.number);
+        assert_eq!([journal.pop_ready(), journal.pop_ready(), journal.pop_ready()], [Some('b'), Some('c'), None]);
         let second = journal.take_write().unwrap();
-        journal.written(second.number);
-        assert_eq!(journal.release(), Some('d'));
+        journal.on_written(second.number);
+        assert_eq!(journal.pop_ready(), Some('d'));
         assert_eq!(Record::read_all(&[first.bytes, second.bytes].concat(), 0).unwrap().len(), 2);
     }
 
     #[test]
     fn a_new_log_holds_nothing_of_the_old_one() {
         let mut journal = Journal::<()>::default();
-        journal.append(&decided(b"x"));
+        journal.append(&decision_record(b"x"));
         journal.replace(&Record::Checkpoint { born: 7, state: Vec::new() });
         let write = journal.take_write().unwrap();
         assert!(write.replace);

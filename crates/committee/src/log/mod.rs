@@ -1,7 +1,12 @@
-//! The log of a seat: its replay after a restart, and the checkpoints that shorten it.
+//! The write-ahead log of a voting member: its replay after a restart, and the checkpoints that shorten it.
 //!
-//! Each copy of the whole state is paid for by decisions of about the same length. Only a committee that tolerates liars
-//! and is not extended copies its state each 64 heights, as version 0.1.1 expects. That state has a low limit.
+//! The log begins with a *checkpoint*, a copy of the whole replicated state. The decisions since then follow, with the
+//! inputs of the consensus on each. A *height* is the number of a decision. A new checkpoint is written once the rest
+//! of the log is about as long as the last one, so checkpoints cost about as much as the decisions do.
+//!
+//! In Byzantine mode (`Faults::Lies`) all members also copy the state at the same heights, so that their copies can be
+//! compared. Such a state is called *common*. While the state is small, that is every 64 heights, as version 0.1.1
+//! expects.
 
 pub(crate) mod journal;
 pub(crate) mod record;
@@ -11,6 +16,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Node, Peer};
 
 use crate::committee::Committee;
+use crate::log::journal::LogSize;
 use crate::log::record::Record;
 use crate::machine::Machine;
 use crate::refused::Refused;
@@ -20,17 +26,18 @@ use crate::wire::batch::Batch;
 use crate::wire::decision::Decision;
 
 /// Minimum number of decisions between two checkpoints.
-const MIN_LOGGED: u64 = 128;
-/// Time after which records are written that nothing waits for.
-const FLUSH: Duration = Duration::from_millis(100);
+const MIN_DECISIONS_PER_CHECKPOINT: u64 = 128;
+/// Time after which buffered records are written even if no message waits for them.
+const LAZY_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
+/// The position of the last checkpoint, and the timers of the log.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     /// The height of the state with which the log begins.
-    checkpointed: u64,
-    /// When records that nothing waits for are written.
+    checkpoint_height: u64,
+    /// When to write the buffered records that no message waits for.
     flush_at: Option<Instant>,
-    /// Since when the next write is due.
+    /// Since when a write has been due or in flight.
     writing_since: Option<Instant>,
 }
 
@@ -45,7 +52,8 @@ impl Log {
 }
 
 impl<M: Machine> Committee<M> {
-    /// Creates the part of a member from its log: the content of all [`Write`](crate::Write)s. A torn last write is dropped.
+    /// Creates the layer from the log of a member: the content of all [`Write`](crate::Write)s. A torn last write is
+    /// dropped.
     ///
     /// # Errors
     /// [`Refused::BadLog`]. A member whose log is damaged has to start without one, so that it does not vote before
@@ -67,17 +75,19 @@ impl<M: Machine> Committee<M> {
             _ => return Err(0),
         };
         let state = State::<M>::read(&bytes).ok_or(0_usize)?;
-        let may_lie = state.faults == Faults::Lies;
-        committee.born = Some(born);
-        committee.log.checkpointed = state.now.height;
+        let is_byzantine = state.faults == Faults::Lies;
+        committee.log_generation = Some(born);
+        committee.log.checkpoint_height = state.now.height;
         committee.state = Some(state);
         committee.note_digest();
-        if may_lie {
+        if is_byzantine {
             committee.copy_state();
         }
-        // Writing everything again clears the log of what the last write may have torn.
+
+        // Rewrite the log, so that the remains of a torn last write disappear.
         committee.journal.replace(&Record::Checkpoint { born, state: bytes });
-        let mut left = records.as_slice().iter().filter(|record| matches!(record, Record::Decided(_))).count() as u64;
+        let mut decisions_left =
+            records.as_slice().iter().filter(|record| matches!(record, Record::Decided(_))).count() as u64;
         let mut inputs = Vec::new();
         for record in records {
             if matches!(record, Record::Decided(_)) {
@@ -88,15 +98,15 @@ impl<M: Machine> Committee<M> {
                     let batch = Batch::decode(&decision.value).ok_or(0_usize)?;
                     let state = committee.state.as_mut().ok_or(0_usize)?;
                     state.apply(&batch, &mut Vec::new());
-                    left -= 1;
+                    decisions_left -= 1;
                     // Only the last common state is needed.
-                    if may_lie && state.is_common() && (left < state::COMMON || state.is_extended()) {
+                    if is_byzantine && state.is_common() && (decisions_left < state::COMMON || state.is_extended()) {
                         committee.copy_state();
                     }
-                    committee.remember(decision);
+                    committee.keep_for_catch_up(decision);
                     inputs.clear();
                 }
-                Record::Told(input) => inputs.push(input),
+                Record::DriverInput(input) => inputs.push(input),
                 Record::Checkpoint { .. } | Record::Consent(_) => return Err(0),
             }
         }
@@ -104,8 +114,11 @@ impl<M: Machine> Committee<M> {
         if !inputs.iter().all(|input| record::belongs_to(input, state.now.height + 1, state.seats.len())) {
             return Err(0);
         }
-        // The votes of decided heights are not needed again.
-        inputs.iter().for_each(|input| committee.journal.append(&Record::Told(input.clone())));
+
+        // Only the inputs of the undecided height go into the new log.
+        for input in &inputs {
+            committee.journal.append(&Record::DriverInput(input.clone()));
+        }
         committee.voter.resume_with(inputs);
         committee.begin_height();
         committee.heartbeat.schedule(Instant::ZERO);
@@ -113,38 +126,45 @@ impl<M: Machine> Committee<M> {
         Ok(committee)
     }
 
-    /// Logs the decision that was just applied, or the whole state once the log is longer than it.
-    pub(crate) fn log(&mut self, decision: &Decision) {
-        let Some(state) = self.state.as_ref().filter(|_| self.born.is_some()) else { return };
-        let (first, rest) = self.journal.lengths();
-        // Seats take turns, so that the others decide while one writes.
-        let turn = self.place().map_or(0, |place| usize::from(place.0));
-        let is_long =
-            rest >= first + first / state.seats.len() * turn && state.now.height >= self.log.checkpointed + MIN_LOGGED;
-        let (may_lie, is_common) = (state.faults == Faults::Lies, state.is_common());
-        let has_changed = state.changed == state.now.height;
-        if is_long && (is_common || !may_lie) {
+    /// Logs the decision that was just applied. If the log has grown long enough, it writes a checkpoint instead.
+    pub(crate) fn log_decision(&mut self, decision: &Decision) {
+        let Some(state) = self.state.as_ref().filter(|_| self.log_generation.is_some()) else { return };
+        let LogSize { first_record_bytes, appended_bytes } = self.journal.log_size();
+
+        // Each seat has another threshold, so that the others go on deciding while one writes its checkpoint.
+        let seat_index = self.own_place().map_or(0, |place| usize::from(place.0));
+        let threshold_bytes = first_record_bytes + first_record_bytes / state.seats.len() * seat_index;
+        let is_checkpoint_due = appended_bytes >= threshold_bytes
+            && state.now.height >= self.log.checkpoint_height + MIN_DECISIONS_PER_CHECKPOINT;
+        let is_byzantine = state.faults == Faults::Lies;
+        let is_common = state.is_common();
+        let have_seats_changed = state.changed == state.now.height;
+
+        if is_checkpoint_due && (is_common || !is_byzantine) {
             return self.checkpoint();
         }
-        if may_lie && is_common {
+        if is_byzantine && is_common {
             self.copy_state();
         }
+
+        // A crash may lose a decision: a quorum has logged its votes, and would decide the same again. That does not
+        // hold for a change of the seats, because the former seats may go away.
         let record = Record::Decided(decision.clone());
-        // The logs of a quorum hold the votes, from which it would decide the same again. But former seats may go away.
-        if has_changed { self.journal.append(&record) } else { self.journal.append_lazily(&record) }
+        if have_seats_changed { self.journal.append(&record) } else { self.journal.append_lazily(&record) }
     }
 
-    /// Replaces the log by the state.
+    /// Replaces the log by a copy of the current state.
     fn checkpoint(&mut self) {
-        let (Some(born), Some(known)) = (self.born, &self.state) else { return };
-        self.log.checkpointed = known.now.height;
-        self.journal.replace(&Record::Checkpoint { born, state: known.to_bytes() });
-        if known.faults == Faults::Lies {
+        let Some(born) = self.log_generation else { return };
+        let Some(state) = &self.state else { return };
+        self.log.checkpoint_height = state.now.height;
+        self.journal.replace(&Record::Checkpoint { born, state: state.to_bytes() });
+        if state.faults == Faults::Lies {
             self.copy_state();
         }
     }
 
-    /// Begins the log with the present state.
+    /// Starts a new log with a checkpoint of the current state, because this member is to get a seat.
     pub(crate) fn begin_log(&mut self, now: Instant) {
         self.follower.wake();
         self.note_digest();
@@ -153,13 +173,14 @@ impl<M: Machine> Committee<M> {
         self.heartbeat.schedule(now);
     }
 
-    /// Plans the write of records that nothing waits for.
-    pub(crate) fn plan_flush(&mut self, now: Instant) {
-        self.log.flush_at = self.journal.is_lazy().then(|| self.log.flush_at.unwrap_or(now + FLUSH));
+    /// Sets the flush timer if records are buffered that no message waits for, and clears it otherwise.
+    pub(crate) fn schedule_flush(&mut self, now: Instant) {
+        self.log.flush_at =
+            self.journal.has_lazy_records().then(|| self.log.flush_at.unwrap_or(now + LAZY_FLUSH_DELAY));
     }
 
     /// Begins to measure the time of a write, if one is due.
-    pub(crate) fn time_write(&mut self, now: Instant) {
+    pub(crate) fn start_write_timer(&mut self, now: Instant) {
         if self.journal.is_writing() {
             self.log.writing_since.get_or_insert(now);
         }
@@ -168,11 +189,11 @@ impl<M: Machine> Committee<M> {
     /// Reports that all writes up to this number are on disk. Messages that waited for them are sent now.
     pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
         self.start_clock(now);
-        self.journal.written(number);
+        self.journal.on_written(number);
         if let Some(since) = self.log.writing_since.take() {
-            self.voter.note_sync(now.since(since));
+            self.voter.on_log_synced(now.since(since));
         }
-        self.finish(node, now);
+        self.make_progress(node, now);
     }
 
     pub(crate) fn flush_if_due(&mut self, now: Instant) {

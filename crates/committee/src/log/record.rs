@@ -12,8 +12,8 @@ use crate::wire::decision::{Decision, Votes, read_votes, write_votes};
 use crate::wire::message::{self, read_id, read_round, write_round};
 use crate::wire::note::Attempt;
 
-/// Length above which the search for whole records after a bad one skips a record. It bounds the time of the search.
-const MAX_APPENDED: usize = 2 * crate::MAX_COMMAND;
+/// After a damaged record, the search for intact ones skips records longer than this. That bounds its time.
+const MAX_SEARCHED_RECORD_BYTES: usize = 2 * crate::MAX_COMMAND;
 
 /// A record in the log, which a member reads again after a restart.
 #[derive(Clone, Debug)]
@@ -22,10 +22,9 @@ pub(crate) enum Record {
     Checkpoint { born: u64, state: Vec<u8> },
     /// A decision.
     Decided(Decision),
-    /// Something that the consensus driver was told about the height in flight. Told again in the same order, it is
-    /// where it was.
-    Told(Input<Cx>),
-    /// The founding that has the consent of a member without a committee. It is the only record of its log.
+    /// An input of the consensus state machine for the undecided height. Replaying these in order restores its state.
+    DriverInput(Input<Cx>),
+    /// The attempt to found a committee that this member has agreed to, if any. It is the only record of its log.
     Consent(Option<Attempt>),
 }
 
@@ -33,7 +32,8 @@ impl Record {
     /// Adds the record to the bytes of a log: length, checksum, content.
     pub(crate) fn write(&self, log: &mut Vec<u8>) {
         // A state is long, so it is copied only once.
-        let (mut body, mut rest) = (Vec::new(), &[][..]);
+        let mut body = Vec::new();
+        let mut rest: &[u8] = &[];
         match self {
             Self::Checkpoint { born, state } => {
                 body.push(0);
@@ -45,10 +45,12 @@ impl Record {
                 body.push(1);
                 decision.write(&mut body);
             }
-            Self::Told(input) => write_input(input, &mut body),
+            Self::DriverInput(input) => write_input(input, &mut body),
             Self::Consent(consent) => {
                 body.push(8);
-                consent.iter().for_each(|attempt| attempt.write(&mut body));
+                if let Some(attempt) = consent {
+                    attempt.write(&mut body);
+                }
             }
         }
         let mut hasher = SipHasher13::new();
@@ -65,14 +67,16 @@ impl Record {
     /// # Errors
     /// The offset of any other damage: a bad record in the synced part, or one that a whole record follows.
     pub(crate) fn read_all(log: &[u8], synced: usize) -> Result<Vec<Self>, usize> {
-        let (mut records, mut end) = (Vec::new(), 0);
-        while let Some((body, len)) = body(&log[end..], usize::MAX) {
+        let mut records = Vec::new();
+        let mut end = 0;
+        while let Some((body, len)) = split_record(&log[end..], usize::MAX) {
             records.push(Self::read(&mut Reader::new(body)).ok_or(end)?);
             end += len;
         }
         // The length of the bad record may be wrong too, so the next one may begin anywhere.
-        let is_followed = || (end + 1..log.len()).any(|at| body(&log[at..], MAX_APPENDED).is_some());
-        if records.is_empty() || end < synced || is_followed() { Err(end) } else { Ok(records) }
+        let has_intact_record_later =
+            || (end + 1..log.len()).any(|at| split_record(&log[at..], MAX_SEARCHED_RECORD_BYTES).is_some());
+        if records.is_empty() || end < synced || has_intact_record_later() { Err(end) } else { Ok(records) }
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
@@ -80,17 +84,18 @@ impl Record {
             0 => Self::Checkpoint { born: reader.integer()?, state: reader.block()?.to_vec() },
             1 => Self::Decided(Decision::read(reader)?),
             8 => Self::Consent(Attempt::read(reader)),
-            kind => Self::Told(read_input(kind, reader)?),
+            kind => Self::DriverInput(read_input(kind, reader)?),
         })
     }
 }
 
 /// The content of the record at the start of `bytes` and the record's length, if it is whole and at most `max` long.
-fn body(bytes: &[u8], max: usize) -> Option<(&[u8], usize)> {
+fn split_record(bytes: &[u8], max: usize) -> Option<(&[u8], usize)> {
     let mut reader = Reader::new(bytes);
     let len = reader.count(1).filter(|len| *len <= max)?;
-    let (expected, body) = (reader.fixed()?, reader.bytes(len)?);
-    (sum(body) == expected).then(|| (body, bytes.len() - reader.len()))
+    let checksum = reader.fixed()?;
+    let body = reader.bytes(len)?;
+    (sum(body) == checksum).then(|| (body, bytes.len() - reader.len()))
 }
 
 pub(crate) fn sum(bytes: &[u8]) -> u64 {
@@ -148,7 +153,9 @@ fn read_input(kind: u8, reader: &mut Reader<'_>) -> Option<Input<Cx>> {
         4 => Input::Proposal(message::read_proposal(reader)?, Validity::Valid),
         5 => Input::Vote(message::read_vote(reader)?),
         6 => {
-            let (height, round, id) = (Height(reader.integer()?), read_round(reader)?, read_id(reader)?);
+            let height = Height(reader.integer()?);
+            let round = read_round(reader)?;
+            let id = read_id(reader)?;
             Input::PolkaCertificate(polka(height, round, id, read_votes(reader)?))
         }
         7 => {
@@ -159,17 +166,18 @@ fn read_input(kind: u8, reader: &mut Reader<'_>) -> Option<Input<Cx>> {
     })
 }
 
-/// Whether a logged input fits the height in flight and its number of seats. The driver panics at another one.
+/// Whether a logged input fits the undecided height and its number of seats. The consensus driver panics if it does
+/// not.
 pub(crate) fn belongs_to(input: &Input<Cx>, height: u64, seats: usize) -> bool {
-    let fits = |own: Height, proposer: Place| own.0 == height && usize::from(proposer.0) < seats;
+    let fits = |input_height: Height, proposer: Place| input_height.0 == height && usize::from(proposer.0) < seats;
     match input {
-        Input::NewRound(own, _, proposer) => fits(*own, *proposer),
+        Input::NewRound(input_height, _, proposer) => fits(*input_height, *proposer),
         Input::Proposal(proposal, _) => fits(proposal.height, proposal.by),
         _ => true,
     }
 }
 
-/// The votes of a quorum for a value.
+/// Builds a polka certificate: the prevotes of a quorum for one value in one round.
 pub(crate) fn polka(height: Height, round: Round, value_id: Id, votes: Votes) -> PolkaCertificate<Cx> {
     let polka_signatures = votes.into_iter().map(|(place, signature)| PolkaSignature::new(place, signature)).collect();
     PolkaCertificate { height, round, value_id, polka_signatures }

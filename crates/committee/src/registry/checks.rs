@@ -6,7 +6,7 @@ use gossip_core::{Instant, Node, Peer};
 
 use super::{Client, Command, Registry};
 use crate::committee::Committee;
-use crate::requests::own::Ticket;
+use crate::requests::pending::Ticket;
 
 /// Time after which callers stop waiting for the read.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ pub(super) struct Checks {
 
 impl Checks {
     /// Begins a read if a check needs one. Returns whether it has tried.
-    pub(super) fn read<P: Peer>(
+    pub(super) fn start_read_if_due<P: Peer>(
         &mut self,
         committee: &mut Committee<Registry>,
         node: &mut Node<P>,

@@ -1,117 +1,138 @@
-//! A member's whole part in a committee that runs the registry: commands, claims, their lease, and the log.
+//! The client of the registry: the interface through which a member uses locks, elections and agreed keys.
+//!
+//! The *committee* is the group of members that vote, each from its *seat*. It replicates the *registry*, the state
+//! machine with the locks and keys. [`Client`] wraps this member's [`Committee`] layer, and adds three things:
+//!
+//! - It matches each decided command to the call that submitted it. A *ticket* identifies a call until its result
+//!   comes.
+//! - It submits this member's *claims* (requests for locks and roles), and renews the *lease* that they share.
+//! - It retries failed writes to the log, and keeps the member out of the protocol while the disk fails.
+//!
+//! To *found* a committee is to create the cluster's first one. [`Client::advance`] runs after each input.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use gossip_core::kv::{Quorum, Scope, Version};
+use gossip_core::kv::Version;
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId, Peer};
 
 use super::checks::Checks;
-use super::claims::{Claims, Held, Renewal};
+use super::claims::{Claims, CommandOutcome, Held, Renewal};
 use super::health::Health;
 use super::{Change, ClaimId, Command, Name, Registry, Reply};
 use crate::committee::{Committee, News, PORT};
-use crate::discovery::notice::KEY;
 use crate::log::journal::Write;
 use crate::machine::Moment;
 use crate::refused::Refused;
-use crate::requests::own::{MAX_WAITING, Ticket};
+use crate::requests::pending::{MAX_PENDING_COMMANDS, Ticket};
 use crate::signing::Faults;
 use crate::state::Answer;
 
-/// Time after which a write that failed is offered again.
-const RETRY: Duration = Duration::from_millis(500);
-/// Time after which a write counts as hung.
-const HUNG: Duration = Duration::from_secs(10);
-/// Time between two [`ClientNews::Holding`].
-const REMINDER: Duration = Duration::from_secs(1);
-/// Maximum time for which the answer to a founding waits until all live members know the committee.
-const SPREAD: Duration = Duration::from_secs(2);
+/// Time after which a failed write to the log is handed to the application again.
+const WRITE_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// Time after which an unfinished write to the log counts as a failure of the disk.
+const WRITE_HANG_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time between two [`ClientNews::Holding`] events.
+const HOLDING_EVENT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A member's part in a committee that runs the [`Registry`]. It is a [`Layer`] and does no I/O.
+/// A member's interface to the committee and its [`Registry`]. It is a [`Layer`] and does no I/O.
 ///
-/// The application makes each [`Write`] and reports its outcome, and it takes the [`ClientNews`]. The client renews the
-/// lease of its claims by itself.
+/// The application has two duties. It writes each [`Write`] to disk and reports the outcome. And it polls the events,
+/// [`ClientNews`]. The client renews the lease of its claims by itself.
 #[derive(Debug)]
 pub struct Client {
     pub(super) committee: Committee<Registry>,
     claims: Claims,
+    /// Requests to confirm that this member's copy of the registry is up to date.
     pub(super) checks: Checks,
-    /// The commands in flight, by the committee's tickets.
-    asked: BTreeMap<Ticket, Purpose>,
-    /// Calls of [`Self::set_members`] that wait for a committee.
-    foundings: VecDeque<(Ticket, Vec<NodeId>, Faults)>,
-    /// The write of the committee's key whose acknowledgements these calls wait for, and the end of that wait.
-    spreading: Option<(Version, Instant)>,
-    /// The last ticket that a caller got.
+    /// The commands in flight, by the ticket that the committee gave them. Callers get other tickets, from `tickets`.
+    asked: BTreeMap<Ticket, CommandPurpose>,
+    /// Calls that wait for a committee to be founded: the caller's ticket, and the members and fault model that it
+    /// named.
+    pub(super) foundings: VecDeque<(Ticket, Vec<NodeId>, Faults)>,
+    /// Set while those calls wait for all live members to acknowledge the key that announces the committee in the
+    /// key-value store: the version of that key, and the deadline.
+    pub(super) spreading: Option<(Version, Instant)>,
+    /// The number of the last ticket that was given to a caller.
     tickets: u64,
-    /// The write that is not on disk yet.
-    write: Option<(Write, Offer)>,
+    /// The write to the log that is not on disk yet. There is at most one.
+    write: Option<(Write, WriteState)>,
+    /// Problems of the disk and of this seat, and when each began.
     pub(super) health: Health,
-    /// The next deadline of the claims.
+    /// When the claims need attention next: for a renewal, a release, or the end of the lease.
     due: Option<Instant>,
+    /// When the next [`ClientNews::Holding`] is due. `None` while no lock is held.
     remind_at: Option<Instant>,
-    /// The [`Committee::revision`] that the application knows.
+    /// The committee's change counter at the last [`Self::advance`]. Another value means that something has changed.
     revision: u64,
+    /// Whether a [`ClientNews::Changed`] is due.
     has_changed: bool,
-    news: VecDeque<ClientNews>,
+    /// Events that the application has not polled yet.
+    pub(super) news: VecDeque<ClientNews>,
 }
 
-/// Why a command was asked for.
+/// Why a command was submitted, which determines who gets its result.
 #[derive(Debug)]
-enum Purpose {
+enum CommandPurpose {
+    /// The application submitted it, and gets the result under this ticket.
     Caller(Ticket),
+    /// A claim, a release or a renewal. Each of them extends the lease.
     Lease(Renewal),
-    /// A read before the first claim. After it, the state contains all commands of this member's earlier generations.
+    /// A read before the first claim. Once it is decided, the registry reflects all commands that this member submitted
+    /// before its last restart.
     Session,
 }
 
-/// Where a write is.
+/// The progress of a write to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Offer {
+enum WriteState {
+    /// The application has taken the write, and has not reported its outcome yet.
     Taken,
+    /// The write has failed, and becomes ready again at this time.
     At(Instant),
+    /// The write waits for [`Client::take_write`].
     Ready,
 }
 
-/// News for the application.
+/// An event for the application, from [`Client::poll_news`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClientNews {
     /// A command is decided.
     Answer {
-        /// The command.
+        /// The ticket that the call returned.
         ticket: Ticket,
-        /// The answer. `None` if it is lost, so that only the state can tell what happened.
+        /// The result. `None` if it is unknown: only the registry can then tell whether the command took effect.
         answer: Option<Answer<Reply>>,
     },
     /// A call that was accepted cannot be carried out.
     Refused {
-        /// The call.
+        /// The ticket that the call returned.
         ticket: Ticket,
         /// The reason.
         why: Refused,
     },
-    /// A claim has another state.
+    /// The state of a claim has changed.
     Claim {
-        /// Its number.
+        /// The number that [`Client::claim`] returned.
         number: u64,
-        /// Its state.
+        /// The new state.
         held: Held,
     },
-    /// The changes of one decision.
+    /// The height and time of one decision, and the changes that it made to the registry.
     Decided(Moment, Vec<Change>),
-    /// This member holds a lock. It comes each second, so that the application can look for [`Client::suspended`].
+    /// This member holds a lock. The event comes each second, so that the application can check whether the machine was
+    /// suspended, and call [`Client::suspended`].
     Holding,
-    /// The state, the seats, the mode or the lease have changed.
+    /// The registry, the seats, the committee's ability to decide, or the lease has changed.
     Changed,
-    /// The state was replaced as a whole. No [`Self::Decided`] tells what has changed.
+    /// The registry was replaced as a whole. No [`Self::Decided`] events describe the difference.
     Restored,
 }
 
 impl Client {
-    /// Creates the part of a member from its log, of which at least `synced` bytes are known to be synced. A member whose
-    /// log is damaged starts without a vote, and [`Self::troubles`] says so.
+    /// Creates the client from the member's log, of which at least `synced` bytes are known to be synced. A member
+    /// whose log is damaged starts without a vote, and [`Self::troubles`] says so.
     pub fn open<P: Peer>(
         node: &Node<P>,
         now: Instant,
@@ -119,13 +140,21 @@ impl Client {
         synced: usize,
         key: Option<KeyPair>,
     ) -> Self {
-        let replayed = log.filter(|log| !log.is_empty() || synced > 0).map(|log| Committee::replay(node, log, synced));
         let mut health = Health::default();
-        let replayed =
-            replayed.and_then(|result| result.inspect_err(|offset| health.damage = Some((now, *offset))).ok());
-        let mut committee = replayed.unwrap_or_else(|| Committee::new(node));
+        let log = log.filter(|log| !log.is_empty() || synced > 0);
+        let mut committee = match log.map(|log| Committee::replay(node, log, synced)) {
+            Some(Ok(committee)) => committee,
+            Some(Err(damage_offset)) => {
+                health.damage = Some((now, damage_offset));
+                Committee::new(node)
+            }
+            None => Committee::new(node),
+        };
         committee.start_clock(now);
-        key.into_iter().for_each(|key| committee.set_key_pair(key));
+        if let Some(key) = key {
+            committee.set_key_pair(key);
+        }
+
         Self {
             revision: committee.revision,
             committee,
@@ -144,140 +173,50 @@ impl Client {
         }
     }
 
-    /// The committee below.
+    /// The consensus layer that this client wraps.
     pub fn committee(&self) -> &Committee<Registry> {
         &self.committee
     }
 
-    /// The committee below. Its news and its writes belong to the client.
+    /// The consensus layer that this client wraps. Do not take its events or its writes: the client needs them.
     pub fn committee_mut(&mut self) -> &mut Committee<Registry> {
         &mut self.committee
     }
 
-    /// Asks for a decision. [`ClientNews::Answer`] has the outcome.
+    /// Submits a command to the committee. [`ClientNews::Answer`] brings the result.
     ///
     /// # Errors
     /// As [`Committee::ask_for`].
     pub fn ask<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, command: &Command) -> Result<Ticket, Refused> {
-        let asked = self.committee.ask_for(node, now, &command.to_bytes())?;
-        Ok(self.answer_to_caller(node, now, asked))
+        let committee_ticket = self.committee.ask_for(node, now, &command.to_bytes())?;
+        Ok(self.track_call(node, now, committee_ticket))
     }
 
-    /// Reads an agreed key as [`Command::Read`] does, but usually without a decision. It need not contain commands of
-    /// this member that have no answer yet.
+    /// Reads an agreed key as [`Command::Read`] does, but usually without a decision. The result need not reflect
+    /// this member's commands that are still in flight.
     ///
     /// # Errors
     /// As [`Committee::ask_for`].
     pub fn read<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, key: &str) -> Result<Ticket, Refused> {
-        let asked = self.committee.read(node, now, &Command::Read { key: key.into() }.to_bytes())?;
-        Ok(self.answer_to_caller(node, now, asked))
+        let committee_ticket = self.committee.read(node, now, &Command::Read { key: key.into() }.to_bytes())?;
+        Ok(self.track_call(node, now, committee_ticket))
     }
 
-    /// Changes the members of the committee, or founds it. An existing committee keeps the faults that it tolerates.
-    ///
-    /// A founding waits for the consent of all named members. It succeeds if the same committee is founded elsewhere, and
-    /// ends with [`Refused::Exists`] if another one is. The answer waits up to two seconds until all live members know
-    /// the committee, so that they can use it at once.
-    ///
-    /// # Errors
-    /// [`Refused::Members`], [`Refused::NoKey`], [`Refused::Busy`].
-    pub fn set_members<P: Peer>(
-        &mut self,
-        node: &mut Node<P>,
-        now: Instant,
-        members: &[NodeId],
-        faults: Faults,
-    ) -> Result<Ticket, Refused> {
-        self.committee.look(node, now);
-        if self.committee.roster().is_some() {
-            return self.change_members(node, now, members);
-        }
-        self.found(node, now, members, faults)
-    }
-
-    /// As [`Self::set_members`], but it never founds a committee.
-    ///
-    /// # Errors
-    /// As [`Committee::set_members`].
-    pub fn change_members<P: Peer>(
-        &mut self,
-        node: &mut Node<P>,
-        now: Instant,
-        members: &[NodeId],
-    ) -> Result<Ticket, Refused> {
-        let asked = self.committee.set_members(node, now, members)?;
-        Ok(self.answer_to_caller(node, now, asked))
-    }
-
-    /// As [`Self::set_members`], but it never changes a committee.
-    ///
-    /// # Errors
-    /// [`Refused::Members`], [`Refused::NoKey`].
-    pub fn found<P: Peer>(
-        &mut self,
-        node: &mut Node<P>,
-        now: Instant,
-        members: &[NodeId],
-        faults: Faults,
-    ) -> Result<Ticket, Refused> {
-        self.committee.convene(node, now, members, faults)?;
-        if self.foundings.len() >= MAX_WAITING {
-            let oldest = self.foundings.pop_front();
-            self.news.extend(oldest.map(|(ticket, ..)| ClientNews::Refused { ticket, why: Refused::Busy }));
-        }
+    /// Returns a new ticket for the caller, under which the result of a submitted command will be reported.
+    pub(super) fn track_call<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, committee_ticket: Ticket) -> Ticket {
         let ticket = self.next_ticket();
-        self.foundings.push_back((ticket, members.to_vec(), faults));
-        self.advance(node, now);
-        Ok(ticket)
-    }
-
-    /// Answers the calls that wait for a committee, once there is one.
-    fn answer_foundings<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        // The founder's answer waits for its log.
-        let is_due =
-            !self.foundings.is_empty() && self.committee.journal.is_stored() && self.committee.roster().is_some();
-        if !is_due && self.spreading.is_none() || self.is_spreading(node, now) {
-            return;
-        }
-        let Some((wanted, tolerated)) = self.committee.roster() else { return };
-        self.news.extend(self.foundings.drain(..).map(|(ticket, members, faults)| {
-            let is_same = members.len() == wanted.len() && members.iter().all(|id| wanted.contains(id));
-            if is_same && (faults == tolerated || faults == Faults::Crashes) {
-                ClientNews::Answer { ticket, answer: Some(Answer::Roster) }
-            } else {
-                ClientNews::Refused { ticket, why: Refused::Exists }
-            }
-        }));
-    }
-
-    /// Whether the live members still have to acknowledge the committee's key. The first call asks them.
-    fn is_spreading<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
-        if self.spreading.is_none() && node.members().live() > 1 {
-            let version = node.kv().get(Scope::Shared, KEY).map(|entry| entry.version);
-            let awaited = version.filter(|version| node.kv_mut(now).await_acks(*version, Quorum::All).is_ok());
-            self.spreading = awaited.map(|version| (version, now + SPREAD));
-        }
-        let is_known = |version| node.kv().acks(version).is_none_or(|acks| acks.is_enough());
-        if let Some((version, _)) = self.spreading.take_if(|(version, until)| *until <= now || is_known(*version)) {
-            node.kv_mut(now).forget_acks(version);
-        }
-        self.spreading.is_some()
-    }
-
-    pub(super) fn answer_to_caller<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, asked: Ticket) -> Ticket {
-        let ticket = self.next_ticket();
-        self.asked.insert(asked, Purpose::Caller(ticket));
+        self.asked.insert(committee_ticket, CommandPurpose::Caller(ticket));
         self.advance(node, now);
         ticket
     }
 
-    fn next_ticket(&mut self) -> Ticket {
+    pub(super) fn next_ticket(&mut self) -> Ticket {
         self.tickets += 1;
         Ticket(self.tickets)
     }
 
-    /// Claims a lock or a role, and returns the claim's number. The ticket is answered once the claim has its place in
-    /// the queue. `note` is for people.
+    /// Claims a lock or a role, and returns the claim's number. The ticket gets its result once the claim is in the
+    /// lock's queue. `note` is free text for operators.
     ///
     /// # Errors
     /// As [`Committee::ask_for`].
@@ -288,26 +227,29 @@ impl Client {
         name: Name,
         note: String,
     ) -> Result<(u64, Ticket), Refused> {
+        // The real numbers are not known yet, so check the longest encoding. The committee adds one byte to it.
         let longest = Command::Claim { life: u64::MAX, number: u64::MAX, name: name.clone(), note: note.clone() };
-        self.committee.admit(node, now, longest.to_bytes().len() + 1)?;
-        if self.claims.unasked() >= MAX_WAITING {
+        self.committee.check_can_submit(node, now, longest.to_bytes().len() + 1)?;
+        if self.claims.unsubmitted_count() >= MAX_PENDING_COMMANDS {
             return Err(Refused::Busy);
         }
+
         let ticket = self.next_ticket();
         let number = self.claims.add(name, note, ticket);
         self.advance(node, now);
         Ok((number, ticket))
     }
 
-    /// Gives a claim up, also one that has ended. The next one in the queue may get the lock at once.
+    /// Releases a claim. Call it also for a claim that has ended. The next claim in the queue may get the lock at once.
     pub fn release<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
-        let unasked = self.claims.release(now, number);
-        self.news.extend(unasked.map(|ticket| ClientNews::Answer { ticket, answer: None }));
+        if let Some(ticket) = self.claims.release(now, number) {
+            self.news.push_back(ClientNews::Answer { ticket, answer: None });
+        }
         self.advance(node, now);
     }
 
-    /// Gives up the places of all claims that wait, because this member is about to stop. Neither they nor later claims
-    /// are granted, and their tickets may stay unanswered. Holders keep their locks.
+    /// Takes all waiting claims out of their queues, because this member is about to stop. Neither they nor later
+    /// claims are granted, and their tickets may never get a result. Holders keep their locks.
     pub fn withdraw_waiters<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.claims.withdraw_waiters(now);
         self.advance(node, now);
@@ -318,19 +260,19 @@ impl Client {
         !self.asked.is_empty()
     }
 
-    /// Whether this member has a key pair, which a committee needs whose members may lie.
+    /// Whether this member has a key pair. It needs one in a committee that tolerates Byzantine faults.
     pub fn has_key_pair(&self) -> bool {
         self.committee.key.is_some()
     }
 
     /// The state of a claim.
     pub fn held(&self, number: u64, now: Instant) -> Held {
-        self.claims.held(number, now)
+        self.claims.state(number, now)
     }
 
-    /// The name of a claim in the registry, once the committee was asked for it.
+    /// The id that a claim has in the registry. `None` until the client is ready to submit its first claim.
     pub fn claim_id(&self, number: u64) -> Option<ClaimId> {
-        self.claims.id(number)
+        self.claims.registry_id(number)
     }
 
     /// The end of the lease. Before that, nobody else gets a lock that is [granted](Held::Granted) here. A holder has to
@@ -339,25 +281,26 @@ impl Client {
         self.claims.valid_until()
     }
 
-    /// Reports that the node's clock stood still for some time, as during a suspend. The lease has run on.
+    /// Reports that the node's clock stood still for some time, as during a suspend. That time counts against the
+    /// lease.
     pub fn suspended(&mut self, now: Instant, time: Duration) {
-        self.claims.suspended(now, time);
+        self.claims.on_suspended(now, time);
         self.due = Some(now);
         self.has_changed = true;
     }
 
-    /// Takes the next news.
+    /// Takes the next event.
     pub fn poll_news(&mut self) -> Option<ClientNews> {
         self.news.pop_front().or_else(|| std::mem::take(&mut self.has_changed).then_some(ClientNews::Changed))
     }
 
-    /// Takes bytes for the log. There is no other write before the outcome of this one is reported.
+    /// Takes the next write to the log. No further write is returned until the outcome of this one is reported.
     pub fn take_write(&mut self) -> Option<Write> {
         if self.write.is_none() {
-            self.write = self.committee.take_write().map(|write| (write, Offer::Ready));
+            self.write = self.committee.take_write().map(|write| (write, WriteState::Ready));
         }
-        let (write, offer) = self.write.as_mut().filter(|(_, offer)| *offer == Offer::Ready)?;
-        *offer = Offer::Taken;
+        let (write, write_state) = self.write.as_mut().filter(|(_, write_state)| *write_state == WriteState::Ready)?;
+        *write_state = WriteState::Taken;
         Some(write.clone())
     }
 
@@ -372,112 +315,137 @@ impl Client {
         }
     }
 
-    /// Reports that a write failed. It is offered again after a pause. Until it succeeds the member acts as if it were
-    /// down, so that nothing piles up behind the write.
+    /// Reports that a write failed. [`Self::take_write`] returns it again after a pause. Until it succeeds the
+    /// member acts as if it were down, so that nothing piles up behind the write.
     pub fn write_failed(&mut self, now: Instant, number: u64) {
-        if let Some((_, offer)) = self.write.as_mut().filter(|(write, _)| write.number == number) {
-            *offer = Offer::At(now + RETRY);
+        if let Some((_, write_state)) = self.write.as_mut().filter(|(write, _)| write.number == number) {
+            *write_state = WriteState::At(now + WRITE_RETRY_DELAY);
             self.has_changed |= self.health.refused.is_none();
             self.health.refused.get_or_insert(now);
         }
     }
 
     /// When the write in flight counts as hung. The member then acts as if it were down, as after a failure.
-    fn hang_deadline(&self) -> Option<Instant> {
-        self.committee.log.writing_since().filter(|_| !self.health.is_down()).map(|since| since + HUNG)
+    fn write_hang_deadline(&self) -> Option<Instant> {
+        self.committee.log.writing_since().filter(|_| !self.health.is_down()).map(|since| since + WRITE_HANG_TIMEOUT)
     }
 
-    /// Whether the committee has done something that the client has not looked at.
-    fn is_behind(&self) -> bool {
+    /// Whether the committee has events or changes that [`Self::advance`] has not handled yet.
+    fn has_unhandled_changes(&self) -> bool {
         !self.committee.news.is_empty() || self.revision != self.committee.revision
     }
 
-    /// Takes the committee's news, and asks for the commands that are due.
+    /// Handles the committee's events, submits the commands that are due, and sets the timers.
     #[inline(never)]
     pub(super) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        // A lease that is over ends its claims before a late answer can extend it.
+        // This comes first, so that an expired lease ends its claims before a late renewal can extend it.
         self.update_claims(now);
-        let until = self.claims.valid_until();
-        self.claims.lead = self.committee.delay();
+        let previous_lease_end = self.claims.valid_until();
+        self.claims.lead = self.committee.extra_latency();
+
+        // A command can be decided at once, as in a committee of one seat. So each submission may bring new events.
         loop {
-            while let Some(news) = self.committee.take_news() {
-                self.handle(now, news);
+            while let Some(event) = self.committee.take_news() {
+                self.on_committee_event(now, event);
             }
-            let needs_session =
-                self.claims.needs_session() && !self.asked.values().any(|purpose| matches!(purpose, Purpose::Session));
-            let (committee, asked) = (&mut self.committee, &mut self.asked);
-            let mut ask = |command: &Command, purpose| {
-                let ticket = match purpose {
-                    Purpose::Lease(renewal) if renewal.is_plain => committee.ask_first(node, now, &command.to_bytes()),
-                    _ => committee.ask_for(node, now, &command.to_bytes()),
-                };
-                ticket.map(|ticket| asked.insert(ticket, purpose)).is_ok()
-            };
-            let has_asked = if needs_session {
-                ask(&Command::Read { key: String::new() }, Purpose::Session)
-            } else {
-                self.claims.ask_next(now, |command, renewal| ask(command, Purpose::Lease(renewal)))
-            };
-            if !has_asked && !self.checks.read(&mut self.committee, node, now) {
+            if !self.submit_claim_command(node, now) && !self.checks.start_read_if_due(&mut self.committee, node, now) {
                 break;
             }
         }
+
         self.update_claims(now);
         self.answer_foundings(node, now);
         self.health.update(now, &self.committee);
-        let revision = std::mem::replace(&mut self.revision, self.committee.revision);
-        self.has_changed |= revision != self.revision || until != self.claims.valid_until();
-        self.due = self.claims.deadline(now);
-        self.remind_at = self.claims.is_holding().then(|| self.remind_at.unwrap_or(now + REMINDER));
+
+        let previous_revision = std::mem::replace(&mut self.revision, self.committee.revision);
+        self.has_changed |= previous_revision != self.revision || previous_lease_end != self.claims.valid_until();
+        self.due = self.claims.next_deadline(now);
+        self.remind_at = self.claims.holds_any_lock().then(|| self.remind_at.unwrap_or(now + HOLDING_EVENT_INTERVAL));
     }
 
+    /// Submits the next command that the claims need, if any. Returns whether the committee has queued one.
+    fn submit_claim_command<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
+        let needs_session_read = self.claims.needs_session()
+            && !self.asked.values().any(|purpose| matches!(purpose, CommandPurpose::Session));
+
+        let mut submit = |command: &Command, purpose| {
+            // A plain renewal goes ahead of the unsent commands, so that a backlog cannot cost the lease.
+            let is_urgent = matches!(purpose, CommandPurpose::Lease(renewal) if renewal.is_plain);
+            let result = if is_urgent {
+                self.committee.submit_urgent(node, now, &command.to_bytes())
+            } else {
+                self.committee.ask_for(node, now, &command.to_bytes())
+            };
+            let Ok(committee_ticket) = result else { return false };
+            self.asked.insert(committee_ticket, purpose);
+            true
+        };
+
+        if needs_session_read {
+            submit(&Command::Read { key: String::new() }, CommandPurpose::Session)
+        } else {
+            self.claims.submit_next(now, |command, renewal| submit(command, CommandPurpose::Lease(renewal)))
+        }
+    }
+
+    /// Grants and ends claims as the lease allows, and queues an event for each change.
     fn update_claims(&mut self, now: Instant) {
-        self.claims.update(now);
+        self.claims.update_states(now);
         self.news.extend(self.claims.changes.drain(..).map(|(number, held)| ClientNews::Claim { number, held }));
     }
 
-    fn handle(&mut self, now: Instant, news: News<Registry>) {
-        match news {
+    fn on_committee_event(&mut self, now: Instant, event: News<Registry>) {
+        match event {
             News::Answer { ticket, answer } => match self.asked.remove(&ticket) {
-                Some(Purpose::Caller(ticket)) => self.news.push_back(ClientNews::Answer { ticket, answer }),
-                Some(Purpose::Lease(renewal)) => self.renewed(now, renewal, answer),
-                Some(Purpose::Session) => {
+                Some(CommandPurpose::Caller(ticket)) => self.news.push_back(ClientNews::Answer { ticket, answer }),
+                Some(CommandPurpose::Lease(renewal)) => self.on_lease_command_result(now, renewal, answer),
+                Some(CommandPurpose::Session) => {
                     if let Some(registry) = self.committee.machine() {
-                        self.claims.inherit(now, &registry.locks, self.committee.moment().clock);
+                        self.claims.adopt_session(now, &registry.locks, self.committee.moment().clock);
                     }
                 }
                 None => self.has_changed |= self.checks.handle_answer(ticket, answer.is_some()),
             },
             News::Events(moment, changes) => {
-                changes.iter().for_each(|change| self.claims.apply(change));
+                for change in &changes {
+                    self.claims.on_registry_change(change);
+                }
                 self.news.push_back(ClientNews::Decided(moment, changes));
             }
             News::Restored => {
-                self.compare(now);
+                self.resync_claims(now);
                 self.news.push_back(ClientNews::Restored);
             }
             News::Replaced => {
-                self.claims.end_all();
+                self.claims.on_committee_replaced();
                 self.news.push_back(ClientNews::Restored);
             }
             News::Mode(_) => {}
         }
     }
 
-    fn renewed(&mut self, now: Instant, renewal: Renewal, mut answer: Option<Answer<Reply>>) {
-        self.claims.answered(renewal, answer.as_ref().map(|answer| matches!(answer, Answer::Machine(Reply::Done(_)))));
+    /// Handles the result of a claim, a release or a renewal. Only a claim has a caller that waits for it.
+    fn on_lease_command_result(&mut self, now: Instant, renewal: Renewal, mut answer: Option<Answer<Reply>>) {
+        let outcome = match answer {
+            Some(Answer::Machine(Reply::Done(_))) => CommandOutcome::Accepted,
+            Some(_) => CommandOutcome::Rejected,
+            None => CommandOutcome::Unknown,
+        };
+        self.claims.on_command_outcome(renewal, outcome);
+
         let Some((number, ticket)) = renewal.claim else { return };
-        if answer.is_none() {
-            // The state tells whether the claim has its place.
-            self.compare(now);
-            answer = (self.claims.held(number, now) != Held::Ended).then_some(Answer::Machine(Reply::Done(0)));
+        if outcome == CommandOutcome::Unknown {
+            // The result is lost, but the registry shows whether the claim is in its queue.
+            self.resync_claims(now);
+            answer = (self.claims.state(number, now) != Held::Ended).then_some(Answer::Machine(Reply::Done(0)));
         }
         self.news.push_back(ClientNews::Answer { ticket, answer });
     }
 
-    fn compare(&mut self, now: Instant) {
+    /// Reads the state of the claims from the registry, after this member has missed decisions.
+    fn resync_claims(&mut self, now: Instant) {
         if let Some(registry) = self.committee.machine() {
-            self.claims.compare(now, &registry.locks);
+            self.claims.resync(now, &registry.locks);
         }
     }
 }
@@ -488,6 +456,7 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn handle_event(&mut self, node: &mut Node<P>, now: Instant, event: &Event<P>) -> bool {
+        // While its disk fails, the member drops all committee messages.
         if self.health.is_down() && matches!(event, Event::Direct(direct) if direct.port == PORT) {
             return true;
         }
@@ -495,25 +464,27 @@ impl<P: Peer> Layer<P> for Client {
             self.advance(node, now);
             return true;
         }
-        let is_ours = self.committee.handle_event(node, now, event);
-        if self.is_behind() {
+
+        let is_consumed = self.committee.handle_event(node, now, event);
+        if self.has_unhandled_changes() {
             self.advance(node, now);
         }
-        is_ours
+        is_consumed
     }
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
-        if self.hang_deadline().is_some_and(|at| at <= now) {
+        if self.write_hang_deadline().is_some_and(|at| at <= now) {
             self.health.hung = self.committee.log.writing_since();
             self.has_changed = true;
         }
         if !self.health.is_down() && Layer::<P>::poll_timeout(&self.committee).is_some_and(|due| due <= now) {
             self.committee.handle_timeout(node, now);
         }
-        if let Some((_, offer)) = &mut self.write
-            && matches!(*offer, Offer::At(at) if at <= now)
+
+        if let Some((_, write_state)) = &mut self.write
+            && matches!(*write_state, WriteState::At(at) if at <= now)
         {
-            *offer = Offer::Ready;
+            *write_state = WriteState::Ready;
         }
         self.has_changed |= self.checks.deadline.take_if(|at| *at <= now).is_some();
         if self.remind_at.take_if(|at| *at <= now).is_some() {
@@ -523,17 +494,17 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let committee = Layer::<P>::poll_timeout(&self.committee).filter(|_| !self.health.is_down());
-        let retry = if let Some((_, Offer::At(at))) = self.write { Some(at) } else { None };
+        let committee_deadline = Layer::<P>::poll_timeout(&self.committee).filter(|_| !self.health.is_down());
+        let write_retry_at = if let Some((_, WriteState::At(at))) = self.write { Some(at) } else { None };
         [
-            committee,
-            retry,
-            self.hang_deadline(),
+            committee_deadline,
+            write_retry_at,
+            self.write_hang_deadline(),
             self.spreading.map(|(_, until)| until),
             self.due,
             self.checks.deadline,
             self.remind_at,
-            self.is_behind().then_some(Instant::ZERO),
+            self.has_unhandled_changes().then_some(Instant::ZERO),
         ]
         .into_iter()
         .flatten()
@@ -541,7 +512,10 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn has_news(&self) -> bool {
-        let has_write = self.write.as_ref().map_or(self.committee.journal.has_write(), |(_, it)| *it == Offer::Ready);
+        let has_write = match &self.write {
+            Some((_, write_state)) => *write_state == WriteState::Ready,
+            None => self.committee.journal.has_write(),
+        };
         has_write || self.has_changed || !self.news.is_empty()
     }
 }

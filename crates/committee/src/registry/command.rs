@@ -1,27 +1,38 @@
-//! Commands for the registry, as bytes.
+//! The commands of the registry, and their encoding: one byte for the kind, followed by the fields.
+//!
+//! A *claim* is a request for a lock or a role. A *generation* is one run of a member's program.
 
 use gossip_core::NodeId;
 
 use super::locks::Name;
 use crate::wire::bytes::{Put, Reader};
 
+// The first byte of each encoded command.
+const TAG_READ: u8 = 0;
+const TAG_RENEW: u8 = 1;
+const TAG_CLAIM: u8 = 2;
+const TAG_RELEASE: u8 = 3;
+const TAG_PROPOSE: u8 = 4;
+const TAG_VOTE: u8 = 5;
+const TAG_WRITE: u8 = 6;
+
 /// A command for the [`super::Registry`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Command {
-    /// Reads an agreed key. The answer contains every write that had its answer before this was asked.
+    /// Reads an agreed key. The result reflects every write that had completed before the read was submitted.
     Read {
         /// The key.
         key: String,
     },
-    /// Says that the member lives, so that it keeps its claims.
+    /// Extends the member's lease, so that it keeps its claims.
     Renew {
-        /// A number that grows with each start of the member's program.
+        /// The generation of the member's session. The registry rejects an older one than it knows.
         life: u64,
     },
     /// Claims a lock or a role, and waits for it in order.
     Claim {
-        /// As in [`Self::Renew`]. The claims of earlier generations end.
+        /// The generation of the member's session. Its claims from earlier generations end.
         life: u64,
         /// Number of the claim among those of this generation.
         number: u64,
@@ -30,13 +41,13 @@ pub enum Command {
         /// A note for people, such as the command that runs under the lock.
         note: String,
     },
-    /// Gives a claim up.
+    /// Releases a lock or a role, or leaves its queue.
     Release {
-        /// As in [`Self::Claim`].
+        /// The generation under which the claim was made.
         life: u64,
-        /// As in [`Self::Claim`].
+        /// The number of the claim.
         number: u64,
-        /// As in [`Self::Claim`].
+        /// The lock or role.
         name: Name,
     },
     /// Puts a text to the vote.
@@ -85,42 +96,44 @@ impl Command {
         let mut out = Vec::new();
         match self {
             Self::Read { key } => {
-                out.push(0);
+                out.push(TAG_READ);
                 out.put_block(key.as_bytes());
             }
             Self::Renew { life } => {
-                out.push(1);
+                out.push(TAG_RENEW);
                 out.put_integer(*life);
             }
             Self::Claim { life, number, name, note } => {
-                out.push(2);
+                out.push(TAG_CLAIM);
                 out.put_integer(*life);
                 out.put_integer(*number);
                 name.write(&mut out);
                 out.put_block(note.as_bytes());
             }
             Self::Release { life, number, name } => {
-                out.push(3);
+                out.push(TAG_RELEASE);
                 out.put_integer(*life);
                 out.put_integer(*number);
                 name.write(&mut out);
             }
             Self::Propose { text, percent, time, voters } => {
-                out.push(4);
+                out.push(TAG_PROPOSE);
                 out.put_block(text.as_bytes());
                 out.push(*percent);
                 out.put_integer(*time);
                 out.put_integer(voters.len() as u64);
-                voters.iter().for_each(|voter| out.put_node(*voter));
+                for voter in voters {
+                    out.put_node(*voter);
+                }
             }
             Self::Vote { id, yes, reason } => {
-                out.push(5);
+                out.push(TAG_VOTE);
                 out.put_integer(*id);
                 out.push(u8::from(*yes));
                 out.put_block(reason.as_bytes());
             }
             Self::Write { key, value, condition } => {
-                out.push(6);
+                out.push(TAG_WRITE);
                 out.put_block(key.as_bytes());
                 // One more than the version, so that 0 is no condition.
                 out.put_integer(match condition {
@@ -128,7 +141,9 @@ impl Command {
                     Condition::Version(version) => version.saturating_add(1),
                 });
                 out.push(u8::from(value.is_some()));
-                value.iter().for_each(|value| out.put_block(value));
+                if let Some(value) = value {
+                    out.put_block(value);
+                }
             }
         }
         out
@@ -136,23 +151,25 @@ impl Command {
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let command = match reader.byte()? {
-            0 => Self::Read { key: reader.text()?.to_owned() },
-            1 => Self::Renew { life: reader.integer()? },
-            2 => Self::Claim {
+            TAG_READ => Self::Read { key: reader.text()?.to_owned() },
+            TAG_RENEW => Self::Renew { life: reader.integer()? },
+            TAG_CLAIM => Self::Claim {
                 life: reader.integer()?,
                 number: reader.integer()?,
                 name: Name::read(reader)?,
                 note: reader.text()?.to_owned(),
             },
-            3 => Self::Release { life: reader.integer()?, number: reader.integer()?, name: Name::read(reader)? },
-            4 => Self::Propose {
+            TAG_RELEASE => {
+                Self::Release { life: reader.integer()?, number: reader.integer()?, name: Name::read(reader)? }
+            }
+            TAG_PROPOSE => Self::Propose {
                 text: reader.text()?.to_owned(),
                 percent: reader.byte()?,
                 time: reader.integer()?,
                 voters: (0..reader.count(16)?).map(|_| reader.node()).collect::<Option<_>>()?,
             },
-            5 => Self::Vote { id: reader.integer()?, yes: reader.flag()?, reason: reader.text()?.to_owned() },
-            6 => {
+            TAG_VOTE => Self::Vote { id: reader.integer()?, yes: reader.flag()?, reason: reader.text()?.to_owned() },
+            TAG_WRITE => {
                 let key = reader.text()?.to_owned();
                 let condition = reader.integer()?.checked_sub(1).map_or(Condition::Always, Condition::Version);
                 let value = if reader.flag()? { Some(reader.block()?.to_vec()) } else { None };

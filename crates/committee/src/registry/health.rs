@@ -11,7 +11,7 @@ use crate::links::Mode;
 use crate::trouble::Trouble;
 
 /// Time after which a wait counts as a trouble.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TROUBLE_THRESHOLD: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Health {
@@ -49,8 +49,9 @@ impl Health {
 impl Client {
     /// Everything that is wrong with this member's part in the committee. Empty if all works, or if there is no committee.
     pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
-        let (committee, health) = (self.committee(), &self.health);
-        let is_long = |since: &Instant| now.since(*since) >= PATIENCE;
+        let committee = self.committee();
+        let health = &self.health;
+        let is_long = |since: &Instant| now.since(*since) >= TROUBLE_THRESHOLD;
         let mut troubles = Vec::new();
         if let Some((since, members)) = committee.history.differences() {
             troubles.push(Trouble::OtherHistory { since, members, is_outvoted: committee.is_outvoted() });

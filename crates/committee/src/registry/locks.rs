@@ -1,4 +1,14 @@
-//! Locks and elections: claims that wait in order, and end when their member is silent for too long.
+//! The table of locks and roles, as the committee replicates it.
+//!
+//! A *claim* is a member's request for a lock or a role. Each lock has a queue of claims, and the first one holds it.
+//! Each new holder gets a *fencing token*, a number that is higher than all earlier ones.
+//!
+//! All claims of a member belong to one *session*, which has a lease. Each claim, release and renewal extends that
+//! lease. If it runs out, all claims of the session end. A session belongs to one *generation*, that is one run of the
+//! member's program.
+//!
+//! Every replica applies the same commands in the same order, so nothing here reads a local clock. `now_ms` is the
+//! *decided time*: a clock in milliseconds that the committee advances with each decision.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -8,71 +18,90 @@ use gossip_core::NodeId;
 use super::{Change, Reply, Tokens};
 use crate::wire::bytes::{Put, Reader};
 
-/// Milliseconds for which a member may be silent before its claims end. They are counted from the moment when it asked for
-/// its last [`super::Command::Renew`]: once they are over, it must act as if it had lost its claims.
+/// Length of a lease in milliseconds. The claims of a member end if it does not renew its lease for this long.
+///
+/// The member counts from the moment when it submitted its last [`super::Command::Renew`]. After that time it must act
+/// as if it had lost its claims.
 pub const LEASE_MS: u64 = 10_000;
-/// Maximum length of a name or a note.
-const MAX_TEXT: usize = 256;
-/// Maximum number of claims.
-const MAX_CLAIMS: usize = 16_384;
+/// Maximum length of a lock's name, and of a claim's note.
+const MAX_TEXT_BYTES: usize = 256;
+/// Maximum number of claims, over all locks and members.
+const MAX_TOTAL_CLAIMS: usize = 16_384;
 
-/// The kind of a name.
+// Lower bounds for the encoded length of each entry. The decoder rejects a count that the remaining input cannot hold.
+const MIN_SESSION_BYTES: usize = 18;
+const MIN_LOCK_BYTES: usize = 4;
+const MIN_CLAIM_BYTES: usize = 20;
+
+/// Whether a name stands for a lock or for a role. Both follow the same rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
-    /// A lock, which protects something.
+    /// A lock for mutual exclusion.
     Lock,
-    /// A role, which one of its candidates has.
+    /// A role in an election. Its holder is the leader, and the waiting claims are the other candidates.
     Role,
 }
 
 /// The name of a lock or of a role.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name {
-    /// Locks and roles may have equal names.
+    /// Lock or role. A lock and a role with the same text are independent.
     pub kind: Kind,
-    /// The name.
+    /// The name that the application chose, of 1 to 256 bytes.
     pub text: String,
 }
 
-/// Tells claims apart.
+/// Identifies a claim among those of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClaimId {
     /// The member that made the claim.
     pub member: NodeId,
-    /// The generation of its program.
+    /// The generation of the member's session. It grows when the member starts a new session after a restart.
     pub life: u64,
-    /// Number of the claim among those of this generation.
+    /// The number of the claim, unique within that session.
     pub number: u64,
 }
 
-/// Somebody who has a lock or waits for it.
+/// An entry in a lock's queue: the holder, or a member that waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// The claim.
+    /// Identifies the claim and its member.
     pub id: ClaimId,
-    /// The decided time of the claim, in milliseconds.
+    /// When the claim entered the queue, in milliseconds of the committee's clock.
     pub since: u64,
-    /// A note for people.
+    /// Free text for operators, such as the command that runs under the lock.
     pub note: String,
 }
 
-/// A lock that somebody has.
+/// A lock or role that is held. A free one has no entry in the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lock {
     /// The fencing token of the holder.
     pub token: u64,
-    /// The holder, and after it those that wait, in order.
+    /// The holder's claim, followed by the waiting claims in order of arrival.
     pub claims: VecDeque<Claim>,
 }
 
+/// The lease that all claims of one member share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Session {
+    /// The generation that the member's commands must carry. A higher one replaces the session.
     life: u64,
+    /// The end of the lease, in milliseconds of decided time.
     until: u64,
+    /// Number of the member's claims, over all locks.
     claims: usize,
 }
 
-/// All locks and roles that somebody has.
+/// Why a claim leaves its queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EndReason {
+    Released,
+    /// The session's lease ran out, or a newer generation replaced the session.
+    SessionEnded,
+}
+
+/// The table of all locks and roles that are held.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Locks {
     locks: BTreeMap<Name, Lock>,
@@ -93,148 +122,177 @@ impl Name {
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let kind = if reader.flag()? { Kind::Role } else { Kind::Lock };
-        let text = reader.text().filter(|text| (1..=MAX_TEXT).contains(&text.len()))?.to_owned();
+        let text = reader.text().filter(|text| (1..=MAX_TEXT_BYTES).contains(&text.len()))?.to_owned();
         Some(Self { kind, text })
     }
 }
 
 impl Locks {
-    /// All locks and roles that somebody has, by name.
+    /// All locks and roles that are held, ordered by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Name, &Lock)> {
         self.locks.iter()
     }
 
-    /// A lock or role that somebody has.
+    /// The lock or role of this name. `None` if it is free.
     pub fn get(&self, name: &Name) -> Option<&Lock> {
         self.locks.get(name)
     }
 
-    /// The generation under which a member has its session.
-    pub(super) fn life(&self, member: NodeId) -> Option<u64> {
+    /// The generation of a member's session, if it has one.
+    pub(super) fn session_generation(&self, member: NodeId) -> Option<u64> {
         self.sessions.get(&member).map(|session| session.life)
     }
 
+    /// Appends a claim to a lock's queue, and extends its member's lease.
+    ///
+    /// On success the reply has the fencing token if the lock was free, and 0 if the claim has to wait.
     pub(super) fn claim(
         &mut self,
-        clock: u64,
+        now_ms: u64,
         id: ClaimId,
         name: Name,
         note: String,
         tokens: &mut Tokens<'_>,
         events: &mut Vec<Change>,
     ) -> Reply {
-        if note.len() > MAX_TEXT {
+        if note.len() > MAX_TEXT_BYTES {
             return Reply::Invalid;
         }
-        if self.renew(clock, id.member, id.life, tokens, events) != Reply::Done(0) {
+        if self.renew(now_ms, id.member, id.life, tokens, events) != Reply::Done(0) {
             return Reply::Unknown;
         }
-        if self.sessions.values().map(|session| session.claims).sum::<usize>() >= MAX_CLAIMS {
+
+        let total_claims: usize = self.sessions.values().map(|session| session.claims).sum();
+        if total_claims >= MAX_TOTAL_CLAIMS {
             return Reply::Full;
         }
-        let waiting = self.locks.get_mut(&name);
-        if waiting.as_ref().is_some_and(|lock| lock.claims.iter().any(|claim| claim.id == id)) {
+        let held_lock = self.locks.get_mut(&name);
+        let is_duplicate = held_lock.as_ref().is_some_and(|lock| lock.claims.iter().any(|claim| claim.id == id));
+        if is_duplicate {
             return Reply::Invalid;
         }
-        self.sessions.entry(id.member).and_modify(|session| session.claims += 1);
-        let claim = Claim { id, since: clock, note };
-        if let Some(lock) = waiting {
+
+        if let Some(session) = self.sessions.get_mut(&id.member) {
+            session.claims += 1;
+        }
+        let claim = Claim { id, since: now_ms, note };
+        if let Some(lock) = held_lock {
             lock.claims.push_back(claim);
             return Reply::Done(0);
         }
+
         let token = tokens.next();
         events.push(Change::Granted { name: name.clone(), claim: id, token });
         self.locks.insert(name, Lock { token, claims: VecDeque::from([claim]) });
         Reply::Done(token)
     }
 
-    /// Ends a claim. It also shows that the member lives.
+    /// Removes a claim from a lock's queue, and extends its member's lease.
     pub(super) fn release(
         &mut self,
-        clock: u64,
+        now_ms: u64,
         id: ClaimId,
         name: &Name,
         tokens: &mut Tokens<'_>,
         events: &mut Vec<Change>,
     ) -> Reply {
-        if self.renew(clock, id.member, id.life, tokens, events) != Reply::Done(0) {
+        if self.renew(now_ms, id.member, id.life, tokens, events) != Reply::Done(0) {
             return Reply::Unknown;
         }
+
         let Some(lock) = self.locks.get(name) else { return Reply::Unknown };
         if !lock.claims.iter().any(|claim| claim.id == id) {
             return Reply::Unknown;
         }
-        self.end(name, |claim| claim.id == id, false, tokens, events);
+
+        self.remove_claims(name, |claim| claim.id == id, EndReason::Released, tokens, events);
         Reply::Done(0)
     }
 
-    /// Notes that a member lives. The claims of its earlier generations end.
+    /// Extends a member's lease, and starts a session if it has none.
+    ///
+    /// A generation newer than the session's ends that session first, with all its claims. An older one is rejected.
     pub(super) fn renew(
         &mut self,
-        clock: u64,
+        now_ms: u64,
         member: NodeId,
-        life: u64,
+        generation: u64,
         tokens: &mut Tokens<'_>,
         events: &mut Vec<Change>,
     ) -> Reply {
-        match self.sessions.get(&member) {
-            Some(session) if session.life > life => return Reply::Unknown,
-            Some(session) if session.life < life => self.end_session(member, tokens, events),
+        match self.session_generation(member) {
+            Some(current) if current > generation => return Reply::Unknown,
+            Some(current) if current < generation => self.end_session(member, tokens, events),
             _ => {}
         }
-        let session = self.sessions.entry(member).or_insert(Session { life, until: 0, claims: 0 });
-        session.until = clock.saturating_add(LEASE_MS);
+
+        let session = self.sessions.entry(member).or_insert(Session { life: generation, until: 0, claims: 0 });
+        session.until = now_ms.saturating_add(LEASE_MS);
         Reply::Done(0)
     }
 
-    pub(super) fn expire(&mut self, clock: u64, tokens: &mut Tokens<'_>, events: &mut Vec<Change>) {
-        let silent: Vec<NodeId> =
-            self.sessions.iter().filter(|(_, session)| session.until <= clock).map(|(member, _)| *member).collect();
-        silent.into_iter().for_each(|member| self.end_session(member, tokens, events));
+    /// Ends all sessions whose lease has run out.
+    pub(super) fn expire_sessions(&mut self, now_ms: u64, tokens: &mut Tokens<'_>, events: &mut Vec<Change>) {
+        let expired = self.sessions.iter().filter(|(_, session)| session.until <= now_ms);
+        let expired_members: Vec<NodeId> = expired.map(|(member, _)| *member).collect();
+        for member in expired_members {
+            self.end_session(member, tokens, events);
+        }
     }
 
-    /// A member without claims has nothing that could end, so it causes no decisions.
-    pub(super) fn deadline(&self) -> Option<u64> {
+    /// The decided time at which the next lease runs out. The committee then makes a decision to expire it.
+    ///
+    /// Sessions without claims are left out, because their expiry frees no lock.
+    pub(super) fn next_expiry_ms(&self) -> Option<u64> {
         self.sessions.values().filter(|session| session.claims > 0).map(|session| session.until).min()
     }
 
+    /// Removes a member's session and all its claims.
     fn end_session(&mut self, member: NodeId, tokens: &mut Tokens<'_>, events: &mut Vec<Change>) {
-        let is_theirs = |claim: &Claim| claim.id.member == member;
-        let locks = self.locks.iter().filter(|(_, lock)| lock.claims.iter().any(is_theirs));
-        let names: Vec<Name> = locks.map(|(name, _)| name.clone()).collect();
-        names.iter().for_each(|name| self.end(name, is_theirs, true, tokens, events));
+        let is_from_member = |claim: &Claim| claim.id.member == member;
+        let claimed_locks = self.locks.iter().filter(|(_, lock)| lock.claims.iter().any(is_from_member));
+        let names: Vec<Name> = claimed_locks.map(|(name, _)| name.clone()).collect();
+        for name in &names {
+            self.remove_claims(name, is_from_member, EndReason::SessionEnded, tokens, events);
+        }
         self.sessions.remove(&member);
     }
 
-    /// Ends claims to a lock, and gives it to the next one that waits if it is free then.
-    fn end(
+    /// Removes the matching claims from a lock's queue. If the holder is among them, the next claim gets the lock.
+    fn remove_claims(
         &mut self,
         name: &Name,
-        ends: impl Fn(&Claim) -> bool,
-        expired: bool,
+        should_remove: impl Fn(&Claim) -> bool,
+        reason: EndReason,
         tokens: &mut Tokens<'_>,
         events: &mut Vec<Change>,
     ) {
         let Some(lock) = self.locks.get_mut(name) else { return };
-        let holder = lock.claims.front().map(|claim| claim.id);
+        let previous_holder = lock.claims.front().map(|claim| claim.id);
+
         lock.claims.retain(|claim| {
-            let ends = ends(claim);
-            if ends {
-                self.sessions.entry(claim.id.member).and_modify(|session| session.claims -= 1);
-                events.push(Change::Ended { name: name.clone(), claim: claim.id, expired });
+            if !should_remove(claim) {
+                return true;
             }
-            !ends
+            if let Some(session) = self.sessions.get_mut(&claim.id.member) {
+                session.claims -= 1;
+            }
+            let expired = reason == EndReason::SessionEnded;
+            events.push(Change::Ended { name: name.clone(), claim: claim.id, expired });
+            false
         });
-        match lock.claims.front().map(|claim| claim.id) {
-            None => _ = self.locks.remove(name),
-            Some(next) if holder != Some(next) => {
-                lock.token = tokens.next();
-                events.push(Change::Granted { name: name.clone(), claim: next, token: lock.token });
-            }
-            Some(_) => {}
+
+        let Some(holder) = lock.claims.front().map(|claim| claim.id) else {
+            self.locks.remove(name);
+            return;
+        };
+        if previous_holder != Some(holder) {
+            lock.token = tokens.next();
+            events.push(Change::Granted { name: name.clone(), claim: holder, token: lock.token });
         }
     }
 
+    /// Encodes the table for a checkpoint or a state transfer: first the sessions, then the locks with their queues.
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         out.put_integer(self.sessions.len() as u64);
         for (member, session) in &self.sessions {
@@ -242,6 +300,7 @@ impl Locks {
             out.put_integer(session.life);
             out.put_integer(session.until);
         }
+
         out.put_integer(self.locks.len() as u64);
         for (name, lock) in &self.locks {
             name.write(out);
@@ -249,22 +308,29 @@ impl Locks {
             out.put_integer(lock.claims.len() as u64);
             for claim in &lock.claims {
                 out.put_node(claim.id.member);
-                [claim.id.life, claim.id.number, claim.since].into_iter().for_each(|field| out.put_integer(field));
+                out.put_integer(claim.id.life);
+                out.put_integer(claim.id.number);
+                out.put_integer(claim.since);
                 out.put_block(claim.note.as_bytes());
             }
         }
     }
 
+    /// Decodes the output of [`Self::write`]. `None` if it is malformed, or has a claim without a session.
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let mut sessions = BTreeMap::new();
-        for _ in 0..reader.count(18)? {
-            sessions.insert(reader.node()?, Session { life: reader.integer()?, until: reader.integer()?, claims: 0 });
+        for _ in 0..reader.count(MIN_SESSION_BYTES)? {
+            let member = reader.node()?;
+            let session = Session { life: reader.integer()?, until: reader.integer()?, claims: 0 };
+            sessions.insert(member, session);
         }
+
         let mut locks = BTreeMap::new();
-        for _ in 0..reader.count(4)? {
-            let (name, token) = (Name::read(reader)?, reader.integer()?);
+        for _ in 0..reader.count(MIN_LOCK_BYTES)? {
+            let name = Name::read(reader)?;
+            let token = reader.integer()?;
             let mut claims = VecDeque::new();
-            for _ in 0..reader.count(20)? {
+            for _ in 0..reader.count(MIN_CLAIM_BYTES)? {
                 let id = ClaimId { member: reader.node()?, life: reader.integer()?, number: reader.integer()? };
                 sessions.get_mut(&id.member)?.claims += 1;
                 claims.push_back(Claim { id, since: reader.integer()?, note: reader.text()?.to_owned() });

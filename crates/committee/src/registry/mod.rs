@@ -1,9 +1,14 @@
-//! A state machine with locks, elections, proposals with votes, and agreed keys.
+//! The registry: a replicated state machine with locks, elections, proposals with votes, and agreed keys.
+//!
+//! The committee puts [`Command`]s into one order, and each replica applies them to its [`Registry`]. A command gives
+//! its sender a [`Reply`], and tells all replicas what it did by [`Change`]s. A member uses the registry through a
+//! [`Client`]. The *height* of a decision is its position in that order.
 
 mod checks;
 mod claims;
 mod client;
 mod command;
+mod founding;
 mod health;
 mod keys;
 mod locks;
@@ -32,7 +37,7 @@ pub struct Registry {
     pub polls: Polls,
     /// Keys that only the committee writes.
     pub keys: Keys,
-    /// The last token that was given out.
+    /// The last fencing token or key version that was handed out. Both come from this counter.
     token: u64,
 }
 
@@ -55,7 +60,8 @@ pub enum Change {
         name: Name,
         /// The claim.
         claim: ClaimId,
-        /// Whether its member was silent for too long. If not, it gave the claim up.
+        /// Whether its member's lease ran out, or the member started a new session. If not, the member released the
+        /// claim.
         expired: bool,
     },
     /// A proposal is new, or has an outcome.
@@ -73,8 +79,12 @@ pub enum Change {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reply {
-    /// The command is done. The number is the token of a claim, or 0 if it waits; the number of a proposal; the version of
-    /// a key; or 0.
+    /// The command succeeded. The number depends on the command:
+    ///
+    /// - A claim: the fencing token, or 0 if the claim waits.
+    /// - A proposal or a vote: the number of the proposal.
+    /// - A write: the key's new version, or 0 if the key is deleted.
+    /// - Any other command: 0.
     Done(u64),
     /// The value of an agreed key.
     Value(Agreed),
@@ -90,7 +100,7 @@ pub enum Reply {
     Invalid,
 }
 
-/// Hands out tokens that rise with each use and are never below the height.
+/// Hands out fencing tokens and key versions. Each is higher than the last, and at least the height of its decision.
 struct Tokens<'a> {
     height: u64,
     last: &'a mut u64,
@@ -104,7 +114,7 @@ impl Tokens<'_> {
 }
 
 impl Registry {
-    fn value(&self, key: &str) -> Reply {
+    fn read_key(&self, key: &str) -> Reply {
         self.keys.get(key).cloned().map_or(Reply::Unknown, Reply::Value)
     }
 }
@@ -115,14 +125,14 @@ impl Machine for Registry {
 
     fn advance(&mut self, now: Moment, events: &mut Vec<Change>) {
         let mut tokens = Tokens { height: now.height, last: &mut self.token };
-        self.locks.expire(now.clock, &mut tokens, events);
+        self.locks.expire_sessions(now.clock, &mut tokens, events);
         self.polls.expire(now.clock, events);
     }
 
     fn apply(&mut self, now: Moment, from: NodeId, command: &[u8], events: &mut Vec<Change>) -> Reply {
         let mut tokens = Tokens { height: now.height, last: &mut self.token };
         match Command::read(&mut Reader::new(command)) {
-            Some(Command::Read { key }) => self.value(&key),
+            Some(Command::Read { key }) => self.read_key(&key),
             Some(Command::Renew { life }) => self.locks.renew(now.clock, from, life, &mut tokens, events),
             Some(Command::Claim { life, number, name, note }) => {
                 let id = ClaimId { member: from, life, number };
@@ -143,7 +153,7 @@ impl Machine for Registry {
     }
 
     fn deadline(&self) -> Option<u64> {
-        self.locks.deadline().into_iter().chain(self.polls.deadline()).min()
+        self.locks.next_expiry_ms().into_iter().chain(self.polls.deadline()).min()
     }
 
     fn write(&self, out: &mut Vec<u8>) {
@@ -155,13 +165,15 @@ impl Machine for Registry {
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let token = reader.counter()?;
-        let (locks, polls, keys) = (Locks::read(reader)?, Polls::read(reader)?, Keys::read(reader)?);
+        let locks = Locks::read(reader)?;
+        let polls = Polls::read(reader)?;
+        let keys = Keys::read(reader)?;
         Some(Self { locks, polls, keys, token })
     }
 
     fn query(&self, command: &[u8]) -> Option<Reply> {
         let Command::Read { key } = Command::read(&mut Reader::new(command))? else { return None };
-        Some(self.value(&key))
+        Some(self.read_key(&key))
     }
 
     fn size(&self) -> usize {

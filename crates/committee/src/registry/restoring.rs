@@ -4,7 +4,7 @@ use gossip_core::{Instant, Node, NodeId, Peer};
 
 use super::{Agreed, Client, Keys, Registry};
 use crate::refused::Refused;
-use crate::requests::own::Ticket;
+use crate::requests::pending::Ticket;
 use crate::signing::Faults;
 
 impl Registry {
@@ -38,6 +38,6 @@ impl Client {
         let highest = registry.token.max(self.committee.machine().map_or(0, Registry::last_token));
         let asked = self.committee.restore_from(node, now, registry, highest, members, faults)?;
         self.committee.follow(now, true);
-        Ok(self.answer_to_caller(node, now, asked))
+        Ok(self.track_call(node, now, asked))
     }
 }

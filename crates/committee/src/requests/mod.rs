@@ -1,6 +1,10 @@
-//! The commands and reads of this member, from the call to the answer.
+//! This member's commands, from their submission to their result.
+//!
+//! A command goes to the *leader*, the member that proposes the next batch. If no result comes, it is retransmitted to
+//! all *seats*, the voting members. A *window* limits the bytes in flight. The caller gets a *ticket*, which the result
+//! carries too. Commands are numbered within a *generation*, one run of the member's program.
 
-pub(crate) mod own;
+pub(crate) mod pending;
 pub(crate) mod reading;
 mod window;
 
@@ -9,57 +13,58 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::committee::{Committee, Item, MAX_COMMAND, News};
+use crate::committee::{Committee, HeldOutput, MAX_COMMAND, News};
 use crate::machine::Machine;
 use crate::refused::Refused;
 use crate::state::{self};
 use crate::wire::message::Message;
 
-use self::own::{Own, Ticket};
+use self::pending::{PendingCommands, Ticket};
 use self::window::Window;
 use crate::state::Applied;
 
-/// Time after which commands that only the proposer has are sent to all seats.
-const ASK_ALL: Duration = Duration::from_millis(130);
-/// Maximum time for which new commands are collected while others are in flight.
-const BATCH_DELAY: Duration = Duration::from_millis(10);
-/// Time after which commands without an outcome are sent again.
-const ASK_AGAIN: Duration = Duration::from_millis(500);
+/// Time without a result after which commands that went only to the leader are sent to all seats.
+const FIRST_RETRANSMIT_DELAY: Duration = Duration::from_millis(130);
+/// Maximum time for which new commands wait to share a message, while others are in flight.
+const COALESCE_DELAY: Duration = Duration::from_millis(10);
+/// Time between further retransmissions of undecided commands.
+const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(500);
 
+/// This member's undecided commands, and the timers that send them.
 #[derive(Debug)]
 pub(crate) struct Requests {
-    own: Own,
+    pending: PendingCommands,
     window: Window,
-    /// When the commands are sent that were collected while others are in flight.
+    /// When to send the new commands that were held back to share a message.
     send_at: Option<Instant>,
-    /// When the oldest commands are sent to all seats, unless one is decided before.
-    repeat_at: Option<Instant>,
-    /// Since when a command of this member, or else a decision, is in flight without progress.
+    /// When to send the oldest commands to all seats, unless one is decided before.
+    retransmit_at: Option<Instant>,
+    /// Since when this member has waited without progress: for one of its commands, or else for the running consensus.
     waiting_since: Option<Instant>,
 }
 
 impl Requests {
     pub(crate) fn new(generation: u64) -> Self {
         Self {
-            own: Own::new(generation),
+            pending: PendingCommands::new(generation),
             window: Window::default(),
             send_at: None,
-            repeat_at: None,
+            retransmit_at: None,
             waiting_since: None,
         }
     }
 
     /// The generation under which the commands are numbered.
     pub(crate) fn generation(&self) -> u64 {
-        self.own.generation
+        self.pending.generation
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.own.is_empty()
+        self.pending.is_empty()
     }
 
     pub(crate) fn contains(&self, command: &[u8]) -> bool {
-        self.own.contains(command)
+        self.pending.contains(command)
     }
 
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
@@ -67,13 +72,13 @@ impl Requests {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.send_at.into_iter().chain(self.repeat_at).min()
+        self.send_at.into_iter().chain(self.retransmit_at).min()
     }
 }
 
 impl<M: Machine> Committee<M> {
-    /// Asks for a decision about a command. [`News::Answer`] has the outcome. Until a majority of the seats is reachable,
-    /// there is none. The command is decided at most once.
+    /// Submits a command for the state machine. [`News::Answer`] brings the result, but only once a majority of the
+    /// seats is reachable. The command is decided at most once.
     ///
     /// # Errors
     /// [`Refused::NoCommittee`], [`Refused::TooLong`], [`Refused::Busy`].
@@ -81,6 +86,7 @@ impl<M: Machine> Committee<M> {
         self.submit(node, now, state::for_machine(command))
     }
 
+    /// Queues and sends an encoded command, either for the state machine or about the seats.
     pub(crate) fn submit<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -88,37 +94,43 @@ impl<M: Machine> Committee<M> {
         command: Vec<u8>,
     ) -> Result<Ticket, Refused> {
         self.start_clock(now);
-        self.admit(node, now, command.len())?;
+        self.check_can_submit(node, now, command.len())?;
         self.follow(now, true);
-        let ticket = self.request(now, command);
-        self.finish(node, now);
+        let ticket = self.enqueue_command(now, command);
+        self.make_progress(node, now);
         Ok(ticket)
     }
 
-    /// As [`Self::ask_for`] for a short command that passes those that wait for room, however many they are.
-    pub(crate) fn ask_first<P: Peer>(
+    /// Like [`Self::ask_for`], but the command goes ahead of all unsent ones, and is accepted even if the queue is
+    /// full. It is meant for short commands.
+    pub(crate) fn submit_urgent<P: Peer>(
         &mut self,
         node: &mut Node<P>,
         now: Instant,
         command: &[u8],
     ) -> Result<Ticket, Refused> {
-        match self.admit(node, now, command.len()) {
+        match self.check_can_submit(node, now, command.len()) {
             Ok(()) | Err(Refused::Busy) => {}
             Err(refused) => return Err(refused),
         }
-        let ticket = self.request_first(now, state::for_machine(command));
-        self.finish(node, now);
+        let ticket = self.enqueue_urgent_command(now, state::for_machine(command));
+        self.make_progress(node, now);
         Ok(ticket)
     }
 
-    /// About the time that an answer takes beyond the usual, for slow disks and links.
-    pub(crate) fn delay(&self) -> Duration {
-        self.voter.allowance().max(self.requests.window.latency().saturating_sub(ASK_ALL))
+    /// An estimate of how much longer than usual a command takes, because of slow disks and links.
+    pub(crate) fn extra_latency(&self) -> Duration {
+        self.voter.timeout_margin().max(self.requests.window.latency().saturating_sub(FIRST_RETRANSMIT_DELAY))
     }
 
-    /// Checks that a command of this length can be asked for.
-    pub(crate) fn admit<P: Peer>(&mut self, node: &Node<P>, now: Instant, len: usize) -> Result<(), Refused> {
-        self.look(node, now);
+    /// Checks that a committee is known, and that this member can sign and queue a command of `len` bytes.
+    pub(crate) fn check_can_submit<P: Peer>(
+        &mut self,
+        node: &Node<P>,
+        now: Instant,
+        len: usize,
+    ) -> Result<(), Refused> {
+        self.refresh_discovery(node, now);
         if self.id().is_none() {
             return Err(Refused::NoCommittee);
         }
@@ -128,152 +140,161 @@ impl<M: Machine> Committee<M> {
         if len > MAX_COMMAND {
             return Err(Refused::TooLong);
         }
-        if self.requests.own.has_room() { Ok(()) } else { Err(Refused::Busy) }
+        if self.requests.pending.has_room() { Ok(()) } else { Err(Refused::Busy) }
     }
 
-    /// Asks for a decision about a command, whatever the number of those that wait.
-    pub(crate) fn request(&mut self, now: Instant, command: Vec<u8>) -> Ticket {
-        let ticket = self.requests.own.push(command);
-        self.ask(now);
+    /// Queues a command and schedules its sending, without checking the limit of the queue.
+    pub(crate) fn enqueue_command(&mut self, now: Instant, command: Vec<u8>) -> Ticket {
+        let ticket = self.requests.pending.push(command);
+        self.schedule_commands(now);
         ticket
     }
 
-    /// The same for a short command, which passes those that wait for room in the window.
-    pub(crate) fn request_first(&mut self, now: Instant, command: Vec<u8>) -> Ticket {
-        let ticket = self.requests.own.push_first(command);
-        self.ask(now);
+    /// Like [`Self::enqueue_command`], but the command goes ahead of all unsent ones.
+    pub(crate) fn enqueue_urgent_command(&mut self, now: Instant, command: Vec<u8>) -> Ticket {
+        let ticket = self.requests.pending.push_urgent(command);
+        self.schedule_commands(now);
         ticket
     }
 
-    /// Asks for new commands: at once, or after those in flight, so that they share a message.
-    /// A member without a state asks once it has one: a state that contains the command would not tell its answer.
-    /// A dormant member may need a new state, so it waits too.
-    pub(crate) fn ask(&mut self, now: Instant) {
-        if !self.may_ask() {
+    /// Sends the unsent commands at once if none is in flight. Otherwise they wait briefly, to share a message.
+    pub(crate) fn schedule_commands(&mut self, now: Instant) {
+        if !self.is_ready_to_send() {
             return;
         }
         let requests = &mut self.requests;
-        if !requests.own.is_asking() {
-            return self.ask_leader(now);
+        if !requests.pending.has_in_flight() {
+            return self.send_to_leader(now);
         }
-        requests.repeat_at.get_or_insert(now + ASK_ALL);
-        if requests.own.may_ask(requests.window.bytes()) {
-            requests.send_at.get_or_insert(now + BATCH_DELAY);
+        requests.retransmit_at.get_or_insert(now + FIRST_RETRANSMIT_DELAY);
+        if requests.pending.can_send_next(requests.window.bytes()) {
+            requests.send_at.get_or_insert(now + COALESCE_DELAY);
         }
     }
 
-    fn may_ask(&self) -> bool {
+    /// Whether there are commands, and this member keeps a current copy of the replicated state.
+    ///
+    /// Without one it has to fetch a copy first. A copy that already reflected the command would not reveal its result.
+    fn is_ready_to_send(&self) -> bool {
         !self.requests.is_empty() && self.state.is_some() && !self.follower.is_dormant()
     }
 
-    /// Asks the proposer for new commands. If it fails, all seats are asked soon.
-    fn ask_leader(&mut self, now: Instant) {
+    /// Sends the unsent commands that fit the window to the leader. They go to all other seats instead if the leader is
+    /// down, or is this member.
+    fn send_to_leader(&mut self, now: Instant) {
         let requests = &mut self.requests;
-        if !requests.own.is_asking() {
-            requests.repeat_at = Some(now + ASK_ALL);
+        if !requests.pending.has_in_flight() {
+            requests.retransmit_at = Some(now + FIRST_RETRANSMIT_DELAY);
         }
         requests.send_at = None;
-        let places = requests.own.take_new(requests.window.bytes());
-        let Some(last) = places.clone().last() else { return };
-        requests.window.sent(now, requests.own.number(last));
+        let indices = requests.pending.mark_sendable_in_flight(requests.window.bytes());
+        let Some(last) = indices.clone().last() else { return };
+        requests.window.sent(now, requests.pending.number_at(last));
 
         let leader = self.leader().filter(|leader| *leader != self.me && !self.links.is_down(*leader));
-        let seats = leader.map_or_else(|| self.others(), |leader| vec![leader]);
-        self.ask_seats(&seats, places, self.full_batch());
+        let seats = leader.map_or_else(|| self.other_seats(), |leader| vec![leader]);
+        self.send_commands(&seats, indices, self.target_batch_len());
     }
 
-    fn ask_seats(&mut self, seats: &[NodeId], places: Range<usize>, batch: usize) {
-        for commands in self.requests.own.commands(self.me, places, batch, &self.signing()) {
-            self.take_commands(commands.clone());
+    /// Sends the commands at these indices of the queue to `seats`, and adds them to this member's own pool of commands
+    /// to propose.
+    fn send_commands(&mut self, seats: &[NodeId], indices: Range<usize>, target_len: usize) {
+        for commands in self.requests.pending.pack_messages(self.me, indices, target_len, &self.signing()) {
+            self.add_to_pool(commands.clone());
             self.send(seats.iter().copied(), &Message::Ask(commands));
         }
     }
 
-    /// Whether an answer is overdue. The seat that sends this member the decisions may have failed, and a lease cannot wait
-    /// for several beats.
-    pub(crate) fn is_late(&self, now: Instant) -> bool {
-        !self.learner.is_receiving() && self.requests.waiting_since.is_some_and(|since| now.since(since) >= ASK_AGAIN)
+    /// Whether this member has waited too long for a decision. The seat that forwards decisions to it may have failed,
+    /// and a lease renewal cannot wait for several heartbeats to find that out.
+    pub(crate) fn is_answer_overdue(&self, now: Instant) -> bool {
+        !self.learner.is_receiving()
+            && self.requests.waiting_since.is_some_and(|since| now.since(since) >= RETRANSMIT_INTERVAL)
     }
 
-    /// Sends the collected commands, and those whose answer is overdue. `generation` is that of the node.
-    pub(crate) fn repeat_commands(&mut self, now: Instant, generation: u64) {
-        if self.requests.send_at.take_if(|at| *at <= now).is_some() && self.may_ask() {
-            self.ask_leader(now);
+    /// Sends the commands that were held back, and retransmits overdue ones. `generation` is the node's current one.
+    pub(crate) fn handle_command_timeouts(&mut self, now: Instant, generation: u64) {
+        if self.requests.send_at.take_if(|at| *at <= now).is_some() && self.is_ready_to_send() {
+            self.send_to_leader(now);
         }
-        if self.requests.repeat_at.take_if(|at| *at <= now).is_none() || !self.may_ask() {
+        if self.requests.retransmit_at.take_if(|at| *at <= now).is_none() || !self.is_ready_to_send() {
             return;
         }
         self.renumber_commands(generation);
-        if !self.requests.own.is_asking() {
-            return self.ask_leader(now);
+        if !self.requests.pending.has_in_flight() {
+            return self.send_to_leader(now);
         }
-        self.requests.repeat_at = Some(now + ASK_AGAIN);
-        // A repetition uses datagrams, in case the stream lane is the fault.
-        self.ask_seats(&self.others(), self.requests.own.oldest(), 0);
-        if !self.has_vote() && self.is_late(now) {
+        self.requests.retransmit_at = Some(now + RETRANSMIT_INTERVAL);
+        // A target length of 0 packs the commands for datagrams, in case the stream transport is what fails.
+        self.send_commands(&self.other_seats(), self.requests.pending.indices_to_retransmit(), 0);
+        if !self.has_vote() && self.is_answer_overdue(now) {
             self.heartbeat.schedule(now);
         }
     }
 
-    /// Passes a later generation of this member that the committee knows. That one had a date in the future, and the
-    /// other members may have forgotten it. A generation that has had commands decided was replaced by it instead.
+    /// Moves the commands to a higher generation, if the committee rejects them because it knows a later one of this
+    /// member.
+    ///
+    /// That happens if an earlier run had its clock in the future. But if this run has had commands decided, the later
+    /// generation has really replaced it. The commands then keep their numbers, unless the node's `generation` is
+    /// higher still.
     fn renumber_commands(&mut self, generation: u64) {
-        let own = &mut self.requests.own;
-        let known = self.state.as_ref().and_then(|state| state.generation(self.me));
-        if let Some(known) =
-            known.filter(|known| *known > own.generation && (generation > *known || !own.has_decided()))
-        {
-            own.renumber(generation.max(known.saturating_add(1)));
+        let pending = &mut self.requests.pending;
+        let Some(known_generation) = self.state.as_ref().and_then(|state| state.generation(self.me)) else { return };
+        if known_generation > pending.generation && (generation > known_generation || !pending.has_any_decided()) {
+            pending.renumber(generation.max(known_generation.saturating_add(1)));
             self.requests.window = Window::default();
         }
     }
 
-    /// Reports the answers to those commands of a decision that came from this member.
+    /// Reports the results of this member's commands in a decision.
     pub(crate) fn answer_commands(&mut self, now: Instant, applied: Vec<Applied<M::Answer>>) {
-        if self.requests.own.is_empty() {
+        if self.requests.pending.is_empty() {
             self.requests.waiting_since = None;
         }
         for command in applied {
-            if (command.from, command.generation) == (self.me, self.requests.own.generation)
-                && let Some(ticket) = self.requests.own.decided(command.number).last()
+            if (command.from, command.generation) == (self.me, self.requests.pending.generation)
+                && let Some(ticket) = self.requests.pending.remove_decided(command.number).last()
             {
                 let requests = &mut self.requests;
                 requests.waiting_since = None;
-                requests.repeat_at = requests.own.is_asking().then_some(now + ASK_ALL);
-                requests.window.decided(now, command.number, requests.own.has_unasked());
-                self.journal.hold(Item::News(News::Answer { ticket, answer: Some(command.answer) }));
+                requests.retransmit_at = requests.pending.has_in_flight().then_some(now + FIRST_RETRANSMIT_DELAY);
+                requests.window.decided(now, command.number, requests.pending.has_unsent());
+                self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: Some(command.answer) }));
             }
         }
     }
 
-    /// Asks for the commands that were collected while others were in flight.
-    pub(crate) fn ask_for_collected(&mut self, now: Instant) {
-        if self.requests.own.has_unasked() {
-            self.ask(now);
+    /// Schedules the commands that were held back while others were in flight.
+    pub(crate) fn schedule_unsent_commands(&mut self, now: Instant) {
+        if self.requests.pending.has_unsent() {
+            self.schedule_commands(now);
         }
     }
 
-    /// Reports that the commands up to this number were decided while this member was out of touch.
+    /// Reports the commands up to the number `last` as decided with an unknown result, because this member missed those
+    /// decisions.
     pub(crate) fn skip_commands(&mut self, now: Instant, last: u64) {
-        for ticket in self.requests.own.decided(last) {
-            self.journal.hold(Item::News(News::Answer { ticket, answer: None }));
+        for ticket in self.requests.pending.remove_decided(last) {
+            self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: None }));
         }
-        if !self.requests.own.is_empty() {
-            self.ask(now);
+        if !self.requests.pending.is_empty() {
+            self.schedule_commands(now);
         }
     }
 
-    /// Ends all commands and reads without an answer, because their committee is gone.
+    /// Ends all commands and reads with an unknown result, because their committee is gone.
     pub(crate) fn abandon_requests(&mut self) {
         self.requests.window = Window::default();
-        for ticket in self.requests.own.abandon().chain(self.reads.abandon().into_iter().map(|(ticket, _)| ticket)) {
-            self.journal.hold(Item::News(News::Answer { ticket, answer: None }));
+        for ticket in self.requests.pending.abandon().chain(self.reads.abandon().into_iter().map(|(ticket, _)| ticket))
+        {
+            self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: None }));
         }
     }
 
-    /// Notes whether this member waits for a decision.
-    pub(crate) fn note_waiting(&mut self, now: Instant) {
-        let is_waiting = !self.requests.own.is_empty() || self.voter.is_deciding();
+    /// Starts or clears the timer that measures how long this member has waited for a decision.
+    pub(crate) fn update_waiting_since(&mut self, now: Instant) {
+        let is_waiting = !self.requests.pending.is_empty() || self.voter.is_deciding();
         self.requests.waiting_since = is_waiting.then(|| self.requests.waiting_since.unwrap_or(now));
     }
 }

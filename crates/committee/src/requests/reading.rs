@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, NodeId, Peer};
 
-use crate::committee::{Committee, Item, News};
+use crate::committee::{Committee, HeldOutput, News};
 use crate::machine::Machine;
 use crate::refused::Refused;
-use crate::requests::own::{MAX_WAITING, Ticket};
+use crate::requests::pending::{MAX_PENDING_COMMANDS, Ticket};
 use crate::signing::Signature;
 use crate::state::{self, Answer, Seat};
 use crate::voter::roll_call::{RETIRING, is_roll_call};
@@ -92,27 +92,27 @@ impl<M: Machine> Committee<M> {
         now: Instant,
         command: &[u8],
     ) -> Result<Ticket, Refused> {
-        if self.journal.held() >= MAX_HELD {
+        if self.journal.held_count() >= MAX_HELD {
             return self.ask_for(node, now, command);
         }
         self.start_clock(now);
-        self.admit(node, now, command.len() + 1)?;
-        if self.reads.len() >= MAX_WAITING {
+        self.check_can_submit(node, now, command.len() + 1)?;
+        if self.reads.len() >= MAX_PENDING_COMMANDS {
             return Err(Refused::Busy);
         }
         if !self.follower.follows() && !self.has_vote() {
             self.heartbeat.schedule(now);
         }
-        let ticket = self.requests.own.ticket();
+        let ticket = self.requests.pending.next_ticket();
         self.reads.queued.push((ticket, command.to_vec()));
-        self.finish(node, now);
+        self.make_progress(node, now);
         Ok(ticket)
     }
 
     /// The generation in which this member's log began, and its bound.
     fn bound(&self) -> Option<(u64, u64)> {
         let may_have_voted = self.voter.may_have_voted();
-        Some((self.born?, self.state.as_ref()?.now.height + u64::from(may_have_voted)))
+        Some((self.log_generation?, self.state.as_ref()?.now.height + u64::from(may_have_voted)))
     }
 
     /// Answers a reader. Every vote that has left is in the log, so the answer need not wait for it.
@@ -123,7 +123,7 @@ impl<M: Machine> Committee<M> {
         #[cfg(test)]
         let height = crate::voter::liars::bound(self, to, height);
         let signature = self.signing().sign(&bound_bytes(to, question, born, height));
-        self.outbox.hurry(to, Message::Bound { question, born, height, signature });
+        self.outbox.send_without_sync(to, Message::Bound { question, born, height, signature });
     }
 
     pub(crate) fn hear_bound(&mut self, now: Instant, by: Seat, question: Question, height: u64, signed: &Signature) {
@@ -133,7 +133,7 @@ impl<M: Machine> Committee<M> {
         let is_awaited = self.reads.open.as_ref().is_some_and(|open| open.question == question)
             && self.sources().contains(&by.id)
             && self.signing().is_signed(by.id, &bound_bytes(self.me, question, by.born, height), signed);
-        let next = self.next();
+        let next = self.next_height();
         let Some(open) = self.reads.open.as_mut().filter(|_| is_awaited) else { return };
         // Every answer came after the question, so the lowest one of a log holds.
         let known = open.bounds.entry(by.id).or_insert((by.born, height));
@@ -147,13 +147,13 @@ impl<M: Machine> Committee<M> {
     /// Answers the reads that have their quorum, and asks the questions that are due. Returns whether reads have become
     /// commands.
     pub(crate) fn advance_reads(&mut self, now: Instant) -> bool {
-        let commands = self.requests.own.len();
+        let commands = self.requests.pending.len();
         while self.reads.len() > 0 {
             let reads = &mut self.reads;
             let mut open = reads.open.take().unwrap_or_else(|| {
                 reads.questions += 1;
                 let (question, reads) =
-                    ((self.requests.own.generation, reads.questions), std::mem::take(&mut reads.queued));
+                    ((self.requests.pending.generation, reads.questions), std::mem::take(&mut reads.queued));
                 Open { question, reads, bounds: BTreeMap::new(), began: now, ask_at: now }
             });
             if let Some(bound) = self.bound() {
@@ -164,7 +164,7 @@ impl<M: Machine> Committee<M> {
                 open.reads.into_iter().for_each(|(ticket, command)| self.answer_read(now, ticket, &command));
             } else if now.since(open.began) >= PATIENCE || self.state.is_some() && candidates.len() < missing {
                 // A seat that was upgraded meanwhile shows that by its answer.
-                let old: Vec<NodeId> = self.others().into_iter().filter(|id| self.versions.is_old(*id)).collect();
+                let old: Vec<NodeId> = self.other_seats().into_iter().filter(|id| self.versions.is_old(*id)).collect();
                 self.ask_for_bounds(open.question, old.into_iter());
                 let reads = open.reads.into_iter().chain(std::mem::take(&mut self.reads.queued));
                 reads.for_each(|(ticket, command)| self.log_read(now, ticket, &command));
@@ -178,7 +178,7 @@ impl<M: Machine> Committee<M> {
                 break;
             }
         }
-        self.requests.own.len() > commands
+        self.requests.pending.len() > commands
     }
 
     /// Number of bounds that a quorum lacks, and the seats that may give them, the most promising first.
@@ -199,9 +199,9 @@ impl<M: Machine> Committee<M> {
         for seat in seats.filter(|seat| *seat != me) {
             if self.versions.get(seat).is_none() {
                 // Version 0.1.1 ignores the question. Its answer to this shows that there will be no bound.
-                self.send([seat], &Message::Need(self.next()));
+                self.send([seat], &Message::Need(self.next_height()));
             }
-            self.outbox.hurry(seat, Message::NeedBound(question));
+            self.outbox.send_without_sync(seat, Message::NeedBound(question));
         }
     }
 
@@ -209,15 +209,15 @@ impl<M: Machine> Committee<M> {
     fn answer_read(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
         match self.machine().and_then(|machine| machine.query(command)) {
             Some(answer) => {
-                self.journal.hold(Item::News(News::Answer { ticket, answer: Some(Answer::Machine(answer)) }));
+                self.journal.hold(HeldOutput::News(News::Answer { ticket, answer: Some(Answer::Machine(answer)) }));
             }
             None => self.log_read(now, ticket, command),
         }
     }
 
     fn log_read(&mut self, now: Instant, ticket: Ticket, command: &[u8]) {
-        self.requests.own.push_as(ticket, state::for_machine(command));
-        self.ask(now);
+        self.requests.pending.push_with_ticket(ticket, state::for_machine(command));
+        self.schedule_commands(now);
     }
 }
 

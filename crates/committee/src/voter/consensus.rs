@@ -1,4 +1,15 @@
-//! The decision of one height: Malachite's driver with its timers, its record for the log, and repetitions.
+//! One instance of Tendermint consensus. It decides one value, a batch of commands, for one *height* (log position).
+//!
+//! The `Driver` of the Malachite library has the algorithm. This file gives it timers, signatures and retransmission,
+//! and collects its inputs for the write-ahead log. It does no I/O: the caller drains `records` and `messages`.
+//!
+//! - A *seat* is a voting member (a validator). Its *place* is its index in the list of seats.
+//! - A height takes one or more *rounds*. In each, one seat proposes a value. The seats then *prevote* and *precommit*,
+//!   either for that value or for *nil*. A quorum of precommits for a value decides it.
+//! - A *polka* is a quorum of prevotes for one value in one round.
+//! - `Faults::Lies` is the Byzantine mode, in which everything is signed. `Faults::Crashes` tolerates only crashes.
+//!
+//! Each function that returns an `Option<Decision>` returns `Some` if the height is decided by that call.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,358 +21,473 @@ use gossip_core::{Instant, NodeId};
 use crate::log::record::{Record, polka, votes_of};
 use crate::signing::{Faults, Signing};
 use crate::wire::batch::Batch;
-use crate::wire::context::{Cx, Height, Place, Places, SignedProposal, SignedVote, Value, Vote};
+use crate::wire::context::{Cx, Height, Place, Places, Proposal, SignedProposal, SignedVote, Value, Vote};
 use crate::wire::decision::{Decision, Votes, is_quorum};
 use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 
-/// Silence after which everything is said again.
-const REPEAT: Duration = Duration::from_millis(200);
-/// Time after which a vote is sent that was not needed at first.
-const SPARE: Duration = Duration::from_millis(100);
-/// Maximum number of proposals of one round. An honest member makes one.
-const PROPOSALS: usize = 4;
-/// Number of rounds by which a proposal may be early. A later one is repeated once votes have led to its round.
-const ROUNDS_AHEAD: i64 = 2;
-/// Number of votes for later rounds that are taken from each seat, and for each round that this member is in.
-const AHEAD: (u32, u32) = (64, 4);
+/// Interval at which this seat retransmits the proposal and the votes of an undecided round.
+const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(200);
+/// Time for which a seat holds back a vote that the quorum should not need. It is sent if the height is still
+/// undecided.
+const SPARE_VOTE_DELAY: Duration = Duration::from_millis(100);
+/// Maximum number of different proposals that are accepted for one round. An honest proposer makes only one.
+const MAX_PROPOSALS_PER_ROUND: usize = 4;
+/// Proposals for rounds further ahead than this are dropped. Retransmission brings them again once this seat is there.
+const MAX_PROPOSAL_ROUNDS_AHEAD: i64 = 2;
+/// Number of votes for future rounds that each seat may send, as long as this seat is in round 0.
+const FUTURE_VOTE_LIMIT_BASE: u32 = 64;
+/// Growth of that limit on votes for future rounds, for each round that this seat advances.
+const FUTURE_VOTE_LIMIT_PER_ROUND: u32 = 4;
 
+/// Time for which round 0 waits for its proposal.
+const PROPOSE_TIMEOUT_MS: u64 = 250;
+/// Time for which round 0 waits for further votes, after a quorum has voted without agreeing.
+const VOTE_TIMEOUT_MS: u64 = 100;
+/// Growth of the propose and vote timeouts with each round.
+const TIMEOUT_INCREMENT_MS: u64 = 100;
+/// Upper limit of the propose and vote timeouts, before the margin for slow disks and links is added.
+const MAX_TIMEOUT_MS: u64 = 3000;
+
+/// Builds the value that this seat proposes in a round. It is called only if this seat is that round's proposer.
+pub(crate) type BuildValue<'a> = &'a dyn Fn(Round) -> Value;
+
+/// A timeout that the driver has asked for.
+struct Timer {
+    expires_at: Instant,
+    timeout: Timeout,
+}
+
+/// This seat's state in the consensus on one height.
 pub(crate) struct Consensus {
     height: Height,
-    me: Place,
-    /// The members that have a seat, by their places.
+    own_place: Place,
+    /// The member in each seat, indexed by place.
     seats: Vec<NodeId>,
     pub(crate) signing: Signing,
-    /// Seats that seem to be down, one bit for each place.
-    pub(crate) down: u32,
-    /// The proposer of the first round. The others follow in the order of their places.
-    first: Place,
+    /// The seats that the failure detector does not report as alive. Bit `n` stands for place `n`.
+    pub(crate) down_seats_mask: u32,
+    /// The proposer of round 0. Each further round moves on by one place.
+    first_proposer: Place,
     driver: Driver<Cx>,
-    /// When the height began, if it is in flight.
-    pub(crate) began: Option<Instant>,
-    /// When the present round began.
-    pub(crate) round_began: Instant,
-    /// Time that is added to each timeout, for slow disks and links.
-    pub(crate) allowance: Duration,
-    timers: Vec<(Instant, Timeout)>,
-    /// Proposals of this member, by their rounds.
-    proposed: BTreeMap<Round, Message>,
-    repeat_at: Instant,
-    /// Number of votes for later rounds from each seat.
-    ahead: Vec<u32>,
-    /// Votes of one seat that exclude each other.
-    pub(crate) lies: Vec<(SignedVote, SignedVote)>,
-    /// Records for the log.
+    /// When this seat entered round 0, or resumed after a restart. `None` while the height is idle.
+    pub(crate) started_at: Option<Instant>,
+    /// When this seat entered the current round.
+    pub(crate) round_started_at: Instant,
+    /// Extra time for the timeouts, which the caller derives from the measured delays of disks and links.
+    pub(crate) timeout_margin: Duration,
+    timers: Vec<Timer>,
+    /// The proposals that this seat has made, kept for retransmission.
+    own_proposals: BTreeMap<Round, Message>,
+    retransmit_at: Instant,
+    /// Number of votes that each seat has sent for a round that this seat had not reached, indexed by place.
+    future_vote_counts: Vec<u32>,
+
+    // Output, which the caller drains after each call.
+    /// Pairs of conflicting votes by one seat. In Byzantine mode each pair proves that the seat is faulty.
+    pub(crate) equivocations: Vec<(SignedVote, SignedVote)>,
+    /// The driver's inputs, to be appended to the write-ahead log.
     pub(crate) records: Vec<Record>,
-    /// Whether `records` led to a proposal or a vote of this member. Nothing may leave before they are on disk then.
-    pub(crate) has_spoken: bool,
-    /// Messages to all other seats.
+    /// Whether `records` made this seat propose or vote. If so, they must be on disk before `messages` are sent.
+    pub(crate) has_proposed_or_voted: bool,
+    /// Messages to send to all other seats.
     pub(crate) messages: Vec<Message>,
 }
 
 impl Consensus {
-    pub(crate) fn new(height: u64, me: Place, seats: Vec<NodeId>, first: Place, signing: Signing) -> Self {
+    pub(crate) fn new(
+        height: u64,
+        own_place: Place,
+        seats: Vec<NodeId>,
+        first_proposer: Place,
+        signing: Signing,
+    ) -> Self {
         let height = Height(height);
         Self {
             height,
-            me,
-            down: 0,
-            first,
-            driver: Driver::new(Cx, height, Places::new(seats.len()), me, signing.faults.thresholds()),
-            ahead: vec![0; seats.len()],
-            lies: Vec::new(),
+            own_place,
+            down_seats_mask: 0,
+            first_proposer,
+            driver: Driver::new(Cx, height, Places::new(seats.len()), own_place, signing.faults.thresholds()),
+            future_vote_counts: vec![0; seats.len()],
+            equivocations: Vec::new(),
             seats,
             signing,
-            began: None,
-            round_began: Instant::ZERO,
-            allowance: Duration::ZERO,
+            started_at: None,
+            round_started_at: Instant::ZERO,
+            timeout_margin: Duration::ZERO,
             timers: Vec::new(),
-            proposed: BTreeMap::new(),
-            repeat_at: Instant::FAR_FUTURE,
+            own_proposals: BTreeMap::new(),
+            retransmit_at: Instant::FAR_FUTURE,
             records: Vec::new(),
-            has_spoken: false,
+            has_proposed_or_voted: false,
             messages: Vec::new(),
         }
     }
 
-    /// Brings the driver where it was before a restart. Returns the value if it had decided.
+    /// Replays the inputs from the write-ahead log, which puts the driver back where it was before a restart.
     pub(crate) fn restore(
         &mut self,
         now: Instant,
         inputs: Vec<Input<Cx>>,
-        batch: &dyn Fn(Round) -> Value,
+        build_value: BuildValue<'_>,
     ) -> Option<Decision> {
-        // Timers that ran run again. One that did not run must not: it would end a round without a reason.
-        let mut running = Vec::new();
+        // Restart only the timers that were running. Any other timer would end a round without a reason.
+        let mut running_timeouts = Vec::new();
         for input in inputs {
-            if let Input::TimeoutElapsed(timeout) = &input {
-                running.retain(|other| other != timeout);
+            if let Input::TimeoutElapsed(elapsed) = &input {
+                running_timeouts.retain(|timeout| timeout != elapsed);
             }
             for output in self.driver.process(input).unwrap_or_default() {
                 if let Output::ScheduleTimeout(timeout) = output {
-                    running.push(timeout);
+                    running_timeouts.push(timeout);
                 }
             }
         }
+
         let round = self.driver.round();
-        if let Some((round, value)) = self.driver.decided_value() {
-            return Some(self.decision(round, value));
+        if let Some((decided_round, value)) = self.driver.decided_value() {
+            return Some(self.build_decision(decided_round, value));
         }
         if !round.is_defined() {
             return None;
         }
-        self.began = Some(now);
-        self.round_began = now;
-        self.repeat_at = now;
-        self.timers =
-            running.into_iter().filter(|t| t.round == round).map(|t| (now + duration(t, Duration::ZERO), t)).collect();
+
+        self.started_at = Some(now);
+        self.round_started_at = now;
+        self.retransmit_at = now;
+        self.timers = running_timeouts
+            .into_iter()
+            .filter(|timeout| timeout.round == round)
+            .map(|timeout| Timer { expires_at: now + timeout_duration(timeout, Duration::ZERO), timeout })
+            .collect();
         if self.driver.step() == Step::Unstarted {
-            return self.tell(now, Input::NewRound(self.height, round, self.proposer(round)), batch);
+            return self.run_driver(now, Input::NewRound(self.height, round, self.proposer(round)), build_value);
         }
-        // The driver had said these, but was not told yet that it has.
-        let votes = [self.driver.last_prevote().cloned(), self.driver.last_precommit().cloned()];
-        votes.into_iter().flatten().find_map(|vote| self.vote(now, self.signed(vote), batch))
+
+        // The driver counts this seat's votes only once they come back as inputs. The log may end before that.
+        let own_votes = [self.driver.last_prevote().cloned(), self.driver.last_precommit().cloned()];
+        own_votes.into_iter().flatten().find_map(|vote| self.on_vote(now, self.sign_vote(vote), build_value))
     }
 
-    /// Whether the height is in flight.
+    /// Whether this seat has entered a round of the height.
     pub(crate) fn is_started(&self) -> bool {
-        self.began.is_some()
+        self.started_at.is_some()
     }
 
-    /// Begins the height, if it has not begun.
-    pub(crate) fn start(&mut self, now: Instant, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
+    /// Enters round 0, unless the height has started already.
+    pub(crate) fn start(&mut self, now: Instant, build_value: BuildValue<'_>) -> Option<Decision> {
         if self.is_started() {
             return None;
         }
-        self.began = Some(now);
-        self.repeat_at = now + REPEAT.max(self.allowance);
-        self.tell(now, Input::NewRound(self.height, Round::ZERO, self.proposer(Round::ZERO)), batch)
+        self.started_at = Some(now);
+        self.reset_retransmit_timer(now);
+        self.run_driver(now, Input::NewRound(self.height, Round::ZERO, self.proposer(Round::ZERO)), build_value)
     }
 
-    /// Handles a vote of any seat. Returns the value if it is decided now.
-    pub(crate) fn vote(&mut self, now: Instant, vote: SignedVote, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
-        if vote.height != self.height || usize::from(vote.by.0) >= self.seats.len() || !self.is_new(&vote) {
+    /// Handles a prevote or precommit of any seat. A valid vote starts the height if it is idle.
+    pub(crate) fn on_vote(&mut self, now: Instant, vote: SignedVote, build_value: BuildValue<'_>) -> Option<Decision> {
+        if vote.height != self.height || seat_index(vote.by) >= self.seats.len() || !self.admit_vote(&vote) {
             return None;
         }
-        let decided = self.start(now, batch);
-        if decided.is_some() {
-            return decided;
+        if let Some(decision) = self.start(now, build_value) {
+            return Some(decision);
         }
-        self.tell(now, Input::Vote(vote), batch)
+        self.run_driver(now, Input::Vote(vote), build_value)
     }
 
-    /// Whether the driver needs a vote. If it excludes an earlier one, both are kept as proof.
-    fn is_new(&mut self, vote: &SignedVote) -> bool {
-        let (votes, place) = (self.driver.votes(), usize::from(vote.by.0));
-        if votes.has_vote(vote)
-            || votes.is_saturated_conflict(vote)
-            || !self.signing.is_signed(self.seats[place], &vote_bytes(&vote.message), &vote.signature)
+    /// Returns whether a vote goes to the driver: it is new, correctly signed, and its seat is within its limit.
+    ///
+    /// A vote that conflicts with an earlier one of the same seat is refused, and the pair goes to `equivocations`.
+    fn admit_vote(&mut self, vote: &SignedVote) -> bool {
+        let known_votes = self.driver.votes();
+        let voter_index = seat_index(vote.by);
+        if known_votes.has_vote(vote)
+            || known_votes.is_saturated_conflict(vote)
+            || !self.signing.is_signed(self.seats[voter_index], &vote_bytes(&vote.message), &vote.signature)
         {
             return false;
         }
-        self.lies.extend(self.driver.votes_mut().detect_equivocation(vote.clone()));
+
+        self.equivocations.extend(self.driver.votes_mut().detect_equivocation(vote.clone()));
         if self.driver.votes().conflicting_vote(vote).is_some() {
             return false;
         }
+
+        // The driver stores votes for future rounds, so a faulty seat could fill the memory with them.
         let round = self.driver.round();
         if vote.round > round {
-            self.ahead[place] += 1;
+            self.future_vote_counts[voter_index] += 1;
         }
-        self.ahead[place] <= AHEAD.0.saturating_add(AHEAD.1.saturating_mul(round.as_u32().unwrap_or(0)))
+        let limit_growth = FUTURE_VOTE_LIMIT_PER_ROUND.saturating_mul(round.as_u32().unwrap_or(0));
+        self.future_vote_counts[voter_index] <= FUTURE_VOTE_LIMIT_BASE.saturating_add(limit_growth)
     }
 
-    /// Handles a proposal, and the votes for its value in an earlier round. Returns the value if it is decided now.
-    pub(crate) fn proposal(
+    /// Handles a proposal. A valid proposal starts the height if it is idle.
+    ///
+    /// If the proposal repeats the value of an earlier round, `polka_votes` are the prevotes that the value got there.
+    pub(crate) fn on_proposal(
         &mut self,
         now: Instant,
         proposal: SignedProposal,
-        votes: Votes,
-        batch: &dyn Fn(Round) -> Value,
+        polka_votes: Votes,
+        build_value: BuildValue<'_>,
     ) -> Option<Decision> {
-        let known = self.driver.proposals_and_validities_for_round(proposal.round);
-        let is_valid = proposal.height == self.height
-            && proposal.round.is_defined()
-            && proposal.polka < proposal.round
-            && proposal.round.as_i64() <= self.driver.round().as_i64() + ROUNDS_AHEAD
-            && proposal.by == self.proposer(proposal.round)
-            && known.len() < PROPOSALS
-            && known.iter().all(|(known, _)| known.message != proposal.message)
-            && self.is_signed(&proposal)
-            && Batch::decode(&proposal.value).is_some();
-        if !is_valid {
+        if !self.is_new_and_valid(&proposal) {
             return None;
         }
-        let mut decided = self.start(now, batch);
-        let (round, id) = (proposal.polka, proposal.value.id);
-        if decided.is_none()
-            && round.is_defined()
-            && is_quorum(VoteType::Prevote, self.height, round, id, &votes, &self.seats, &self.signing)
-        {
-            decided = self.tell(now, Input::PolkaCertificate(polka(self.height, round, id, votes)), batch);
+        if let Some(decision) = self.start(now, build_value) {
+            return Some(decision);
         }
-        if decided.is_some() {
-            return decided;
+
+        // This seat may have missed those prevotes, so the driver gets them before the proposal.
+        let polka_round = proposal.polka;
+        let value_id = proposal.value.id;
+        let has_polka = polka_round.is_defined()
+            && is_quorum(
+                VoteType::Prevote,
+                self.height,
+                polka_round,
+                value_id,
+                &polka_votes,
+                &self.seats,
+                &self.signing,
+            );
+        if has_polka {
+            let certificate = polka(self.height, polka_round, value_id, polka_votes);
+            if let Some(decision) = self.run_driver(now, Input::PolkaCertificate(certificate), build_value) {
+                return Some(decision);
+            }
         }
-        self.tell(now, Input::Proposal(proposal, Validity::Valid), batch)
+
+        self.run_driver(now, Input::Proposal(proposal, Validity::Valid), build_value)
     }
 
-    fn is_signed(&self, proposal: &SignedProposal) -> bool {
-        let seat = self.seats[usize::from(proposal.by.0)];
-        self.signing.is_signed(seat, &proposal_bytes(&proposal.message), &proposal.signature)
+    /// Whether a proposal is new, within the limits, well formed, and signed by the proposer of its round.
+    fn is_new_and_valid(&self, proposal: &SignedProposal) -> bool {
+        let known_proposals = self.driver.proposals_and_validities_for_round(proposal.round);
+        proposal.height == self.height
+            && proposal.round.is_defined()
+            && proposal.polka < proposal.round
+            && proposal.round.as_i64() <= self.driver.round().as_i64() + MAX_PROPOSAL_ROUNDS_AHEAD
+            && proposal.by == self.proposer(proposal.round)
+            && known_proposals.len() < MAX_PROPOSALS_PER_ROUND
+            && known_proposals.iter().all(|(known, _)| known.message != proposal.message)
+            && self.has_valid_signature(proposal)
+            && Batch::decode(&proposal.value).is_some()
     }
 
-    fn signed(&self, vote: Vote) -> SignedVote {
+    fn has_valid_signature(&self, proposal: &SignedProposal) -> bool {
+        let proposer = self.seats[seat_index(proposal.by)];
+        self.signing.is_signed(proposer, &proposal_bytes(&proposal.message), &proposal.signature)
+    }
+
+    fn sign_vote(&self, vote: Vote) -> SignedVote {
         let signature = self.signing.sign(&vote_bytes(&vote));
         SignedMessage::new(vote, signature)
     }
 
-    fn decision(&self, round: Round, value: Value) -> Decision {
+    /// Wraps a decided value. In Byzantine mode it adds a quorum of signed precommits, as proof for other members.
+    fn build_decision(&self, round: Round, value: Value) -> Decision {
         let mut votes = Votes::new();
         if self.signing.faults == Faults::Lies {
-            let precommits = self.driver.restore_precommits(round, &value.id).into_iter();
-            votes.extend(
-                precommits.map(|vote| (vote.by, vote.signature)).take(self.signing.faults.quorum(self.seats.len())),
-            );
+            let precommits = self.driver.restore_precommits(round, &value.id);
+            let quorum = self.signing.faults.quorum(self.seats.len());
+            votes.extend(precommits.into_iter().map(|vote| (vote.by, vote.signature)).take(quorum));
         }
         Decision { value, round, votes }
     }
 
-    /// Acts on every deadline that has passed. Returns the value if it is decided now.
-    pub(crate) fn handle_timeout(&mut self, now: Instant, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
-        while let Some(due) = self.timers.iter().position(|(at, _)| *at <= now) {
-            let (_, timeout) = self.timers.swap_remove(due);
-            let decided = self.tell(now, Input::TimeoutElapsed(timeout), batch);
-            if decided.is_some() {
-                return decided;
+    /// Passes each expired timer to the driver, and then retransmits if that is due.
+    pub(crate) fn handle_timeout(&mut self, now: Instant, build_value: BuildValue<'_>) -> Option<Decision> {
+        while let Some(index) = self.timers.iter().position(|timer| timer.expires_at <= now) {
+            let timer = self.timers.swap_remove(index);
+            if let Some(decision) = self.run_driver(now, Input::TimeoutElapsed(timer.timeout), build_value) {
+                return Some(decision);
             }
         }
-        if self.repeat_at <= now {
-            self.repeat(now);
+
+        if self.retransmit_at <= now {
+            self.retransmit(now);
         }
         None
     }
 
+    /// When to call [`Self::handle_timeout`] next. `None` while the height is idle.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let timers = self.timers.iter().map(|(at, _)| *at);
-        self.is_started().then(|| timers.chain([self.repeat_at]).min()).flatten()
+        if !self.is_started() {
+            return None;
+        }
+        self.timers.iter().map(|timer| timer.expires_at).chain([self.retransmit_at]).min()
     }
 
-    /// Tells the driver, and does what it asks for, until it asks for nothing more. Returns the value if it is decided.
-    fn tell(&mut self, now: Instant, input: Input<Cx>, batch: &dyn Fn(Round) -> Value) -> Option<Decision> {
+    /// Feeds an input to the driver and acts on its outputs, until they cause no further input.
+    fn run_driver(&mut self, now: Instant, input: Input<Cx>, build_value: BuildValue<'_>) -> Option<Decision> {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
-            self.records.push(Record::Told(input.clone()));
+            self.records.push(Record::DriverInput(input.clone()));
             if matches!(input, Input::NewRound(..)) {
-                self.round_began = now;
+                self.round_started_at = now;
             }
-            // The driver refuses an input that it has no use for, such as a vote for an old round.
+
+            // An error only means that the driver has no use for the input, such as a vote for an old round.
             for output in self.driver.process(input).unwrap_or_default() {
                 match output {
                     Output::NewRound(height, round) => {
                         inputs.push_back(Input::NewRound(height, round, self.proposer(round)));
                     }
-                    Output::GetValue(_, round, _) => inputs.push_back(Input::ProposeValue(round, batch(round))),
-                    Output::ScheduleTimeout(timeout) => {
-                        let is_hopeless =
-                            timeout.kind == TimeoutKind::Propose && self.is_down(self.proposer(timeout.round));
-                        let wait = if is_hopeless { Duration::ZERO } else { duration(timeout, self.allowance) };
-                        self.timers.push((now + wait, timeout));
-                    }
+                    Output::GetValue(_, round, _) => inputs.push_back(Input::ProposeValue(round, build_value(round))),
+                    Output::ScheduleTimeout(timeout) => self.start_timer(now, timeout),
                     Output::Propose(proposal) => {
-                        self.has_spoken = true;
-                        let signature = self.signing.sign(&proposal_bytes(&proposal));
-                        let proposal = SignedMessage::new(proposal, signature);
-                        inputs.push_back(Input::Proposal(proposal.clone(), Validity::Valid));
-                        let (round, message) = (proposal.round, self.carry(proposal));
-                        self.proposed.insert(round, message.clone());
-                        self.messages.push(message);
-                        self.repeat_at = now + REPEAT.max(self.allowance);
+                        let proposal = self.send_proposal(now, proposal);
+                        inputs.push_back(Input::Proposal(proposal, Validity::Valid));
                     }
                     Output::Vote(vote) => {
-                        self.has_spoken = true;
-                        let vote = self.signed(vote);
-                        inputs.push_back(Input::Vote(vote.clone()));
-                        if vote.value.is_nil() || vote.round != Round::ZERO || self.is_needed(&vote) {
-                            self.messages.push(Message::Vote(vote));
-                            self.repeat_at = now + REPEAT.max(self.allowance);
-                        } else {
-                            self.repeat_at = now + SPARE;
-                        }
+                        let vote = self.cast_vote(now, vote);
+                        inputs.push_back(Input::Vote(vote));
                     }
-                    Output::Decide(_, proposal) => return Some(self.decision(proposal.round, proposal.value)),
+                    Output::Decide(_, proposal) => return Some(self.build_decision(proposal.round, proposal.value)),
                 }
             }
         }
         None
     }
 
-    fn is_down(&self, place: Place) -> bool {
-        self.down >> place.0 & 1 == 1
+    /// Starts a timer for the driver. The wait for a proposal ends at once if the proposer is down.
+    fn start_timer(&mut self, now: Instant, timeout: Timeout) {
+        let is_proposer_down = timeout.kind == TimeoutKind::Propose && self.is_down(self.proposer(timeout.round));
+        let duration = if is_proposer_down { Duration::ZERO } else { timeout_duration(timeout, self.timeout_margin) };
+        self.timers.push(Timer { expires_at: now + duration, timeout });
     }
 
-    /// Whether a vote is needed at once. The proposer and the seats after it vote until they are a majority, with one seat
-    /// more for prevotes, since those come first. The votes of the others would only be traffic, unless one of those fails.
-    /// Against liars all votes are needed. With three seats, both votes share a datagram and a write.
-    fn is_needed(&self, vote: &Vote) -> bool {
-        let seats = self.seats.len();
-        if self.signing.faults == Faults::Lies || seats == 3 {
+    /// Signs this seat's proposal and queues it for the other seats. Returns it, because the driver needs it as an
+    /// input.
+    fn send_proposal(&mut self, now: Instant, proposal: Proposal) -> SignedProposal {
+        self.has_proposed_or_voted = true;
+        let signature = self.signing.sign(&proposal_bytes(&proposal));
+        let proposal = SignedMessage::new(proposal, signature);
+
+        let message = self.proposal_message(proposal.clone());
+        self.own_proposals.insert(proposal.round, message.clone());
+        self.messages.push(message);
+        self.reset_retransmit_timer(now);
+        proposal
+    }
+
+    /// Signs this seat's vote and queues it for the other seats. Returns it, because the driver needs it as an input.
+    ///
+    /// A spare vote, which the quorum of round 0 should not need, is left to an early retransmission instead.
+    fn cast_vote(&mut self, now: Instant, vote: Vote) -> SignedVote {
+        self.has_proposed_or_voted = true;
+        let vote = self.sign_vote(vote);
+
+        if vote.value.is_nil() || vote.round != Round::ZERO || self.is_needed_for_quorum(&vote) {
+            self.messages.push(Message::Vote(vote.clone()));
+            self.reset_retransmit_timer(now);
+        } else {
+            self.retransmit_at = now + SPARE_VOTE_DELAY;
+        }
+        vote
+    }
+
+    fn reset_retransmit_timer(&mut self, now: Instant) {
+        self.retransmit_at = now + RETRANSMIT_INTERVAL.max(self.timeout_margin);
+    }
+
+    fn is_down(&self, place: Place) -> bool {
+        (self.down_seats_mask >> seat_index(place)) & 1 == 1
+    }
+
+    /// Whether this seat must send its vote at once.
+    ///
+    /// To save traffic only a majority does so: the proposer and the live seats that follow it. Prevotes come first, so
+    /// one more seat sends those. There are two exceptions in which all seats send. Byzantine mode needs all votes.
+    /// With three seats, a seat's prevote and precommit share one datagram and one disk write anyway.
+    fn is_needed_for_quorum(&self, vote: &Vote) -> bool {
+        let seat_count = self.seats.len();
+        if self.signing.faults == Faults::Lies || seat_count == 3 {
             return true;
         }
-        let needed = seats / 2 + 1 + usize::from(vote.kind == VoteType::Prevote);
-        let first = usize::from(self.proposer(vote.round).0);
-        let order = (0..seats).map(|turn| Place(((first + turn) % seats) as u8));
-        order.filter(|place| *place == self.me || !self.is_down(*place)).take(needed).any(|p| p == self.me)
+
+        let majority = seat_count / 2 + 1;
+        let sender_count = majority + usize::from(vote.kind == VoteType::Prevote);
+        let proposer_index = seat_index(self.proposer(vote.round));
+        (0..seat_count)
+            .map(|offset| Place(((proposer_index + offset) % seat_count) as u8))
+            .filter(|place| *place == self.own_place || !self.is_down(*place))
+            .take(sender_count)
+            .any(|place| place == self.own_place)
     }
 
-    /// Whether a seat's prevote is missed in the first round, if it does not come.
-    pub(crate) fn is_expected(&self, place: Place) -> bool {
-        let seats = self.seats.len();
-        let turn = (usize::from(place.0) + seats - usize::from(self.first.0)) % seats;
-        self.signing.faults == Faults::Lies || turn < seats / 2 + 2 || self.is_down(place)
+    /// Whether the participation statistics count it against a seat if its prevote in round 0 does not arrive.
+    ///
+    /// They do not for a live seat that may hold its vote back as a spare.
+    pub(crate) fn expects_prevote_from(&self, place: Place) -> bool {
+        let seat_count = self.seats.len();
+        let places_after_proposer = (seat_index(place) + seat_count - seat_index(self.first_proposer)) % seat_count;
+        let prevote_sender_count = seat_count / 2 + 2;
+        self.signing.faults == Faults::Lies || places_after_proposer < prevote_sender_count || self.is_down(place)
     }
 
-    /// Says again what others may lack: the proposal, and all votes that this member knows of the round. Others may hear
-    /// less than this one. With these votes they can follow, even if they hear nobody else.
-    fn repeat(&mut self, now: Instant) {
-        self.repeat_at = now + REPEAT.max(self.allowance);
+    /// Sends the proposal again, with the votes that led into this round and all known votes of the round.
+    ///
+    /// The votes of other seats are included, so that a seat that hears only this one can still follow.
+    fn retransmit(&mut self, now: Instant) {
+        self.reset_retransmit_timer(now);
         let round = self.driver.round();
-        let voted = self.driver.last_prevote().and_then(|vote| match vote.value {
+
+        let prevoted_proposal = self.driver.last_prevote().and_then(|vote| match vote.value {
             NilOrVal::Val(id) => self.driver.valid_proposal_for_round_and_value(vote.round, id).cloned(),
             NilOrVal::Nil => None,
         });
-        let proposal = self.proposed.get(&round).cloned().or_else(|| voted.map(|voted| self.carry(voted)));
-        self.messages.extend(proposal);
-        let entered = self.driver.round_certificate().map(|entered| entered.certificate.votes(&Cx).collect::<Vec<_>>());
-        let heard = self.driver.votes().per_round(round).map(|round| round.received_votes().to_vec());
-        let mut votes: Vec<SignedVote> = Vec::new();
-        for vote in entered.into_iter().chain(heard).flatten() {
-            if !votes.contains(&vote) {
-                votes.push(vote);
+        if let Some(own_proposal) = self.own_proposals.get(&round) {
+            self.messages.push(own_proposal.clone());
+        } else if let Some(proposal) = prevoted_proposal {
+            self.messages.push(self.proposal_message(proposal));
+        }
+
+        let round_entry_votes =
+            self.driver.round_certificate().map(|entry| entry.certificate.votes(&Cx).collect::<Vec<_>>());
+        let current_round_votes = self.driver.votes().per_round(round).map(|votes| votes.received_votes().to_vec());
+        let mut distinct_votes: Vec<SignedVote> = Vec::new();
+        for vote in round_entry_votes.into_iter().chain(current_round_votes).flatten() {
+            if !distinct_votes.contains(&vote) {
+                distinct_votes.push(vote);
             }
         }
-        self.messages.extend(votes.into_iter().map(Message::Vote));
+        self.messages.extend(distinct_votes.into_iter().map(Message::Vote));
     }
 
-    /// A proposal with the votes for its value in an earlier round.
-    fn carry(&self, proposal: SignedProposal) -> Message {
-        let polka = self.driver.polka_certificate(proposal.polka, &proposal.value.id);
-        Message::Propose(proposal, polka.map(votes_of).unwrap_or_default())
+    /// The message for a proposal. If the value had a quorum of prevotes in an earlier round, those are attached.
+    fn proposal_message(&self, proposal: SignedProposal) -> Message {
+        let certificate = self.driver.polka_certificate(proposal.polka, &proposal.value.id);
+        Message::Propose(proposal, certificate.map(votes_of).unwrap_or_default())
     }
 
-    /// The member that proposes in a round.
-    pub(crate) fn proposing_member(&self, round: Round) -> NodeId {
-        self.seats[usize::from(self.proposer(round).0)]
+    /// The id of the member that proposes in a round.
+    pub(crate) fn proposer_id(&self, round: Round) -> NodeId {
+        self.seats[seat_index(self.proposer(round))]
     }
 
+    /// The place of the seat that proposes in a round. The seats take turns.
     fn proposer(&self, round: Round) -> Place {
         let round = round.as_u32().unwrap_or(0) as usize;
-        Place(((usize::from(self.first.0) + round) % self.seats.len()) as u8)
+        Place(((seat_index(self.first_proposer) + round) % self.seats.len()) as u8)
     }
 }
 
-/// The time until a round gives up. It grows with each round, so that slow links are given enough of it. A vote needs
-/// less of the allowance than a proposal, which may wait for the decision before it.
-fn duration(timeout: Timeout, allowance: Duration) -> Duration {
-    let (base, allowance) = if timeout.kind == TimeoutKind::Propose { (250, allowance) } else { (100, allowance / 8) };
+fn seat_index(Place(index): Place) -> usize {
+    usize::from(index)
+}
+
+/// The duration of a timeout. It grows with each round, so that some round is long enough for slow links.
+///
+/// The wait for a proposal gets the whole `margin`, because the proposer may still be busy with the previous height.
+/// The wait for votes gets an eighth of it.
+fn timeout_duration(timeout: Timeout, margin: Duration) -> Duration {
+    let is_propose = timeout.kind == TimeoutKind::Propose;
+    let base_ms = if is_propose { PROPOSE_TIMEOUT_MS } else { VOTE_TIMEOUT_MS };
+    let margin = if is_propose { margin } else { margin / 8 };
+
     let round = u64::from(timeout.round.as_u32().unwrap_or(0));
-    Duration::from_millis((base + 100 * round).min(3000)) + allowance
+    Duration::from_millis((base_ms + TIMEOUT_INCREMENT_MS * round).min(MAX_TIMEOUT_MS)) + margin
 }

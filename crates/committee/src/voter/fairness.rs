@@ -70,7 +70,7 @@ fn contains(batch: &Batch, id: CommandId) -> bool {
 
 impl<M: Machine> Committee<M> {
     /// Whether the leader withholds commands or time with this batch, and has done so for too long.
-    pub(super) fn withholds(&mut self, now: Instant, batch: &Batch) -> bool {
+    pub(super) fn leader_withholds(&mut self, now: Instant, batch: &Batch) -> bool {
         let Some(state) = self.state.as_ref().filter(|state| state.faults == Faults::Lies) else { return false };
         let voter = &mut self.voter;
         voter.tenure.take_if(|tenure| tenure.leader != state.leader);
@@ -79,8 +79,9 @@ impl<M: Machine> Committee<M> {
             span: (self.clock.after(0), state.now),
             passed_over: BTreeMap::new(),
         });
-        let waiting: Vec<CommandId> = voter.pool.decidable(|from, generation| state.next(from, generation)).collect();
+        let waiting: Vec<CommandId> =
+            voter.pool.decidable(|from, generation| state.next_command_number(from, generation)).collect();
         tenure.skips_command(now, state.now.height, &waiting, batch)
-            || tenure.loses_time(now, state.now, batch.elapsed, voter.pace.allowance())
+            || tenure.loses_time(now, state.now, batch.elapsed, voter.pace.timeout_margin())
     }
 }

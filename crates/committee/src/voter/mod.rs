@@ -1,4 +1,13 @@
-//! The voter: a member with a seat and its log. It proposes and votes.
+//! The voter: the role of a member that has a *seat*, that is a vote in the committee.
+//!
+//! The seats agree on one *batch* of commands after the other. Each such *decision* has a *height*, its position in the
+//! log, and takes one or more *rounds*. The voter collects commands in a *pool*, starts a height when there is work,
+//! and checks proposals. It runs one [`Consensus`] for each height, and passes its output to the log and the network.
+//!
+//! - A seat's *place* is its index in the list of seats.
+//! - *Decided time* is the committee's own clock. Each batch advances it by the time that its proposer has measured.
+//! - `Faults::Lies` is the Byzantine mode, in which seats check each other. `Faults::Crashes` tolerates only crashes.
+//! - The *extension* is a one-time switch to higher limits on the size of the state. Version 0.1.1 does not know it.
 
 mod consensus;
 mod fairness;
@@ -18,18 +27,18 @@ use arc_malachitebft_core_driver::Input;
 use arc_malachitebft_core_types::Round;
 use gossip_core::{Instant, KeyPair, NodeId};
 
-use crate::clock::HASTE;
+use crate::clock::MAX_CLOCK_LEAD;
 use crate::committee::Committee;
 use crate::machine::Machine;
 use crate::proof::Proof;
 use crate::signing::Faults;
 use crate::state::{self, Seat};
 use crate::wire::batch::{Batch, Commands};
-use crate::wire::context::{Cx, Place, SignedProposal, SignedVote, Value};
+use crate::wire::context::{Cx, Place, SignedProposal, SignedVote};
 use crate::wire::decision::{Decision, Votes};
 use crate::wire::message::Message;
 
-use self::consensus::Consensus;
+use self::consensus::{BuildValue, Consensus};
 use self::fairness::Tenure;
 use self::pace::Pace;
 use self::pool::Pool;
@@ -37,77 +46,83 @@ use self::roll_call::RollCall;
 use self::stats::{Stats, Turnout};
 use crate::state::Applied;
 
-/// Maximum length of a batch. With its votes it fits a frame of 64 KiB.
-const MAX_BATCH: usize = 62 << 10;
+/// Maximum length of an encoded batch. Together with its votes it fits a stream frame of 64 KiB.
+const MAX_BATCH_BYTES: usize = 62 << 10;
 
+/// The state that a member needs to propose and to vote.
 #[derive(Default)]
 pub(crate) struct Voter {
-    /// The decision in flight, if this member has a vote.
+    /// The consensus on the next height, idle or running. `None` if this member may not vote.
     consensus: Option<Consensus>,
-    /// The log's records of the decision in flight. The consensus hears them before anything else.
-    resume: Vec<Input<Cx>>,
+    /// Inputs for the next height that were read from the log after a restart. They are replayed before any new input.
+    replay_inputs: Vec<Input<Cx>>,
+    /// Commands of all members that wait to be proposed.
     pool: Pool,
+    /// Measured durations of rounds and disk syncs, from which the timeouts are lengthened.
     pace: Pace,
+    /// In Byzantine mode: what the current leader has delayed since it took over.
     tenure: Option<Tenure>,
-    /// No decision begins before this time.
+    /// This member starts no height before this time. After a restore from a backup, old leases must run out first.
     paused_until: Option<Instant>,
-    /// Members that this one has accused of lying.
+    /// Members against which this one has already submitted a proof of conflicting votes.
     accused: BTreeSet<NodeId>,
-    /// Whether this member is about to stop.
+    /// Whether this member is about to stop. It still votes, but asks for no new seat.
     is_retiring: bool,
+    /// A poll that finds out which seats are still able to vote.
     roll_call: RollCall,
     stats: Stats,
+    /// For each seat, the recent heights for which its vote has arrived.
     turnout: Turnout,
     #[cfg(test)]
     lies: Option<liars::Lies>,
 }
 
 impl Voter {
-    /// Whether a height is in flight.
+    /// Whether the rounds of the next height have started.
     pub(crate) fn is_deciding(&self) -> bool {
         self.consensus.as_ref().is_some_and(Consensus::is_started)
     }
 
-    /// Whether a vote for the next height may have left, also before a restart.
+    /// Whether this member may have sent a vote for the next height, in this run or before a restart.
     pub(crate) fn may_have_voted(&self) -> bool {
-        !self.resume.is_empty() || self.is_deciding()
+        !self.replay_inputs.is_empty() || self.is_deciding()
     }
 
     pub(crate) fn is_retiring(&self) -> bool {
         self.is_retiring
     }
 
-    /// Takes the log's records of the decision in flight.
+    /// Stores the consensus inputs that the log has for the undecided height, to replay them later.
     pub(crate) fn resume_with(&mut self, inputs: Vec<Input<Cx>>) {
-        self.resume = inputs;
+        self.replay_inputs = inputs;
     }
 
-    /// Drops those records, because their height is decided.
-    pub(crate) fn end_height(&mut self) {
-        self.resume.clear();
+    /// Drops the inputs from the log that were not replayed yet, because their height is decided.
+    pub(crate) fn discard_replay_inputs(&mut self) {
+        self.replay_inputs.clear();
     }
 
-    /// Notes the arrival of a vote for the height that is this far before the next one.
-    pub(crate) fn count_vote(&mut self, seat: NodeId, age: u64) {
-        self.turnout.voted(seat, age);
+    /// Counts a seat's vote for the statistics. `heights_ago` is 0 for the next height, and 1 for the last decided one.
+    pub(crate) fn count_vote(&mut self, seat: NodeId, heights_ago: u64) {
+        self.turnout.voted(seat, heights_ago);
     }
 
-    /// Drops the commands that a batch has decided.
+    /// Removes the commands of a decided batch from the pool.
     pub(crate) fn drop_decided<A>(&mut self, now: Instant, batch: &Batch, applied: &[Applied<A>]) {
         if batch.commands.is_empty() {
-            self.pool.drop_abandoned(now);
+            self.pool.on_empty_batch(now);
         }
-        self.pool.rotate(batch.commands.last().map(|commands| commands.from));
+        self.pool.set_last_served(batch.commands.last().map(|commands| commands.from));
         for command in applied {
-            self.pool.decided(command.from, command.generation, command.number + 1);
+            self.pool.remove_decided(command.from, command.generation, command.number + 1);
         }
     }
 
-    /// Drops all that belongs to a state that is dropped.
+    /// Resets the consensus and the pool, because this member drops its copy of the replicated state.
     pub(crate) fn abandon(&mut self) {
         self.consensus = None;
         self.paused_until = None;
-        self.resume.clear();
+        self.replay_inputs.clear();
         self.pool = Pool::default();
         self.tenure = None;
     }
@@ -116,22 +131,23 @@ impl Voter {
         self.accused.clear();
     }
 
-    pub(crate) fn note_sync(&mut self, time: Duration) {
-        self.pace.note_sync(time);
+    pub(crate) fn on_log_synced(&mut self, time: Duration) {
+        self.pace.on_log_synced(time);
     }
 
-    pub(crate) fn allowance(&self) -> Duration {
-        self.pace.allowance()
+    /// Extra time for the timeouts of a round, to allow for slow disks and links.
+    pub(crate) fn timeout_margin(&self) -> Duration {
+        self.pace.timeout_margin()
     }
 
-    pub(crate) fn pause(&mut self, until: Instant) {
+    pub(crate) fn pause_until(&mut self, until: Instant) {
         self.paused_until = Some(until);
     }
 }
 
 impl<M: Machine> Committee<M> {
-    /// Sets the key pair of this member, by which it signs in a committee whose members may lie. In such a committee
-    /// it does not vote before this call. A decision in flight keeps its votes.
+    /// Sets the key pair with which this member signs in a committee that tolerates Byzantine faults. In such a
+    /// committee it does not vote before this call. A decision in flight keeps its votes.
     pub fn set_key_pair(&mut self, key: KeyPair) {
         self.key = Some(Arc::new(key));
         match &mut self.voter.consensus {
@@ -145,182 +161,236 @@ impl<M: Machine> Committee<M> {
         self.voter.consensus.is_some()
     }
 
-    /// The place of this member's seat.
-    pub(crate) fn place(&self) -> Option<Place> {
-        self.state.as_ref()?.place(Seat { id: self.me, born: self.born? })
+    /// This member's index in the list of seats. `None` if it has no seat, or has lost the log that belongs to it.
+    pub(crate) fn own_place(&self) -> Option<Place> {
+        self.state.as_ref()?.place(Seat { id: self.me, born: self.log_generation? })
     }
 
-    /// Keeps the commands of a member for a proposal.
-    pub(crate) fn take_commands(&mut self, commands: Commands) {
-        if let Some(next) = self.state.as_ref().and_then(|state| state.next(commands.from, commands.generation)) {
+    /// Adds a member's commands to the pool, unless a later run of that member has had commands decided.
+    pub(crate) fn add_to_pool(&mut self, commands: Commands) {
+        if let Some(next) =
+            self.state.as_ref().and_then(|state| state.next_command_number(commands.from, commands.generation))
+        {
             self.voter.pool.add(commands, next, &self.signing());
         }
     }
 
-    /// Handles a vote for the height in flight.
-    pub(crate) fn hear_vote(&mut self, now: Instant, vote: SignedVote) {
-        self.drive(now, |consensus, batch| consensus.vote(now, vote, batch));
+    /// Handles a vote for the next height.
+    pub(crate) fn on_vote(&mut self, now: Instant, vote: SignedVote) {
+        self.drive_consensus(now, |consensus, build_value| consensus.on_vote(now, vote, build_value));
     }
 
-    /// Handles a proposal for the height in flight.
-    pub(crate) fn hear_proposal(&mut self, now: Instant, proposal: SignedProposal, votes: Votes) {
+    /// Handles a proposal for the next height. `polka_votes` are the prevotes for its value in an earlier round, if
+    /// any.
+    pub(crate) fn on_proposal(&mut self, now: Instant, proposal: SignedProposal, polka_votes: Votes) {
         let Some(batch) = Batch::decode(&proposal.value) else { return };
-        // Only the first round is refused for that, so the next proposer takes over and the height is still decided.
-        let is_unfair = proposal.round == Round::ZERO && self.withholds(now, &batch);
-        if !is_unfair && self.is_acceptable(now, &proposal, &batch) {
-            self.clock.see(now, proposal.value.id);
-            self.drive(now, |consensus, batch| consensus.proposal(now, proposal, votes, batch));
+
+        // A leader that keeps leaving out commands or time is ignored, but only in round 0. So the next proposer takes
+        // over, and the height is still decided.
+        let is_unfair = proposal.round == Round::ZERO && self.leader_withholds(now, &batch);
+        if is_unfair || !self.is_valid_proposal(now, &proposal, &batch) {
+            return;
         }
+
+        self.clock.on_proposal_seen(now, proposal.value.id);
+        self.drive_consensus(now, |consensus, build_value| {
+            consensus.on_proposal(now, proposal, polka_votes, build_value)
+        });
     }
 
+    /// Fires the expired timers of the consensus, unless this member's output still waits for the disk.
     pub(crate) fn handle_round_timeout(&mut self, now: Instant) {
-        if !self.journal.is_syncing() {
-            self.drive(now, |consensus, batch| consensus.handle_timeout(now, batch));
+        if !self.journal.is_waiting_for_sync() {
+            self.drive_consensus(now, |consensus, build_value| consensus.handle_timeout(now, build_value));
         }
     }
 
-    /// The next deadline of the voter. No round gives up while this member's own vote waits for the disk.
+    /// The next deadline of the voter. No round times out while this member's own vote waits for the disk.
     pub(crate) fn voter_timeout(&self) -> Option<Instant> {
-        let consensus = self.voter.consensus.as_ref().filter(|_| !self.journal.is_syncing());
-        self.voter.paused_until.or_else(|| consensus.and_then(Consensus::poll_timeout).or_else(|| self.due_at()))
+        if self.voter.paused_until.is_some() {
+            return self.voter.paused_until;
+        }
+        let consensus = self.voter.consensus.as_ref().filter(|_| !self.journal.is_waiting_for_sync());
+        consensus.and_then(Consensus::poll_timeout).or_else(|| self.machine_deadline())
     }
 
-    /// Begins a decision if there is a reason. Returns whether it did.
+    /// Starts the next height if the voter is idle and there is something to decide. Returns whether it did.
     pub(crate) fn start_if_due(&mut self, now: Instant) -> bool {
         self.voter.paused_until.take_if(|until| *until <= now);
         let is_idle = self.has_vote() && !self.voter.is_deciding() && self.voter.paused_until.is_none();
-        let is_due = is_idle && self.is_due(now) && !self.is_outvoted();
-        if is_due {
-            self.ask_for_large_batches(now);
-            self.drive(now, |consensus, batch| consensus.start(now, batch));
+        if !is_idle || !self.has_work_to_decide(now) || self.is_outvoted() {
+            return false;
         }
-        is_due
+
+        self.request_large_batches(now);
+        self.drive_consensus(now, |consensus, build_value| consensus.start(now, build_value));
+        true
     }
 
-    fn is_due(&self, now: Instant) -> bool {
+    /// Whether a command in the pool can be decided, or a deadline of the state machine has passed.
+    fn has_work_to_decide(&self, now: Instant) -> bool {
         let Some(state) = &self.state else { return false };
-        self.voter.pool.has_work(|from, generation| state.next(from, generation))
-            || self.due_at().is_some_and(|deadline| deadline <= now)
+        self.voter.pool.has_work(|from, generation| state.next_command_number(from, generation))
+            || self.machine_deadline().is_some_and(|deadline| deadline <= now)
     }
 
-    /// When a decision is due even if nobody asks for one.
-    fn due_at(&self) -> Option<Instant> {
-        if self.is_outvoted() {
+    /// When the state machine needs a decision even without a command, such as to expire a lease.
+    ///
+    /// `None` unless this member is free to start the next height.
+    fn machine_deadline(&self) -> Option<Instant> {
+        if self.is_outvoted() || !self.has_vote() || self.voter.is_deciding() {
             return None;
         }
-        let state = self.state.as_ref().filter(|_| self.voter.consensus.as_ref().is_some_and(|c| !c.is_started()))?;
-        let rest = state.machine.deadline()?.saturating_sub(state.now.clock);
-        Some(self.clock.after(rest))
+        let state = self.state.as_ref()?;
+        let remaining_ms = state.machine.deadline()?.saturating_sub(state.now.clock);
+        Some(self.clock.after(remaining_ms))
     }
 
-    /// Whether a proposal is within the limits, and contains nothing that its proposer has made up: commands of others,
-    /// time that has not passed, another proposer, or an extension that is not due.
-    fn is_acceptable(&self, now: Instant, proposal: &SignedProposal, batch: &Batch) -> bool {
-        let (Some(state), Some(consensus)) = (&self.state, &self.voter.consensus) else { return false };
-        if proposal.value.bytes().len() > MAX_BATCH || !batch.commands.iter().all(Commands::are_within_limit) {
+    /// Whether a proposal is within the size limits.
+    ///
+    /// In Byzantine mode it must also contain nothing that its proposer has made up: commands without their sender's
+    /// signature, time that has not passed, another seat as its author, or an extension that is not needed.
+    fn is_valid_proposal(&self, now: Instant, proposal: &SignedProposal, batch: &Batch) -> bool {
+        let Some(state) = &self.state else { return false };
+        let Some(consensus) = &self.voter.consensus else { return false };
+        if proposal.value.bytes().len() > MAX_BATCH_BYTES || !batch.commands.iter().all(Commands::are_within_limit) {
             return false;
         }
         let signing = self.signing();
         if signing.faults == Faults::Crashes {
             return true;
         }
-        let is_due = state.now.clock.saturating_add(batch.elapsed) <= self.clock.latest(now)
-            && batch.by == consensus.proposing_member(proposal.round)
-            && (!batch.extends || state.needs_extension(batch.len()) && self.are_all_current());
-        // If a quorum has voted for the value before, it has checked that too.
-        (proposal.polka.is_defined() || is_due) && batch.commands.iter().all(|commands| signing.are_sealed(commands))
+
+        let is_header_plausible = state.now.clock.saturating_add(batch.elapsed) <= self.clock.latest(now)
+            && batch.by == consensus.proposer_id(proposal.round)
+            && (!batch.extends || state.needs_extension(batch.len()) && self.are_all_upgraded());
+        // A quorum that has prevoted for the value in an earlier round has checked its header then.
+        let is_reproposal = proposal.polka.is_defined();
+        (is_reproposal || is_header_plausible)
+            && batch.commands.iter().all(|commands| signing.are_commands_signed(commands))
     }
 
-    /// Lets the consensus do something, and does what follows from it.
-    fn drive(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, &dyn Fn(Round) -> Value) -> Option<Decision>) {
-        // Nothing may happen at this height before the consensus knows what it said before a restart.
-        if self.has_vote() && !self.voter.resume.is_empty() {
-            let (inputs, height) = (std::mem::take(&mut self.voter.resume), self.next());
-            self.step(now, |consensus, batch| consensus.restore(now, inputs, batch));
-            if self.next() != height {
+    /// Calls `step` on the consensus and handles the output. After a restart it replays the logged inputs first.
+    fn drive_consensus(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, BuildValue<'_>) -> Option<Decision>) {
+        // Without the replay, this member could contradict a vote that it sent before the restart.
+        if self.has_vote() && !self.voter.replay_inputs.is_empty() {
+            let inputs = std::mem::take(&mut self.voter.replay_inputs);
+            let height = self.next_height();
+            self.run_consensus_step(now, |consensus, build_value| consensus.restore(now, inputs, build_value));
+            if self.next_height() != height {
                 return;
             }
         }
-        self.step(now, step);
+        self.run_consensus_step(now, step);
     }
 
-    fn step(&mut self, now: Instant, step: impl FnOnce(&mut Consensus, &dyn Fn(Round) -> Value) -> Option<Decision>) {
-        let (elapsed, full, may_extend) = (self.clock.elapsed(now), self.full_batch(), self.are_all_current());
-        let (Some(state), Some(consensus)) = (&self.state, &mut self.voter.consensus) else { return };
-        let batch = |round: Round| {
-            // The first round may have failed because its batch was too long for the links.
-            let full = if round == Round::ZERO { full } else { state.faults.full_batch(state.seats.len()) };
-            // A seat that has restarted has not seen the time before that pass, and refuses more than a little of it.
-            let is_refused = state.faults == Faults::Lies && round > Round::new(1);
-            let elapsed = if is_refused { elapsed.min(HASTE.as_millis() as u64) } else { elapsed };
-            let commands = self.voter.pool.batch(full, |from, generation| state.next(from, generation));
+    /// Calls `step` on the consensus. Then it logs the records, queues the messages, and applies the decision, if any.
+    fn run_consensus_step(
+        &mut self,
+        now: Instant,
+        step: impl FnOnce(&mut Consensus, BuildValue<'_>) -> Option<Decision>,
+    ) {
+        let elapsed_ms = self.clock.elapsed(now);
+        let first_round_batch_len = self.target_batch_len();
+        let may_extend = self.are_all_upgraded();
+        let Some(state) = &self.state else { return };
+        let Some(consensus) = &mut self.voter.consensus else { return };
+
+        let build_value = |round: Round| {
+            // Round 0 may have failed because its batch was too long for the links, so later rounds use a small one.
+            let target_len = if round == Round::ZERO {
+                first_round_batch_len
+            } else {
+                state.faults.target_batch_len(state.seats.len())
+            };
+            // In Byzantine mode a restarted seat refuses a large step of the decided time, since it did not see that
+            // time pass. After two failed rounds, propose a step that it accepts.
+            let limits_time_step = state.faults == Faults::Lies && round > Round::new(1);
+            let elapsed = if limits_time_step { elapsed_ms.min(MAX_CLOCK_LEAD.as_millis() as u64) } else { elapsed_ms };
+
+            let commands =
+                self.voter.pool.build_batch(target_len, |from, generation| state.next_command_number(from, generation));
             let batch = Batch { by: self.me, elapsed, commands, extends: false };
             Batch { extends: may_extend && state.needs_extension(batch.len()), ..batch }.encode()
         };
-        consensus.allowance = self.voter.pace.allowance();
-        let decided = step(consensus, &batch);
-        if decided.is_some() {
-            self.voter.pace.note_round(now.since(consensus.round_began));
+        consensus.timeout_margin = self.voter.pace.timeout_margin();
+        let decision = step(consensus, &build_value);
+        if decision.is_some() {
+            self.voter.pace.on_round_decided(now.since(consensus.round_started_at));
         }
+
+        // The records go to the journal before the messages, so that a vote is sent only once its cause is on disk.
         let messages = std::mem::take(&mut consensus.messages);
-        let has_spoken = std::mem::take(&mut consensus.has_spoken);
+        let has_proposed_or_voted = std::mem::take(&mut consensus.has_proposed_or_voted);
         for record in consensus.records.drain(..) {
-            if has_spoken { self.journal.append(&record) } else { self.journal.append_lazily(&record) }
+            if has_proposed_or_voted { self.journal.append(&record) } else { self.journal.append_lazily(&record) }
         }
-        if has_spoken {
+        if has_proposed_or_voted {
             self.voter.turnout.voted(self.me, 0);
         }
-        let others = self.others();
+
+        let other_seats = self.other_seats();
         for message in &messages {
             if let Message::Propose(proposal, _) = message {
-                self.clock.see(now, proposal.value.id);
+                self.clock.on_proposal_seen(now, proposal.value.id);
             }
-            self.send(others.iter().copied(), message);
+            self.send(other_seats.iter().copied(), message);
         }
-        self.accuse(now);
-        if let Some(decision) = decided {
+
+        self.report_equivocations(now);
+        if let Some(decision) = decision {
             self.decide(now, &decision);
         }
     }
 
-    /// Has the committee keep the proofs that its consensus has found.
-    fn accuse(&mut self, now: Instant) {
-        let (Some(state), Some(consensus)) = (&self.state, &mut self.voter.consensus) else { return };
-        let lies = std::mem::take(&mut consensus.lies).into_iter();
-        let proofs = lies.filter_map(|(one, other)| {
-            let by = state.seats.get(usize::from(one.by.0))?.id;
-            let is_news = state.faults == Faults::Lies && state.is_news(by) && self.voter.accused.insert(by);
-            is_news.then_some(Proof { by, votes: [one, other] })
-        });
-        for command in proofs.map(|proof| state::accuse(&proof)).collect::<Vec<_>>() {
-            self.request(now, command);
+    /// In Byzantine mode, submits a proof against each seat that has signed conflicting votes, once for each seat.
+    fn report_equivocations(&mut self, now: Instant) {
+        let Some(state) = &self.state else { return };
+        let Some(consensus) = &mut self.voter.consensus else { return };
+
+        let mut accusations = Vec::new();
+        for (first_vote, second_vote) in std::mem::take(&mut consensus.equivocations) {
+            let Place(index) = first_vote.by;
+            let Some(seat) = state.seats.get(usize::from(index)) else { continue };
+            if state.faults == Faults::Lies && state.needs_proof_against(seat.id) && self.voter.accused.insert(seat.id)
+            {
+                accusations.push(state::accuse(&Proof { by: seat.id, votes: [first_vote, second_vote] }));
+            }
+        }
+
+        for command in accusations {
+            self.enqueue_command(now, command);
         }
     }
 
-    /// Prepares the decision of the next height, if this member has a seat.
+    /// Creates an idle consensus for the next height, if this member has a seat and any key that it needs.
     pub(crate) fn begin_height(&mut self) {
         self.revision += 1;
-        let (Some(state), place) = (&self.state, self.place().filter(|_| self.can_sign())) else { return };
-        let seats = || state.seats.iter().map(|seat| seat.id).collect();
-        self.voter.consensus =
-            place.map(|place| Consensus::new(state.now.height + 1, place, seats(), state.first(), self.signing()));
-        self.note_down();
+        let Some(state) = &self.state else { return };
+
+        let own_place = self.own_place().filter(|_| self.can_sign());
+        self.voter.consensus = own_place.map(|own_place| {
+            let seats = state.seats.iter().map(|seat| seat.id).collect();
+            Consensus::new(state.now.height + 1, own_place, seats, state.first_proposer(), self.signing())
+        });
+        self.update_down_seats();
     }
 
-    /// Tells the consensus which seats seem to be down.
-    pub(crate) fn note_down(&mut self) {
-        let (Some(state), Some(consensus)) = (&self.state, &mut self.voter.consensus) else { return };
-        let down = state.seats.iter().enumerate().filter(|(_, seat)| self.links.is_down(seat.id));
-        consensus.down = down.fold(0, |down, (place, _)| down | 1 << place);
+    /// Tells the consensus which seats the failure detector does not report as alive.
+    pub(crate) fn update_down_seats(&mut self) {
+        let Some(state) = &self.state else { return };
+        let Some(consensus) = &mut self.voter.consensus else { return };
+        let down_seats = state.seats.iter().enumerate().filter(|(_, seat)| self.links.is_down(seat.id));
+        consensus.down_seats_mask = down_seats.fold(0, |mask, (place, _)| mask | (1 << place));
     }
 
-    /// Asks for large batches once more commands wait than a small one holds.
-    fn ask_for_large_batches(&mut self, now: Instant) {
+    /// Submits the command that allows batches larger than a datagram, once the pool has more than a small batch holds.
+    fn request_large_batches(&mut self, now: Instant) {
         let Some(state) = self.state.as_ref().filter(|state| !state.has_large_batches) else { return };
-        if self.voter.pool.exceeds(self.full_batch()) && self.are_all_current() {
+        if self.voter.pool.exceeds(self.target_batch_len()) && self.are_all_upgraded() {
             let command = state::enlarge(state.changed);
             if !self.requests.contains(&command) {
-                self.request_first(now, command);
+                self.enqueue_urgent_command(now, command);
             }
         }
     }

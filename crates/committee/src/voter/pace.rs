@@ -1,14 +1,17 @@
-//! The time that disks and links need. A round that gives up sooner than they can deliver never succeeds.
+//! Measures how long rounds of consensus and disk syncs take, to lengthen the timeouts on slow machines and links.
+//!
+//! A round whose timeout is shorter than those delays never succeeds.
 
 use std::time::Duration;
 
 /// Number of syncs for which a seat may have to wait until a proposal is on its way.
-const SYNCS: u32 = 3;
+const SYNCS_PER_PROPOSAL: u32 = 3;
 /// The part of any delay that the usual timeouts cover.
-const COVERED: Duration = Duration::from_millis(100);
-/// Limits of the estimates. A proposer that lies can raise the first one, so it is low.
-const LONGEST_ROUND: Duration = Duration::from_secs(2);
-const LONGEST_SYNC: Duration = Duration::from_secs(5);
+const DELAY_COVERED_BY_TIMEOUTS: Duration = Duration::from_millis(100);
+/// Upper limit of a measured round. It is low, because a faulty proposer can make rounds slow on purpose.
+const MAX_ROUND_SAMPLE: Duration = Duration::from_secs(2);
+/// Upper limit of a measured disk sync.
+const MAX_SYNC_SAMPLE: Duration = Duration::from_secs(5);
 
 /// The last two measurements. The shorter one counts, so a single stall changes nothing, and a recovery counts at once.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,18 +34,18 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Notes the time of a round that has decided.
-    pub(super) fn note_round(&mut self, time: Duration) {
-        self.rounds.add(time.min(LONGEST_ROUND));
+    /// Records the duration of a round that ended in a decision.
+    pub(super) fn on_round_decided(&mut self, time: Duration) {
+        self.rounds.add(time.min(MAX_ROUND_SAMPLE));
     }
 
-    pub(super) fn note_sync(&mut self, time: Duration) {
-        self.syncs.add(time.min(LONGEST_SYNC));
+    pub(super) fn on_log_synced(&mut self, time: Duration) {
+        self.syncs.add(time.min(MAX_SYNC_SAMPLE));
     }
 
     /// The time that is added to each timeout of a round.
-    pub(super) fn allowance(&self) -> Duration {
-        self.rounds.estimate().max(SYNCS * self.syncs.estimate()).saturating_sub(COVERED)
+    pub(super) fn timeout_margin(&self) -> Duration {
+        self.rounds.estimate().max(SYNCS_PER_PROPOSAL * self.syncs.estimate()).saturating_sub(DELAY_COVERED_BY_TIMEOUTS)
     }
 }
 
@@ -54,8 +57,8 @@ mod tests {
     fn only_a_lasting_delay_lengthens_the_timeouts() {
         let mut pace = Pace::default();
         let allowances = [5, 60_000, 5, 500, 500, 5].map(|millis| {
-            pace.note_sync(Duration::from_millis(millis));
-            pace.allowance().as_millis()
+            pace.on_log_synced(Duration::from_millis(millis));
+            pace.timeout_margin().as_millis()
         });
         assert_eq!(allowances, [0, 0, 0, 0, 1400, 0]);
     }

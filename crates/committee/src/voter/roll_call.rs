@@ -64,17 +64,17 @@ impl<M: Machine> Committee<M> {
         self.voter.roll_call.repeat_at = now + REPEAT;
         for id in self.others_and_wanted() {
             if !self.voter.roll_call.answers.contains_key(&id) {
-                self.outbox.hurry(id, Message::NeedBound(self.roll_question()));
+                self.outbox.send_without_sync(id, Message::NeedBound(self.roll_question()));
             }
         }
-        self.finish(node, now);
+        self.make_progress(node, now);
     }
 
     /// The answer of a member to the last roll call. Version 0.1.1 cannot answer, and votes unless it seems to be down.
     pub fn presence(&self, id: NodeId) -> Presence {
         let born = match (id == self.me, self.voter.is_retiring) {
             (true, true) => Some(RETIRING),
-            (true, false) => self.born,
+            (true, false) => self.log_generation,
             (false, _) => self.voter.roll_call.answers.get(&id).copied(),
         };
         let has_seat = |born| self.state.as_ref().is_some_and(|state| state.place(Seat { id, born }).is_some());
@@ -98,7 +98,7 @@ impl<M: Machine> Committee<M> {
 
     /// The seats and the wanted members, without this one.
     pub(crate) fn others_and_wanted(&self) -> Vec<NodeId> {
-        let mut ids = self.others();
+        let mut ids = self.other_seats();
         ids.extend(self.wanted().iter().filter(|id| **id != self.me));
         ids.sort_unstable();
         ids.dedup();

@@ -1,10 +1,13 @@
-//! The seat of a member: the request for it, and the news of a change.
+//! How a member gets its *seat*, that is its vote in the committee, and how it learns of a change of the seats.
+//!
+//! A member is *wanted* once the committee has decided that it shall have a seat. It then starts a log, and submits a
+//! command that takes the seat.
 
 use gossip_core::{Instant, Node, Peer};
 
 use crate::committee::Committee;
 use crate::machine::Machine;
-use crate::state::{self};
+use crate::state;
 use crate::wire::decision::Decision;
 use crate::wire::message::Message;
 
@@ -12,21 +15,25 @@ impl<M: Machine> Committee<M> {
     /// Asks for a seat if this member is wanted and has none. From then on it has a log.
     pub(crate) fn claim_seat(&mut self, now: Instant) {
         let Some(state) = &self.state else { return };
-        if self.voter.is_retiring || self.place().is_some() || !state.wanted.contains(&self.me) {
+        if self.voter.is_retiring || self.own_place().is_some() || !state.wanted.contains(&self.me) {
             return;
         }
-        // A new log must not pass for the lost one, even if the application repeats a generation.
-        let lost = state.seats.iter().find(|seat| seat.id == self.me).map_or(0, |seat| seat.born.saturating_add(1));
-        let born = *self.born.get_or_insert(self.requests.generation().max(lost));
+
+        // A seat is bound to the generation (the run of the program) in which its log began. A new log must get a
+        // higher one than a lost log had, even if the application repeats a generation.
+        let min_generation =
+            state.seats.iter().find(|seat| seat.id == self.me).map_or(0, |seat| seat.born.saturating_add(1));
+        let born = *self.log_generation.get_or_insert(self.requests.generation().max(min_generation));
         if !self.requests.contains(&state::sit(born)) {
             self.begin_log(now);
-            self.request(now, state::sit(born));
+            self.enqueue_command(now, state::sit(born));
         }
     }
 
-    /// Sends a decision that has changed the seats to the members that go on from it. A new seat had no vote in it, and
-    /// the former seats may stop soon.
-    pub(crate) fn tell_change(&mut self, decision: &Decision) {
+    /// Sends a decision that has changed the seats to all present and wanted seats, if this member took part in it.
+    ///
+    /// A new seat had no vote in that decision, and the former seats may stop soon.
+    pub(crate) fn send_seat_change(&mut self, decision: &Decision) {
         if !self.voter.is_deciding() {
             return;
         }
@@ -41,6 +48,6 @@ impl<M: Machine> Committee<M> {
 
     /// Whether this member has asked for a seat, and that is not decided yet.
     pub fn is_claiming_seat(&self) -> bool {
-        self.born.is_some_and(|born| self.requests.contains(&state::sit(born)))
+        self.log_generation.is_some_and(|born| self.requests.contains(&state::sit(born)))
     }
 }

@@ -69,9 +69,9 @@ impl<M: Machine> Committee<M> {
     }
 
     /// Counts a decision, before it is applied.
-    pub(crate) fn count(&mut self, now: Instant, decision: &Decision) {
+    pub(crate) fn record_stats(&mut self, now: Instant, decision: &Decision) {
         let (Some(state), Some(consensus)) = (&self.state, &self.voter.consensus) else { return };
-        let Some(began) = consensus.began else { return };
+        let Some(began) = consensus.started_at else { return };
         let (stats, time) = (&mut self.voter.stats, now.since(began));
         stats.decisions += 1;
         stats.rounds += u64::from(decision.round.as_u32().unwrap_or(0)) + 1;
@@ -83,7 +83,7 @@ impl<M: Machine> Committee<M> {
         for (seat, place) in state.seats.iter().zip(0..) {
             let is_known = self.voter.turnout.0.contains_key(&seat.id);
             let (due, came) = self.voter.turnout.0.entry(seat.id).or_default();
-            *due = (*due | u64::from(is_known && consensus.is_expected(Place(place)))) << 1;
+            *due = (*due | u64::from(is_known && consensus.expects_prevote_from(Place(place)))) << 1;
             *came <<= 1;
         }
     }

@@ -16,12 +16,12 @@ pub(crate) struct Decision {
     pub(crate) value: Value,
     /// The round of the votes.
     pub(crate) round: Round,
-    /// The precommits of a quorum. Empty if members do not lie.
+    /// The signed precommits of a quorum. Empty if the committee tolerates only crashes.
     pub(crate) votes: Votes,
 }
 
 impl Decision {
-    /// Whether the seats have decided this.
+    /// Whether the votes prove this decision. A committee that tolerates only crashes needs no proof.
     pub(crate) fn is_proven(&self, height: u64, seats: &[NodeId], signing: &Signing) -> bool {
         signing.faults == Faults::Crashes
             || is_quorum(VoteType::Precommit, Height(height), self.round, self.value.id, &self.votes, seats, signing)
@@ -38,7 +38,7 @@ impl Decision {
     }
 }
 
-/// Whether these are the votes of enough different seats.
+/// Whether `votes` are valid signatures by a quorum of distinct seats, all for this value in this round.
 pub(crate) fn is_quorum(
     kind: VoteType,
     height: Height,
@@ -48,13 +48,13 @@ pub(crate) fn is_quorum(
     seats: &[NodeId],
     signing: &Signing,
 ) -> bool {
-    let is_right = |(place, signature): &(Place, Signature)| {
+    let is_correctly_signed = |(place, signature): &(Place, Signature)| {
         let message = vote_bytes(&Vote { kind, height, round, value: NilOrVal::Val(id), by: *place });
         seats.get(usize::from(place.0)).is_some_and(|seat| signing.is_signed(*seat, &message, signature))
     };
     let is_distinct =
         votes.iter().enumerate().all(|(at, (place, _))| votes[..at].iter().all(|(other, _)| other != place));
-    is_distinct && votes.len() >= signing.faults.quorum(seats.len()) && votes.iter().all(is_right)
+    is_distinct && votes.len() >= signing.faults.quorum(seats.len()) && votes.iter().all(is_correctly_signed)
 }
 
 pub(crate) fn write_votes(votes: &Votes, out: &mut Vec<u8>) {

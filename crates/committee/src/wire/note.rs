@@ -2,7 +2,7 @@
 
 use gossip_core::NodeId;
 
-use crate::committee::{Committee, Item};
+use crate::committee::{Committee, HeldOutput};
 use crate::machine::Machine;
 use crate::wire::bytes::{Put, Reader};
 use crate::wire::message::Message;
@@ -92,6 +92,6 @@ impl<M: Machine> Committee<M> {
         let mut bytes = Vec::new();
         bytes.put_fixed(0);
         note.write(&mut bytes);
-        self.journal.hold(Item::Datagram(to, bytes));
+        self.journal.hold(HeldOutput::Datagram(to, bytes));
     }
 }

@@ -1,8 +1,11 @@
-//! The way of a message to its role, and the way of a decision through all roles.
+//! Dispatches each incoming message to the role that handles it, and each decision to all roles.
+//!
+//! A *decision* is a batch of commands on which the *seats*, the voting members, have agreed. Decisions are numbered by
+//! their *height*, and applied in that order.
 
 use gossip_core::{Instant, NodeId};
 
-use crate::committee::{Committee, Item, News};
+use crate::committee::{Committee, HeldOutput, News};
 use crate::machine::Machine;
 use crate::state::Seat;
 use crate::wire::batch::Batch;
@@ -10,46 +13,49 @@ use crate::wire::decision::Decision;
 use crate::wire::message::Message;
 
 impl<M: Machine> Committee<M> {
-    /// The height that is decided next.
-    pub(crate) fn next(&self) -> u64 {
+    /// The height of the next decision. It is 0 while this member has no state.
+    pub(crate) fn next_height(&self) -> u64 {
         self.state.as_ref().map_or(0, |state| state.now.height + 1)
     }
 
-    /// All seats but this member's.
-    pub(crate) fn others(&self) -> Vec<NodeId> {
+    /// All members that have a seat, except this one.
+    pub(crate) fn other_seats(&self) -> Vec<NodeId> {
         let mut seats = self.seats();
         seats.retain(|id| *id != self.me);
         seats
     }
 
-    pub(crate) fn handle(&mut self, now: Instant, from: NodeId, message: Message) {
+    /// Handles one message. A proposal, vote or decision for a later height is kept until this member gets there.
+    pub(crate) fn handle_message(&mut self, now: Instant, from: NodeId, message: Message) {
         #[cfg(test)]
         crate::voter::liars::overhear(self, &message);
-        let Some(height) = message.height() else { return self.handle_other(now, from, message) };
-        let next = self.next();
+        let Some(height) = message.height() else { return self.handle_auxiliary_message(now, from, message) };
+        let next_height = self.next_height();
         if matches!(message, Message::Vote(_)) {
-            self.voter.count_vote(from, next.wrapping_sub(height));
+            self.voter.count_vote(from, next_height.wrapping_sub(height));
         }
-        if height > next {
+        if height > next_height {
             return self.keep_early(now, from, height, message);
         }
+
         match message {
             Message::Decided(_, decision)
-                if height == next && decision.is_proven(height, &self.seats(), &self.signing()) =>
+                if height == next_height && decision.is_proven(height, &self.seats(), &self.signing()) =>
             {
                 self.decide(now, &decision);
             }
-            Message::Propose(proposal, votes) if height == next => self.hear_proposal(now, proposal, votes),
-            Message::Vote(vote) if height == next => self.hear_vote(now, vote),
+            Message::Propose(proposal, votes) if height == next_height => self.on_proposal(now, proposal, votes),
+            Message::Vote(vote) if height == next_height => self.on_vote(now, vote),
             Message::Vote(_) => self.help_late_voter(now, from, height),
             _ => {}
         }
     }
 
-    fn handle_other(&mut self, now: Instant, from: NodeId, message: Message) {
+    /// Handles the messages outside the consensus rounds: submitted commands, catching up, and reads.
+    fn handle_auxiliary_message(&mut self, now: Instant, from: NodeId, message: Message) {
         match message {
             Message::Ask(commands) if commands.from == from && commands.are_within_limit() => {
-                self.take_commands(commands);
+                self.add_to_pool(commands);
             }
             Message::Need(height) => self.needed(now, from, height),
             Message::At(height) => self.at(now, from, height),
@@ -65,12 +71,13 @@ impl<M: Machine> Committee<M> {
         }
     }
 
-    /// Handles messages whose height has come, and begins a decision if there is a reason.
+    /// Handles buffered messages whose height is reached, starts new heights while there is work, and fetches missed
+    /// decisions.
     #[inline(never)]
-    pub(crate) fn settle(&mut self, now: Instant) {
+    pub(crate) fn advance_consensus(&mut self, now: Instant) {
         loop {
-            if let Some((from, message)) = self.learner.take_due(self.next()) {
-                self.handle(now, from, message);
+            if let Some((from, message)) = self.learner.take_due(self.next_height()) {
+                self.handle_message(now, from, message);
             } else if !self.start_if_due(now) {
                 break;
             }
@@ -78,10 +85,10 @@ impl<M: Machine> Committee<M> {
         self.catch_up(now);
     }
 
-    /// Applies the next decision.
+    /// Applies the decision of the next height, logs it, reports its results, and prepares the height after it.
     pub(crate) fn decide(&mut self, now: Instant, decision: &Decision) {
         let Some(batch) = Batch::decode(&decision.value) else { return };
-        self.count(now, decision);
+        self.record_stats(now, decision);
         let Some(state) = &mut self.state else { return };
         let mut events = Vec::new();
         let applied = state.apply(&batch, &mut events);
@@ -90,28 +97,28 @@ impl<M: Machine> Committee<M> {
 
         self.clock.advance(now, decision.value.id, moment.clock);
         self.learner.note_progress();
-        self.voter.end_height();
+        self.voter.discard_replay_inputs();
         self.voter.drop_decided(now, &batch, &applied);
         self.versions.decided(now, decision);
-        self.log(decision);
-        self.remember(decision.clone());
+        self.log_decision(decision);
+        self.keep_for_catch_up(decision.clone());
 
         self.answer_commands(now, applied);
         if !events.is_empty() {
-            self.journal.hold(Item::News(News::Events(moment, events)));
+            self.journal.hold(HeldOutput::News(News::Events(moment, events)));
         }
         self.tell_followers(decision);
         if has_new_seats {
             self.discovery.announce();
-            self.tell_change(decision);
-            if self.has_vote() && self.place().is_none() {
-                // A former seat gets decisions only if it asks.
+            self.send_seat_change(decision);
+            if self.has_vote() && self.own_place().is_none() {
+                // This member has just lost its seat. From now on it gets decisions only by polling for them.
                 self.heartbeat.schedule(now);
             }
         }
 
         self.begin_height();
         self.claim_seat(now);
-        self.ask_for_collected(now);
+        self.schedule_unsent_commands(now);
     }
 }

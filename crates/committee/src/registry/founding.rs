@@ -1,0 +1,126 @@
+//! The client's calls that choose the members of the committee, the group that votes.
+//!
+//! To *found* a committee is to create the cluster's first one. A key in the gossiped key-value store then announces
+//! it.
+
+use std::time::Duration;
+
+use gossip_core::kv::{Quorum, Scope};
+use gossip_core::{Instant, Node, NodeId, Peer};
+
+use super::{Client, ClientNews};
+use crate::discovery::notice::KEY;
+use crate::refused::Refused;
+use crate::requests::pending::{MAX_PENDING_COMMANDS, Ticket};
+use crate::signing::Faults;
+use crate::state::Answer;
+
+/// Maximum time for which the call that founds a committee waits for all live members to learn of it.
+const FOUNDING_ACK_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Client {
+    /// Changes the members of the committee, or founds it. An existing committee keeps the faults that it tolerates.
+    ///
+    /// A founding waits for the consent of all named members. It succeeds if the same committee is founded elsewhere,
+    /// and ends with [`Refused::Exists`] if another one is. The answer waits up to two seconds until all live members
+    /// know the committee, so that they can use it at once.
+    ///
+    /// # Errors
+    /// [`Refused::Members`], [`Refused::NoKey`], [`Refused::Busy`].
+    pub fn set_members<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        members: &[NodeId],
+        faults: Faults,
+    ) -> Result<Ticket, Refused> {
+        self.committee.refresh_discovery(node, now);
+        if self.committee.validator_config().is_some() {
+            return self.change_members(node, now, members);
+        }
+        self.found(node, now, members, faults)
+    }
+
+    /// As [`Self::set_members`], but it never founds a committee.
+    ///
+    /// # Errors
+    /// As [`Committee::set_members`].
+    pub fn change_members<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        members: &[NodeId],
+    ) -> Result<Ticket, Refused> {
+        let committee_ticket = self.committee.set_members(node, now, members)?;
+        Ok(self.track_call(node, now, committee_ticket))
+    }
+
+    /// As [`Self::set_members`], but it never changes a committee.
+    ///
+    /// # Errors
+    /// [`Refused::Members`], [`Refused::NoKey`].
+    pub fn found<P: Peer>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        members: &[NodeId],
+        faults: Faults,
+    ) -> Result<Ticket, Refused> {
+        self.committee.convene(node, now, members, faults)?;
+        if self.foundings.len() >= MAX_PENDING_COMMANDS
+            && let Some((oldest_ticket, ..)) = self.foundings.pop_front()
+        {
+            self.news.push_back(ClientNews::Refused { ticket: oldest_ticket, why: Refused::Busy });
+        }
+
+        let ticket = self.next_ticket();
+        self.foundings.push_back((ticket, members.to_vec(), faults));
+        self.advance(node, now);
+        Ok(ticket)
+    }
+
+    /// Completes the calls that wait for a committee to be founded, once one exists and the live members know of it.
+    pub(super) fn answer_foundings<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
+        // The founder reports success only once the start of its log is on disk.
+        let is_founded = !self.foundings.is_empty()
+            && self.committee.journal.is_first_record_synced()
+            && self.committee.validator_config().is_some();
+        if !is_founded && self.spreading.is_none() {
+            return;
+        }
+        if self.awaits_founding_acks(node, now) {
+            return;
+        }
+
+        let Some((actual_members, actual_faults)) = self.committee.validator_config() else { return };
+        self.news.extend(self.foundings.drain(..).map(|(ticket, members, faults)| {
+            let has_same_members =
+                members.len() == actual_members.len() && members.iter().all(|id| actual_members.contains(id));
+            if has_same_members && (faults == actual_faults || faults == Faults::Crashes) {
+                ClientNews::Answer { ticket, answer: Some(Answer::Roster) }
+            } else {
+                ClientNews::Refused { ticket, why: Refused::Exists }
+            }
+        }));
+    }
+
+    /// Whether some live member has yet to acknowledge the key that announces the committee in the key-value store.
+    ///
+    /// The first call requests the acks. The wait ends after [`FOUNDING_ACK_TIMEOUT`] at the latest.
+    fn awaits_founding_acks<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
+        if self.spreading.is_none()
+            && node.members().live() > 1
+            && let Some(version) = node.kv().get(Scope::Shared, KEY).map(|entry| entry.version)
+            && node.kv_mut(now).await_acks(version, Quorum::All).is_ok()
+        {
+            self.spreading = Some((version, now + FOUNDING_ACK_TIMEOUT));
+        }
+
+        let Some((version, deadline)) = self.spreading else { return false };
+        if deadline <= now || node.kv().acks(version).is_none_or(|acks| acks.is_enough()) {
+            self.spreading = None;
+            node.kv_mut(now).forget_acks(version);
+        }
+        self.spreading.is_some()
+    }
+}
