@@ -53,7 +53,7 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Packets written by `poll_transmit`.
+    /// Packets sent, as datagrams or over the stream lane.
     packets_sent: "packets_sent_total",
     /// Bytes of all packets sent.
     bytes_sent: "sent_bytes_total",
@@ -61,7 +61,7 @@ counters! {
     frames_sent: "frames_sent_total",
     /// Number of times that less urgent packets had to wait, for `max_bytes_per_second` or because the uplink was full.
     pauses: "sending_paused_total",
-    /// Packets handed to `handle_packet`, dropped ones included.
+    /// Packets received, dropped ones included.
     packets_received: "packets_received_total",
     /// Bytes of all packets received.
     bytes_received: "received_bytes_total",
