@@ -27,6 +27,9 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=5, help="default: 5")
     parser.add_argument("--seconds", type=float, default=1, help="the length of a burst; default: 1")
     parser.add_argument("--json", action="store_true", help="print JSON with all rounds instead of a table")
+    parser.add_argument(
+        "--chart", type=argparse.FileType("w", encoding="utf-8"), metavar="FILE", help="also draw the ratios, as SVG"
+    )
     options = parser.parse_args()
     if options.rounds < 1 or options.seconds < 0.05:
         parser.error("--rounds must be at least 1, and --seconds at least 0.05")
@@ -84,6 +87,8 @@ def main() -> int:
     except KeyboardInterrupt:
         report.failures.append("the run was interrupted")
     print(report.as_json() if options.json else report.as_markdown())
+    if options.chart:
+        options.chart.write(report.as_chart())
     return 1 if report.failures else 0
 
 

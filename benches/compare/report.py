@@ -4,6 +4,7 @@ import json
 import statistics
 from dataclasses import asdict, dataclass, field
 
+from . import chart
 from .trial import Figure, Row
 
 
@@ -57,6 +58,16 @@ class Report:
             for row, sides in self.rows.items()
         ]
         return json.dumps({"rows": rows, "methods": self.methods, "failures": self.failures}, ensure_ascii=False)
+
+    def as_chart(self) -> str:
+        """Draws the rows that compare times. In the other rows, a lower figure is not always the better one."""
+        bars = []
+        for row, sides in self.rows.items():
+            ratios = self._ratios(row)
+            if ratios and row.unit in ("µs", "ms"):
+                label = f"{row.name} ({list(sides)[1]})"
+                bars.append(chart.Bar(label, statistics.median(ratios), min(ratios), max(ratios)))
+        return chart.draw(bars)
 
     def as_markdown(self) -> str:
         table = [["work", "beside", "ours", "theirs", "ratio", "range of the ratio", "operations a second"]]
