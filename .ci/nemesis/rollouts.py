@@ -58,7 +58,7 @@ class Rollouts:
         self.report.note(f"locks lost at running members: {self.report.violations['lock-lost']}")
         lost = self.report.counts["tasks.lost"]
         self.report.note(f"`once` tasks that ended as lost: {lost}")
-        # docs/containers.md allows that beside members up to 0.1.2.
+        # docs/compatibility.md allows that beside members up to 0.1.2.
         if lost and not self.options.upgrade:
             self.report.violation("tasks", f"{lost} tasks ended as lost")
         for step, times in self.times.items():

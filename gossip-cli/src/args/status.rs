@@ -11,7 +11,8 @@ Examples:
   gossip status --ready                    wait until the agent has started and joined
 
 It shows the members by status, who lacks writes, the traffic, and each problem with the next
-step. The exit code is 1 if this agent cannot do its work: it hears no other member, or cannot store writes.
+step. The exit code is 1 if this agent cannot do its work: it hears no other member, has never found
+its cluster, cannot store writes, or has another history than the committee.
 Other problems are warnings, which do not change the exit code.";
 const AGGREGATE_EXAMPLES: &str = "\
 Examples:
