@@ -15,10 +15,10 @@ pub(crate) enum Intent {
         number: u32,
         promise: u16,
     },
-    /// `place` adds this node's network coordinate.
     Ack {
         number: u32,
-        place: bool,
+        /// Whether this node's network coordinate follows the ack.
+        with_coordinate: bool,
     },
     /// A ping of full datagram length.
     PathProbe(u32),
@@ -26,10 +26,10 @@ pub(crate) enum Intent {
     AskNamesake(u32),
     /// The record of this node, which leaves, and a ping.
     Goodbye(u32),
-    /// A sealed ping for whichever generation of a silent member is at its address. After a restart the member cannot
-    /// open the other pings. A node without a keyring does not send it.
+    /// An encrypted ping that any generation (run) of a silent member can decrypt. After a restart the member cannot
+    /// decrypt the other pings. A node without a keyring does not send it.
     #[cfg(feature = "sealed")]
-    PingAnyLife(u32),
+    PingAnyGeneration(u32),
     PingRequest(PingRequest),
     PingReply(PingReply),
     Suspicion(Suspicion),
@@ -69,7 +69,7 @@ impl Urgency for Intent {
             | Self::PathProbe(_)
             | Self::WhoAreYou => 0,
             #[cfg(feature = "sealed")]
-            Self::PingAnyLife(_) => 1,
+            Self::PingAnyGeneration(_) => 1,
             Self::Gossip
             | Self::Notices(_)
             | Self::RecordRequest(_)

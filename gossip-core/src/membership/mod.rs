@@ -1,8 +1,12 @@
-//! Membership and failure detection: SWIM's probes (Das, Gupta, Motivala, DSN 2002), verdicts by quorum, and digests of
-//! the member table that repair what gossip missed.
+//! Membership and failure detection. Members probe each other as in SWIM (Das, Gupta, Motivala, DSN 2002). A quorum
+//! declares a silent member down. Changes spread as *updates*, which are piggybacked on other packets. Digests of the
+//! member table repair what that gossip has missed.
 //!
-//! This folder alone changes the member table. It also keeps the schedule of pings, the pings that others promised, the
-//! open checks, and the queue of updates to spread.
+//! Only this module changes the member table. It does not write packets at once. It queues *intents*, which say what
+//! to send to whom, and writes their bytes when the driver polls.
+//!
+//! A *record* states a member's address, status and *generation*, which numbers its runs. A *profile* holds its
+//! metadata, its zone, and *hints* for the transport, such as further addresses.
 
 mod answer;
 mod detection;
@@ -62,39 +66,56 @@ pub(crate) const MAX_HINTS: usize = 256;
 /// State of the membership protocol. The other protocols read the member table that it maintains.
 #[derive(Debug)]
 pub(crate) struct Membership<P> {
+    /// The packets that wait to be sent.
     intents: Intents<P, Intent>,
+    /// The members whose changed records have yet to be gossiped.
     updates: UpdateQueue,
+    /// Changes that are announced by short notices. A receiver requests the records that it lacks.
     lazy: Lazy,
+    /// Which member to ping in each probe interval.
     schedule: Schedule,
+    /// The times by which other members have promised to ping this node.
     promises: Promises,
+    /// This node's probes that wait for an ack.
     checks: Checks,
+    /// The probes that this node makes on behalf of other members.
     indirect: IndirectProbes<P>,
     coordinates: Coordinates,
-    /// Number of checks abandoned because too few helpers replied. A fresh answer resets it.
-    unheard_rounds: u8,
+    /// Number of probes given up because too few members replied to ping requests. A timely ack resets it. While it
+    /// is above 0, this node may be cut off.
+    abandoned_checks: u8,
+    /// Counts recent reports of failures that proved false.
     wariness: Wariness,
-    /// End of the grace period after this node slept. Suspicions that are read before then may be old.
-    waking_until: Instant,
+    /// End of the grace period after this process was stalled. Suspicions that are read before then may be old.
+    stall_grace_until: Instant,
     /// When a section last arrived from the address of a known member.
-    heard: Instant,
-    /// When live members were entered as down, within the last minute.
-    falls: VecDeque<Instant>,
+    last_heard_at: Instant,
+    /// The times at which live members were marked down, within the last minute.
+    recent_failures: VecDeque<Instant>,
     partition: Partition,
+    /// Detects two running nodes that use the same id.
     namesakes: Namesakes<P>,
     joining: Joining<P>,
+    /// Former members that are missing from the table, and are contacted now and then.
     absent: Absent<P>,
     cluster: Cluster,
+    /// Makes and verifies the cookies by which a joiner proves its address.
     cookies: Cookies,
+    /// Tests whether a path carries datagrams of full size.
     size_prober: Prober<P>,
+    /// Anti-entropy for the member table.
     repair: Repair<P>,
     profiles: Profiles,
     signing: Signing,
     /// Members that are down or have left, with the time at which each is forgotten.
     tombstones: VecDeque<(Instant, Tombstone)>,
     tombstones_peak: usize,
+    /// Whether this node is running, is leaving, or has left.
     phase: Phase,
+    /// When the next round of gossip is due. `None` while there is nothing to spread.
     gossip_at: Option<Instant>,
-    gossiped: Instant,
+    last_gossip_at: Instant,
+    /// When to contact a member that is down, in case a partition has healed.
     reconnect_at: Instant,
 }
 
@@ -109,11 +130,11 @@ impl<P: Peer> Membership<P> {
             checks: Checks::default(),
             indirect: IndirectProbes::new(),
             coordinates: Coordinates::new(),
-            unheard_rounds: 0,
+            abandoned_checks: 0,
             wariness: Wariness::default(),
-            waking_until: now,
-            heard: now,
-            falls: VecDeque::new(),
+            stall_grace_until: now,
+            last_heard_at: now,
+            recent_failures: VecDeque::new(),
             partition: Partition::default(),
             namesakes: Namesakes::new(),
             joining: Joining::new(),
@@ -128,7 +149,7 @@ impl<P: Peer> Membership<P> {
             tombstones_peak: 0,
             phase: Phase::Running,
             gossip_at: None,
-            gossiped: Instant::ZERO,
+            last_gossip_at: Instant::ZERO,
             reconnect_at: now + config.reconnect_interval,
         }
     }
@@ -191,21 +212,21 @@ impl<P: Peer> Membership<P> {
         Ok(())
     }
 
-    /// Whether all sections of this sender are processed: it is at a known member's address, its identity is in the
-    /// table, or this node asked it to be let in. Unknown senders may only ask and answer. Otherwise one forged packet
-    /// could move a member to any address, and all members would send there.
+    /// Whether all sections from this sender are processed. That holds if it sends from a member's address, its
+    /// identity is in the table, or this node is joining through it. Others are limited to requests and responses.
+    /// Otherwise one forged packet could move a member to any address, and all members would send there.
     pub(crate) fn listens_to(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
         source.is_known()
             || source.row.is_some_and(|row| table.row(row).member == source.sender)
             || self.joining.is_contact(source.addr)
     }
 
-    /// Whether all sections of a sealed packet are processed that is not from a known member at its address.
+    /// Whether a packet is authenticated well enough to process all its sections, although its sender is not known.
     #[cfg(feature = "sealed")]
     pub(crate) fn hears_sealed(&self, source: &Source<'_, P>, proof: Proof) -> bool {
         match proof {
             Proof::Unsealed => true,
-            // The packet may be an old one of a member that this node has forgotten.
+            // A packet from outside the table may be a replay from a member that this node has forgotten.
             Proof::Fresh => source.row.is_some() || self.joining.is_asked(source.addr),
             Proof::Question => false,
             #[cfg(feature = "identities")]
@@ -232,7 +253,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Publishes this node's generation if another protocol has changed it.
-    fn follow_generation(&mut self, cx: &mut Cx<'_, P>) {
+    fn publish_changed_generation(&mut self, cx: &mut Cx<'_, P>) {
         if cx.table.row(ME).member != *cx.me {
             self.restate(cx, |_| ());
         }
@@ -245,13 +266,13 @@ impl<P: Peer> Protocol<P> for Membership<P> {
 
     fn handle(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         if from.is_known() {
-            self.heard = cx.now;
+            self.last_heard_at = cx.now;
         }
         if matches!(section, Section::Ack(_) | Section::Welcome(_) | Section::TablePage(_)) {
-            self.hear_answer(cx, from);
+            self.record_response(cx, from);
         }
         match section {
-            Section::Ping(probe) => self.handle_ping(cx, from, probe),
+            Section::Ping(ping) => self.handle_ping(cx, from, ping),
             Section::Ack(probe) => self.handle_ack(cx, from, probe),
             Section::PingRequest(request) => self.handle_ping_request(cx, from, request),
             Section::PingReply(reply) => self.handle_ping_reply(cx, from, reply),
@@ -280,13 +301,13 @@ impl<P: Peer> Protocol<P> for Membership<P> {
     }
 
     fn handle_timeout(&mut self, cx: &mut Cx<'_, P>) {
-        // This runs first, so that a goodbye that is due is sent now.
+        // This runs first, so that a leave announcement that is due is sent now.
         self.go_on_leaving(cx);
         self.handle_timers(cx);
     }
 
     fn settle(&mut self, cx: &mut Cx<'_, P>, from: Option<&Source<'_, P>>) {
-        self.follow_generation(cx);
+        self.publish_changed_generation(cx);
         if from.is_some() && !matches!(self.phase, Phase::Running) {
             self.go_on_leaving(cx);
         }
@@ -313,18 +334,27 @@ impl<P: Peer> Protocol<P> for Membership<P> {
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise })
             }
             #[cfg(feature = "sealed")]
-            Intent::PingAnyLife(number) => Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 }),
+            Intent::PingAnyGeneration(number) => {
+                Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 })
+            }
             Intent::PathProbe(number) => {
                 let ping = Ping { probe: Probe { number, fingerprint }, promise: 0 };
                 _ = packet.section(tag::PING, |w| ping.write(w));
                 return Self::write_padding(packet);
             }
             Intent::AskNamesake(number) | Intent::Goodbye(number) => {
-                // This node's record is the goodbye. It makes the question to a namesake longer than its answer.
+                // The record announces that this node leaves. In a ping to a node that may use the same id, it makes
+                // the request longer than the response, as the limit on amplification requires.
                 self.write_records(cx, &[ME], packet);
                 Section::Ping(Ping { probe: Probe { number, fingerprint }, promise: 0 })
             }
-            Intent::Ack { number, place } => return self.write_ack(Probe { number, fingerprint }, place, packet),
+            Intent::Ack { number, with_coordinate } => {
+                let written = packet.short_section(tag::ACK, Probe { number, fingerprint }.to_bytes());
+                if written.is_ok() && with_coordinate {
+                    self.write_coordinate(packet);
+                }
+                return;
+            }
             Intent::PingRequest(request) => Section::PingRequest(request),
             Intent::PingReply(reply) => Section::PingReply(reply),
             Intent::Suspicion(suspicion) => Section::Suspicion(suspicion),
@@ -371,7 +401,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
     }
 
     fn has_gossip(&self) -> bool {
-        // Notices go only into packets that are sent for gossip, which set `lazy.due`.
+        // Short notices of changes are not piggybacked. They go only into gossip packets, which set `lazy.due`.
         self.updates.len() > 0 || self.lazy.due
     }
 }

@@ -42,12 +42,12 @@ impl<P: Peer> Membership<P> {
 
     pub(super) fn handle_timers(&mut self, cx: &mut Cx<'_, P>) {
         if self.is_running() {
-            if let Some((index, promise)) = self.schedule.due(cx.now, &cx.config.membership, cx.table, cx.rng) {
-                self.ask(cx, index, promise);
+            if let Some(ping) = self.schedule.poll_ping(cx.now, &cx.config.membership, cx.table, cx.rng) {
+                self.probe(cx, ping.target, ping.promise);
             }
             self.check_promises(cx);
             self.run_checks(cx);
-            self.handle_indirect(cx);
+            self.handle_indirect_timeouts(cx);
             self.reconnect(cx);
             self.ask_contacts(cx);
             self.probe_path(cx);
@@ -104,7 +104,7 @@ impl<P: Peer> Membership<P> {
 
     fn gossip(&mut self, cx: &mut Cx<'_, P>) {
         self.gossip_at = None;
-        self.gossiped = cx.now;
+        self.last_gossip_at = cx.now;
         let (mut profiles, mut contact) = (false, self.profiles.begin_round(cx.table));
         for _ in 0..self.profiles.requests() {
             let Some((peer, members)) = self.profiles.request(cx.table, cx.rng, contact.take()) else { break };

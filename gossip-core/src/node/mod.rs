@@ -302,7 +302,7 @@ impl<P: Peer> Node<P> {
         let cx = &mut self.shared.cx(now);
         let patience = cx.config.membership.probe_timeout;
         if due.is_some_and(|due| cx.now > due + patience) {
-            self.membership.put_off(cx, cx.now + patience);
+            self.membership.postpone_checks(cx, cx.now + patience);
             cx.table.signals.raise(Signal::Slept(due.unwrap_or(cx.now)));
         }
         self.membership.handle_timeout(cx);
@@ -388,7 +388,7 @@ impl<P: Peer> Node<P> {
 
     /// Hints that the transport cannot reach an address at the moment.
     pub fn handle_unreachable(&mut self, now: Instant, peer: &P) {
-        self.membership.unreachable(&self.shared.cx(now), peer);
+        self.membership.handle_unreachable(&self.shared.cx(now), peer);
     }
 
     /// Reports that a datagram of this length was too long for the path to an address. The node sends shorter ones

@@ -1,11 +1,15 @@
-//! Incoming packets: who sent them, what they are worth, and which protocol gets each section.
+//! Handles incoming packets: decodes each, identifies its sender, decides how far to trust it, and passes each of its
+//! *sections* to the protocol that the section belongs to.
+//!
+//! A header names the sender by its full identity, or by a 4-byte *short name* that the member table resolves. A
+//! *sealed* packet is encrypted and authenticated. Its `Proof` says what that shows about its sender and its freshness.
+//! A *lane* is a kind of transport: datagrams, or a stream such as TCP, whose packets are called *frames*.
 
 use super::Node;
-use super::relayed::{Origin, Received, Rest};
+use super::relayed::{Disposition, Origin, Received, RelayedBy};
 use crate::error::PacketError;
 use crate::identity::{Identity, NodeId};
 use crate::lane::Lane;
-use crate::membership::MemberIndex;
 use crate::peer::Peer;
 use crate::protocol::{Protocol, Source};
 #[cfg(feature = "sealed")]
@@ -14,17 +18,19 @@ use crate::time::Instant;
 use crate::wire::relay::Carried;
 use crate::wire::{Packet, Section, Sender, membership, section_sizes, tag};
 
-/// The worth of a packet, for each of its sections.
+/// How far a packet is trusted. This decides which of its sections are processed.
 #[derive(Clone, Copy)]
-struct Worth {
+struct Trust {
+    /// What the packet's encryption proves about its sender and its freshness.
     #[cfg(feature = "sealed")]
     proof: Proof,
-    /// Whether it came from the address of a member.
+    /// Whether it came from the address of a member and, if it is encrypted, is no replay.
     #[cfg(feature = "kv")]
-    known: bool,
-    /// Whether all protocols listen to its sender.
-    heard: bool,
-    /// Whether its sender has yet to show a key pair. Only membership listens to it then, which checks signatures.
+    is_from_member: bool,
+    /// Whether all protocols accept its sections. If not, only membership reads it, for pings, joins and the like.
+    is_accepted: bool,
+    /// Whether a key pair is required, and the sender has not shown one yet. Only membership handles the packet then,
+    /// because it verifies signatures.
     #[cfg(feature = "identities")]
     is_unsigned: bool,
 }
@@ -41,20 +47,21 @@ impl<P: Peer> Node<P> {
         stats.frames_received += u64::from(lane == Lane::Stream);
         stats.packets_received += 1;
         stats.bytes_received += packet.len() as u64;
-        let handled = self.handle_sections(now, lane, from, packet, None);
-        self.count_dropped(handled);
+
+        let result = self.process_packet(now, lane, from, packet, None);
+        self.count_dropped(result);
         if let (Some(_), Some(hooks)) = (self.relay.delivery, self.relay_hooks) {
-            // The relay is not to blame for the packet that it carries.
+            // The packet carried a relayed one. An error in that is counted, but not returned: the outer one was valid.
             let carried = (hooks.deliver)(self, now);
             self.count_dropped(carried);
         }
-        handled
+        result
     }
 
     #[inline]
-    fn count_dropped(&mut self, handled: Result<(), PacketError>) {
+    fn count_dropped(&mut self, result: Result<(), PacketError>) {
         let stats = &mut self.shared.stats;
-        match handled {
+        match result {
             Ok(()) => (),
             Err(PacketError::Checksum) => stats.dropped_checksum += 1,
             Err(PacketError::Version(_) | PacketError::Sealed) => stats.dropped_version += 1,
@@ -68,11 +75,12 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// The sender that a packet claims, as [`Node::handle_packet`] would read it. Only the header is read. A transport
-    /// that authenticates its peers can compare the two before it hands in the packet. `None` means that the short name
-    /// is not known here or that the bytes are no packet; such packets are dropped anyway.
+    /// Returns the sender that a packet claims, as [`Node::handle_packet`] would read it. A transport that
+    /// authenticates its peers can compare the two before it hands in the packet. `None` means that the sender's short
+    /// name is not known here, or that the bytes are no packet. Such packets are dropped anyway.
     ///
-    /// For a packet that relays another one, it is the sender of that one. So such a transport takes no relayed packets.
+    /// For a packet that carries a relayed one, this is the sender of the inner packet. So a transport that compares
+    /// senders accepts no relayed packets.
     pub fn sender_of(&self, from: &P, packet: &[u8]) -> Option<NodeId> {
         if section_sizes(packet).any(|(tag, _)| tag == tag::RELAYED) {
             let carried = Carried::read(Packet::decode::<P>(&self.shared.hashes, packet).ok()?.find(tag::RELAYED)?)?;
@@ -87,14 +95,14 @@ impl<P: Peer> Node<P> {
         }
     }
 
-    /// `relayed` has the sender as its relay names it, and that relay.
-    pub(super) fn handle_sections(
+    /// Decodes a packet, identifies its sender, and dispatches its sections. `relayed` is set if a relay delivered it.
+    pub(super) fn process_packet(
         &mut self,
         now: Instant,
         lane: Lane,
         from: &P,
         bytes: &mut [u8],
-        relayed: Option<(MemberIndex, MemberIndex)>,
+        relayed: Option<RelayedBy>,
     ) -> Result<(), PacketError> {
         if self.membership.has_left() {
             return Err(PacketError::NotRunning);
@@ -104,6 +112,7 @@ impl<P: Peer> Node<P> {
         let (packet, proof) = self.open(now, lane, from, bytes)?;
         #[cfg(not(feature = "sealed"))]
         let packet = Packet::decode::<P>(&self.shared.hashes, bytes)?;
+
         let cx = &mut self.shared.cx(now);
         let (sender, row) = match packet.sender() {
             Sender::Full(sender) => (Some(sender), cx.table.find(sender.id)),
@@ -114,51 +123,65 @@ impl<P: Peer> Node<P> {
         };
         #[cfg(feature = "identities")]
         let proof = self.membership.judge(cx, &packet, sender, row, proof)?;
-        let mut is_home = row.is_some_and(|row| cx.table.row(row).addr == *from);
-        let (mut from, home) = (from, &mut None);
-        let may_be_detoured = !is_home || self.relay.is_active() || packet.is_detoured() || lane == Lane::Stream;
+
+        // The relay layer sees each packet that may not have come directly. It may consume the packet, or replace the
+        // source address with the one that the member advertises.
+        let mut is_from_advertised_addr = row.is_some_and(|row| cx.table.row(row).addr == *from);
+        let mut from = from;
+        let advertised_addr;
+        let may_be_detoured =
+            !is_from_advertised_addr || self.relay.is_active() || packet.is_detoured() || lane == Lane::Stream;
         if let Some(hooks) = self.relay_hooks.filter(|_| may_be_detoured) {
             let row = row.filter(|row| Some(cx.table.row(*row).member) == sender);
-            if relayed.is_some_and(|(named, _)| row != Some(named)) {
+            if relayed.is_some_and(|relayed| row != Some(relayed.sender)) {
                 return Err(PacketError::UnknownSender);
             }
             #[cfg(feature = "sealed")]
             let origin = Origin::from(proof);
             #[cfg(not(feature = "sealed"))]
             let origin = Origin::Claimed;
-            let relay = relayed.map(|(_, relay)| relay);
+            let relay = relayed.map(|relayed| relayed.relay);
             match (hooks.receive)(self, now, &Received { packet: &packet, len, from, lane, relay, row, origin }) {
-                Rest::Nothing => return Ok(()),
-                Rest::AsItCame => (),
-                Rest::From(addr) => (from, is_home) = (home.insert(addr), true),
+                Disposition::Consumed => return Ok(()),
+                Disposition::Unchanged => (),
+                Disposition::From(addr) => {
+                    advertised_addr = addr;
+                    from = &advertised_addr;
+                    is_from_advertised_addr = true;
+                }
             }
         }
+
         let cx = &mut self.shared.cx(now);
-        let known = is_home || cx.table.find_addr(from).is_some();
+        let is_from_member = is_from_advertised_addr || cx.table.find_addr(from).is_some();
         #[cfg(feature = "sealed")]
-        let known = known && (proof == Proof::Unsealed || proof.is_fresh() && row.is_some());
-        if let Some(row) = row.filter(|_| known) {
+        let is_from_member = is_from_member && (proof == Proof::Unsealed || proof.is_fresh() && row.is_some());
+        if let Some(row) = row.filter(|_| is_from_member) {
             self.membership.hears_frames(cx, row, from, packet.takes_frames());
         }
-        let max_answer = (!known).then_some(len as u32);
+
+        // A response to an unknown address may be no longer than the request, which prevents amplification attacks.
+        let max_answer = (!is_from_member).then_some(len as u32);
         let source = Source { addr: from, sender: sender.unwrap_or(*cx.me), row, max_answer, lane };
         if source.sender == *cx.me {
             return self.handle_unknown_or_own(now, &source, sender, &packet);
         }
-        let heard = self.membership.listens_to(cx.table, &source);
+
+        let is_accepted = self.membership.listens_to(cx.table, &source);
         #[cfg(feature = "sealed")]
-        let heard = heard && (known || self.membership.hears_sealed(&source, proof));
-        let worth = Worth {
+        let is_accepted = is_accepted && (is_from_member || self.membership.hears_sealed(&source, proof));
+        let trust = Trust {
             #[cfg(feature = "sealed")]
             proof,
             #[cfg(feature = "kv")]
-            known,
-            heard,
+            is_from_member,
+            is_accepted,
             #[cfg(feature = "identities")]
             is_unsigned: row.is_none() && self.membership.takes_unsigned() == Some(false),
         };
+
         for section in packet.sections::<P>(source.sender.id) {
-            self.handle_section(now, &source, worth, section);
+            self.handle_section(now, &source, trust, section);
         }
         #[cfg(feature = "sealed")]
         if let Some(seal) = &mut self.seal {
@@ -168,7 +191,8 @@ impl<P: Peer> Node<P> {
         Ok(())
     }
 
-    /// Handles a packet with an unknown short name, or with this node's own name.
+    /// Handles a packet whose sender cannot be resolved (`sender` is `None`), or that claims this node's own identity.
+    /// The first is asked for its full identity. The second is a looped packet, or comes from a node with the same id.
     #[cold]
     fn handle_unknown_or_own(
         &mut self,
@@ -186,17 +210,19 @@ impl<P: Peer> Node<P> {
                 Err(PacketError::OwnPacket)
             };
         }
-        // A sealed WHO_ARE_YOU has a short name. Two unknown senders would ask each other without end.
+        // Never respond to WHO_ARE_YOU with another one. An encrypted one has only a short name, so two nodes that do
+        // not know each other would ask each other without end.
         if !sections.any(|section| matches!(section, Section::Membership(membership::Section::WhoAreYou))) {
             self.membership.ask_who(cx, source);
         }
         Err(PacketError::UnknownSender)
     }
 
-    /// Passes a section to its protocol, if the packet is worth enough for it.
-    fn handle_section(&mut self, now: Instant, source: &Source<'_, P>, worth: Worth, section: Section<'_, P>) {
+    /// Passes a section to its protocol, if the packet is trusted enough for that kind of section.
+    fn handle_section(&mut self, now: Instant, source: &Source<'_, P>, trust: Trust, section: Section<'_, P>) {
         #[cfg(any(feature = "broadcast", feature = "kv"))]
-        if self.hand_over.is_some() && worth.heard {
+        if self.hand_over.is_some() && trust.is_accepted {
+            // This node is leaving, and waits for others to confirm that they have its writes and messages.
             self.hear_heir(now, source, &section);
         }
         let cx = &mut self.shared.cx(now);
@@ -204,27 +230,29 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "sealed")]
             Section::Unknown(tag @ (tag::KEY | tag::SEEN | tag::PAIR), body) => {
                 if let Some(seal) = &mut self.seal {
-                    seal.handle(cx.table, source, worth.proof, tag, body);
+                    seal.handle(cx.table, source, trust.proof, tag, body);
                 }
             }
             #[cfg(feature = "identities")]
-            Section::Membership(section) if worth.proof == Proof::Shared => {
+            Section::Membership(section) if trust.proof == Proof::Shared => {
+                // Any member could have made this packet, so little but its signed content is trusted.
                 self.membership.handle_unproved(cx, source, section);
             }
             #[cfg(feature = "sealed")]
-            Section::Membership(section) if worth.proof == Proof::Question => {
+            Section::Membership(section) if trust.proof == Proof::Question => {
+                // The packet may be a replay.
                 self.membership.handle_question(cx, source, section);
             }
-            Section::Membership(section) if worth.heard || section.is_conversation() => {
+            Section::Membership(section) if trust.is_accepted || section.is_conversation() => {
                 self.membership.handle(cx, source, section);
             }
             // These are also read from unknown senders, which may ask to join.
             Section::Unknown(tag @ (tag::CLUSTER | tag::SEEN_AT), body) => {
                 self.membership.handle_cluster(cx, source, tag, body);
             }
-            _ if !worth.heard => cx.stats.ignored_sections += 1,
+            _ if !trust.is_accepted => cx.stats.ignored_sections += 1,
             #[cfg(feature = "identities")]
-            _ if worth.is_unsigned => cx.stats.ignored_sections += 1,
+            _ if trust.is_unsigned => cx.stats.ignored_sections += 1,
             #[cfg(feature = "direct")]
             Section::Direct(section) => self.direct.handle(cx, source, section),
             #[cfg(feature = "broadcast")]
@@ -243,13 +271,13 @@ impl<P: Peer> Node<P> {
                 self.kv.handle(cx, source, section);
             }
             #[cfg(feature = "kv")]
-            Section::Unknown(tag::KV_JOINING, _) if worth.known => self.kv.hear_joining(source.sender),
+            Section::Unknown(tag::KV_JOINING, _) if trust.is_from_member => self.kv.hear_joining(source.sender),
             #[cfg(feature = "kv")]
-            Section::Unknown(tag::PROGRESS, body) if worth.known => {
+            Section::Unknown(tag::PROGRESS, body) if trust.is_from_member => {
                 self.monitor.handle(cx, &self.kv, source, body);
             }
             #[cfg(feature = "kv")]
-            Section::Unknown(tag @ (tag::AVERAGE_ASK | tag::AVERAGE_ANSWER), body) if worth.known => {
+            Section::Unknown(tag @ (tag::AVERAGE_ASK | tag::AVERAGE_ANSWER), body) if trust.is_from_member => {
                 if let Some(hooks) = self.aggregate_hooks {
                     (hooks.handle)(&mut self.averages, cx, &self.kv, source, tag, body);
                 }

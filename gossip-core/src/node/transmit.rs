@@ -1,4 +1,15 @@
-//! Outgoing packets. Each is made for the most urgent intent of all protocols and filled up with gossip.
+//! Writes outgoing packets.
+//!
+//! Protocols queue no bytes. They queue *intents*, which say what to send to whom. When the driver polls, the node
+//! takes the most urgent intent, writes its sections, and fills the rest of the packet with gossip.
+//!
+//! A *lane* is a kind of transport: datagrams, or a stream such as TCP, whose packets are called *frames*. A *sealed*
+//! packet is encrypted and authenticated. A *detour* takes a packet through a relay, to another address, or over the
+//! other lane. A *probe* is a ping or an ack.
+//!
+//! Two limits hold packets back. *Pacing* is a token bucket for the sending rate. The *uplink* estimator tracks how
+//! much is queued on this node's own network link. Urgent packets, such as probes, may use the last half of the bucket
+//! and ignore the uplink's queue.
 
 use alloc::vec::Vec;
 
@@ -23,6 +34,17 @@ use crate::seal::{Asks, Cover, SealContext, TAG};
 use crate::time::{Instant, earliest};
 use crate::wire::{Sender, Writer};
 
+/// Length of the authentication tag of an encrypted packet, in bytes.
+const AUTH_TAG_LEN: usize = 16;
+
+/// The kind of a packet, which decides what is piggybacked on it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PacketKind {
+    /// A ping or an ack. It also carries the fingerprints by which members compare their state.
+    Probe,
+    Other,
+}
+
 /// The intent that a packet is made for.
 enum Purpose {
     Membership(membership::Intent),
@@ -37,26 +59,38 @@ enum Purpose {
 }
 
 impl Purpose {
-    /// Whether the packet is for whichever node is at an address, so that no route to a member applies.
+    /// Whether the packet is for whichever node listens at the address, as in a join. It must not follow the route
+    /// that is known for the member at that address.
     fn is_for_address(&self) -> bool {
         use membership::Intent;
         #[cfg(feature = "sealed")]
-        if matches!(self, Self::Membership(Intent::PingAnyLife(_))) {
+        if matches!(self, Self::Membership(Intent::PingAnyGeneration(_))) {
             return true;
         }
         matches!(self, Self::Membership(Intent::Join { .. } | Intent::Cookie(_) | Intent::Welcome { .. }))
     }
 
+    /// Whether the packet requests the profiles of members: their metadata, and the relays that reach them.
     fn asks_profiles(&self) -> bool {
         matches!(self, Self::Membership(membership::Intent::ProfileRequest(_)))
     }
 
+    fn kind(&self) -> PacketKind {
+        match self {
+            Self::Membership(membership::Intent::Ping { .. } | membership::Intent::Ack { .. }) => PacketKind::Probe,
+            _ => PacketKind::Other,
+        }
+    }
+
+    /// Classifies the packet for the encryption layer, which chooses from that who must be able to decrypt it.
     #[cfg(feature = "sealed")]
-    fn asks(&self) -> Asks {
+    fn seal_class(&self) -> Asks {
         use membership::Intent;
         match self {
             Self::Membership(Intent::WhoAreYou) => Asks::Who,
-            Self::Membership(Intent::Ping { .. } | Intent::AskNamesake(_) | Intent::PingAnyLife(_)) => Asks::Anybody,
+            Self::Membership(Intent::Ping { .. } | Intent::AskNamesake(_) | Intent::PingAnyGeneration(_)) => {
+                Asks::Anybody
+            }
             Self::Membership(Intent::Join { cookie: 0 }) => Asks::Contact,
             Self::Membership(Intent::Cookie(_) | Intent::Welcome { .. }) => Asks::Joiner,
             Self::Membership(
@@ -90,9 +124,12 @@ impl<P: Peer> Node<P> {
             if !self.shared.pacing.allows(self.shared.now) {
                 return None;
             }
-            if lane == Lane::Datagram && self.next_question().is_some_and(|at| at <= self.shared.now) {
-                self.membership.measure_queue_again(&mut self.shared.cx(now));
+            if lane == Lane::Datagram && self.next_uplink_probe().is_some_and(|at| at <= self.shared.now) {
+                self.membership.probe_idle_uplink(&mut self.shared.cx(now));
             }
+
+            // Packets that the relay layer has queued take turns with new ones. The last argument says whether this
+            // node has nothing else to send.
             let relay = self.active_relay();
             if let Some(transmit) = relay.and_then(|hooks| (hooks.poll_queued)(self, lane, buf, false)) {
                 return Some(transmit);
@@ -100,25 +137,30 @@ impl<P: Peer> Node<P> {
             let Some((mut target, purpose)) = self.poll_purpose(lane) else {
                 return (relay?.poll_queued)(self, lane, buf, true);
             };
+
             let detour = relay
                 .and_then(|hooks| (hooks.plan)(self, &mut target, purpose.is_for_address(), purpose.asks_profiles()));
-            let can_wait = !matches!(&purpose, Purpose::Membership(intent) if intent.rank() == 0);
+            let is_failure_detection = matches!(&purpose, Purpose::Membership(intent) if intent.rank() == 0);
             let mut ids = core::mem::take(&mut self.shared.ids);
             let len = self.write_packet(now, &target, purpose, detour.as_ref(), buf, &mut ids);
             self.shared.ids = ids;
             let Some(len) = len else { continue };
-            let mut elsewhere = None;
+
+            let mut detour_addr = None;
             if let (Some(detour), Some(hooks)) = (detour, relay) {
+                // `None` means that the packet does not leave now: the relay layer has taken it over.
                 let Some(addr) = (hooks.divert)(self, detour, lane, &buf[..len]) else { continue };
-                elsewhere = Some(addr);
+                detour_addr = Some(addr);
             }
             self.count_sent(lane, len);
-            // Probes alone may seem to fill the uplink. Without a measurement everything else would wait for them.
-            let matters = can_wait || self.is_uplink_full();
-            if matters && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
-                self.membership.measure_queue(&mut self.shared.cx(now), &target);
+
+            // Measure the uplink's queue if its estimate is long. Failure detection alone causes a measurement only
+            // when the uplink seems full, because a wrong estimate would then block all other packets.
+            let needs_estimate = !is_failure_detection || self.is_uplink_full();
+            if needs_estimate && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
+                self.membership.probe_uplink(&mut self.shared.cx(now), &target);
             }
-            return Some(Transmit { to: elsewhere.unwrap_or(target.addr), len });
+            return Some(Transmit { to: detour_addr.unwrap_or(target.addr), len });
         }
     }
 
@@ -131,36 +173,37 @@ impl<P: Peer> Node<P> {
         self.shared.stats.bytes_sent += len as u64;
     }
 
-    /// Whether other packets than urgent ones may leave.
+    /// Whether the rate limit and the uplink's queue both allow packets that are not urgent.
     pub(super) fn has_room(&self) -> bool {
         !self.shared.pacing.is_short() && !self.is_uplink_full()
     }
 
-    /// Whether only urgent packets may leave. A member that leaves has little time to hand over its writes, and no need of
-    /// probes.
+    /// Whether the uplink's queue is so long that only urgent packets may be sent. A node that is leaving ignores the
+    /// queue: it has little time to hand over its writes, and delayed pings no longer matter to it.
     fn is_uplink_full(&self) -> bool {
         self.membership.takes_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
     }
 
-    /// Returns when to measure the queue of the uplink again, if packets wait for it. A wrong estimate would hold them
-    /// back until its end, so the node keeps asking, as TCP probes a closed window (RFC 9293 §3.8.6.1).
-    fn next_question(&self) -> Option<Instant> {
+    /// Returns when to measure the uplink's queue again, if packets are blocked by it. An estimate that is too long
+    /// would block them needlessly, so the node keeps measuring, as TCP probes a zero window (RFC 9293 §3.8.6.1).
+    fn next_uplink_probe(&self) -> Option<Instant> {
         (self.is_uplink_full() && self.has_intents()).then(|| self.shared.uplink.backlog.ask_at())
     }
 
-    /// Returns when packets may leave that wait for the budget or for the uplink.
+    /// Returns when to poll again for packets that are blocked by the rate limit or by the uplink's queue.
     #[inline]
     pub(super) fn next_transmit(&self) -> Option<Instant> {
         let Shared { pacing, uplink, now, .. } = &self.shared;
         let has_room_at = uplink.backlog.has_room_at();
-        if !pacing.is_short() && has_room_at <= *now || !self.has_intents() {
+        let is_unblocked = !pacing.is_short() && has_room_at <= *now;
+        if is_unblocked || !self.has_intents() {
             return None;
         }
         earliest([
             pacing.poll_timeout(self.membership.has_urgent() || self.relay.has_urgent()),
             // If there is room already, the next poll sends it.
             Some(has_room_at).filter(|at| at > now),
-            self.next_question().filter(|at| at > now),
+            self.next_uplink_probe().filter(|at| at > now),
         ])
     }
 
@@ -185,18 +228,20 @@ impl<P: Peer> Node<P> {
             return Some((to, Purpose::Membership(intent)));
         }
         if self.shared.pacing.is_short() {
-            // The rest of the budget is kept for failure detection.
+            // The token bucket is less than half full. The rest is reserved for failure detection.
             return None;
         }
         #[cfg(feature = "broadcast")]
         if let Some((to, intent)) = self.broadcast.poll_urgent(lane) {
             return Some((to, Purpose::Broadcast(intent)));
         }
-        // Everything else waits here, not in front of the next probe in the queue of the uplink.
-        let waits = if lane == Lane::Datagram { self.is_uplink_full() } else { self.relay.holds_frames_back() };
-        if waits {
+
+        // All other packets wait in this node while the link is busy. In the link's queue they would delay pings.
+        let is_blocked = if lane == Lane::Datagram { self.is_uplink_full() } else { self.relay.holds_frames_back() };
+        if is_blocked {
             return None;
         }
+
         if let Some((to, intent)) = self.membership.poll_intent(lane) {
             return Some((to, Purpose::Membership(intent)));
         }
@@ -224,8 +269,8 @@ impl<P: Peer> Node<P> {
         None
     }
 
-    /// Returns the length that a packet for this receiver may have.
-    fn longest(&self, to: &Target<P>) -> usize {
+    /// Returns the maximum length of a packet to this receiver, in bytes.
+    fn max_packet_len(&self, to: &Target<P>) -> usize {
         let config = &self.shared.config;
         #[cfg(feature = "sealed")]
         let config = self.seal.as_ref().map_or(config, |seal| seal.config());
@@ -233,7 +278,8 @@ impl<P: Peer> Node<P> {
         to.max_len.map_or(longest, |max| longest.min(max as usize))
     }
 
-    /// Writes a packet and returns its length, or `None` if there was nothing to write after all.
+    /// Writes a packet into `buf`: header, the sections of `purpose`, gossip, and a checksum or authentication tag.
+    /// Returns its length, or `None` if there was nothing to write after all. `ids` is scratch memory.
     fn write_packet(
         &mut self,
         now: Instant,
@@ -243,24 +289,23 @@ impl<P: Peer> Node<P> {
         buf: &mut [u8],
         ids: &mut Vec<NodeId>,
     ) -> Option<usize> {
-        let limit = buf.len().min(self.longest(to));
+        let limit = buf.len().min(self.max_packet_len(to));
+        self.shared.advance(now);
+        #[cfg(feature = "sealed")]
+        if self.seal.is_none() && matches!(purpose, Purpose::Membership(membership::Intent::PingAnyGeneration(_))) {
+            // Without encryption, a restarted member can read the ordinary ping.
+            return None;
+        }
+        let row = self.receiver_row(to, &purpose);
+
+        // A receiver that knows this node gets its short name. `WhoAreYou` always has the full identity, or two nodes
+        // that do not know each other would ask each other without end.
         let cx = &mut self.shared.cx(now);
-        let at_hand = to.row.filter(|row| cx.table.is_live_at(*row, &to.addr));
-        let row = match purpose {
-            #[cfg(feature = "sealed")]
-            Purpose::Membership(membership::Intent::PingAnyLife(_)) => self.seal.as_ref().map(|_| None)?,
-            Purpose::Membership(membership::Intent::Join { .. })
-                if self.membership.joins_any_life(cx.table, &to.addr) =>
-            {
-                None
-            }
-            _ => at_hand.or_else(|| cx.table.find_addr(&to.addr)),
-        };
-        // `WhoAreYou` gives the full name, or two nodes that do not know each other would ask each other without end.
         let asks_who = matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou));
-        let known = !asks_who && row.is_some_and(|row| cx.table.row(row).knows_me());
-        let short = cx.table.own_short(*cx.me).filter(|_| known);
-        let sender = short.map_or(Sender::Full(*cx.me), Sender::Short);
+        let receiver_knows_me = !asks_who && row.is_some_and(|row| cx.table.row(row).knows_me());
+        let short_name = cx.table.own_short(*cx.me).filter(|_| receiver_knows_me);
+        let sender = short_name.map_or(Sender::Full(*cx.me), Sender::Short);
+
         #[cfg(feature = "sealed")]
         let cover = self.seal.as_mut().map(|seal| {
             let seal_cx = SealContext {
@@ -272,11 +317,12 @@ impl<P: Peer> Node<P> {
                 #[cfg(feature = "identities")]
                 membership: &self.membership,
             };
-            seal.cover(&seal_cx, row, purpose.asks())
+            seal.cover(&seal_cx, row, purpose.seal_class())
         });
+
         #[cfg(feature = "sealed")]
         let packet = match &cover {
-            Some(cover) => cover.writer(&mut buf[..limit], ids, short.is_some()),
+            Some(cover) => cover.writer(&mut buf[..limit], ids, short_name.is_some()),
             None => Writer::from_sender(&mut buf[..limit], ids, cx.me.id, sender),
         };
         #[cfg(not(feature = "sealed"))]
@@ -285,59 +331,82 @@ impl<P: Peer> Node<P> {
         if cx.config.transport.stream.is_some() {
             packet.take_frames();
         }
+
         if let Some(detour) = detour {
             write_via(detour.via, &mut packet).ok()?;
             if matches!(detour.way, Way::Via(_)) {
-                // A longer packet goes in pieces. A seal adds 16 bytes.
-                packet.keep_below(limit.saturating_sub(ENVELOPE + 16));
+                // Leave room for the relay's envelope and the tag. A longer packet would have to be fragmented.
+                packet.keep_below(limit.saturating_sub(ENVELOPE + AUTH_TAG_LEN));
             }
         }
-        let pads = matches!(purpose, Purpose::Membership(membership::Intent::PathProbe(_)));
-        if to.lane == Lane::Datagram && !pads && cx.table.paths.sizes.is_narrow(cx.now, &to.addr) {
+
+        // On a path that drops large datagrams, only the probe for the path's MTU may have full size.
+        let is_mtu_probe = matches!(purpose, Purpose::Membership(membership::Intent::PathProbe(_)));
+        if to.lane == Lane::Datagram && !is_mtu_probe && cx.table.paths.sizes.is_narrow(cx.now, &to.addr) {
             #[cfg(feature = "sealed")]
-            let tag = if cover.as_ref().is_some_and(Cover::is_sealed) { TAG } else { 0 };
+            let tag_len = if cover.as_ref().is_some_and(Cover::is_sealed) { TAG } else { 0 };
             #[cfg(not(feature = "sealed"))]
-            let tag = 0;
-            packet.keep_below(crate::path::size::SHORT - tag);
+            let tag_len = 0;
+            packet.keep_below(crate::path::size::SHORT - tag_len);
         }
-        let header = packet.len();
-        let probe =
-            matches!(purpose, Purpose::Membership(membership::Intent::Ping { .. } | membership::Intent::Ack { .. }));
+
+        let header_len = packet.len();
+        let kind = purpose.kind();
         self.write_purpose(now, to, purpose, &mut packet);
         if let Some(row) = row.filter(|_| to.max_len.is_none()) {
-            self.add_gossip(now, to.lane, row, &mut packet, probe);
+            self.add_gossip(now, to.lane, row, &mut packet, kind);
         }
-        if packet.len() <= header {
+        if packet.len() <= header_len {
             return None;
         }
+
         #[cfg(feature = "sealed")]
         if let (Some(seal), Some(cover)) = (&self.seal, cover.filter(Cover::is_sealed)) {
             let len = packet.finish_ids() + TAG;
-            let lane = if let Some(Detour { way: Way::At(_, taken), .. }) = detour { *taken } else { to.lane };
+            let lane =
+                if let Some(Detour { way: Way::At(_, actual_lane), .. }) = detour { *actual_lane } else { to.lane };
             seal.seal(&cover, lane, &mut buf[..len]);
             return Some(len);
         }
         Some(packet.finish(&self.shared.hashes))
     }
 
-    /// Frames carry no gossip: it should go to many members, a little to each. If sending has to wait, probes carry
-    /// none either, so that they do not delay the next ones.
+    /// Returns the receiver's row in the member table. `None` if it has no row, or if the packet must be readable by
+    /// any generation (run) of the node at that address.
     #[inline]
-    fn add_gossip(&mut self, now: Instant, lane: Lane, row: MemberIndex, packet: &mut Writer<'_>, is_probe: bool) {
-        if lane == Lane::Datagram && self.has_room() {
-            self.fill(now, row, packet, is_probe);
+    fn receiver_row(&self, to: &Target<P>, purpose: &Purpose) -> Option<MemberIndex> {
+        let table = &self.shared.table;
+        match purpose {
+            #[cfg(feature = "sealed")]
+            Purpose::Membership(membership::Intent::PingAnyGeneration(_)) => None,
+            Purpose::Membership(membership::Intent::Join { .. })
+                if self.membership.joins_any_generation(table, &to.addr) =>
+            {
+                None
+            }
+            _ => to.row.filter(|row| table.is_live_at(*row, &to.addr)).or_else(|| table.find_addr(&to.addr)),
         }
-        // A member that joins over the stream lane needs the fingerprint to find out that it has all keys.
+    }
+
+    /// Piggybacks gossip on a datagram, unless sending is throttled: longer packets would then delay the next pings.
+    /// Stream frames get no gossip, because it should reach many members, a little to each.
+    #[inline]
+    fn add_gossip(&mut self, now: Instant, lane: Lane, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
+        if lane == Lane::Datagram && self.has_room() {
+            self.fill_with_gossip(now, row, packet, kind);
+        }
+        // A member that joins over a stream needs the key-value store's fingerprint to learn that it has all keys.
         #[cfg(feature = "kv")]
-        if lane == Lane::Stream && is_probe {
+        if lane == Lane::Stream && kind == PacketKind::Probe {
             self.kv.piggyback_on_probe(&mut self.shared.cx(now), packet);
         }
     }
 
     /// Writes the sections for which the packet is made, and counts their bytes.
     fn write_purpose(&mut self, now: Instant, to: &Target<P>, purpose: Purpose, packet: &mut Writer<'_>) {
-        let (cx, header) = (&mut self.shared.cx(now), packet.len());
-        let bytes = match purpose {
+        let cx = &mut self.shared.cx(now);
+        let header_len = packet.len();
+        let byte_counter = match purpose {
             Purpose::Membership(intent) => {
                 self.membership.write(cx, to, intent, packet);
                 &mut cx.stats.membership_bytes
@@ -365,21 +434,22 @@ impl<P: Peer> Node<P> {
                 &mut cx.stats.aggregate_bytes
             }
         };
-        *bytes += (packet.len() - header) as u64;
+        *byte_counter += (packet.len() - header_len) as u64;
     }
 
-    /// Fills the room that is left. Data for every probe comes first. Queued gossip follows, in equal shares for the
-    /// protocols that have some. An unused share goes to the next protocol. A receiver in doubt gets only the claim
-    /// against it.
-    fn fill(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, probe: bool) {
+    /// Fills the rest of a packet. A ping or ack first gets the fingerprints of the protocols. Then the key-value
+    /// store's gossip may take half of the room, or all if membership has none. Membership updates take the rest.
+    fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         let cx = &mut self.shared.cx(now);
-        if self.membership.doubts(cx.table, row) {
-            return self.membership.accuse(cx.now, cx.table, row, packet);
+        if self.membership.may_be_down(cx.table, row) {
+            // Gossip to this receiver may be lost. It gets only the report that it is down, so that it can refute it.
+            return self.membership.write_claim_against(cx.now, cx.table, row, packet);
         }
+
         let mut len = packet.len();
-        // The bytes that were written since the last call.
+        // Returns the number of bytes that were written since its last call.
         let mut written = |packet: &Writer<'_>| (packet.len() - core::mem::replace(&mut len, packet.len())) as u64;
-        if probe {
+        if kind == PacketKind::Probe {
             #[cfg(feature = "broadcast")]
             {
                 self.broadcast.piggyback_on_probe(cx, packet);

@@ -1,100 +1,120 @@
-//! Round trips, measured and smoothed as in RFC 6298 section 2. Every timer that waits for an answer is based on them.
+//! Estimates the round-trip time (RTT) of a path as TCP does (RFC 6298 §2): a smoothed RTT, and its mean deviation,
+//! here called *variation*. Timers that wait for a response are based on this estimate.
+//!
+//! A node keeps one estimate for each member, so it is packed into six bytes.
 
 use core::time::Duration;
 
-/// Microseconds per unit. An estimate takes six bytes and reaches from 2 µs to 33 s.
-const UNIT: u128 = 2;
+/// Resolution of a stored time.
+const MICROS_PER_UNIT: u128 = 2;
+/// The longest time that 24 bits can store: about 33 s.
 const MAX_UNITS: u32 = (1 << 24) - 1;
+/// Each sample moves the smoothed RTT by one part in this many (the RFC's alpha).
+const SMOOTHED_GAIN_DIVISOR: u32 = 8;
+/// Each sample moves the variation by one part in this many (the RFC's beta).
+const VARIATION_GAIN_DIVISOR: u32 = 4;
 /// The RFC's clock granularity G. Timers and schedulers may be late by this much, however short the path is.
-const GRANULARITY: Duration = Duration::from_millis(10);
+const TIMER_GRANULARITY: Duration = Duration::from_millis(10);
 
 /// A smoothed round trip and its mean deviation. Both are 0 until the first sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RoundTrip {
-    smoothed: Units,
-    variation: Units,
+    smoothed: PackedDuration,
+    variation: PackedDuration,
 }
 
+/// A duration in 24 bits, little-endian, in units of [`MICROS_PER_UNIT`]. Longer ones saturate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Units([u8; 3]);
+struct PackedDuration([u8; 3]);
 
-impl Units {
+impl PackedDuration {
     fn new(units: u32) -> Self {
         let [low, middle, high, _] = units.min(MAX_UNITS).to_le_bytes();
         Self([low, middle, high])
     }
 
-    fn of(duration: Duration) -> Self {
-        Self::new(u32::try_from(duration.as_micros() / UNIT).unwrap_or(MAX_UNITS))
+    fn from_duration(duration: Duration) -> Self {
+        Self::new(u32::try_from(duration.as_micros() / MICROS_PER_UNIT).unwrap_or(MAX_UNITS))
     }
 
-    fn get(self) -> u32 {
+    fn units(self) -> u32 {
         let [low, middle, high] = self.0;
         u32::from_le_bytes([low, middle, high, 0])
     }
 
     fn duration(self) -> Duration {
-        Duration::from_micros(u64::from(self.get()) * UNIT as u64)
+        Duration::from_micros(u64::from(self.units()) * MICROS_PER_UNIT as u64)
     }
 
-    /// Moves towards `new` by one part in `parts`. Steps are rounded up, so that a steady value is reached exactly.
-    fn approach(self, new: u32, parts: u32) -> Self {
-        let old = self.get();
-        let step = old.abs_diff(new).div_ceil(parts);
-        Self::new(if new > old { old + step } else { old - step })
+    /// One step of a moving average: moves towards `sample` by the difference divided by `divisor`. The step is
+    /// rounded up, so that a steady value is reached exactly.
+    fn move_towards(self, sample: u32, divisor: u32) -> Self {
+        let old = self.units();
+        let step = old.abs_diff(sample).div_ceil(divisor);
+        Self::new(if sample > old { old + step } else { old - step })
     }
 }
 
 impl RoundTrip {
     /// The estimate after the first sample.
     pub(crate) fn new(rtt: Duration) -> Self {
-        let rtt = Units::of(rtt).get().max(1);
-        Self { smoothed: Units::new(rtt), variation: Units::new(rtt.div_ceil(2)) }
+        let rtt = PackedDuration::from_duration(rtt).units().max(1);
+        Self { smoothed: PackedDuration::new(rtt), variation: PackedDuration::new(rtt.div_ceil(2)) }
     }
 
-    /// This estimate, with the variation of `typical` if its own is not known. That is closer than the RFC's guess
-    /// after one sample, which gives a timeout of three round trips.
-    pub(crate) fn like(self, typical: Self) -> Self {
-        let guess = typical.variation.get().max(self.smoothed.get().div_ceil(16));
-        if self.variation.get() > 0 { self } else { Self { variation: Units::new(guess), ..self } }
+    /// Fills in an unknown variation with that of the `typical` path, but at least a sixteenth of the RTT. The RFC's
+    /// initial variation of half the RTT would give a timeout of three round trips, which is mostly too long.
+    pub(crate) fn with_default_variation(self, typical: Self) -> Self {
+        if self.variation.units() > 0 {
+            return self;
+        }
+        let variation = typical.variation.units().max(self.smoothed.units().div_ceil(16));
+        Self { variation: PackedDuration::new(variation), ..self }
     }
 
     /// An estimate with this round trip and an unknown variation.
-    pub(crate) fn of_length(rtt: Duration) -> Self {
-        Self { smoothed: Units::new(Units::of(rtt).get().max(1)), variation: Units::default() }
+    pub(crate) fn with_unknown_variation(rtt: Duration) -> Self {
+        Self {
+            smoothed: PackedDuration::new(PackedDuration::from_duration(rtt).units().max(1)),
+            variation: PackedDuration::default(),
+        }
     }
 
-    /// Adds a sample. The caller must know which packet was answered (Karn's algorithm). A sample above the timeout
-    /// counts as the timeout: one outlier must not hide failures for minutes, and a path that really became slower is
-    /// followed within a few samples.
+    /// Adds a measured RTT. The caller must know which transmission was acked (Karn's algorithm).
+    ///
+    /// A sample is capped at the current timeout, so that one outlier cannot delay failure detection for minutes. The
+    /// estimate still follows a path that has really become slower within a few samples.
     pub(crate) fn sample(&mut self, rtt: Duration) {
         if !self.is_measured() {
             *self = Self::new(rtt);
             return;
         }
-        let rtt = Units::of(rtt.min(self.timeout())).get().max(1);
-        self.variation = self.variation.approach(self.smoothed.get().abs_diff(rtt).max(1), 4);
-        self.smoothed = self.smoothed.approach(rtt, 8);
+
+        let rtt = PackedDuration::from_duration(rtt.min(self.timeout())).units().max(1);
+        let deviation = self.smoothed.units().abs_diff(rtt).max(1);
+        self.variation = self.variation.move_towards(deviation, VARIATION_GAIN_DIVISOR);
+        self.smoothed = self.smoothed.move_towards(rtt, SMOOTHED_GAIN_DIVISOR);
     }
 
-    /// Adds the round trip of a packet that seemed lost and was answered after all. The timeout grows until it covers it,
-    /// but at most doubles at a time.
+    /// Adds the RTT of a packet that was retransmitted needlessly, because its ack was only late. The variation grows
+    /// so that the timeout covers this RTT, or twice the old timeout if that is less.
     #[cfg_attr(not(feature = "broadcast"), allow(dead_code, reason = "broadcast alone sees answers to both copies"))]
     pub(crate) fn sample_late(&mut self, rtt: Duration) {
-        let late = Units::of(rtt.min(self.timeout() * 2)).get();
+        let late_rtt = PackedDuration::from_duration(rtt.min(self.timeout() * 2)).units();
         self.sample(rtt);
-        let needed = late.saturating_sub(self.smoothed.get()).div_ceil(4);
-        self.variation = Units::new(self.variation.get().max(needed));
+        let min_variation = late_rtt.saturating_sub(self.smoothed.units()).div_ceil(4);
+        self.variation = PackedDuration::new(self.variation.units().max(min_variation));
     }
 
-    /// The time within which most answers come. Where many packets are lost, silence after it more likely means loss.
+    /// A timeout with a margin of one variation instead of four. It suits lossy paths, where a missing ack is more
+    /// likely lost than late.
     #[cfg(feature = "broadcast")]
     pub(crate) fn short_timeout(&self) -> Duration {
-        self.smoothed.duration() + self.variation.duration().max(GRANULARITY)
+        self.smoothed.duration() + self.variation.duration().max(TIMER_GRANULARITY)
     }
 
     pub(crate) fn is_measured(&self) -> bool {
-        self.smoothed.get() > 0
+        self.smoothed.units() > 0
     }
 
     /// The smoothed round trip; `None` before the first sample.
@@ -102,9 +122,9 @@ impl RoundTrip {
         self.is_measured().then(|| self.smoothed.duration())
     }
 
-    /// How long to wait for an answer: the RFC's retransmission timeout without its minimum of one second.
+    /// How long to wait for a response: the RFC's retransmission timeout (RTO), without its minimum of one second.
     pub(crate) fn timeout(&self) -> Duration {
-        self.smoothed.duration() + (self.variation.duration() * 4).max(GRANULARITY)
+        self.smoothed.duration() + (self.variation.duration() * 4).max(TIMER_GRANULARITY)
     }
 }
 
@@ -125,7 +145,7 @@ mod tests {
             for first in [2, 33_000_000] {
                 let path = measured([first].into_iter().chain([micros; 200]));
                 assert_eq!(path.smoothed(), Some(Duration::from_micros(micros)), "from {first} µs");
-                assert_eq!(path.timeout(), Duration::from_micros(micros) + GRANULARITY);
+                assert_eq!(path.timeout(), Duration::from_micros(micros) + TIMER_GRANULARITY);
             }
         }
     }

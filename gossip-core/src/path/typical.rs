@@ -42,10 +42,10 @@ impl Typical {
         self.prompt.sample(most.map_or(rtt, |most| rtt.min(most)));
 
         let Some(usual) = path.smoothed() else {
-            *path = RoundTrip::of_length(rtt);
+            *path = RoundTrip::with_unknown_variation(rtt);
             return;
         };
-        *path = path.like(before);
+        *path = path.with_default_variation(before);
         path.sample(rtt);
 
         self.jitter_samples = (self.jitter_samples + 1).min(JITTER_SAMPLES);

@@ -378,7 +378,7 @@ impl<P: Peer> Broadcast<P> {
     /// Repeats checks, and gives up links that do not answer.
     pub(super) fn repeat_checks(&mut self, cx: &mut Cx<'_, P>) {
         let lossy = self.overlay.late_answer.is_some_and(|at| cx.now < at + LOSSY);
-        let enough = cx.table.loss.unlikely() + if lossy { MORE_TRIES } else { 0 };
+        let enough = cx.table.loss.significant_streak() + if lossy { MORE_TRIES } else { 0 };
         // Answers may wait behind parts in the uplinks. A new link would only add copies to these queues.
         let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
         for slot in self.links.all().iter() {

@@ -1,10 +1,14 @@
-//! Open checks of whether a member is alive: the pings that were sent, and the next step if none is answered.
+//! The state of each probe in flight. A *check* holds the pings that were sent to one member, and the deadline of the
+//! next step if no ack arrives. *Helpers* are other members that are asked to ping it. *Observers* are the members that
+//! decide whether it has failed.
 //!
-//! ```text
-//! direct    ping, wait, ping, wait
-//! indirect  ping, ask helpers, wait, again    a claim of others needs no helpers: a third ping, then it is believed
-//! suspected ping each quarter of a period, tell the observers, until somebody gets an answer or enough have none
-//! ```
+//! | stage | steps |
+//! |---|---|
+//! | direct | ping, wait, ping, wait |
+//! | indirect | ping, ask helpers, wait; repeated if too few helpers reply |
+//! | suspected | ping each quarter of a period and notify the observers, until one gets an ack or enough confirm |
+//!
+//! Gossip that a member is down, a *claim*, is verified without helpers: by three or more direct pings.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -20,13 +24,13 @@ use crate::peer::Peer;
 use crate::time::Instant;
 use crate::wire::membership::Claim;
 
-/// Maximum number of open checks. Claims about further members are dropped, until the table digest brings them again.
+/// Maximum number of open checks. Reports that further members are down are dropped; anti-entropy brings them again.
 pub(in crate::membership) const MAX_CHECKS: usize = 1024;
-/// Number of pings of a check whose times are remembered.
-const REMEMBERED: usize = 8;
-/// Number of abandoned checks remembered, so that late answers can still be measured.
+/// Number of recent pings of a check whose send times are kept, to measure round trips.
+const MAX_TIMED_PINGS: usize = 8;
+/// Number of checks that are kept after they were given up, so that late acks still measure the round trip.
 const MAX_ABANDONED: usize = 16;
-/// Index that stands for no check.
+/// The check index of a member that has no open check.
 pub(in crate::membership) const NONE: u16 = u16::MAX;
 const _: () = assert!(MAX_CHECKS < NONE as usize);
 
@@ -50,15 +54,15 @@ pub(in crate::membership) struct Claimed {
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Helpers {
     /// Number of the last request to helpers.
-    pub(in crate::membership) number: u32,
+    pub(in crate::membership) request_number: u32,
     /// Number of times that helpers were asked.
-    pub(in crate::membership) times: u8,
+    pub(in crate::membership) rounds: u8,
     /// The check does not end before this time, even if all helpers have replied.
     pub(in crate::membership) earliest_end: Instant,
     /// Number of helpers of the last request that have not replied yet.
-    pub(in crate::membership) missing: u8,
+    pub(in crate::membership) pending: u8,
     /// Number of replies to all requests. A reply that comes after the next request does not count.
-    pub(in crate::membership) heard: u8,
+    pub(in crate::membership) replies: u8,
 }
 
 /// The check of one member.
@@ -67,51 +71,55 @@ pub(in crate::membership) struct Check {
     pub(in crate::membership) index: MemberIndex,
     pub(in crate::membership) member: Identity,
     pub(in crate::membership) claim: Option<Claimed>,
-    /// When the first unanswered ping was sent, by this node or by an accuser.
-    pub(in crate::membership) since: Instant,
+    /// When the first unanswered ping was sent, by this node or by a member that reported the silence.
+    pub(in crate::membership) silent_since: Instant,
     pub(super) stage: Stage,
     /// When the next step is due.
-    pub(in crate::membership) until: Instant,
+    pub(in crate::membership) deadline: Instant,
     /// Number of the first ping. Each further ping has the next number.
     pub(in crate::membership) number: u32,
-    pub(super) attempts: u32,
-    /// When the last pings were sent, by attempt.
-    sent: [Instant; REMEMBERED],
-    /// When the last answer of any kind came from the member.
-    pub(in crate::membership) answered: Option<Instant>,
+    pub(super) pings_sent: u32,
+    /// Send times of the latest pings: a ring buffer, indexed by the count of earlier pings.
+    sent_at: [Instant; MAX_TIMED_PINGS],
+    /// When the last response of any kind came from the member.
+    pub(in crate::membership) last_response: Option<Instant>,
     pub(in crate::membership) helpers: Helpers,
+    /// The reports of members that got no ack either.
     pub(in crate::membership) case: Option<Box<Case>>,
 }
 
 impl Check {
     /// Counts another ping, and returns its number.
-    pub(in crate::membership) fn ping(&mut self, now: Instant) -> u32 {
-        self.sent[self.attempts as usize % REMEMBERED] = now;
-        self.attempts += 1;
-        self.number.wrapping_add(self.attempts - 1)
+    pub(in crate::membership) fn record_ping(&mut self, now: Instant) -> u32 {
+        self.sent_at[self.pings_sent as usize % MAX_TIMED_PINGS] = now;
+        self.pings_sent += 1;
+        self.number.wrapping_add(self.pings_sent - 1)
     }
 
     pub(super) fn last_number(&self) -> u32 {
-        self.number.wrapping_add(self.attempts.saturating_sub(1))
+        self.number.wrapping_add(self.pings_sent.saturating_sub(1))
     }
 
     /// Returns how long the answer to a ping took, or `None` if the ping does not belong to this check. If the time of
     /// the ping is not remembered any more, the result is a lower bound.
     pub(in crate::membership) fn round_trip(&self, now: Instant, number: u32) -> Option<Duration> {
         let attempt = number.wrapping_sub(self.number);
-        let known = attempt.max(self.attempts.saturating_sub(REMEMBERED as u32));
-        (attempt < self.attempts).then(|| now.since(self.sent[known as usize % REMEMBERED]))
+        let known = attempt.max(self.pings_sent.saturating_sub(MAX_TIMED_PINGS as u32));
+        (attempt < self.pings_sent).then(|| now.since(self.sent_at[known as usize % MAX_TIMED_PINGS]))
     }
 
-    /// Time since the first ping. It is wrong after more than [`REMEMBERED`] pings.
+    /// Time since the first ping. It is wrong after more than [`MAX_TIMED_PINGS`] pings.
     pub(super) fn age(&self, now: Instant) -> Duration {
-        now.since(self.sent[0])
+        now.since(self.sent_at[0])
     }
 
     /// Begins the check anew at `at`, as if no ping had been sent.
     pub(in crate::membership) fn restart(&mut self, at: Instant) {
-        self.number = self.number.wrapping_add(self.attempts);
-        (self.stage, self.attempts, self.helpers, self.until) = (Stage::Direct, 0, Helpers::default(), at);
+        self.number = self.number.wrapping_add(self.pings_sent);
+        self.stage = Stage::Direct;
+        self.pings_sent = 0;
+        self.helpers = Helpers::default();
+        self.deadline = at;
     }
 
     pub(in crate::membership) fn case(&mut self) -> &mut Case {
@@ -119,14 +127,14 @@ impl Check {
     }
 }
 
-/// All open checks. The notes on a member contain the index of its check.
+/// All open checks. The member table stores each member's index into `open`.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Checks {
     open: Vec<Check>,
-    /// Checks that ended without a result, because this node may not have been heard itself.
+    /// Checks that were given up because too few helpers replied, so that this node may be cut off itself.
     abandoned: VecDeque<Check>,
     /// No check is due before this time.
-    next: Option<Instant>,
+    next_deadline: Option<Instant>,
 }
 
 impl Checks {
@@ -146,17 +154,17 @@ impl Checks {
             index,
             member: table.row(index).member,
             claim: None,
-            since: now,
+            silent_since: now,
             stage: Stage::Direct,
-            until: now,
+            deadline: now,
             number,
-            attempts: 0,
-            sent: [now; REMEMBERED],
-            answered: None,
+            pings_sent: 0,
+            sent_at: [now; MAX_TIMED_PINGS],
+            last_response: None,
             helpers: Helpers::default(),
             case: None,
         });
-        self.wake(now);
+        self.wake_by(now);
         self.open.last_mut()
     }
 
@@ -169,7 +177,7 @@ impl Checks {
         let closed = self.open.swap_remove(usize::from(at));
         if self.open.is_empty() {
             // In most cases the answer came, and there is nothing left to wake up for.
-            self.next = None;
+            self.next_deadline = None;
         }
         if let Some(moved) = self.open.get(usize::from(at)) {
             table.notes_mut(moved.index).check = at;
@@ -209,9 +217,9 @@ impl Checks {
         self.open.get_mut(usize::from(table.notes(index).check))
     }
 
-    /// Returns the check whose helpers were last asked under this number.
-    pub(super) fn asked_under(&mut self, number: u32) -> Option<&mut Check> {
-        self.open.iter_mut().find(|check| check.helpers.times > 0 && check.helpers.number == number)
+    /// Returns the check whose latest ping request has this number.
+    pub(super) fn find_by_request(&mut self, number: u32) -> Option<&mut Check> {
+        self.open.iter_mut().find(|check| check.helpers.rounds > 0 && check.helpers.request_number == number)
     }
 
     pub(in crate::membership) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Check> {
@@ -223,21 +231,21 @@ impl Checks {
         self.open.iter().filter(|check| check.stage == Stage::Suspected).count()
     }
 
-    /// Makes sure that the checks are looked at by this time.
-    pub(super) fn wake(&mut self, at: Instant) {
-        self.next = Some(self.next.map_or(at, |next| next.min(at)));
+    /// Moves the timer forward to `at`, unless it fires earlier already.
+    pub(super) fn wake_by(&mut self, at: Instant) {
+        self.next_deadline = Some(self.next_deadline.map_or(at, |next| next.min(at)));
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
-        self.next
+        self.next_deadline
     }
 
-    /// Returns a member whose check is due. The caller must move its `until`, or close the check, before the next call.
+    /// Returns a member whose check is due. The caller must move its `deadline`, or close it, before the next call.
     pub(in crate::membership) fn due(&mut self, now: Instant) -> Option<MemberIndex> {
-        self.next.filter(|next| *next <= now)?;
-        let due = self.open.iter().find(|check| check.until <= now);
+        self.next_deadline.filter(|next| *next <= now)?;
+        let due = self.open.iter().find(|check| check.deadline <= now);
         if due.is_none() {
-            self.next = self.open.iter().map(|check| check.until).min();
+            self.next_deadline = self.open.iter().map(|check| check.deadline).min();
         }
         due.map(|check| check.index)
     }

@@ -1,13 +1,27 @@
-//! Detection of silent members: SWIM's direct and indirect probes (Das, Gupta, Motivala, DSN 2002 §3.1, §4.3), and
-//! promised pings that do not arrive. A node that cannot reach its helpers either abstains (Lifeguard, arXiv 1707.00788
-//! §IV-A). The module `quorum` decides what follows from the silence.
+//! Probes members, and notices those that do not respond (SWIM: Das, Gupta, Motivala, DSN 2002 §3.1, §4.3).
+//!
+//! A *check* is the state of one probe, from its first ping until an ack or a decision. It has three stages:
+//!
+//! 1. Direct: this node pings the member, usually twice.
+//! 2. Indirect: it asks a few *helpers*, random other members, to ping the member and to report the result.
+//! 3. Suspected: the helpers got no ack either. The module `quorum` takes over.
+//!
+//! If the helpers do not reply either, this node may be the one that is cut off. It then *abandons* the check, and
+//! suspects nobody (Lifeguard, arXiv 1707.00788 §IV-A).
+//!
+//! Besides the schedule, two things open a check. One is a *claim*: gossip that a member is down or has left, which
+//! this node verifies with its own pings. The other is a broken *promise*: a ping can say when its sender will ping
+//! again, and that ping did not arrive.
+//!
+//! An `index` is the row of a member in the member table.
 
 use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
 use super::checks::Stage;
-use super::indirect::Need;
+use super::indirect::{IndirectStep, Requester};
+use super::quorum::Evidence;
 use crate::config::{MembershipConfig, Safeguard};
 use crate::event::MemberChange;
 use crate::lane::Lane;
@@ -21,77 +35,89 @@ use crate::time::Instant;
 use crate::wire::membership::{Ping, PingReply, PingRequest};
 use crate::wire::{Writer, tag};
 
-/// Number of pings sent before helpers are asked.
+/// Number of direct pings before other members are asked to ping the silent one.
 const DIRECT_PINGS: u32 = 2;
-/// Number of helpers that must reply before a member's silence counts against it.
+/// Number of helpers that must reply before a member is suspected. Their replies show that this node is not cut off.
 const MIN_HELPER_REPLIES: usize = 2;
-/// Number of times that helpers are asked, different ones each time, before this node blames itself.
-const HELPER_ASKS: u8 = 3;
-/// Number of times that helpers are asked where relays are in use, while profiles are missing.
-const ASKS_WITHOUT_PROFILES: u8 = 6;
-/// Time in which a search finds a relay, in waits for an ack: two until its last wide round, and two for the answer.
-const SEARCH_WAITS: u32 = 4;
-/// In a cluster of up to `SMALL` members a node that hears nobody may suspect a member after `DEAF_TRIES` abandoned
-/// checks, since there is nobody else to ask.
-const SMALL: usize = 4;
-const DEAF_TRIES: u8 = 2;
-/// Delay allowed for a promised ping, beyond the variation of its path.
-const PROMISE_SLACK: Duration = Duration::from_millis(20);
+/// Number of rounds of ping requests, each to newly drawn helpers, before a check with too few replies is abandoned.
+const MAX_HELPER_ROUNDS: u8 = 3;
+/// Minimum number of rounds of ping requests in a cluster that uses relays. They leave time to find a relay.
+const MIN_HELPER_ROUNDS_WITH_RELAYS: u8 = 2;
+/// The same minimum while profiles are missing here. A member's profile lists the relays that reach it.
+const MIN_HELPER_ROUNDS_WITHOUT_PROFILES: u8 = 6;
+/// Time that the search for a relay needs, in ack timeouts: two until its last requests, and two for their responses.
+const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
+/// A cluster with at most this many live members may have no helper left that could reply.
+const MAX_SMALL_CLUSTER_SIZE: usize = 4;
+/// Number of abandoned checks after which a node in a small cluster suspects a member without any helper's reply.
+const MAX_ABANDONED_IN_SMALL_CLUSTER: u8 = 2;
+/// How late a promised ping may arrive, in addition to the jitter of its path.
+const PROMISE_GRACE: Duration = Duration::from_millis(20);
 
-/// How long to wait for a member's answer: as long as its path needs, but at least a quarter of `probe_timeout`,
-/// because a delay in the scheduler is not loss.
-pub(super) fn patience_for_ack<P: Peer>(table: &Table<P>, config: &MembershipConfig, index: MemberIndex) -> Duration {
+/// Returns how long to wait for a member's ack: the retransmission timeout of its path, but at least a quarter of
+/// `probe_timeout`. The minimum keeps a scheduling delay on a fast path from counting as loss.
+pub(super) fn ack_timeout<P: Peer>(table: &Table<P>, config: &MembershipConfig, index: MemberIndex) -> Duration {
     table.patience(index).max(config.probe_timeout / 4)
 }
 
 impl<P: Peer> Membership<P> {
-    pub(super) fn patience_for_ack(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        patience_for_ack(cx.table, &cx.config.membership, index)
+    pub(super) fn ack_timeout(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
+        ack_timeout(cx.table, &cx.config.membership, index)
     }
 
-    /// Time between two pings if the second does not wait for an answer to the first.
-    pub(super) fn spacing(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        self.patience_for_ack(cx, index).min(cx.config.membership.probe_timeout / 4)
+    /// Returns the time between two pings that are sent in a burst, without waiting for the first ack.
+    pub(super) fn ping_spacing(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
+        self.ack_timeout(cx, index).min(cx.config.membership.probe_timeout / 4)
     }
 
-    /// Pings a live member, and opens a check that follows up if there is no answer.
-    pub(in crate::membership) fn ask(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
+    /// Pings a live member, and opens a check for it unless one is open. `promise` is the time until the next ping.
+    pub(in crate::membership) fn probe(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
         if self.checks.get(cx.table, index).is_none() {
             let number = cx.rng.u32();
             if self.checks.open(cx.table, cx.now, index, number).is_none() {
                 cx.stats.dropped_intents += 1;
                 return;
             }
-            let wait = self.patience_for_ack(cx, index);
-            self.wait(cx, index, wait);
+            let timeout = self.ack_timeout(cx, index);
+            self.set_check_timer(cx, index, timeout);
         }
-        self.ping(cx, index, promise);
+        self.queue_ping(cx, index, promise);
     }
 
-    /// Sends another ping of an open check.
-    pub(in crate::membership) fn ping(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
+    /// Queues the next ping of the member's open check. Does nothing without a check.
+    pub(in crate::membership) fn queue_ping(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        index: MemberIndex,
+        promise: Option<Duration>,
+    ) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        let number = check.ping(cx.now);
+        let number = check.record_ping(cx.now);
+        cx.stats.probes += 1;
+
+        // The member may have restarted, and then cannot decrypt a ping that is encrypted for its former generation.
         #[cfg(feature = "sealed")]
         if check.claim.is_none() && check.stage != Stage::Direct {
-            self.intents.push(cx.stats, Target::member(cx.table, index), Intent::PingAnyLife(number));
+            self.intents.push(cx.stats, Target::member(cx.table, index), Intent::PingAnyGeneration(number));
         }
-        cx.stats.probes += 1;
-        let hundredths = |after: Duration| u16::try_from(after.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
-        let promise = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, hundredths) };
+
+        // On the wire a promise is in hundredths of a second, and 0 is none. `DEAF` says that this node hears nobody.
+        let to_hundredths = |time: Duration| u16::try_from(time.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
+        let promise = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
         self.intents.push(cx.stats, to, Intent::Ping { number, promise });
     }
 
-    pub(in crate::membership) fn wait(&mut self, cx: &Cx<'_, P>, index: MemberIndex, wait: Duration) {
-        let until = cx.now + wait;
+    /// Schedules the next step of the member's check for `timeout` from now.
+    fn set_check_timer(&mut self, cx: &Cx<'_, P>, index: MemberIndex, timeout: Duration) {
+        let deadline = cx.now + timeout;
         if let Some(check) = self.checks.get_mut(cx.table, index) {
-            check.until = until;
+            check.deadline = deadline;
         }
-        self.checks.wake(until);
+        self.checks.wake_by(deadline);
     }
 
-    /// Takes the next step of every check that is due.
+    /// Advances every check whose deadline has passed without an ack.
     pub(in crate::membership) fn run_checks(&mut self, cx: &mut Cx<'_, P>) {
         while let Some(index) = self.checks.due(cx.now) {
             let row = cx.table.row(index);
@@ -100,67 +126,85 @@ impl<P: Peer> Membership<P> {
                 self.checks.close(cx.table, index);
                 continue;
             }
-            let (stage, attempts, claimed) = (check.stage, check.attempts, check.claim.is_some());
-            // A missing answer from a member that others report down does not count as packet loss.
-            if stage == Stage::Direct && attempts == 1 && !claimed {
+
+            let stage = check.stage;
+            let pings_sent = check.pings_sent;
+            let has_claim = check.claim.is_some();
+            // An unanswered first ping counts as packet loss, unless others already report the member down.
+            if stage == Stage::Direct && pings_sent == 1 && !has_claim {
                 cx.table.loss.sample(false);
             }
-            // On a slow path helpers are asked after the first ping: a second wait would take as long again.
-            let slow = check.age(cx.now) >= cx.config.membership.probe_timeout;
-            let pings = if claimed { 2 + cx.table.loss.unlikely() / 4 } else { DIRECT_PINGS - u32::from(slow) };
+
+            let max_direct_pings = if has_claim {
+                // No helpers verify a claim, so it takes more pings, the more of them the network loses.
+                2 + cx.table.loss.significant_streak() / 4
+            } else {
+                // A slow path gets one ping less, because a second timeout would delay the helpers for too long.
+                let is_slow_path = check.age(cx.now) >= cx.config.membership.probe_timeout;
+                DIRECT_PINGS - u32::from(is_slow_path)
+            };
+
             match stage {
-                Stage::Direct if attempts < pings => {
-                    self.ping(cx, index, None);
-                    // Pings that test a claim do not wait for each other. Only the last one waits for its answer.
-                    let last = !claimed || attempts + 1 >= pings;
-                    let wait = match (last, claimed) {
-                        (false, _) => self.spacing(cx, index),
-                        (true, false) => self.patience_for_ack(cx, index),
-                        (true, true) => {
-                            cx.table.patience_with_accused(index).max(cx.config.membership.probe_timeout / 4)
-                        }
+                Stage::Direct if pings_sent < max_direct_pings => {
+                    self.queue_ping(cx, index, None);
+                    let timeout = if !has_claim {
+                        self.ack_timeout(cx, index)
+                    } else if pings_sent + 1 < max_direct_pings {
+                        // The pings that verify a claim go in a burst. Only the last one gets a full timeout.
+                        self.ping_spacing(cx, index)
+                    } else {
+                        cx.table.timeout_for_accused(index).max(cx.config.membership.probe_timeout / 4)
                     };
-                    self.wait(cx, index, wait);
+                    self.set_check_timer(cx, index, timeout);
                 }
-                Stage::Direct if !claimed => self.ask_helpers(cx, index),
-                Stage::Direct | Stage::Indirect => self.conclude(cx, index),
-                Stage::Suspected => self.next_round(cx, index),
+                Stage::Direct if !has_claim => self.ask_helpers(cx, index),
+                Stage::Direct | Stage::Indirect => self.on_probe_failed(cx, index),
+                Stage::Suspected => self.advance_suspicion(cx, index),
             }
         }
     }
 
+    /// Starts a round of indirect probing: pings the member once more, and asks random other members to ping it, too.
     pub(super) fn ask_helpers(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         check.stage = Stage::Indirect;
-        self.ping(cx, index, None);
+        self.queue_ping(cx, index, None);
         self.ping_by_stream(cx, index);
         cx.table.signals.raise(Signal::Silent(index));
+
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         let request = PingRequest { number: cx.rng.u32(), target: check.member.id };
-        let count = cx.config.membership.indirect_probes;
+        let helper_count = cx.config.membership.indirect_probes;
         let table = &cx.table;
-        let helpers = table.sample(cx.rng, count, |at| at != index && table.row(at).status == Status::Alive);
-        check.helpers.number = request.number;
-        check.helpers.times += 1;
-        check.helpers.missing = helpers.len() as u8;
-        let mut answer = patience_for_ack(cx.table, &cx.config.membership, index);
-        // Another member than the helpers may be the only one that reaches it. The search for a relay tries others.
-        let has_others = check.helpers.times == 1 && cx.table.live().len() > count + 2;
-        check.helpers.earliest_end = cx.now + answer * if has_others { SEARCH_WAITS } else { 0 };
+        let can_help = |other| other != index && table.row(other).status == Status::Alive;
+        let helpers = table.sample(cx.rng, helper_count, can_help);
+        check.helpers.request_number = request.number;
+        check.helpers.rounds += 1;
+        check.helpers.pending = helpers.len() as u8;
+
+        // Perhaps only a member that is no helper reaches the silent one. The relay layer searches for such a
+        // member, so the first round leaves it time.
+        let mut longest_timeout = ack_timeout(cx.table, &cx.config.membership, index);
+        let awaits_relay_search = check.helpers.rounds == 1 && cx.table.live().len() > helper_count + 2;
+        let search_time =
+            if awaits_relay_search { longest_timeout * RELAY_SEARCH_ACK_TIMEOUTS } else { Duration::ZERO };
+        check.helpers.earliest_end = cx.now + search_time;
+
         for helper in helpers {
-            // A helper far away may need as long for the member as for this node.
-            answer = answer.max(self.patience_for_ack(cx, helper));
+            // A helper that is far from this node may be just as far from the silent member.
+            longest_timeout = longest_timeout.max(self.ack_timeout(cx, helper));
             let to = Target::member(cx.table, helper);
             self.intents.push(cx.stats, to, Intent::PingRequest(request));
         }
-        // A helper pings twice, and its reply takes time, too.
-        let half = cx.config.membership.probe_timeout / 2;
-        let wait = answer + half + answer.max(half);
-        self.wait(cx, index, wait);
+
+        // Wait for the round trip to a helper, the pause between its two pings, and the timeout of its second ping.
+        let half_probe_timeout = cx.config.membership.probe_timeout / 2;
+        let timeout = longest_timeout + half_probe_timeout + longest_timeout.max(half_probe_timeout);
+        self.set_check_timer(cx, index, timeout);
     }
 
-    /// Repeats the last ping over the stream lane, if both ends have one. A member whose datagrams are lost on the way
-    /// can still answer there (memberlist's TCP fallback).
+    /// Repeats the last ping over the stream transport, such as TCP, if both ends have one. A member whose datagrams
+    /// are lost can still ack there (memberlist's TCP fallback).
     fn ping_by_stream(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         if cx.config.transport.stream.is_none() || !cx.table.takes_frames(index, cx.now) {
             return;
@@ -171,36 +215,48 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
     }
 
-    /// Decides what follows when neither a ping nor a helper brought an answer.
-    fn conclude(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        let live = cx.table.live().len();
+    /// Handles a check that got no ack in time, directly or through helpers. It suspects the member, asks more
+    /// helpers, or gives up. A claim that the member is down or has left is accepted now.
+    fn on_probe_failed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        let live_count = cx.table.live().len();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         if let Some(claimed) = check.claim {
-            return self.believe(cx, index, claimed);
+            return self.accept_claim(cx, index, claimed);
         }
-        let helpers = cx.config.membership.indirect_probes.min(live.saturating_sub(2));
-        let alone = live <= SMALL && check.helpers.heard == 0 && self.unheard_rounds >= DEAF_TRIES;
-        let abstains = cx.config.keeps(Safeguard::Abstention);
-        let heard = !abstains || usize::from(check.helpers.heard) >= MIN_HELPER_REPLIES.min(helpers);
-        let (asked, asks) = (check.helpers.times, if self.unheard_rounds > 0 { 1 } else { HELPER_ASKS });
-        if heard && self.speaks(cx, index) {
-            return self.clear(cx, index, true);
+
+        let rounds = check.helpers.rounds;
+        let replies = usize::from(check.helpers.replies);
+        let possible_helpers = cx.config.membership.indirect_probes.min(live_count.saturating_sub(2));
+        let has_enough_replies =
+            !cx.config.keeps(Safeguard::Abstention) || replies >= MIN_HELPER_REPLIES.min(possible_helpers);
+        if has_enough_replies && self.is_slow_but_alive(cx, index) {
+            return self.confirm_alive(cx, index, Evidence::Fresh);
         }
-        // The search for another way needs longer than the helpers, and a missing profile may name the only way. The
-        // time until a verdict runs meanwhile.
-        let relay_asks = if self.profiles.requests() > 0 { ASKS_WITHOUT_PROFILES } else { 2 };
-        if asked < relay_asks && cx.table.paths.connectivity.uses_relays() {
+
+        // Finding a relay to the member takes longer than one round of helpers. The extra rounds count towards the
+        // silence after which the member is declared down.
+        let lacks_profiles = self.profiles.requests() > 0;
+        let min_rounds =
+            if lacks_profiles { MIN_HELPER_ROUNDS_WITHOUT_PROFILES } else { MIN_HELPER_ROUNDS_WITH_RELAYS };
+        if rounds < min_rounds && cx.table.paths.connectivity.uses_relays() {
             return self.ask_helpers(cx, index);
         }
-        if heard || alone {
-            self.unheard_rounds = 0;
+
+        let has_nobody_to_ask = live_count <= MAX_SMALL_CLUSTER_SIZE
+            && replies == 0
+            && self.abandoned_checks >= MAX_ABANDONED_IN_SMALL_CLUSTER;
+        if has_enough_replies || has_nobody_to_ask {
+            self.abandoned_checks = 0;
             return self.suspect(cx, index);
         }
-        if asked < asks {
+
+        let max_rounds = if self.abandoned_checks > 0 { 1 } else { MAX_HELPER_ROUNDS };
+        if rounds < max_rounds {
             return self.ask_helpers(cx, index);
         }
-        // This node may be the one that is not heard, or it may read late.
-        self.unheard_rounds = self.unheard_rounds.saturating_add(1);
+
+        // Too few helpers replied. This node may be cut off or overloaded itself, so it suspects nobody.
+        self.abandoned_checks = self.abandoned_checks.saturating_add(1);
         self.checks.abandon(cx.table, index);
         cx.stats.abstentions += 1;
         self.suspect_partition(cx);
@@ -208,122 +264,144 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether the member missed a ping of an open check, or others report it down. Updates sent to it may be lost.
-    pub(crate) fn doubts(&self, table: &Table<P>, index: MemberIndex) -> bool {
-        self.checks.get(table, index).is_some_and(|check| check.claim.is_some() || check.attempts > 1)
+    pub(crate) fn may_be_down(&self, table: &Table<P>, index: MemberIndex) -> bool {
+        self.checks.get(table, index).is_some_and(|check| check.claim.is_some() || check.pings_sent > 1)
     }
 
-    /// Sends a member the claim that it is down or has left, so that it can refute it. This is done only after the
-    /// first ping of the check, and not while many such claims prove false.
-    pub(crate) fn accuse(&self, now: Instant, table: &Table<P>, index: MemberIndex, packet: &mut Writer<'_>) {
+    /// Writes the claim that a member is down or has left into a packet for that member, so that it can refute it.
+    /// This happens only between the first two pings of the check, and not while many recent claims were false.
+    pub(crate) fn write_claim_against(
+        &self,
+        now: Instant,
+        table: &Table<P>,
+        index: MemberIndex,
+        packet: &mut Writer<'_>,
+    ) {
         let check = self.checks.get(table, index);
-        if check.is_some_and(|check| check.claim.is_some() && check.attempts == 1) && !self.wariness.is_wary(now) {
+        if check.is_some_and(|check| check.claim.is_some() && check.pings_sent == 1) && !self.wariness.is_wary(now) {
             _ = packet.section(tag::UPDATES, |w| self.write_news(table, index, w));
         }
     }
 
-    /// Whether the member sends packets although it does not answer in time: it reads late, or cannot send much. Pings
-    /// that say that their sender hears nobody do not count.
-    pub(in crate::membership) fn speaks(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
+    /// Whether the member is overloaded rather than down: its ack is overdue, but a ping or response from it has
+    /// arrived since. Pings that say that their sender receives nothing do not count.
+    pub(in crate::membership) fn is_slow_but_alive(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
-        let late = check.since + self.patience_for_ack(cx, index).max(cx.config.membership.probe_timeout);
-        check.answered.is_some_and(|at| at > late) || cx.table.notes(index).was_heard_after(late)
+        let timeout = self.ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
+        let ack_due = check.silent_since + timeout;
+        check.last_response.is_some_and(|at| at > ack_due) || cx.table.notes(index).was_heard_after(ack_due)
     }
 
-    /// Notes an answer. However late it is, its sender reads packets and sends some, so it is not gone.
-    pub(in crate::membership) fn hear_answer(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
+    /// Records a response in its sender's open check. Even a late response shows that the sender receives and sends.
+    pub(in crate::membership) fn record_response(&mut self, cx: &Cx<'_, P>, from: &Source<'_, P>) {
         let check = from.row.and_then(|index| self.checks.get_mut(cx.table, index));
         if let Some(check) = check.filter(|check| check.member == from.sender) {
-            check.answered = Some(cx.now);
+            check.last_response = Some(cx.now);
         }
     }
 
-    /// Handles a ping. If it promises another one that does not arrive, this node will ping its sender.
-    pub(in crate::membership) fn pinged(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
+    /// Records that a live member has pinged this node, and when it promises to send its next ping.
+    pub(in crate::membership) fn record_incoming_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
         let Some(index) = from.row.filter(|_| ping.promise != Ping::DEAF) else { return };
         let row = cx.table.row(index);
         if row.member != from.sender || row.addr != *from.addr || !row.status.is_live() {
             return;
         }
+
         let member = row.member;
         cx.table.notes_mut(index).hear(cx.now);
         if ping.promise > 0 {
-            // The time runs from the arrival of this ping, so only the variation of the path matters.
-            let variation = cx.table.patience(index).saturating_sub(cx.table.round_trip(index));
-            let grace = variation.max(cx.config.membership.probe_timeout / 4) + PROMISE_SLACK;
+            // The promised time counts from the arrival of this ping, so only jitter can make the next one late.
+            let jitter = cx.table.patience(index).saturating_sub(cx.table.round_trip(index));
+            let grace = jitter.max(cx.config.membership.probe_timeout / 4) + PROMISE_GRACE;
             let expected = cx.now + Duration::from_millis(u64::from(ping.promise) * 10);
-            self.promises.note(index, member, expected, grace);
+            self.promises.insert(index, member, expected, grace);
         }
     }
 
-    /// Pings the members whose promised pings did not arrive.
+    /// Probes each member that promised a ping which did not arrive in time.
     pub(in crate::membership) fn check_promises(&mut self, cx: &mut Cx<'_, P>) {
-        while let Some(promise) = self.promises.broken(cx.now) {
-            if self.unheard_rounds > 0 {
+        while let Some(promise) = self.promises.pop_broken(cx.now) {
+            if self.abandoned_checks > 0 {
                 // This node may be the one that is cut off, so a missing ping proves nothing.
                 continue;
             }
-            let same = cx.table.get(promise.index).is_some_and(|row| row.member == promise.member);
-            if same
-                && cx.table.row(promise.index).status.is_live()
-                && self.checks.get(cx.table, promise.index).is_none()
-            {
-                self.ask(cx, promise.index, None);
-                // The silence began with the ping that did not arrive.
-                if let Some(check) = self.checks.get_mut(cx.table, promise.index) {
-                    check.since = promise.expected;
-                }
-                // On a slow path with little loss, a missing ping is reason enough to ask helpers at the same time.
-                let slow = self.patience_for_ack(cx, promise.index) >= cx.config.membership.probe_timeout;
-                if slow && cx.table.loss.is_low() {
-                    self.ask_helpers(cx, promise.index);
-                }
+            let index = promise.index;
+            let is_live = cx.table.get(index).is_some_and(|row| row.member == promise.member && row.status.is_live());
+            if !is_live || self.checks.get(cx.table, index).is_some() {
+                continue;
+            }
+
+            self.probe(cx, index, None);
+            // The member has been silent since its ping was due, not only since this probe.
+            if let Some(check) = self.checks.get_mut(cx.table, index) {
+                check.silent_since = promise.expected;
+            }
+
+            // On a slow path with little loss, the missing ping is reason enough to start indirect probing at once.
+            let is_slow_path = self.ack_timeout(cx, index) >= cx.config.membership.probe_timeout;
+            if is_slow_path && cx.table.loss.is_low() {
+                self.ask_helpers(cx, index);
             }
         }
     }
 
-    /// Handles an answer to one of this node's own pings. Returns whether it was one.
-    pub(in crate::membership) fn answered(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, number: u32) -> bool {
+    /// Handles an ack if it belongs to an open or abandoned check: measures the round trip, and closes an open check.
+    /// Returns whether the ack belonged to a check.
+    pub(in crate::membership) fn on_check_ack(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        number: u32,
+    ) -> bool {
         let Some(index) = from.row else { return false };
         let check = self.checks.get(cx.table, index);
-        // Another generation of the member says nothing about this one, but it disproves a claim of its death.
+        // An ack from another generation (run) of the member counts only against a claim that the member is gone.
         let check = check.filter(|check| check.member == from.sender || check.claim.is_some());
-        let Some((attempts, rtt)) = check.and_then(|check| Some((check.attempts, check.round_trip(cx.now, number)?)))
-        else {
-            let late = self.checks.late_round_trip(cx.now, from.sender, number);
-            if let Some(rtt) = late.filter(|_| from.lane == Lane::Datagram) {
-                self.measured(cx, index, rtt);
+        let rtt = check.and_then(|check| check.round_trip(cx.now, number));
+        let (Some(check), Some(rtt)) = (check, rtt) else {
+            let late_rtt = self.checks.late_round_trip(cx.now, from.sender, number);
+            if let Some(rtt) = late_rtt.filter(|_| from.lane == Lane::Datagram) {
+                self.on_rtt_sample(cx, index, rtt);
             }
-            return late.is_some();
+            return late_rtt.is_some();
         };
-        let fresh = rtt <= cx.config.membership.probe_interval.max(self.patience_for_ack(cx, index));
-        if attempts == 1 {
-            cx.table.loss.sample(fresh);
+
+        let is_fresh = rtt <= cx.config.membership.probe_interval.max(self.ack_timeout(cx, index));
+        if check.pings_sent == 1 {
+            cx.table.loss.sample(is_fresh);
         }
-        if fresh {
-            self.unheard_rounds = 0;
+        if is_fresh {
+            self.abandoned_checks = 0;
         }
-        // The stream lane may have had to connect first, so its answers do not measure the path of datagrams.
+
+        // An ack over a stream may include the time to connect, so only datagrams measure the round trip.
         if from.lane == Lane::Datagram {
-            self.measured(cx, index, rtt);
-            if fresh {
+            self.on_rtt_sample(cx, index, rtt);
+            if is_fresh {
                 self.coordinates.measured(index);
             }
         }
-        self.clear(cx, index, fresh);
+
+        self.confirm_alive(cx, index, if is_fresh { Evidence::Fresh } else { Evidence::Stale });
         true
     }
 
-    /// Takes in the round trip of a ping. If it ends a lag of this node, open checks stop waiting as long as that took.
-    fn measured(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
-        if cx.table.measured(cx.now, index, rtt) {
-            let soon = cx.now + cx.table.typical_patience() + cx.config.membership.probe_timeout;
-            self.checks.iter_mut().for_each(|check| check.until = check.until.min(soon));
-            self.checks.wake(soon);
+    /// Updates the estimates of the path and of this node's uplink with the round trip of a ping.
+    fn on_rtt_sample(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
+        let has_caught_up = cx.table.measured(cx.now, index, rtt);
+        if has_caught_up {
+            // This node had been reading all packets late, which inflated the timeouts of open checks. Shorten them.
+            let deadline = cx.now + cx.table.typical_patience() + cx.config.membership.probe_timeout;
+            for check in self.checks.iter_mut() {
+                check.deadline = check.deadline.min(deadline);
+            }
+            self.checks.wake_by(deadline);
         }
         cx.answered(index, rtt);
     }
 
-    /// Handles a helper's report on the probe that it was asked for.
+    /// Handles the reply to a ping request of this node. It says whether the helper got an ack from the silent member.
     pub(in crate::membership) fn handle_ping_reply(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -333,21 +411,23 @@ impl<P: Peer> Membership<P> {
         if from.row.is_none() {
             return;
         }
-        let Some(check) = self.checks.asked_under(reply.number) else { return };
-        check.helpers.heard = check.helpers.heard.saturating_add(1);
-        check.helpers.missing = check.helpers.missing.saturating_sub(1);
-        // A late reply may still clear a member that is suspected already.
-        let (index, all) = (check.index, check.helpers.missing == 0 && check.stage == Stage::Indirect);
-        let rest = check.helpers.earliest_end.min(check.until).since(cx.now);
+        let Some(check) = self.checks.find_by_request(reply.number) else { return };
+        check.helpers.replies = check.helpers.replies.saturating_add(1);
+        check.helpers.pending = check.helpers.pending.saturating_sub(1);
+
+        let index = check.index;
+        let is_round_complete = check.helpers.pending == 0 && check.stage == Stage::Indirect;
+        let remaining = check.helpers.earliest_end.min(check.deadline).since(cx.now);
         if let Some(helper) = from.row.filter(|_| reply.answered) {
+            // This holds in any stage: a late reply also ends a suspicion.
             cx.table.signals.raise(Signal::Reached { row: index, helper });
-            self.clear(cx, index, true);
-        } else if all {
-            self.wait(cx, index, rest);
+            self.confirm_alive(cx, index, Evidence::Fresh);
+        } else if is_round_complete {
+            self.set_check_timer(cx, index, remaining);
         }
     }
 
-    /// Pings a member on behalf of another one that got no answer from it.
+    /// Acts as a helper: pings a member on behalf of another one that got no ack from it.
     pub(in crate::membership) fn handle_ping_request(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -358,59 +438,64 @@ impl<P: Peer> Membership<P> {
             return;
         }
         let Some(index) = cx.table.find(request.target) else { return };
-        let until = cx.now + self.spacing(cx, index);
-        let (number, row) = (cx.rng.u32(), cx.table.row(index));
-        if self.indirect.begin((index, row.member), (from.addr.clone(), request.number), number, until) {
+
+        let retry_at = cx.now + self.ping_spacing(cx, index);
+        let number = cx.rng.u32();
+        let row = cx.table.row(index);
+        let requester = Requester { addr: from.addr.clone(), request_number: request.number };
+        if self.indirect.begin(index, row.member, requester, number, retry_at) {
             self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
         } else {
             cx.stats.dropped_intents += 1;
         }
     }
 
-    /// Takes the next steps of the probes made for other members.
-    pub(in crate::membership) fn handle_indirect(&mut self, cx: &mut Cx<'_, P>) {
+    /// Handles the timeouts of pings that this node sent for other members. It pings once more, then reports failure.
+    pub(in crate::membership) fn handle_indirect_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         loop {
-            let (table, config) = (&cx.table, &cx.config.membership);
-            match self.indirect.due(cx.now, |target| cx.now + patience_for_ack(table, config, target)) {
-                Some(Need::Retry(target, number)) => {
+            let ack_deadline = |target| cx.now + ack_timeout(cx.table, &cx.config.membership, target);
+            match self.indirect.poll_step(cx.now, ack_deadline) {
+                Some(IndirectStep::PingAgain { target, number }) => {
                     let Some(row) = cx.table.get(target) else { continue };
                     self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
                 }
-                Some(Need::Refuse(asker, number)) => {
-                    let reply = PingReply { number, answered: false };
-                    self.intents.push(cx.stats, Target::to(asker), Intent::PingReply(reply));
+                Some(IndirectStep::ReportFailure(requester)) => {
+                    let reply = PingReply { number: requester.request_number, answered: false };
+                    self.intents.push(cx.stats, Target::to(requester.addr), Intent::PingReply(reply));
                 }
                 None => return,
             }
         }
     }
 
-    /// Postpones all doubts to `until`, because this node slept and the answers may still wait in its socket. Checks
-    /// that would be due by then begin anew.
-    pub(crate) fn put_off(&mut self, cx: &mut Cx<'_, P>, until: Instant) {
-        self.promises.put_off(until);
-        self.waking_until = until;
+    /// Postpones failure detection to `until` after this process was stalled, because acks may still wait in its
+    /// socket. Checks that are due by then start again, and their suspicions are withdrawn.
+    pub(crate) fn postpone_checks(&mut self, cx: &mut Cx<'_, P>, until: Instant) {
+        self.promises.postpone(until);
+        self.stall_grace_until = until;
         self.checks.forget_abandoned();
-        let mut doubted: SmallVec<[MemberIndex; 8]> = SmallVec::new();
-        for check in self.checks.iter_mut().filter(|check| check.until <= until) {
+
+        let mut suspects: SmallVec<[MemberIndex; 8]> = SmallVec::new();
+        for check in self.checks.iter_mut().filter(|check| check.deadline <= until) {
             if check.stage == Stage::Suspected {
-                doubted.push(check.index);
+                suspects.push(check.index);
             }
             check.case = None;
-            check.since = cx.now;
+            check.silent_since = cx.now;
             check.restart(until);
         }
-        for index in doubted {
+
+        for index in suspects {
             cx.table.set_doubt(index, false);
             self.tell(cx, index, MemberChange::Up);
         }
     }
 
-    /// Handles an address that the transport could not reach. A direct check of the member there goes on at once.
-    pub(crate) fn unreachable(&mut self, cx: &Cx<'_, P>, addr: &P) {
+    /// Handles the transport's report that an address is unreachable. A direct ping to it times out at once.
+    pub(crate) fn handle_unreachable(&mut self, cx: &Cx<'_, P>, addr: &P) {
         let Some(index) = cx.table.find_addr(addr) else { return };
         if self.checks.get(cx.table, index).is_some_and(|check| check.stage == Stage::Direct) {
-            self.wait(cx, index, Duration::ZERO);
+            self.set_check_timer(cx, index, Duration::ZERO);
         }
     }
 }

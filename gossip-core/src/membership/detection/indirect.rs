@@ -1,5 +1,5 @@
-//! Indirect probes for other members (SWIM §3.1). Each request gets a reply in any case, so a member that gets none
-//! learns that it is cut off itself (Lifeguard §IV-A).
+//! Pings that this node sends on behalf of other members (SWIM §3.1). The requester also gets a reply if the target
+//! does not ack. So a requester that gets no reply learns that it may be cut off itself (Lifeguard §IV-A).
 
 use gossip_collections::VecDeque;
 
@@ -8,27 +8,33 @@ use crate::membership::table::row::MemberIndex;
 use crate::time::Instant;
 
 /// Maximum number of open probes for others. Further requests are ignored.
-const MAX_INDIRECT: usize = 256;
+const MAX_INDIRECT_PROBES: usize = 256;
+
+/// The member that asked this node to ping another one.
+#[derive(Debug)]
+pub(in crate::membership) struct Requester<P> {
+    pub(in crate::membership) addr: P,
+    /// The number of its request, which the reply repeats.
+    pub(in crate::membership) request_number: u32,
+}
 
 #[derive(Debug)]
-pub(in crate::membership) struct IndirectProbe<P> {
-    number: u32,
-    member: Identity,
-    pub(super) target: MemberIndex,
-    /// Address of the member that asked. The number of its request is in `asked`.
-    pub(in crate::membership) asker: P,
-    pub(in crate::membership) asked: u32,
-    until: Instant,
+struct IndirectProbe<P> {
+    ping_number: u32,
+    target_identity: Identity,
+    target: MemberIndex,
+    requester: Requester<P>,
+    deadline: Instant,
     /// Whether the target was pinged a second time.
     retried: bool,
 }
 
-/// Next step of a probe.
-pub(in crate::membership) enum Need<P> {
-    /// Ping the target again, under this number.
-    Retry(MemberIndex, u32),
-    /// Reply to the asker that the target does not answer.
-    Refuse(P, u32),
+/// What to do about a ping that has timed out.
+pub(in crate::membership) enum IndirectStep<P> {
+    /// Ping the target again, with the same ping number.
+    PingAgain { target: MemberIndex, number: u32 },
+    /// Tell the requester that the target did not ack.
+    ReportFailure(Requester<P>),
 }
 
 /// Open probes for others, oldest first.
@@ -42,43 +48,53 @@ impl<P: Clone> IndirectProbes<P> {
         Self { open: VecDeque::new() }
     }
 
-    /// Begins a probe of `member` under `number` for `asker`. Returns whether there was room for it.
+    /// Records a ping to `target` on behalf of `requester`. Returns false if too many such pings are open.
     pub(in crate::membership) fn begin(
         &mut self,
-        (target, member): (MemberIndex, Identity),
-        (asker, asked): (P, u32),
-        number: u32,
-        until: Instant,
+        target: MemberIndex,
+        target_identity: Identity,
+        requester: Requester<P>,
+        ping_number: u32,
+        deadline: Instant,
     ) -> bool {
-        let room = self.open.len() < MAX_INDIRECT;
-        if room {
-            self.open.push_back(IndirectProbe { number, member, target, asker, asked, until, retried: false });
+        let has_room = self.open.len() < MAX_INDIRECT_PROBES;
+        if has_room {
+            self.open.push_back(IndirectProbe {
+                ping_number,
+                target_identity,
+                target,
+                requester,
+                deadline,
+                retried: false,
+            });
         }
-        room
+        has_room
     }
 
-    /// Ends a probe that was answered. Returns the asker and the number of its request.
-    pub(in crate::membership) fn answered(&mut self, number: u32, by: Identity) -> Option<(P, u32)> {
-        let at = self.open.iter().position(|probe| probe.number == number && probe.member == by)?;
-        self.open.remove(at).map(|probe| (probe.asker, probe.asked))
+    /// Ends the probe that this ack belongs to, if any. Returns the member that waits for the result.
+    pub(in crate::membership) fn on_ack(&mut self, number: u32, sender: Identity) -> Option<Requester<P>> {
+        let position =
+            self.open.iter().position(|probe| probe.ping_number == number && probe.target_identity == sender)?;
+        self.open.remove(position).map(|probe| probe.requester)
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
-        self.open.iter().map(|probe| probe.until).min()
+        self.open.iter().map(|probe| probe.deadline).min()
     }
 
-    /// Returns the next step that is due. `retry_until` gives the time to wait for a target that is pinged again.
-    pub(in crate::membership) fn due(
+    /// Returns the next step that is due. `retry_deadline` gives the deadline for the ack of a second ping.
+    pub(in crate::membership) fn poll_step(
         &mut self,
         now: Instant,
-        retry_until: impl Fn(MemberIndex) -> Instant,
-    ) -> Option<Need<P>> {
-        let at = self.open.iter().position(|probe| probe.until <= now)?;
-        let probe = &mut self.open[at];
+        retry_deadline: impl Fn(MemberIndex) -> Instant,
+    ) -> Option<IndirectStep<P>> {
+        let position = self.open.iter().position(|probe| probe.deadline <= now)?;
+        let probe = &mut self.open[position];
         if !probe.retried {
-            (probe.retried, probe.until) = (true, retry_until(probe.target));
-            return Some(Need::Retry(probe.target, probe.number));
+            probe.retried = true;
+            probe.deadline = retry_deadline(probe.target);
+            return Some(IndirectStep::PingAgain { target: probe.target, number: probe.ping_number });
         }
-        self.open.remove(at).map(|probe| Need::Refuse(probe.asker, probe.asked))
+        self.open.remove(position).map(|probe| IndirectStep::ReportFailure(probe.requester))
     }
 }

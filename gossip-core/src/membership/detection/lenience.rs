@@ -1,4 +1,5 @@
-//! Memory of suspicions and verdicts that proved false.
+//! Makes failure detection more cautious after false alarms. A member *refutes* a suspicion, or a verdict that it is
+//! down, by proving alive. [`Lenience`] gives one such member more time. [`Wariness`] slows the gossip of all verdicts.
 
 use core::time::Duration;
 
@@ -11,85 +12,92 @@ use crate::time::Instant;
 /// up to four times. So members that stall or read late are not declared down again and again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::membership) struct Lenience {
-    refuted: u8,
-    /// Whether it still has to be reported that the member flaps.
-    news: bool,
-    at: Instant,
+    refutations: u8,
+    /// Whether the application has yet to be told that the member keeps failing and coming back.
+    is_flapping_unreported: bool,
+    updated_at: Instant,
 }
 
 impl Lenience {
-    const MOST: u8 = 3;
-    /// Maximum number of times that the patience doubles.
-    const DOUBLINGS: u8 = 2;
+    /// Number of recent refutations at which a member counts as flapping. No more are counted.
+    const FLAPPING_THRESHOLD: u8 = 3;
+    /// Maximum number of times that the allowed silence doubles.
+    const MAX_DOUBLINGS: u8 = 2;
     /// Refutations closer together than this count as one.
-    const ONE: Duration = Duration::from_secs(4);
+    const MERGE_WINDOW: Duration = Duration::from_secs(4);
     /// Time after which a refutation is forgotten.
-    const MEMORY: Duration = Duration::from_secs(600);
+    const FORGET_AFTER: Duration = Duration::from_secs(600);
 
     /// Notes that the member answered after it had seemed to fail.
     pub(in crate::membership) fn refuted(&mut self, now: Instant) {
-        if self.refuted > 0 && now.since(self.at) < Self::ONE {
+        if self.refutations > 0 && now.since(self.updated_at) < Self::MERGE_WINDOW {
             // The same silence was reported twice.
             return;
         }
-        let news = self.news || self.level(now) + 1 == Self::MOST;
-        *self = Self { refuted: (self.level(now) + 1).min(Self::MOST), at: now, news };
+        let is_flapping_unreported =
+            self.is_flapping_unreported || self.recent_count(now) + 1 == Self::FLAPPING_THRESHOLD;
+        *self = Self {
+            refutations: (self.recent_count(now) + 1).min(Self::FLAPPING_THRESHOLD),
+            updated_at: now,
+            is_flapping_unreported,
+        };
     }
 
     pub(in crate::membership) fn patience(&self, now: Instant, config: &SuspicionConfig) -> Duration {
-        backoff(config.patience, self.level(now), Self::DOUBLINGS)
+        backoff(config.patience, self.recent_count(now), Self::MAX_DOUBLINGS)
     }
 
     /// Whether the member recently seemed to fail and then answered.
     pub(in crate::membership) fn was_refuted(&self, now: Instant) -> bool {
-        self.level(now) > 0
+        self.recent_count(now) > 0
     }
 
     pub(in crate::membership) fn was_refuted_after(&self, time: Instant) -> bool {
-        self.refuted > 0 && self.at > time
+        self.refutations > 0 && self.updated_at > time
     }
 
     /// Whether the member keeps failing and coming back.
     pub(in crate::membership) fn is_flapping(&self, now: Instant) -> bool {
-        self.level(now) == Self::MOST
+        self.recent_count(now) == Self::FLAPPING_THRESHOLD
     }
 
     /// Returns true once after the member has begun to flap.
     pub(in crate::membership) fn take_news(&mut self) -> bool {
-        core::mem::take(&mut self.news)
+        core::mem::take(&mut self.is_flapping_unreported)
     }
 
-    fn level(&self, now: Instant) -> u8 {
-        let forgotten = now.since(self.at).as_secs() / Self::MEMORY.as_secs();
-        self.refuted.saturating_sub(u8::try_from(forgotten).unwrap_or(u8::MAX))
+    fn recent_count(&self, now: Instant) -> u8 {
+        let forgotten = now.since(self.updated_at).as_secs() / Self::FORGET_AFTER.as_secs();
+        self.refutations.saturating_sub(u8::try_from(forgotten).unwrap_or(u8::MAX))
     }
 }
 
 /// Distrust of other members' verdicts. While many prove false, they are passed on only after a check.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Wariness {
-    idle: u8,
-    at: Instant,
+    false_verdicts: u8,
+    updated_at: Instant,
 }
 
 impl Wariness {
-    const WARY: u8 = 3;
-    const MOST: u8 = 12;
+    /// Number of recent false verdicts from which verdicts are verified before they are passed on.
+    const THRESHOLD: u8 = 3;
+    const MAX_COUNTED: u8 = 12;
     /// Time after which a false verdict is forgotten.
-    const EACH: Duration = Duration::from_secs(20);
+    const FORGET_AFTER: Duration = Duration::from_secs(20);
 
     /// Counts a false verdict: the accused member answered.
     pub(in crate::membership) fn dismissed(&mut self, now: Instant) {
-        *self = Self { idle: (self.level(now) + 1).min(Self::MOST), at: now };
+        *self = Self { false_verdicts: (self.recent_count(now) + 1).min(Self::MAX_COUNTED), updated_at: now };
     }
 
     pub(super) fn is_wary(&self, now: Instant) -> bool {
-        self.level(now) >= Self::WARY
+        self.recent_count(now) >= Self::THRESHOLD
     }
 
-    fn level(&self, now: Instant) -> u8 {
-        let forgotten = now.since(self.at).as_secs() / Self::EACH.as_secs();
-        self.idle.saturating_sub(u8::try_from(forgotten).unwrap_or(u8::MAX))
+    fn recent_count(&self, now: Instant) -> u8 {
+        let forgotten = now.since(self.updated_at).as_secs() / Self::FORGET_AFTER.as_secs();
+        self.false_verdicts.saturating_sub(u8::try_from(forgotten).unwrap_or(u8::MAX))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Loss of first pings, as a measure of the network.
+//! Estimates packet loss from the first ping of each probe. Later pings do not count, since their target may be down.
 
 use core::time::Duration;
 
@@ -6,35 +6,36 @@ use core::time::Duration;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Loss {
     /// Smoothed share of unanswered pings, in 1024ths.
-    missing: u16,
+    loss_rate: u16,
     samples: u16,
     /// Number of unanswered pings since the last answer.
-    in_row: u16,
+    streak: u16,
     /// Total number of unanswered pings.
     misses: u64,
 }
 
 impl Loss {
-    /// Number of pings that the smoothed share covers, or all if there were fewer.
-    const MEMORY: u16 = 32;
+    /// Number of pings over which the loss rate is averaged. Until there are that many, all count equally.
+    const AVERAGING_WINDOW: u16 = 32;
 
     pub(in crate::membership) fn sample(&mut self, answered: bool) {
-        self.in_row = if answered { 0 } else { self.in_row.saturating_add(1) };
+        self.streak = if answered { 0 } else { self.streak.saturating_add(1) };
         self.misses += u64::from(!answered);
-        self.samples = (self.samples + 1).min(Self::MEMORY);
-        let missing = if answered { 0 } else { 1024 / self.samples };
-        self.missing = (self.missing - self.missing / self.samples + missing).min(1024);
+        self.samples = (self.samples + 1).min(Self::AVERAGING_WINDOW);
+        let contribution = if answered { 0 } else { 1024 / self.samples };
+        self.loss_rate = (self.loss_rate - self.loss_rate / self.samples + contribution).min(1024);
     }
 
-    /// Number of unanswered pings in a row that is hardly chance: about one case in 500 at any loss up to a half.
-    pub(crate) fn unlikely(self) -> u32 {
-        4 + 24 * u32::from(self.missing) * u32::from(self.missing) / (1024 * 1024)
+    /// Returns how many pings in a row must go unanswered before loss is an unlikely cause. At a loss rate of up to
+    /// one half, such a streak happens by chance about once in 500 times.
+    pub(crate) fn significant_streak(self) -> u32 {
+        4 + 24 * u32::from(self.loss_rate) * u32::from(self.loss_rate) / (1024 * 1024)
     }
 
     /// Whether about one ping in eight or more stays unanswered.
     #[cfg(feature = "broadcast")]
     pub(crate) fn is_high(self) -> bool {
-        self.missing >= 128
+        self.loss_rate >= 128
     }
 
     #[cfg(feature = "broadcast")]
@@ -44,19 +45,19 @@ impl Loss {
 
     /// Whether at most about one ping in twenty stays unanswered.
     pub(super) fn is_low(self) -> bool {
-        u32::from(self.missing) <= 1024 / u32::from(Self::MEMORY) * 3 / 2
+        u32::from(self.loss_rate) <= 1024 / u32::from(Self::AVERAGING_WINDOW) * 3 / 2
     }
 
     /// Whether so many pings in a row stayed unanswered that several members may be gone. If hardly any was missed
     /// before, one is enough.
     #[cfg(feature = "broadcast")]
     pub(crate) fn is_sign(self) -> bool {
-        u32::from(self.in_row) >= if self.is_low() { 1 } else { self.unlikely() / 2 }
+        u32::from(self.streak) >= if self.is_low() { 1 } else { self.significant_streak() / 2 }
     }
 
-    /// Extends the patience, up to three times, if more than half of the pings are lost: silence means less then.
-    pub(super) fn stretch(self, patience: Duration) -> Duration {
-        patience * (1024 + 4 * u32::from(self.missing.saturating_sub(512))) / 1024
+    /// Lengthens a timeout, up to threefold, if more than half of the pings are lost. Silence proves less then.
+    pub(super) fn stretch(self, timeout: Duration) -> Duration {
+        timeout * (1024 + 4 * u32::from(self.loss_rate.saturating_sub(512))) / 1024
     }
 }
 
@@ -66,11 +67,11 @@ mod tests {
 
     #[test]
     fn more_silence_is_needed_where_more_pings_are_lost() {
-        let patience = Duration::from_secs(2);
+        let timeout = Duration::from_secs(2);
         let needs = |answered: usize| {
             let mut loss = Loss::default();
             (0..400).for_each(|ping| loss.sample(ping % 10 < answered));
-            (loss.unlikely(), loss.stretch(patience).as_millis() / 100)
+            (loss.significant_streak(), loss.stretch(timeout).as_millis() / 100)
         };
         assert_eq!(needs(10), (4, 20));
         let (some, much) = (needs(6), needs(2));
@@ -82,6 +83,6 @@ mod tests {
     fn a_few_pings_tell_the_loss() {
         let mut loss = Loss::default();
         (0..6).for_each(|_| loss.sample(false));
-        assert!(loss.unlikely() > 24, "{loss:?}");
+        assert!(loss.significant_streak() > 24, "{loss:?}");
     }
 }

@@ -1,5 +1,6 @@
-//! Choice of observers: the members that rank first by rendezvous hashing (Thaler, Ravishankar, IEEE/ACM ToN 1998). All
-//! members agree on the order without communication, and one that comes or goes changes nothing else in it.
+//! Chooses the *observers* of a member: the few members that decide whether it has failed. They are those that rank
+//! first by rendezvous hashing (Thaler, Ravishankar, IEEE/ACM ToN 1998). All members agree on the order without
+//! communication, and a member that joins or leaves does not change the order of the others.
 
 use gossip_collections::SmallVec;
 
@@ -16,7 +17,7 @@ pub(in crate::membership) type Ranked = SmallVec<[MemberIndex; MAX_RANKED]>;
 /// Returns the first `count` observers of `subject` among the members that are alive, this node included. It scans all
 /// members, so it is for the few cases of doubt, not for each packet.
 pub(super) fn ranked<P: Peer>(table: &Table<P>, subject: MemberIndex, count: usize) -> Ranked {
-    best_of(table, subject, count, &mut table.live().iter().map(|at| MemberIndex(*at)))
+    highest_ranked(table, subject, count, &mut table.live().iter().map(|at| MemberIndex(*at)))
 }
 
 /// Like [`ranked`], from its result at an earlier revision of the table. It scans all members only if one of those
@@ -27,15 +28,16 @@ pub(super) fn ranked_again<P: Peer>(
     count: usize,
     (revision, before): (u64, &[MemberIndex]),
 ) -> Ranked {
-    let stay = table.changed_since(revision).is_some_and(|mut changed| !changed.any(|index| before.contains(&index)));
-    let stay = stay && before.iter().all(|index| table.get(*index).is_some());
-    match table.changed_since(revision).filter(|_| stay) {
-        Some(changed) => best_of(table, subject, count, &mut before.iter().copied().chain(changed)),
+    let are_unchanged =
+        table.changed_since(revision).is_some_and(|mut changed| !changed.any(|index| before.contains(&index)));
+    let are_unchanged = are_unchanged && before.iter().all(|index| table.get(*index).is_some());
+    match table.changed_since(revision).filter(|_| are_unchanged) {
+        Some(changed) => highest_ranked(table, subject, count, &mut before.iter().copied().chain(changed)),
         None => ranked(table, subject, count),
     }
 }
 
-fn best_of<P: Peer>(
+fn highest_ranked<P: Peer>(
     table: &Table<P>,
     subject: MemberIndex,
     count: usize,

@@ -13,13 +13,13 @@ use crate::time::Instant;
 /// Minimum number of missing members, unless this node lost all others. Fewer count as single crashes, in a cluster of
 /// any size. It is also the minimum size of a cluster that can split.
 const MIN_MISSING: usize = 3;
-/// The missing members must be at least this part of the known members: a quarter, such as one availability zone of
-/// four. A rack is less, and so is the loss while a cluster replaces its members step by step.
-const SHARE: usize = 4;
-/// A split is reported again when an eighth of the known members came or went.
-const CHANGE: usize = 8;
+/// A partition is reported when at least one in this many known members is missing. A quarter is one availability zone
+/// of four. The loss of a rack is less, and so is the loss while a cluster replaces its members step by step.
+const MIN_MISSING_DIVISOR: usize = 4;
+/// A partition is reported again when one in this many known members has come or gone since the last report.
+const MIN_CHANGE_DIVISOR: usize = 8;
 /// Maximum delay of a report while members keep coming and going, as a multiple of `suspicion.patience`.
-const MAX_REPORT_DELAY: u32 = 4;
+const MAX_REPORT_DELAY_FACTOR: u32 = 4;
 
 /// Number of reachable members, and number of known members: the live members and those that were declared down since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ struct Split {
 }
 
 impl Split {
-    fn gone(self) -> usize {
+    fn missing(self) -> usize {
         self.roster - self.reachable
     }
 
@@ -38,60 +38,74 @@ impl Split {
         self.reachable == 1 && self.roster >= MIN_MISSING
     }
 
-    fn begins(self) -> bool {
-        self.is_alone() || self.gone() >= MIN_MISSING && self.gone() * SHARE >= self.roster
+    fn starts_partition(self) -> bool {
+        self.is_alone() || self.missing() >= MIN_MISSING && self.missing() * MIN_MISSING_DIVISOR >= self.roster
     }
 
-    /// Whether the split goes on. The threshold is half of that in `begins`, so that one member does not toggle it.
-    fn lasts(self) -> bool {
-        self.is_alone() || self.gone() * 2 >= MIN_MISSING && self.gone() * SHARE * 2 >= self.roster
+    /// Whether a partition continues. The threshold is half of that for its start, so that one member cannot toggle it.
+    fn continues_partition(self) -> bool {
+        self.is_alone() || self.missing() * 2 >= MIN_MISSING && self.missing() * MIN_MISSING_DIVISOR * 2 >= self.roster
     }
 
-    fn differs(self, told: Self) -> bool {
-        let by = self.reachable.abs_diff(told.reachable).max(self.roster.abs_diff(told.roster));
-        by > 0 && by * CHANGE >= told.roster
+    fn differs(self, reported: Self) -> bool {
+        let by = self.reachable.abs_diff(reported.reachable).max(self.roster.abs_diff(reported.roster));
+        by > 0 && by * MIN_CHANGE_DIVISOR >= reported.roster
     }
+}
+
+/// The latest counts of members, and how steady they are.
+#[derive(Clone, Copy, Debug)]
+struct Observation {
+    split: Split,
+    /// When the counts last changed.
+    stable_since: Instant,
+    /// When the current series of changes in quick succession began.
+    changing_since: Instant,
 }
 
 /// Present state of the detection, and the last report.
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Partition {
-    /// When the next look is due, while there seems to be a split.
-    at: Option<Instant>,
+    /// When to evaluate the partition next. `None` while there seems to be none.
+    next_check_at: Option<Instant>,
     /// When the split seemed to begin.
     since: Instant,
-    told: Option<Split>,
-    /// The last observation, since when it has been the same, and since when observations have kept changing.
-    seen: Option<(Split, Instant, Instant)>,
+    reported: Option<Split>,
+    last_observation: Option<Observation>,
 }
 
 impl Partition {
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
-        self.at
+        self.next_check_at
     }
 
-    /// Takes the present observation. Returns the event to report, once the observation has been the same for `calm`.
-    fn look<P>(&mut self, now: Instant, split: Split, calm: Duration) -> Option<Event<P>> {
-        let (since, restless) = match self.seen {
-            Some((seen, since, restless)) if seen == split => (since, restless),
-            Some((_, since, restless)) if now.since(since) < calm => (now, restless),
-            _ => (now, now),
+    /// Takes the current counts. Returns the event to report, once they have not changed for `settle_time`, or have
+    /// kept changing for too long.
+    fn observe<P>(&mut self, now: Instant, split: Split, settle_time: Duration) -> Option<Event<P>> {
+        let observation = match self.last_observation {
+            Some(last) if last.split == split => last,
+            Some(last) if now.since(last.stable_since) < settle_time => {
+                Observation { split, stable_since: now, ..last }
+            }
+            _ => Observation { split, stable_since: now, changing_since: now },
         };
-        self.seen = Some((split, since, restless));
-        let settled = now.since(since) >= calm || now.since(restless) >= calm * MAX_REPORT_DELAY;
+        self.last_observation = Some(observation);
+        let settled = now.since(observation.stable_since) >= settle_time
+            || now.since(observation.changing_since) >= settle_time * MAX_REPORT_DELAY_FACTOR;
+
         let Split { reachable, roster } = split;
-        match self.told {
-            None if !split.lasts() => *self = Self::default(),
-            None if settled && split.begins() => {
-                self.told = Some(split);
+        match self.reported {
+            None if !split.continues_partition() => *self = Self::default(),
+            None if settled && split.starts_partition() => {
+                self.reported = Some(split);
                 return Some(Event::Partition { reachable, roster });
             }
-            Some(_) if settled && !split.lasts() => {
+            Some(_) if settled && !split.continues_partition() => {
                 *self = Self::default();
                 return Some(Event::Healed { reachable, roster });
             }
-            Some(told) if settled && split.differs(told) => {
-                self.told = Some(split);
+            Some(reported) if settled && split.differs(reported) => {
+                self.reported = Some(split);
                 return Some(Event::Partition { reachable, roster });
             }
             _ => (),
@@ -104,33 +118,34 @@ impl<P: Peer> Membership<P> {
     /// Begins to watch for a split if enough members went down, or if this node hears nobody.
     pub(in crate::membership) fn suspect_partition(&mut self, cx: &Cx<'_, P>) {
         let live = cx.table.live().len();
-        let left = Split { reachable: if self.is_deaf(cx) { 1 } else { live }, roster: live + self.falls.len() };
-        if self.partition.at.is_none() && left.begins() {
+        let split =
+            Split { reachable: if self.is_deaf(cx) { 1 } else { live }, roster: live + self.recent_failures.len() };
+        if self.partition.next_check_at.is_none() && split.starts_partition() {
             self.partition.since = cx.now;
-            self.partition.at = Some(cx.now + cx.config.membership.probe_interval);
+            self.partition.next_check_at = Some(cx.now + cx.config.membership.probe_interval);
         }
     }
 
     /// Checks once per period whether this node is on one side of a split, and reports changes.
     pub(in crate::membership) fn watch_partition(&mut self, cx: &mut Cx<'_, P>) {
-        if self.partition.at.is_none_or(|at| at > cx.now) {
+        if self.partition.next_check_at.is_none_or(|at| at > cx.now) {
             return;
         }
-        self.partition.at = Some(cx.now + cx.config.membership.probe_interval);
+        self.partition.next_check_at = Some(cx.now + cx.config.membership.probe_interval);
         let live = cx.table.live().len();
         // Suspects count as unreachable: a node that would have to declare too many members down leaves them suspected.
         let reachable = if self.is_deaf(cx) { 1 } else { live - self.checks.suspects().min(live - 1) };
         let begun = self.partition.since.as_micros().saturating_sub(ROSTER_MEMORY.as_micros() as u64);
         let roster = live + cx.table.fallen_since(Instant::from_micros(begun));
-        let calm = cx.config.membership.suspicion.patience;
-        if let Some(news) = self.partition.look(cx.now, Split { reachable, roster }, calm) {
-            cx.events.push(news);
+        let settle_time = cx.config.membership.suspicion.patience;
+        if let Some(event) = self.partition.observe(cx.now, Split { reachable, roster }, settle_time) {
+            cx.events.push(event);
         }
     }
 
     /// Whether this node has heard nobody for so long that it may be cut off itself.
     pub(in crate::membership) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
-        cx.now.since(self.heard) > cx.config.membership.suspicion.patience * 2
+        cx.now.since(self.last_heard_at) > cx.config.membership.suspicion.patience * 2
     }
 }
 
@@ -141,13 +156,13 @@ mod tests {
     const CALM: Duration = Duration::from_secs(2);
 
     /// Returns the events for these splits, one observation per second, with the second of each event.
-    fn told(splits: &[(usize, usize)]) -> alloc::vec::Vec<(u64, Event<()>)> {
+    fn reported(splits: &[(usize, usize)]) -> alloc::vec::Vec<(u64, Event<()>)> {
         let mut partition = Partition::default();
-        let look = |(at, (reachable, roster)): (u64, &(usize, usize))| {
+        let observe = |(at, (reachable, roster)): (u64, &(usize, usize))| {
             let split = Split { reachable: *reachable, roster: *roster };
-            Some((at, partition.look(Instant::from_micros(at * 1_000_000), split, CALM)?))
+            Some((at, partition.observe(Instant::from_micros(at * 1_000_000), split, CALM)?))
         };
-        (100..).zip(splits).filter_map(look).collect()
+        (100..).zip(splits).filter_map(observe).collect()
     }
 
     fn partition(reachable: usize, roster: usize) -> Event<()> {
@@ -160,7 +175,7 @@ mod tests {
         splits.extend([(32, 64); 30]);
         splits.extend([(60, 64), (64, 64), (64, 64), (64, 64), (64, 64)]);
         let healed = Event::Healed { reachable: 64, roster: 64 };
-        assert_eq!(told(&splits), [(104, partition(32, 64)), (135, healed)]);
+        assert_eq!(reported(&splits), [(104, partition(32, 64)), (135, healed)]);
     }
 
     #[test]
@@ -168,18 +183,18 @@ mod tests {
         let mut splits = [(32, 64); 20];
         splits[4..12].fill((30, 64));
         splits[12..].fill((20, 64));
-        assert_eq!(told(&splits), [(102, partition(32, 64)), (114, partition(20, 64))]);
+        assert_eq!(reported(&splits), [(102, partition(32, 64)), (114, partition(20, 64))]);
     }
 
     #[test]
     fn members_that_come_and_go_do_not_put_off_the_report_for_ever() {
         let splits: alloc::vec::Vec<_> = (0..40).map(|at| (30 + at % 2, 64)).collect();
-        assert_eq!(told(&splits).len(), 1);
+        assert_eq!(reported(&splits).len(), 1);
     }
 
     #[test]
     fn a_crash_or_two_are_no_split_but_to_lose_all_others_is() {
-        let split = |(reachable, roster)| Split { reachable, roster }.begins();
+        let split = |(reachable, roster)| Split { reachable, roster }.starts_partition();
         assert_eq!([(1, 2), (2, 3), (2, 4), (3, 5), (7, 8), (6, 8)].map(split), [false; 6]);
         assert_eq!([(1, 3), (1, 4), (2, 5), (5, 8), (9, 12), (48, 64), (1, 64)].map(split), [true; 7]);
         assert_eq!([(10, 12), (49, 64), (58, 64), (900, 1000)].map(split), [false; 4]);

@@ -1,4 +1,5 @@
-//! Pings that other members promised. If one does not arrive, this node pings the member at once.
+//! Pings that other members have promised. A ping can say when its sender will ping this node again. If that next ping
+//! does not arrive in time, the promise is *broken*, and this node probes the sender at once.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,8 +8,8 @@ use crate::identity::Identity;
 use crate::membership::table::row::MemberIndex;
 use crate::time::Instant;
 
-/// Maximum number of open promises; further ones are ignored. A member promises pings to its observers alone, so a node
-/// holds about as many promises as a member has observers.
+/// Maximum number of open promises; further ones are ignored. Each member makes promises only to the few members that
+/// monitor it, so a node usually holds only a few.
 const MAX_PROMISES: usize = 256;
 
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +18,7 @@ pub(in crate::membership) struct Promise {
     pub(in crate::membership) member: Identity,
     pub(in crate::membership) expected: Instant,
     /// When the promise counts as broken.
-    due: Instant,
+    deadline: Instant,
 }
 
 /// The open promises, the last one of each member.
@@ -25,42 +26,43 @@ pub(in crate::membership) struct Promise {
 pub(in crate::membership) struct Promises {
     open: Vec<Promise>,
     /// No promise is broken before this time.
-    next: Option<Instant>,
+    next_deadline: Option<Instant>,
 }
 
 impl Promises {
     /// Notes that the member will send its next ping at `expected`. The ping may take up to `grace` longer.
-    pub(super) fn note(&mut self, index: MemberIndex, member: Identity, expected: Instant, grace: Duration) {
-        let due = expected + grace;
-        let promise = Promise { index, member, expected, due };
+    pub(super) fn insert(&mut self, index: MemberIndex, member: Identity, expected: Instant, grace: Duration) {
+        let deadline = expected + grace;
+        let promise = Promise { index, member, expected, deadline };
         match self.open.iter().position(|open| open.index == index) {
             Some(at) => self.open[at] = promise,
             None if self.open.len() < MAX_PROMISES => self.open.push(promise),
             None => return,
         }
-        self.next = self.open.iter().map(|open| open.due).min();
+        self.next_deadline = self.open.iter().map(|open| open.deadline).min();
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
-        self.next
+        self.next_deadline
     }
 
     /// Removes and returns a broken promise.
-    pub(in crate::membership) fn broken(&mut self, now: Instant) -> Option<Promise> {
-        self.next.filter(|next| *next <= now)?;
-        if let Some(at) = self.open.iter().position(|open| open.due <= now) {
+    pub(in crate::membership) fn pop_broken(&mut self, now: Instant) -> Option<Promise> {
+        self.next_deadline.filter(|next| *next <= now)?;
+        if let Some(at) = self.open.iter().position(|open| open.deadline <= now) {
             return Some(self.open.swap_remove(at));
         }
-        self.next = self.open.iter().map(|open| open.due).min();
+        self.next_deadline = self.open.iter().map(|open| open.deadline).min();
         None
     }
 
     /// Postpones all promises that would be broken before `until`.
-    pub(super) fn put_off(&mut self, until: Instant) {
-        for open in self.open.iter_mut().filter(|open| open.due < until) {
-            (open.expected, open.due) = (until, until);
+    pub(super) fn postpone(&mut self, until: Instant) {
+        for open in self.open.iter_mut().filter(|open| open.deadline < until) {
+            open.expected = until;
+            open.deadline = until;
         }
-        self.next = self.next.map(|next| next.max(until));
+        self.next_deadline = self.next_deadline.map(|next| next.max(until));
     }
 }
 
@@ -77,10 +79,10 @@ mod tests {
     fn a_promise_that_is_kept_is_replaced_by_the_next() {
         let member = Identity::new(NodeId::from_name("a"), 1);
         let mut promises = Promises::default();
-        promises.note(MemberIndex(1), member, at(4), Duration::from_secs(1));
-        promises.note(MemberIndex(1), member, at(8), Duration::from_secs(1));
-        assert!(promises.broken(at(8)).is_none());
-        assert_eq!(promises.broken(at(9)).map(|promise| promise.index), Some(MemberIndex(1)));
-        assert!(promises.broken(at(20)).is_none() && promises.poll_timeout().is_none());
+        promises.insert(MemberIndex(1), member, at(4), Duration::from_secs(1));
+        promises.insert(MemberIndex(1), member, at(8), Duration::from_secs(1));
+        assert!(promises.pop_broken(at(8)).is_none());
+        assert_eq!(promises.pop_broken(at(9)).map(|promise| promise.index), Some(MemberIndex(1)));
+        assert!(promises.pop_broken(at(20)).is_none() && promises.poll_timeout().is_none());
     }
 }

@@ -1,7 +1,10 @@
-//! Verdicts by quorum, similar to Rapid (Suresh et al., ATC 2018 §4.1). A member that gets no answer notifies only the
-//! observers of the suspect, and each of them pings the suspect itself. When enough of them got no answer for long
-//! enough, one announces the verdict. Others ping the suspect before they believe it. An answer to any member ends the
-//! suspicion.
+//! Decides by quorum whether a suspected member is down, similar to Rapid (Suresh et al., ATC 2018 §4.1).
+//!
+//! Each member has a few *observers*, on which all members agree. A node that gets no ack from a member, an *accuser*,
+//! notifies only the observers of that suspect. Each of them pings the suspect itself. When enough of them have had no
+//! ack for long enough, one declares the suspect down and gossips that *verdict*. To its receivers the verdict is a
+//! *claim*: they ping the suspect before they accept it. A node that gets an ack sends a *veto*, which ends the
+//! suspicion. The *patience* is the time for which a suspect may be silent.
 
 use core::time::Duration;
 
@@ -19,20 +22,30 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
 use crate::wire::membership::{Claim, Suspicion};
 
-/// Number of pings that a suspect gets in quick succession. After that it gets one per period.
-const BRISK_PINGS: u8 = 24;
+/// Number of pings that a suspect gets at four per probe interval. After that it gets one per interval.
+const MAX_FAST_PINGS: u8 = 24;
+
+/// How recent the sign is that a member is alive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::membership) enum Evidence {
+    /// The member has just responded. Other members that suspect it are told so.
+    Fresh,
+    /// An ack that was read late, or another member's veto. It ends only this node's own suspicion.
+    Stale,
+}
 
 impl<P: Peer> Membership<P> {
-    /// How long the member may be silent: as configured, adapted to refutations, queues, loss and its round trip.
+    /// Returns how long the member may be silent before it is declared down. The configured time grows with the
+    /// member's recent false suspicions, with queueing delay, with packet loss, and with the round trip.
     pub(in crate::membership) fn patience(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
         let config = &cx.config.membership;
         let patience = cx.table.notes(index).lenience().patience(cx.now, &config.suspicion);
-        cx.table.loss.stretch(patience.max(cx.uplink.least_patience(cx.now))) + self.slowness(cx, index)
+        cx.table.loss.stretch(patience.max(cx.uplink.least_patience(cx.now))) + self.excess_ack_timeout(cx, index)
     }
 
     /// How much longer than `probe_timeout` an answer of the member may take.
-    fn slowness(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        self.patience_for_ack(cx, index).saturating_sub(cx.config.membership.probe_timeout)
+    fn excess_ack_timeout(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
+        self.ack_timeout(cx, index).saturating_sub(cx.config.membership.probe_timeout)
     }
 
     /// Suspects a member that does not answer although others do.
@@ -43,85 +56,96 @@ impl<P: Peer> Membership<P> {
         cx.stats.suspicions += 1;
         cx.table.set_doubt(index, true);
         self.tell(cx, index, MemberChange::Suspect);
-        self.next_round(cx, index);
+        self.advance_suspicion(cx, index);
     }
 
     /// Takes the next step against a suspect: decides, or pings it again and notifies its observers.
-    pub(super) fn next_round(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+    pub(super) fn advance_suspicion(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let ranked = observers::ranked(cx.table, index, MAX_RANKED);
-        let (me, config, patience) = (cx.me.id, &cx.config.membership, self.patience(cx, index));
+        let me = cx.me.id;
+        let config = &cx.config.membership;
+        let patience = self.patience(cx, index);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         check.case().ranked = ranked;
         check.case().accuse(cx.now, cx.table, me, patience);
-        if self.speaks(cx, index) {
-            return self.clear(cx, index, true);
+
+        if self.is_slow_but_alive(cx, index) {
+            return self.confirm_alive(cx, index, Evidence::Fresh);
         }
-        if self.decide(cx, index) {
+        if self.try_declare_down(cx, index) {
             return;
         }
-        self.ping(cx, index, None);
+
+        self.queue_ping(cx, index, None);
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        let tenths = |time: Duration| u8::try_from(time.as_millis() / 100).unwrap_or(u8::MAX);
-        let silent = cx.now.since(check.since);
-        let suspicion = Suspicion { suspect: check.member, age: tenths(silent), patience: tenths(patience) };
+        let to_tenths = |time: Duration| u8::try_from(time.as_millis() / 100).unwrap_or(u8::MAX);
+        let silent = cx.now.since(check.silent_since);
+        let suspicion = Suspicion { suspect: check.member, age: to_tenths(silent), patience: to_tenths(patience) };
+
         let case = check.case();
-        let brisk = case.pings < BRISK_PINGS;
-        // The observers are notified first to make them ping, then while too few confirmed, and before the decision.
-        let settled = case.accusers.len() >= case.needed(&config.suspicion);
-        let soon = silent + config.probe_interval >= patience;
-        if case.pings == 0 || (case.pings % 4 == 0 || !brisk) && (soon || !settled) {
-            case.spares = case.spares.saturating_add(u8::from(!settled));
-            for observer in case.to_tell(&config.suspicion, cx.table).iter().filter(|observer| **observer != ME) {
+        let is_fast_phase = case.pings < MAX_FAST_PINGS;
+        // Notify the observers with the first ping, so that they ping, too. Repeat that about once per probe interval
+        // while too few have confirmed, and shortly before the decision.
+        let has_enough_accusers = case.accusers.len() >= case.needed(&config.suspicion);
+        let is_decision_near = silent + config.probe_interval >= patience;
+        if case.pings == 0 || (case.pings % 4 == 0 || !is_fast_phase) && (is_decision_near || !has_enough_accusers) {
+            case.spares = case.spares.saturating_add(u8::from(!has_enough_accusers));
+            for observer in
+                case.observers_to_notify(&config.suspicion, cx.table).iter().filter(|observer| **observer != ME)
+            {
                 let to = Target::member(cx.table, *observer);
                 self.intents.push(cx.stats, to, Intent::Suspicion(suspicion));
             }
         }
         case.pings = case.pings.saturating_add(1);
-        let pause = if brisk { config.probe_interval / 4 } else { config.probe_interval };
-        let decision = check.since + patience;
+
+        let pause = if is_fast_phase { config.probe_interval / 4 } else { config.probe_interval };
+        let decision = check.silent_since + patience;
         let next = cx.now + pause;
-        check.until = if decision > cx.now { next.min(decision) } else { next };
-        let until = check.until;
-        self.checks.wake(until);
+        check.deadline = if decision > cx.now { next.min(decision) } else { next };
+        let until = check.deadline;
+        self.checks.wake_by(until);
     }
 
     /// Declares the member down if it has been silent for long enough towards enough observers. Returns whether it did.
-    fn decide(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
+    fn try_declare_down(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
         let config = &cx.config.membership.suspicion;
         let patience = self.patience(cx, index);
-        let Some(Check { stage: Stage::Suspected, since, attempts, case: Some(case), .. }) =
+        let Some(Check { stage: Stage::Suspected, silent_since, pings_sent, case: Some(case), .. }) =
             self.checks.get(cx.table, index)
         else {
             return false;
         };
+
         // An observer that still gets no answer repeats its suspicion within this time.
-        let slowness = self.slowness(cx, index);
-        let validity = cx.config.membership.probe_interval * 5 / 2 + slowness;
-        let silent = cx.now.since(*since);
+        let excess_ack_timeout = self.excess_ack_timeout(cx, index);
+        let validity = cx.config.membership.probe_interval * 5 / 2 + excess_ack_timeout;
+        let silent = cx.now.since(*silent_since);
         let confirmed = case.confirmed(cx.now, cx.table, validity, silent);
         let enough = !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= case.needed(config);
-        let enough = enough && silent >= patience && *attempts >= cx.table.loss.unlikely();
-        let accused = case.accusers.first().map(|accuser| accuser.by);
+        let enough = enough && silent >= patience && *pings_sent >= cx.table.loss.significant_streak();
+        let first_accuser = case.accusers.first().map(|accuser| accuser.by);
         if !enough || self.would_be_alone(cx) {
             return false;
         }
-        self.declare_down(cx, index, accused, confirmed);
+        self.declare_down(cx, index, first_accuser, confirmed);
         true
     }
 
     /// Handles a claim that a member is down or has left. It is believed if the member does not answer here either.
-    pub(in crate::membership) fn hear_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+    pub(in crate::membership) fn on_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
         if self.checks.get(cx.table, index).is_none() {
-            self.ask(cx, index, None);
+            self.probe(cx, index, None);
         }
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         if check.stage == Stage::Suspected {
-            return self.believe(cx, index, claimed);
+            return self.accept_claim(cx, index, claimed);
         }
+
         if check.claim.is_none() {
             check.claim = Some(claimed);
             cx.stats.claims += 1;
-            self.hurry(cx, index);
+            self.expedite_check(cx, index);
             // The claim is passed on at once, unless many proved false. Receivers drop it if the member answers.
             if !self.wariness.is_wary(cx.now) {
                 self.spread(cx, index);
@@ -130,15 +154,18 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Speeds up the check of a member that others report down: its remaining pings follow soon.
-    fn hurry(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
-        let soon = cx.now + self.spacing(cx, index);
+    fn expedite_check(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
+        let soon = cx.now + self.ping_spacing(cx, index);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
-            (check.stage, check.until) = (Stage::Direct, check.until.min(soon));
-            self.checks.wake(soon);
+            check.stage = Stage::Direct;
+            check.deadline = check.deadline.min(soon);
+            self.checks.wake_by(soon);
         }
     }
 
-    pub(super) fn believe(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+    /// Marks a member as down or left, as another member has claimed. A claim of failure is dropped if so many
+    /// members have failed lately that this node is more likely cut off itself.
+    pub(super) fn accept_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
         let case = self.checks.close(cx.table, index).and_then(|check| check.case);
         if claimed.claim != Claim::Left && self.would_be_alone(cx) {
             if cx.table.row(index).status == Status::Suspect {
@@ -154,35 +181,39 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Ends the check of a member that is alive. If its answer is fresh, all accusers and notified observers get a
-    /// VETO. An answer that was read late says nothing about the present.
-    pub(in crate::membership) fn clear(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, fresh: bool) {
+    /// Closes the check of a member that has proved alive. With fresh evidence, the members that reported it silent
+    /// and the observers that were notified get a veto, which ends their suspicion, too.
+    pub(in crate::membership) fn confirm_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, evidence: Evidence) {
         let Some(check) = self.checks.close(cx.table, index) else { return };
+        let fresh = evidence == Evidence::Fresh;
         if check.claim.is_some() {
             self.updates.remove(index);
             cx.stats.claims_dismissed += 1;
             self.wariness.dismissed(cx.now);
             cx.table.notes_mut(index).trouble_mut().dismissed = fresh.then_some(cx.now);
         }
-        self.acquit(cx, index, &check);
+        self.withdraw_suspicion(cx, index, &check);
+
         let Some(case) = check.case.filter(|_| fresh) else { return };
-        let told = if case.pings > 0 { case.to_tell(&cx.config.membership.suspicion, cx.table) } else { &[] };
-        let mut concerned: SmallVec<[MemberIndex; 16]> = told.iter().copied().collect();
-        concerned.extend(case.accusers.iter().filter_map(|accuser| cx.table.find(accuser.by)));
-        concerned.sort_unstable();
-        concerned.dedup();
-        for at in concerned.into_iter().filter(|at| *at != ME) {
+        let notified =
+            if case.pings > 0 { case.observers_to_notify(&cx.config.membership.suspicion, cx.table) } else { &[] };
+        let mut veto_receivers: SmallVec<[MemberIndex; 16]> = notified.iter().copied().collect();
+        veto_receivers.extend(case.accusers.iter().filter_map(|accuser| cx.table.find(accuser.by)));
+        veto_receivers.sort_unstable();
+        veto_receivers.dedup();
+        for at in veto_receivers.into_iter().filter(|at| *at != ME) {
             if let Some(row) = cx.table.get(at) {
                 self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Veto(check.member));
             }
         }
     }
 
-    fn acquit(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, check: &Check) {
+    /// Marks a suspect as alive again. If it came close to being declared down, it may be silent for longer next time.
+    fn withdraw_suspicion(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, check: &Check) {
         if check.stage != Stage::Suspected || !cx.table.row(index).status.is_live() {
             return;
         }
-        if cx.now.since(check.since) * 2 >= self.patience(cx, index) {
+        if cx.now.since(check.silent_since) * 2 >= self.patience(cx, index) {
             cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
         }
         cx.table.set_doubt(index, false);
@@ -201,7 +232,7 @@ impl<P: Peer> Membership<P> {
         }
         let to = Target::to(from.addr.clone());
         if suspicion.suspect == *cx.me {
-            if Self::heeds(cx, from) {
+            if Self::take_suspicion_token(cx, from) {
                 self.intents.push(cx.stats, to, Intent::Veto(suspicion.suspect));
             }
             return;
@@ -209,58 +240,61 @@ impl<P: Peer> Membership<P> {
         let Some(index) = cx.table.find(suspicion.suspect.id) else { return };
         let row = cx.table.row(index);
         if row.member != suspicion.suspect || !row.status.is_live() {
-            if Self::heeds(cx, from) {
+            if Self::take_suspicion_token(cx, from) {
                 self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
             }
             return;
         }
+
         if self.checks.get(cx.table, index).is_none_or(|check| check.case.is_none()) {
             let ranked = observers::ranked(cx.table, index, MAX_RANKED);
             if !ranked.contains(&ME) {
                 return;
             }
             if self.checks.get(cx.table, index).is_none() {
-                if !Self::heeds(cx, from) {
+                if !Self::take_suspicion_token(cx, from) {
                     return;
                 }
-                self.ask(cx, index, None);
+                self.probe(cx, index, None);
                 // The accuser has asked helpers already. On a slow path there is no time to begin with direct pings.
-                if self.patience_for_ack(cx, index) > cx.config.membership.probe_timeout / 4 {
+                if self.ack_timeout(cx, index) > cx.config.membership.probe_timeout / 4 {
                     self.ask_helpers(cx, index);
                 }
             }
             let Some(check) = self.checks.get_mut(cx.table, index) else { return };
             check.case().ranked = ranked;
         }
-        // This node slept, so the report may be old. It is a reason to ping the suspect, but no confirmation.
-        if cx.now < self.waking_until {
+
+        // This process was stalled just now, so the report may be old. It causes a ping, but is no confirmation.
+        if cx.now < self.stall_grace_until {
             return;
         }
         // A confirmation counts only if it comes from the accuser's own address.
-        let by_itself = |row: MemberIndex| {
+        let is_from_own_address = |row: MemberIndex| {
             let row = cx.table.row(row);
             row.member == from.sender && row.addr == *from.addr
         };
-        if !from.row.is_some_and(by_itself) {
+        if !from.row.is_some_and(is_from_own_address) {
             return;
         }
+
         let patience = self.patience(cx, index);
         let lenience = cx.table.notes(index).lenience();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
         // Reports of others account for at most half of the time that the suspect may be silent.
         let age = Duration::from_millis(u64::from(suspicion.age) * 100).min(patience / 2);
         let silent_since = cx.now.saturating_sub(age);
-        // An accuser that has missed the suspect's last return counts an earlier silence, too.
+        // If the suspect has proved alive since the reported time, the report covers an earlier silence.
         if !lenience.was_refuted_after(silent_since) {
-            check.since = check.since.min(silent_since);
+            check.silent_since = check.silent_since.min(silent_since);
         }
-        let theirs = Duration::from_millis(u64::from(suspicion.patience) * 100);
-        // The decision waits for the next ping, because a node that slept reads many old reports at once.
-        check.case().accuse(cx.now, cx.table, from.sender.id, theirs);
+        let accuser_patience = Duration::from_millis(u64::from(suspicion.patience) * 100);
+        // The decision waits for the next ping, because a process that was stalled reads many old reports at once.
+        check.case().accuse(cx.now, cx.table, from.sender.id, accuser_patience);
     }
 
-    /// Whether a suspicion from this address may cause a packet. Each member has an allowance.
-    fn heeds(cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
+    /// Charges a suspicion to its sender's rate limit. Returns whether this node may send a packet in reaction.
+    fn take_suspicion_token(cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let accuser = cx.table.find_addr(from.addr).or(from.row).unwrap_or(ME);
         cx.table.notes_mut(accuser).trouble_mut().suspicions.take(cx.now, Allowance::SUSPICIONS)
     }
@@ -273,7 +307,7 @@ impl<P: Peer> Membership<P> {
         let Some(index) = cx.table.find(member.id) else { return };
         if self.checks.get(cx.table, index).is_some_and(|check| check.member == member && check.case.is_some()) {
             cx.stats.vetoes += 1;
-            self.clear(cx, index, false);
+            self.confirm_alive(cx, index, Evidence::Stale);
         }
     }
 }

@@ -1,6 +1,11 @@
-//! Schedule of this node's pings, one member per period. Its observers are pinged in turn, and learn when the next ping
-//! is due, so that they notice at once if it does not arrive. Every fifth period goes to a random member, each once per
-//! round (SWIM §4.3), so that every member is pinged by somebody whatever the observers do.
+//! Chooses the member that this node pings in each period (`probe_interval`).
+//!
+//! Each member has a few *observers*: the members that decide whether it has failed. This node pings its own observers
+//! in turn. Each such ping carries a *promise*: the time until the next ping to that observer. So an observer notices
+//! at once when this node falls silent.
+//!
+//! Every fifth ping goes to a random member instead. A *round* is a shuffled list of all live members, and these pings
+//! work through it (SWIM §4.3). So every member is pinged by somebody, even if its observers have failed.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -13,99 +18,120 @@ use crate::peer::Peer;
 use crate::random::Rng;
 use crate::time::Instant;
 
-/// One period in this many goes to a random member.
-const RANDOM_EVERY: u32 = 5;
+/// One ping in this many goes to a random member instead of an observer.
+const RANDOM_PING_EVERY: u32 = 5;
+
+/// The ping that is to be sent in this period.
+pub(in crate::membership) struct ScheduledPing {
+    pub(in crate::membership) target: MemberIndex,
+    /// The time until this node pings the same member again. `None` for a random member, which is promised nothing.
+    pub(in crate::membership) promise: Option<Duration>,
+}
 
 #[derive(Debug)]
 pub(in crate::membership) struct Schedule {
-    next: Instant,
-    period: u32,
+    next_ping_at: Instant,
+    /// Number of periods so far. It wraps around.
+    period_count: u32,
+    /// The observers of this node, which it pings in turn.
     observers: Ranked,
-    /// Index of the observer that was pinged last.
-    turn: usize,
-    /// Revision of the table from which the observers were chosen.
-    revision: u64,
+    /// Position in `observers` of the one that was pinged last.
+    last_observer: usize,
+    /// Revision of the member table from which `observers` was computed.
+    table_revision: u64,
+    /// The members in the order in which they get the random pings.
     round: Vec<MemberIndex>,
-    at: usize,
+    /// Position in `round` of the next member to ping.
+    round_cursor: usize,
 }
 
 impl Schedule {
-    /// Begins at a random moment of the first period, so that members that start together do not ping in step.
+    /// The first ping is due at a random time within one period, so members that start together do not ping in step.
     pub(in crate::membership) fn new(now: Instant, config: &MembershipConfig, rng: &mut Rng) -> Self {
-        let micros = config.probe_interval.as_micros() as usize;
+        let interval_micros = config.probe_interval.as_micros() as usize;
         Self {
-            next: now + Duration::from_micros(rng.below(micros) as u64),
-            period: 0,
+            next_ping_at: now + Duration::from_micros(rng.below(interval_micros) as u64),
+            period_count: 0,
             observers: Ranked::new(),
-            turn: 0,
-            revision: 0,
+            last_observer: 0,
+            table_revision: 0,
             round: Vec::new(),
-            at: 0,
+            round_cursor: 0,
         }
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Instant {
-        self.next
+        self.next_ping_at
     }
 
-    /// Puts a new member at a random place in the rest of the round (SWIM §4.3).
-    pub(in crate::membership) fn admit(&mut self, rng: &mut Rng, index: MemberIndex, live: usize) {
-        if self.round.len() > 2 * live + 16 {
-            // Members that come and go have filled the round with outdated entries, so a new round begins.
+    /// Inserts a new member at a random position among those that this round has yet to ping (SWIM §4.3).
+    pub(in crate::membership) fn add_member(&mut self, rng: &mut Rng, index: MemberIndex, live_count: usize) {
+        if self.round.len() > 2 * live_count + 16 {
+            // The round is mostly members that have gone. Drop it; the next random ping shuffles a new one.
             self.round.clear();
-            self.at = 0;
+            self.round_cursor = 0;
             return;
         }
+
         table::push(&mut self.round, index);
         let last = self.round.len() - 1;
-        let place = self.at.min(last) + rng.below(self.round.len() - self.at.min(last));
-        self.round.swap(last, place);
+        let first_unpinged = self.round_cursor.min(last);
+        let position = first_unpinged + rng.below(self.round.len() - first_unpinged);
+        self.round.swap(last, position);
     }
 
-    /// Returns the member to ping if a period is over. An observer is promised its next ping within the returned time.
-    pub(in crate::membership) fn due<P: Peer>(
+    /// Returns the ping of the next period, once that period has begun.
+    pub(in crate::membership) fn poll_ping<P: Peer>(
         &mut self,
         now: Instant,
         config: &MembershipConfig,
         table: &Table<P>,
         rng: &mut Rng,
-    ) -> Option<(MemberIndex, Option<Duration>)> {
-        if now < self.next {
+    ) -> Option<ScheduledPing> {
+        if now < self.next_ping_at {
             return None;
         }
-        // Pings stay in step with the promises, unless this node slept.
-        let period = config.probe_interval;
-        self.next = if self.next + period > now { self.next + period } else { now + period };
-        self.period = self.period.wrapping_add(1);
-        if self.period % RANDOM_EVERY == 0 {
-            return self.random(table, rng).map(|index| (index, None));
+
+        // Count from the planned time, so that a late timer does not delay the pings that were promised.
+        // After a stall of a whole period, count from now.
+        let interval = config.probe_interval;
+        let planned = self.next_ping_at + interval;
+        self.next_ping_at = if planned > now { planned } else { now + interval };
+        self.period_count = self.period_count.wrapping_add(1);
+
+        let periods_since_random = self.period_count % RANDOM_PING_EVERY;
+        if periods_since_random == 0 {
+            let target = self.next_random_member(table, rng)?;
+            return Some(ScheduledPing { target, promise: None });
         }
-        if self.revision != table.revision() {
-            let before = (self.revision, self.observers.as_slice());
-            self.observers = observers::ranked_again(table, ME, config.suspicion.observers, before);
-            self.revision = table.revision();
+
+        if self.table_revision != table.revision() {
+            let previous = (self.table_revision, self.observers.as_slice());
+            self.observers = observers::ranked_again(table, ME, config.suspicion.observers, previous);
+            self.table_revision = table.revision();
         }
-        self.turn = (self.turn + 1) % self.observers.len().max(1);
-        let observer = *self.observers.get(self.turn)?;
-        let count = self.observers.len() as u32;
-        // Periods until the next turn of this observer, including the random ones between.
-        let done = self.period % RANDOM_EVERY;
-        let periods = count + (done + count - 1) / (RANDOM_EVERY - 1);
-        Some((observer, Some(period * periods)))
+        self.last_observer = (self.last_observer + 1) % self.observers.len().max(1);
+        let target = *self.observers.get(self.last_observer)?;
+
+        // This observer is pinged again after one period for each observer, plus the random pings in between.
+        let observer_count = self.observers.len() as u32;
+        let random_pings = (periods_since_random + observer_count - 1) / (RANDOM_PING_EVERY - 1);
+        Some(ScheduledPing { target, promise: Some(interval * (observer_count + random_pings)) })
     }
 
     /// Returns the next live member of the round. At the end of a round a new one is shuffled.
-    fn random<P: Peer>(&mut self, table: &Table<P>, rng: &mut Rng) -> Option<MemberIndex> {
+    fn next_random_member<P: Peer>(&mut self, table: &Table<P>, rng: &mut Rng) -> Option<MemberIndex> {
+        // The first pass searches the rest of this round, and the second pass a new round.
         for _ in 0..2 {
-            while let Some(index) = self.round.get(self.at).copied() {
-                self.at += 1;
+            while let Some(index) = self.round.get(self.round_cursor).copied() {
+                self.round_cursor += 1;
                 if index != ME && table.get(index).is_some_and(|row| row.status.is_live()) {
                     return Some(index);
                 }
             }
-            self.at = 0;
+            self.round_cursor = 0;
             self.round.clear();
-            self.round.extend(table.live().iter().map(|at| MemberIndex(*at)));
+            self.round.extend(table.live().iter().map(|row| MemberIndex(*row)));
             rng.shuffle(&mut self.round);
         }
         None

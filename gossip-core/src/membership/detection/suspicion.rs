@@ -1,4 +1,6 @@
-//! Evidence against silent members: who confirmed that a member does not answer, and how long it may be silent.
+//! The evidence against a suspected member. An *accuser* is a member that got no ack from the suspect. Only accusers
+//! that are *observers* of the suspect count as confirmations. Observers are ranked by a hash, and the members next in
+//! rank are *spares*, which are asked if too few observers confirm.
 
 use core::time::Duration;
 
@@ -16,7 +18,7 @@ use crate::time::Instant;
 /// Maximum number of accusers remembered for one member.
 const MAX_ACCUSERS: usize = 16;
 /// Number of spare observers added each time that the present ones do not suffice.
-const SPARES: usize = 3;
+const SPARES_PER_ROUND: usize = 3;
 
 /// A member that got no answer from the suspect.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +26,7 @@ pub(in crate::membership) struct Accuser {
     pub(in crate::membership) by: NodeId,
     /// When the accuser last reported this.
     at: Instant,
-    /// How long the suspect may be silent by the accuser's own measure. Its word counts only after that.
+    /// How long the accuser allows the suspect to be silent. Its report counts only after a silence of that length.
     patience: Duration,
 }
 
@@ -42,33 +44,33 @@ pub(in crate::membership) struct Case {
 }
 
 impl Case {
-    /// Notes that `by` got no answer. If many members say so, the word of an observer takes the place of another one.
+    /// Records that `by` got no ack. If the list is full, an observer replaces an accuser that is no observer.
     pub(super) fn accuse<P: Peer>(&mut self, now: Instant, table: &Table<P>, by: NodeId, patience: Duration) {
         let accuser = Accuser { by, at: now, patience };
-        let place = self.accusers.iter().position(|accuser| accuser.by == by);
-        if place.is_none() && self.accusers.len() < MAX_ACCUSERS {
+        let position = self.accusers.iter().position(|accuser| accuser.by == by);
+        if position.is_none() && self.accusers.len() < MAX_ACCUSERS {
             return self.accusers.push(accuser);
         }
-        let replaced = || self.accusers.iter().rposition(|accuser| !self.observes(table, accuser.by));
-        if let Some(place) = place.or_else(|| replaced().filter(|_| self.observes(table, by))) {
-            self.accusers[place] = accuser;
+        let replaced = || self.accusers.iter().rposition(|accuser| !self.is_observer(table, accuser.by));
+        if let Some(position) = position.or_else(|| replaced().filter(|_| self.is_observer(table, by))) {
+            self.accusers[position] = accuser;
         }
     }
 
-    fn observes<P: Peer>(&self, table: &Table<P>, by: NodeId) -> bool {
+    fn is_observer<P: Peer>(&self, table: &Table<P>, by: NodeId) -> bool {
         self.ranked.iter().any(|index| table.row(*index).member.id == by)
     }
 
     /// Returns the observers to notify now. Spare observers are added in place of observers that are suspected
     /// themselves, and each time that too few confirmed.
-    pub(super) fn to_tell<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> &[MemberIndex] {
+    pub(super) fn observers_to_notify<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> &[MemberIndex] {
         let doubtful = |index: &&MemberIndex| table.row(**index).status == Status::Suspect;
         let doubtful = self.ranked.iter().take(config.observers).filter(doubtful).count();
-        let reach = config.observers + doubtful + SPARES * usize::from(self.spares.saturating_sub(1));
-        &self.ranked[..reach.min(self.ranked.len())]
+        let count = config.observers + doubtful + SPARES_PER_ROUND * usize::from(self.spares.saturating_sub(1));
+        &self.ranked[..count.min(self.ranked.len())]
     }
 
-    /// Returns the observers that confirmed within the last `validity`, and that consider `silent` long enough.
+    /// Returns the observers that reported within the last `validity`, and whose own timeout is at most `silent`.
     pub(in crate::membership) fn confirmed<P: Peer>(
         &self,
         now: Instant,
@@ -77,7 +79,7 @@ impl Case {
         silent: Duration,
     ) -> SmallVec<[NodeId; 4]> {
         let counts = |accuser: &&Accuser| {
-            now.since(accuser.at) <= validity && silent >= accuser.patience && self.observes(table, accuser.by)
+            now.since(accuser.at) <= validity && silent >= accuser.patience && self.is_observer(table, accuser.by)
         };
         self.accusers.iter().filter(counts).map(|accuser| accuser.by).collect()
     }
@@ -139,7 +141,7 @@ mod tests {
         }
         let told = [0, 2, 3, 9].map(|spares| {
             case.spares = spares;
-            case.to_tell(&config, &table).len()
+            case.observers_to_notify(&config, &table).len()
         });
         // One of the first five observers is suspected itself.
         assert_eq!(told, [6, 9, 10, 10]);

@@ -187,7 +187,7 @@ impl<P: Peer> Membership<P> {
                         self.intents.push(
                             cx.stats,
                             Target::answer(from),
-                            Intent::Ack { number: ping.probe.number, place: false },
+                            Intent::Ack { number: ping.probe.number, with_coordinate: false },
                         );
                     }
                     heard = true;

@@ -58,10 +58,12 @@ impl<P: Peer> Table<P> {
     fn path_like(&self, index: MemberIndex, typical: RoundTrip) -> RoundTrip {
         let notes = self.notes(index);
         if notes.rtt.is_measured() {
-            return notes.rtt.like(typical);
+            return notes.rtt.with_default_variation(typical);
         }
         let places = notes.place.zip(self.notes(ME).place).filter(|(a, b)| a.is_certain() && b.is_certain());
-        places.map_or(typical, |(theirs, mine)| RoundTrip::of_length(mine.round_trip(theirs)).like(typical))
+        places.map_or(typical, |(theirs, mine)| {
+            RoundTrip::with_unknown_variation(mine.round_trip(theirs)).with_default_variation(typical)
+        })
     }
 
     /// Smoothed round trip to a member, or the best estimate. Never zero.
@@ -77,7 +79,7 @@ impl<P: Peer> Table<P> {
 
     /// Like [`Self::patience`], for a member that others report down. If it was hardly measured, the paths to the
     /// faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
-    pub(super) fn patience_with_accused(&self, index: MemberIndex) -> Duration {
+    pub(super) fn timeout_for_accused(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }
 

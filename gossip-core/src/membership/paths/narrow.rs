@@ -28,7 +28,7 @@ impl<P: Peer> Membership<P> {
         let Some(peer) = self.size_prober.due(cx.now) else { return };
         let wait = cx.table.find_addr(peer).map(|row| cx.table.patience(row).max(cx.config.membership.probe_timeout));
         // Three probes suffice where nothing else is lost (RFC 8899, section 5.1.2: MAX_PROBES).
-        let enough = cx.table.loss.unlikely() - 1;
+        let enough = cx.table.loss.significant_streak() - 1;
         match self.size_prober.step(enough, wait.map(|wait| cx.now + wait)) {
             Step::Ping { to, long, short } => {
                 let to = Target::to(to);

@@ -4,6 +4,7 @@ use gossip_collections::SmallVec;
 
 use crate::identity::NodeId;
 use crate::lane::Lane;
+use crate::membership::detection::quorum::Evidence;
 use crate::membership::lifecycle::join::Company;
 use crate::membership::table::row::{Frames, MemberIndex, Row};
 use crate::membership::{Intent, ME, Membership, Status, Table};
@@ -46,12 +47,12 @@ impl<P: Peer> Table<P> {
 impl<P: Peer> Membership<P> {
     /// Ends the check of a member that has just answered by another path.
     pub(crate) fn reached(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        self.unheard_rounds = 0;
-        self.clear(cx, index, true);
+        self.abandoned_checks = 0;
+        self.confirm_alive(cx, index, Evidence::Fresh);
     }
 
     /// Whether a join is for any generation at an address. A sealed packet for a former one cannot be opened.
-    pub(crate) fn joins_any_life(&self, table: &Table<P>, contact: &P) -> bool {
+    pub(crate) fn joins_any_generation(&self, table: &Table<P>, contact: &P) -> bool {
         table.paths.connectivity.lacks_datagrams()
             || self.joining.company == Company::Unheard
             || self.joining.has_restarted(contact)

@@ -75,7 +75,7 @@ impl<P: Peer> Membership<P> {
         let status = status_of(record.claim);
         let index = cx.table.insert(record, status);
         if status.is_live() {
-            self.schedule.admit(cx.rng, index, cx.table.live().len());
+            self.schedule.add_member(cx.rng, index, cx.table.live().len());
         }
         self.note_verdict(cx, index, record.claim);
         self.changed(cx, index, record, Some(change_to(status)));
@@ -119,9 +119,9 @@ impl<P: Peer> Membership<P> {
         if revived {
             if before == Status::Down {
                 cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
-                self.falls.pop_back();
+                self.recent_failures.pop_back();
             }
-            self.schedule.admit(cx.rng, index, cx.table.live().len());
+            self.schedule.add_member(cx.rng, index, cx.table.live().len());
             // Other members behind the same broken link may be back too, so the next one is contacted soon.
             self.reconnect_at = cx.now + cx.config.membership.gossip_interval;
         }
@@ -148,7 +148,7 @@ impl<P: Peer> Membership<P> {
             return self.enter(cx, index, claimed);
         }
         if cx.table.notes_mut(author).trouble_mut().claims.take(cx.now, Allowance::VERDICTS) {
-            self.hear_claim(cx, index, claimed);
+            self.on_claim(cx, index, claimed);
         }
     }
 
@@ -211,7 +211,7 @@ impl<P: Peer> Membership<P> {
         self.note_verdict(cx, index, claim);
         self.changed(cx, index, &record, Some(change_to(status)));
         if status == Status::Down {
-            self.falls.push_back(cx.now);
+            self.recent_failures.push_back(cx.now);
             self.suspect_partition(cx);
         }
     }
@@ -226,10 +226,10 @@ impl<P: Peer> Membership<P> {
     /// Whether one more member down would exceed three quarters of those that were live a minute ago. In that case it
     /// is more likely that this node is cut off.
     pub(in crate::membership) fn would_be_alone(&mut self, cx: &Cx<'_, P>) -> bool {
-        while self.falls.front().is_some_and(|at| cx.now.since(*at) > ROSTER_MEMORY) {
-            self.falls.pop_front();
+        while self.recent_failures.front().is_some_and(|at| cx.now.since(*at) > ROSTER_MEMORY) {
+            self.recent_failures.pop_front();
         }
-        4 * (self.falls.len() + 1) > 3 * (cx.table.live().len() + self.falls.len())
+        4 * (self.recent_failures.len() + 1) > 3 * (cx.table.live().len() + self.recent_failures.len())
     }
 
     /// Reports a change of a member to the application.

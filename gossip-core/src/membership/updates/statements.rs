@@ -126,7 +126,7 @@ impl<P: Peer> Membership<P> {
                 self.handle_question(cx, from, section);
                 // After a split, pings go by the key of the cluster. Without the verdict the sender would stay down.
                 if self.is_running() && from.row.is_some_and(|row| cx.table.row(row).addr == *from.addr) {
-                    self.tell_verdict(cx, from);
+                    self.notify_if_down(cx, from);
                 }
             }
             Section::Ack(probe) => self.handle_ack(cx, from, probe),

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use super::{Detour, Received, Rest};
+use super::{Detour, Disposition, Received};
 use crate::error::PacketError;
 use crate::lane::Lane;
 use crate::node::{Node, Transmit};
@@ -16,7 +16,7 @@ type PollQueued<P> = fn(&mut Node<P>, Lane, &mut [u8], bool) -> Option<Transmit<
 
 /// Each field is the method of [`Node`] with its name.
 pub(in crate::node) struct RelayHooks<P: Peer> {
-    pub(in crate::node) receive: fn(&mut Node<P>, Instant, &Received<'_, P>) -> Rest<P>,
+    pub(in crate::node) receive: fn(&mut Node<P>, Instant, &Received<'_, P>) -> Disposition<P>,
     pub(in crate::node) deliver: fn(&mut Node<P>, Instant) -> Result<(), PacketError>,
     pub(in crate::node) settle_relay: fn(&mut Node<P>, Instant),
     pub(in crate::node) handle_relay_timeout: fn(&mut Node<P>, Instant),

@@ -30,6 +30,14 @@ pub(super) enum Origin {
     Proved,
 }
 
+/// The members that a relayed packet came from and through.
+#[derive(Clone, Copy)]
+pub(super) struct RelayedBy {
+    /// The original sender, according to the relay.
+    pub(super) sender: MemberIndex,
+    pub(super) relay: MemberIndex,
+}
+
 /// A packet that was decoded, and where it came from.
 pub(super) struct Received<'a, P> {
     pub(super) packet: &'a Packet<'a>,
@@ -43,10 +51,11 @@ pub(super) struct Received<'a, P> {
 }
 
 /// The work that is left for a packet after this layer has seen it.
-pub(super) enum Rest<P> {
-    Nothing,
+pub(super) enum Disposition<P> {
+    /// The relay layer has handled it, and the protocols do not see it.
+    Consumed,
     /// The protocols handle it.
-    AsItCame,
+    Unchanged,
     /// The protocols handle it as if it came from this address.
     From(P),
 }
@@ -113,7 +122,7 @@ impl<P: Peer> Node<P> {
     }
 
     /// Reads the sections of this layer, and learns the way back to the sender.
-    fn receive(&mut self, now: Instant, received: &Received<'_, P>) -> Rest<P> {
+    fn receive(&mut self, now: Instant, received: &Received<'_, P>) -> Disposition<P> {
         let Received { packet, len, from, lane, relay, row, origin } = *received;
         let cx = &mut self.shared.cx(now);
         if packet.find(tag::JOIN).or_else(|| packet.find(tag::COOKIE)).is_some() {
@@ -124,20 +133,20 @@ impl<P: Peer> Node<P> {
                 Lane::Stream => self.relay.joins_by_stream(cx.now, from, packet.sender()),
                 Lane::Datagram => self.relay.joins_by_datagram(from, packet.sender()),
             }
-            return Rest::AsItCame;
+            return Disposition::Unchanged;
         }
         if let Some(row) = row.filter(|_| matches!(origin, Origin::Proved | Origin::Shared) && relay.is_none()) {
             self.membership.notice_moved(cx, row, from);
         }
         let Some(row) = row.filter(|row| *row != ME && cx.table.live_row(*row).is_some() && origin != Origin::Old)
         else {
-            return Rest::AsItCame;
+            return Disposition::Unchanged;
         };
         let own = cx.table.row(row).addr.clone();
         let told = packet.find(tag::VIA).and_then(|body| body.try_into().ok()).map(u32::from_be_bytes);
         let is_known = own == *from || told.is_some() || self.relay.is_bound(cx.table, row, from, lane);
         let is_open = own == *from && told.is_none() && relay.is_none() && lane == Lane::Datagram;
-        let rest = if is_known { Rest::From(own) } else { Rest::AsItCame };
+        let rest = if is_known { Disposition::From(own) } else { Disposition::Unchanged };
         if origin == Origin::Shared {
             return rest;
         }
@@ -151,7 +160,7 @@ impl<P: Peer> Node<P> {
         }
         match first {
             Some((tag::PATH, _)) => {
-                let Some(path) = path else { return Rest::Nothing };
+                let Some(path) = path else { return Disposition::Consumed };
                 if self.relay.handle_path(cx, &mut self.membership, &arrival, &path) {
                     #[cfg(feature = "direct")]
                     self.direct.repeat_now(cx.now, cx.table.row(row).member.id);
@@ -183,7 +192,7 @@ impl<P: Peer> Node<P> {
                 return rest;
             }
         }
-        Rest::Nothing
+        Disposition::Consumed
     }
 
     /// Passes on a packet for another member, or keeps one for [`Self::deliver`].
@@ -211,7 +220,7 @@ impl<P: Peer> Node<P> {
     fn deliver(&mut self, now: Instant) -> Result<(), PacketError> {
         let Some((row, relay, lane)) = self.relay.delivery.take() else { return Ok(()) };
         let (from, mut inner) = (self.shared.table.row(row).addr.clone(), core::mem::take(&mut self.relay.inner));
-        let handled = self.handle_sections(now, lane, &from, &mut inner, Some((row, relay)));
+        let handled = self.process_packet(now, lane, &from, &mut inner, Some(RelayedBy { sender: row, relay }));
         self.relay.inner = inner;
         handled
     }

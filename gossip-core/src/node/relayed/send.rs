@@ -209,7 +209,7 @@ impl<P: Peer> Node<P> {
         self.relay.has_turn &= !is_idle;
         self.count_sent(lane, len);
         if len > SMALL && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
-            self.membership.measure_queue_again(&mut self.shared.cx(Instant::ZERO));
+            self.membership.probe_idle_uplink(&mut self.shared.cx(Instant::ZERO));
         }
         Some(Transmit { to, len })
     }
