@@ -15,7 +15,7 @@ use tokio::sync::broadcast::error::RecvError;
 use crate::lock;
 use crate::members::Arrivals;
 use crate::mesh::{Mesh, Shared};
-use crate::messages::{Backlog, Kept, Message, Own};
+use crate::messages::{Backlog, Message, OwnBatch, StoredMessage};
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
@@ -48,19 +48,19 @@ impl<P: Address> Mesh<P> {
 pub(crate) struct Events<P: Address> {
     pub(crate) shared: Arc<Shared<P>>,
     node: gossip_handle::Events<P>,
-    own: Receiver<Own>,
+    own: Receiver<OwnBatch>,
     /// Number of own messages before the next expected one.
     own_count: u64,
     arrivals: Arrivals<P>,
     /// Messages that wait for older ones. Only a subscription with history has a backlog.
-    backlog: Option<Backlog<Kept>>,
+    backlog: Option<Backlog<StoredMessage>>,
     /// Messages of the history, whose events are skipped.
     listed: HashSet<MessageId>,
     ready: VecDeque<Event<P>>,
 }
 
 enum Woken<P> {
-    Own(Result<Own, RecvError>),
+    Own(Result<OwnBatch, RecvError>),
     Node(Option<gossip_core::Event<P>>),
     Due,
 }
@@ -118,7 +118,7 @@ impl<P: Address> Events<P> {
         });
     }
 
-    fn take_own(&mut self, (before, messages): Own) {
+    fn take_own(&mut self, OwnBatch { published_before: before, messages }: OwnBatch) {
         if before > self.own_count {
             self.ready.push_back(Event::Node(gossip_core::Event::Lagged(before - self.own_count)));
         }
@@ -145,8 +145,8 @@ impl<P: Address> Events<P> {
         passed.into_iter().for_each(|kept| self.report(kept));
     }
 
-    fn report(&mut self, kept: Kept) {
-        self.ready.push_back(Event::Message(self.shared.named(kept)));
+    fn report(&mut self, kept: StoredMessage) {
+        self.ready.push_back(Event::Message(self.shared.with_sender_name(kept)));
     }
 
     async fn wait(&mut self) -> Woken<P> {

@@ -1,4 +1,12 @@
-//! Takes in messages of this node and of others, once each, and passes them on.
+//! Stores each new message once, forwards it, and delivers it to the application. This node's own messages take the
+//! same path, except for the delivery.
+//!
+//! The *origin* of a message is the member that published it. The *history* holds the recent messages, and a *place* is
+//! a position in it. A *neighbour* is a member to which this node has a link, and a *slot* numbers that link. Some
+//! links form a spanning tree, along which messages are *pushed*. A member that has missed a message *pulls* it.
+//!
+//! A message is *settled* once it is old enough to have reached all members. A *manifest* is a message that describes a
+//! large payload, which follows in parts.
 
 use core::time::Duration;
 
@@ -16,99 +24,144 @@ use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::wire::broadcast::{Body, Message as WireMessage, ShortId};
 
-/// Time after which a missing message is given up, if no member around has it.
-const MISSING_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time after which this node stops waiting for a missing message, if no other member seems to have it.
+const MISSING_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The unit in which the age of a message is sent.
+const AGE_UNIT: Duration = Duration::from_millis(100);
 
-/// The source of a message: the sender's address, the link, and whether the message was pushed rather than pulled.
+/// Tells a cancellation, which never has content, from a message that may have lost its content on the way.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MessageKind {
+    Ordinary,
+    Cancellation,
+}
+
+/// How a message reached this node.
 pub(crate) struct Arrival<'a, P> {
+    /// The address of the member that forwarded it.
     pub(crate) from: &'a P,
+    /// The link to that member, if it is a neighbour.
     pub(crate) slot: Option<LinkSlot>,
+    /// Whether it was pushed along a link. If not, it was requested, or sent straight to this node.
     pub(crate) pushed: bool,
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Takes in a new message and passes it on. Returns `None` if it is known, or if there is no room for its origin.
+    /// Stores a new message and forwards it. `age` is in tenths of a second. `arrival` is `None` for a message that
+    /// this node publishes.
+    ///
+    /// Returns its place in the history. Returns `None` for a duplicate, or if no further origin can be tracked.
     #[inline(never)]
     pub(super) fn accept_message(
         &mut self,
         cx: &mut Cx<'_, P>,
-        held: Held,
+        message: Held,
         age: u16,
-        came: Option<&Arrival<'_, P>>,
+        arrival: Option<&Arrival<'_, P>>,
     ) -> Option<MessagePlace> {
-        let (id, class) = (held.id(), held.class());
+        let id = message.id();
+        let class = message.class();
         let origin = cx.table.find(id.origin);
-        let current = origin.map(|row| cx.table.row(row)).filter(|row| row.member == id.origin());
-        let short = current.map_or_else(|| cx.hashes.short(id.origin()), |row| row.short());
-        let own = id.origin == cx.me.id;
-        let keeping = Keeping::new(cx);
-        // If all fingerprints agree for a while, no member around has what is missing here.
-        let agrees = self.differed.is_none() && cx.now >= self.compared + MISSING_TIMEOUT;
-        let patience = if agrees { MISSING_TIMEOUT } else { timing::kept_for(cx) };
-        let known = own || origin.is_some();
-        let time = Duration::from_millis(100) * u32::from(age);
-        let late = time >= timing::settled_after(cx) && self.was_member_at(cx.now.saturating_sub(time));
-        let coming = Incoming { known, origin: short, age, late, patience };
-        let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &keeping, &coming, held)?;
-        self.vain = 0;
+        let elapsed = AGE_UNIT * u32::from(age);
+        let (place, short_id) = self.store_message(cx, message, age, origin)?;
+
+        // Two neighbours have the message already: the one that forwarded it, and its origin.
+        let from_slot = arrival.and_then(|arrival| arrival.slot);
+        let origin_slot = origin.and_then(|row| self.links.find(row));
+        let holders: Slots = from_slot.into_iter().chain(origin_slot).collect();
+        self.flights.recent_period = timing::recent(cx);
+        self.flights.begin(cx.now, place, short_id, self.log.history.bytes_of(place), holders);
+        self.lazy.came(cx.now, short_id, from_slot);
+        if let Some(arrival) = arrival.filter(|_| id.origin != cx.me.id) {
+            self.fetch_if_wanted(cx, place, arrival);
+        }
+
+        let was_pulled = arrival.is_some_and(|arrival| !arrival.pushed);
+        let is_settled = was_pulled && elapsed >= timing::settled_after(cx);
+        if let Some(flight) = self.flights.get_mut(place) {
+            flight.settled = is_settled;
+        }
+
+        if cx.config.broadcast.mode != BroadcastMode::Tree {
+            self.keep_spreading(cx, place, age);
+        } else if self.links.len() > 0 {
+            if self.is_manifest(place) {
+                let pushed_by = from_slot.filter(|_| !was_pulled);
+                self.bulk.collect(cx, short_id, pushed_by, self.tree.branches(&self.links));
+            }
+            if is_settled {
+                // The message is old, so most neighbours have it, unless a partition has just healed. Ask them first.
+                self.offer(cx, place, holders);
+                // No neighbour pushed it in all that time, so links that have been silent since may be dead.
+                self.check_silent(cx, elapsed);
+            } else {
+                self.push(cx, class, place, holders);
+                if arrival.is_none() {
+                    self.send_to_root(cx, place);
+                }
+            }
+            self.announce_later(cx);
+        } else if !is_settled {
+            self.push_at_random(cx, place, origin, arrival.map(|arrival| arrival.from));
+        }
+
+        if arrival.is_none() {
+            self.watch(cx, id, place);
+        }
+        Some(place)
+    }
+
+    /// Adds a message to the history, and reports earlier messages of its origin that are now given up as lost.
+    /// Returns its place and its 4-byte short id, or `None` if it is not stored.
+    #[inline]
+    fn store_message(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        message: Held,
+        age: u16,
+        origin: Option<MemberIndex>,
+    ) -> Option<(MessagePlace, ShortId)> {
+        let id = message.id();
+        let origin_row = origin.map(|row| cx.table.row(row)).filter(|row| row.member == id.origin());
+        let origin_short_name = origin_row.map_or_else(|| cx.hashes.short(id.origin()), |row| row.short());
+
+        // If other members have reported the same set of messages for a while, none of them has what is missing here.
+        // Then there is no point in waiting for as long as the history keeps messages.
+        let is_in_sync = self.mismatch_since.is_none() && cx.now >= self.digest_sent_at + MISSING_MESSAGE_TIMEOUT;
+        let elapsed = AGE_UNIT * u32::from(age);
+        let incoming = Incoming {
+            known: id.origin == cx.me.id || origin.is_some(),
+            origin: origin_short_name,
+            age,
+            late: elapsed >= timing::settled_after(cx) && self.was_member_at(cx.now.saturating_sub(elapsed)),
+            patience: if is_in_sync { MISSING_MESSAGE_TIMEOUT } else { timing::kept_for(cx) },
+        };
+        let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &Keeping::new(cx), &incoming, message)?;
+
+        self.digests_without_progress = 0;
         cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(given_up);
         if let Some((first, last)) = gap {
             report_gap(cx, id.origin(), first, last);
         }
         cx.stats.broadcast_displaced += u64::from(placed.displaced);
-        let named = ShortId::of(short, id.sequence);
-        let mut have: Slots = came.and_then(|came| came.slot).into_iter().collect();
-        // A neighbour has the messages that it sent itself.
-        have = have.and(origin.and_then(|row| self.links.find(row)).into_iter().collect());
-        let weight = self.log.history.bytes_of(placed.place);
-        self.flights.lasting = timing::recent(cx);
-        self.flights.begin(cx.now, placed.place, named, weight, have);
-        self.lazy.came(cx.now, named, came.and_then(|came| came.slot));
-        came.filter(|_| !own).into_iter().for_each(|came| self.fetch_if_wanted(cx, placed.place, came));
-        let pulled = came.is_some_and(|came| !came.pushed);
-        let settled = pulled && time >= timing::settled_after(cx);
-        self.flights.get_mut(placed.place).into_iter().for_each(|flight| flight.settled = settled);
-        if cx.config.broadcast.mode != BroadcastMode::Tree {
-            self.keep_spreading(cx, placed.place, age);
-        } else if self.links.len() > 0 {
-            if self.is_manifest(placed.place) {
-                let bearer = came.filter(|came| came.pushed).and_then(|came| came.slot);
-                self.bulk.collect(cx, named, bearer, self.tree.branches(&self.links));
-            }
-            if settled {
-                // The neighbours had time to get it. Most have it, unless a partition has just ended.
-                self.offer(cx, placed.place, have);
-                // Neighbours that did not even announce it may be gone.
-                self.check_silent(cx, time);
-            } else {
-                self.push(cx, class, placed.place, have);
-                if came.is_none() {
-                    self.send_to_root(cx, placed.place);
-                }
-            }
-            self.announce_later(cx);
-        } else if !settled {
-            self.push_at_random(cx, placed.place, origin, came.map(|came| came.from));
-        }
-        if came.is_none() {
-            self.watch(cx, id, placed.place);
-        }
-        Some(placed.place)
+        Some((placed.place, ShortId::of(origin_short_name, id.sequence)))
     }
 
-    /// Whether a message has a payload that is sent in parts.
+    /// Whether a message only describes a large payload, which is transferred separately in parts.
     pub(super) fn is_manifest(&self, place: MessagePlace) -> bool {
         self.log.history.get(place).is_some_and(Message::is_in_parts)
     }
 
-    /// Sends an own message straight to the root, too, as PIM-SM does (RFC 7761 §3.1). That saves the hops up the tree
-    /// for two more copies in all. Nobody repeats this copy, because the tree brings the message anyway.
+    /// Sends a message of this node straight to the root of the tree as well, as PIM-SM does (RFC 7761 §3.1). In a
+    /// large cluster that saves the hops up the tree, at the cost of two extra copies. The copy is not retransmitted,
+    /// because the tree delivers the message anyway.
     fn send_to_root(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace) {
-        let is_calm = !self.tree.load.is_high() && !self.flights.is_busy(cx.now);
-        // Parts and topics follow the links of the tree.
-        let is_plain = !self.topics.active && self.log.history.get(place).is_some_and(|one| !one.is_in_parts());
-        let pays = cx.table.live().len() >= MANY_MEMBERS && is_calm && is_plain;
-        if let Some(root) = self.tree.far_root(cx.table, &self.links).filter(|_| pays) {
+        let is_load_low = !self.tree.load.is_high() && !self.flights.is_busy(cx.now);
+        // Large payloads and messages that are filtered by topic must follow the links of the tree.
+        let may_bypass_tree =
+            !self.topics.active && self.log.history.get(place).is_some_and(|message| !message.is_in_parts());
+        let is_worthwhile = cx.table.live().len() >= MANY_MEMBERS && is_load_low && may_bypass_tree;
+        if let Some(root) = self.tree.far_root(cx.table, &self.links).filter(|_| is_worthwhile) {
             self.intents.push(
                 cx.stats,
                 Target::member(cx.table, root),
@@ -117,7 +170,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sends a message to a few random members, because this node has no neighbours.
+    /// Sends a message to a few random members other than its origin and its sender. This is the fallback while this
+    /// node has no neighbours.
     fn push_at_random(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -125,44 +179,49 @@ impl<P: Peer> Broadcast<P> {
         origin: Option<MemberIndex>,
         from: Option<&P>,
     ) {
-        let other = |index| Some(index) != origin && from.is_none_or(|from| cx.table.row(index).addr != *from);
-        for index in cx.table.pick(cx.rng, cx.config.broadcast.fanout, other) {
+        let is_candidate = |index| Some(index) != origin && from.is_none_or(|from| cx.table.row(index).addr != *from);
+        for index in cx.table.pick(cx.rng, cx.config.broadcast.fanout, is_candidate) {
             let to = Target::member(cx.table, index);
             self.log.history.push_one(place, false);
             self.intents.push(cx.stats, to, Intent::Messages(SmallVec::from_slice(&[place])));
         }
     }
 
-    /// Takes in a message from the network, passes it on, and delivers it unless it was withdrawn before it came. Does
-    /// nothing if the message is known, or if there is no room for its origin.
+    /// Stores and forwards a message from the network, and delivers it to the application if it has content. The
+    /// caller has filtered out duplicates, so a refusal means that no further origin can be tracked.
     pub(super) fn receive<O>(
         &mut self,
         cx: &mut Cx<'_, P>,
         id: MessageId,
         wire: &WireMessage<'_, O>,
-        came: &Arrival<'_, P>,
+        arrival: &Arrival<'_, P>,
     ) {
-        let takes_back = matches!(wire.body, Body::Withdrawn { back: 1.. });
-        let held = Held::new(cx.now, id, wire.class, &wire.body);
-        let Some(place) = self.accept_message(cx, held, wire.age, Some(came)) else {
+        let is_cancellation = matches!(wire.body, Body::Withdrawn { back: 1.. });
+        let message = Held::new(cx.now, id, wire.class, &wire.body);
+        let Some(place) = self.accept_message(cx, message, wire.age, Some(arrival)) else {
             cx.stats.broadcast_origins_full += 1;
             return;
         };
-        // Messages that this node sent before it restarted are kept for others alone.
+
+        // A message whose content is still being fetched is delivered later. One that this node published before a
+        // restart is only stored, for other members to pull.
         if !self.awaits_content(id) && id.origin != cx.me.id {
-            self.tell_application(cx, place, takes_back);
+            let kind = if is_cancellation { MessageKind::Cancellation } else { MessageKind::Ordinary };
+            self.deliver_if_wanted(cx, place, kind);
         }
     }
 
-    /// Delivers a message that has arrived, if it is wanted. Messages that come after it need not wait for it any more.
-    pub(super) fn tell_application(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, takes_back: bool) {
+    /// Delivers a message to the application, if it has content that is wanted here. In any case, ordered messages
+    /// that depend on it stop waiting for it.
+    pub(super) fn deliver_if_wanted(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, kind: MessageKind) {
         match self.log.history.get(place).cloned() {
             Some(message) if !message.is_in_parts() => return self.deliver(cx, place, message),
-            // Messages that come after one in parts do not wait for its payload.
+            // A large payload is delivered once its parts have been fetched. Later messages do not wait for that.
             Some(message) if self.topics.wants(&message) => self.manifests.push(message),
             Some(_) => (),
             None if self.log.history.left_out(place).is_some() => (),
-            None => cx.stats.broadcast_withdrawn += u64::from(!takes_back),
+            // The message expired, or was replaced or cancelled, before it arrived.
+            None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),
         }
         if let Some(short) = self.log.history.short(place) {
             self.settle(cx, short);

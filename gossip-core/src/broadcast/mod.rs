@@ -1,11 +1,20 @@
-//! Broadcast sends messages to all members. Neighbours push them along one tree and acknowledge every hop. The other
-//! links carry announcements, and a member that lacks an announced message grafts it (Plumtree, Leitão et al., SRDS
-//! 2007). Probes carry a fingerprint of the kept messages, so that a member notices what it missed and pulls it (Demers
-//! et al., PODC 1987). `broadcast.mode` can choose a textbook algorithm in `modes` instead.
+//! Broadcast sends messages to all members. Each member has links to a few others, its *neighbours*. Some of the links
+//! form one spanning tree. Messages are *pushed* along that tree, and each hop is acked. The other links only announce
+//! message ids, and a member that lacks an announced message requests it with a *graft* (Plumtree, Leitão et al., SRDS
+//! 2007). Pings carry a *fingerprint*, a hash of the stored messages. From it a member notices what it has missed, and
+//! *pulls* that (Demers et al., PODC 1987). `broadcast.mode` can choose a textbook algorithm in `modes` instead.
 //!
-//! `overlay` maintains the neighbours, `tree` chooses the branches, `push` sends along links, `pull` repairs, and `log`
-//! records what was received. `topics` brings content to the members that want it, `bulk` carries large payloads, and
-//! `receipts` finds out who has a message.
+//! | module | job |
+//! |---|---|
+//! | `send`, `accept` | publish a message; store, forward and deliver one |
+//! | `overlay` | maintains the neighbours |
+//! | `tree` | chooses the links of the tree |
+//! | `push` | sends along links, and retransmits |
+//! | `pull` | repairs what was missed |
+//! | `log` | records what was received, and holds the *history* of recent messages |
+//! | `topics` | brings content only to the members that subscribe to it |
+//! | `bulk` | carries large payloads in parts, after a *manifest* that describes them |
+//! | `receipts` | finds out who has a message |
 
 mod accept;
 mod bulk;
@@ -69,6 +78,7 @@ use crate::wire::overlay::{Advert, LinkSection};
 use crate::wire::streamed::Status;
 use crate::wire::{Item as _, Writer, tag};
 
+/// Maximum number of datagrams that wait to be written, in each queue.
 const MAX_INTENTS: usize = 8192;
 
 /// An intent to send a section. Its bytes are written when the packet is polled.
@@ -82,7 +92,7 @@ pub(crate) enum Intent {
     /// Messages without their content, because the receiver does not want their topics.
     Names(SmallVec<[MessagePlace; 4]>),
     Pull(SmallVec<[Wanted; 1]>),
-    /// Like `Pull`, for content that was left out. The request does not carry this node's interests.
+    /// Requests the content of messages that arrived without it. Unlike `Pull`, it carries no topic filter.
     Fetch(SmallVec<[Wanted; 1]>),
     /// Asks whether a member has these messages. `Receipt` answers with one bit for each of `count` messages.
     Question(u16, SmallVec<[ShortId; 1]>),
@@ -102,12 +112,12 @@ pub(crate) enum Intent {
     },
     /// The fingerprint of the kept messages.
     Fingerprint,
-    /// Messages that the receiver sent although this node had them.
+    /// The ids of duplicates that the receiver has sent. In rumour mongering they make it stop spreading those.
     Feedback(SmallVec<[ShortId; 4]>),
     /// A call of the median-counter algorithm. `Rumours` has the messages and counters that both ends send.
     Call,
     Rumours {
-        /// The first place to write. Earlier rumours went in other packets.
+        /// The position in the history of the first message to write. Earlier ones went in other packets.
         from: MessagePlace,
     },
     /// Parts of large payloads, and questions about them.
@@ -123,11 +133,27 @@ impl Urgency for Intent {
     }
 }
 
+/// The id of the last message that this node has published.
+#[derive(Clone, Copy, Debug, Default)]
+struct LastSent {
+    /// The run of this node that published it.
+    generation: u64,
+    sequence: u64,
+}
+
+/// A request for as many missed messages as one response may hold. More are probably missing.
+#[derive(Debug)]
+struct OpenPull<P> {
+    peer: P,
+    /// Number of messages of the response that have not arrived yet.
+    outstanding: usize,
+}
+
 /// The broadcast state of a node.
 #[derive(Debug)]
 pub(crate) struct Broadcast<P> {
     intents: Intents<P, Intent>,
-    /// Questions and answers about links, which leave before the other intents.
+    /// Requests and responses that set up, check or drop links. They are sent before the other intents.
     link_intents: Intents<P, Intent>,
     log: Log,
     /// Highest number of messages of one class that ever waited for one neighbour.
@@ -135,7 +161,9 @@ pub(crate) struct Broadcast<P> {
     links: Links<P>,
     overlay: Overlay,
     tree: Tree,
+    /// For each recent message, the neighbours that have it and the acks that are pending.
     flights: Flights,
+    /// Announcements of message ids, and the announced messages that are missing here.
     lazy: Lazy,
     receipts: Receipts,
     samples: Samples,
@@ -146,28 +174,28 @@ pub(crate) struct Broadcast<P> {
     /// When this node first had another live member.
     joined: Option<Instant>,
     /// The last ordered message that this node sent.
-    ordered: Option<MessageId>,
-    /// Generation and sequence number of the last message that this node sent.
-    sent: (u64, u64),
-    /// Since when received fingerprints have differed from this node's, and when it last sent a digest because of that.
-    differed: Option<Instant>,
-    compared: Instant,
-    told_recent: Instant,
-    /// Number of digests sent since the last new message, up to `pull::MAX_DOUBLINGS`.
-    vain: u32,
-    /// A member that was asked for as many messages as an answer has, and how many are still to come.
-    pulling: Option<(P, usize)>,
+    last_ordered: Option<MessageId>,
+    last_sent: LastSent,
+    /// Since when other members have reported a different set of messages than this node has.
+    mismatch_since: Option<Instant>,
+    /// When such a mismatch last made this node send a digest, the ranges of sequence numbers that it has.
+    digest_sent_at: Instant,
+    /// When such a mismatch last made this node send the ids of its latest messages.
+    recent_ids_sent_at: Instant,
+    /// Number of digests sent since the last new message. The interval between digests grows with it.
+    digests_without_progress: u32,
+    open_pull: Option<OpenPull<P>>,
     /// Rate limit for requests of missed messages.
-    catch_up: Pacing,
-    /// The member that last got a LINK drop because it is no neighbour, and when.
+    pull_rate_limit: Pacing,
+    /// When a member that wrongly took this node for its neighbour was last told so, and which member that was.
     last_rejected: Option<(Instant, MemberIndex)>,
     bulk: Bulk<P>,
-    /// Messages for the key-value store, which travel under a reserved topic.
+    /// Received messages for the key-value store, which travel under a reserved topic.
     internal: Vec<Message>,
-    /// Received manifests whose payloads have to be fetched.
+    /// Received descriptions of large payloads, whose parts have yet to be fetched.
     manifests: Vec<Message>,
-    /// Manifests that were pushed to a neighbour for the first time, with that neighbour.
-    heralded: Vec<(ShortId, (MemberIndex, Path))>,
+    /// Descriptions of large payloads that were just pushed to a neighbour, which is to get the parts next.
+    pushed_manifests: Vec<(ShortId, (MemberIndex, Path))>,
 }
 
 impl<P: Peer> Broadcast<P> {
@@ -189,23 +217,23 @@ impl<P: Peer> Broadcast<P> {
             topics: Topics::new(),
             fetches: Fetches::default(),
             joined: None,
-            ordered: None,
-            sent: (0, 0),
-            differed: None,
-            compared: now,
-            told_recent: now,
-            vain: 0,
-            pulling: None,
-            catch_up: Pacing::new(now, config.catch_up_bytes_per_second),
+            last_ordered: None,
+            last_sent: LastSent::default(),
+            mismatch_since: None,
+            digest_sent_at: now,
+            recent_ids_sent_at: now,
+            digests_without_progress: 0,
+            open_pull: None,
+            pull_rate_limit: Pacing::new(now, config.catch_up_bytes_per_second),
             last_rejected: None,
             bulk: Bulk::new(),
             internal: Vec::new(),
             manifests: Vec::new(),
-            heralded: Vec::new(),
+            pushed_manifests: Vec::new(),
         }
     }
 
-    /// `others` is the number of other live members.
+    /// Returns the read-only view for the application. `others` is the number of other live members.
     pub(crate) fn facade(&self, now: Instant, others: usize, config: &Config) -> Broadcasts<'_> {
         let samples = (&self.samples, now, others);
         Broadcasts::new(&self.log.history, &self.receipts, samples, &self.topics, self.bulk.bytes(), config)
@@ -245,14 +273,14 @@ impl<P: Peer> Broadcast<P> {
         cx.stats.broadcast_expired += self.log.history.expire(cx.now);
         self.tend_order(cx);
         if cx.config.broadcast.mode != BroadcastMode::Tree {
-            // A push round is skipped while intents are queued, so it begins before the calls below queue theirs.
+            // A round of gossip is skipped while packets are queued, so it must begin before the calls below queue any.
             self.begin_round(cx);
             self.tend_receipts(cx);
             return self.fetch(cx);
         }
-        self.send_collected(cx);
-        self.repeat_pushes(cx);
-        // After the repeats, because a link that they give up is replaced at once.
+        self.flush_delayed_acks(cx);
+        self.handle_ack_timeouts(cx);
+        // This follows the ack timeouts, so that a link which they have dropped is replaced at once.
         self.look_after_links(cx);
         self.announce(cx);
         self.graft(cx);
@@ -296,13 +324,13 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
             Section::Messages(messages) => self.handle_messages(cx, from, messages),
             Section::Digest(digest) if known => self.handle_digest(cx, from.addr, digest),
             Section::Pull(wanted) if known => {
-                let asked = self.topics.asked(cx.now, from.row);
-                self.handle_pull(cx, from.addr, &asked, wanted);
+                let interests = self.topics.asked(cx.now, from.row);
+                self.handle_pull(cx, from.addr, &interests, wanted);
             }
             Section::Compare(digest) if known => self.handle_compare(cx, from.addr, digest),
             Section::Recent(ids) if known => {
-                let asked = self.topics.asked(cx.now, from.row);
-                self.handle_recent(cx, from.addr, &asked, ids);
+                let interests = self.topics.asked(cx.now, from.row);
+                self.handle_recent(cx, from.addr, &interests, ids);
             }
             Section::Interests(told) if told.of_answer => {
                 if known {
@@ -354,14 +382,14 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
         match intent {
             Intent::Link(link) => _ = packet.section(tag::LINK, |w| link.write(w)),
             Intent::Advert(advert) => {
-                // The interests come first, because the receiver acts on the advert with them.
+                // The subscribed topics come first, because the receiver needs them when it handles the advert.
                 self.write_wanted(to, packet);
                 _ = packet.section(tag::TREE_ADVERT, |w| advert.write(w));
                 self.greet(cx, to, packet);
             }
             Intent::Outbox(slot) => self.write_outbox(cx, to, slot, packet),
             Intent::Messages(places) => self.write_messages(cx, to, &places, packet),
-            Intent::Names(places) => self.write_names(cx, to, &places, packet),
+            Intent::Names(places) => self.write_without_content(cx, to, &places, packet),
             Intent::Pull(wanted) => {
                 self.write_asked(packet);
                 write_pull(&wanted, packet);
@@ -374,7 +402,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 _ = packet.section(tag::MESSAGE_RECEIPT, |w| Receipt::answer(token, count.into(), has, w));
             }
             Intent::PayloadQuestion(ids) => {
-                // Members up to 0.1.2 answer the second section only if they are neighbours.
+                // Both forms of the question are sent: versions up to 0.1.2 answer the second only for neighbours.
                 _ = packet.section(tag::BODY_WANT, |w| ids.iter().take(MAX_WANTED).try_for_each(|id| id.write(w)));
                 Status::Question.write(&ids, packet);
             }
@@ -385,9 +413,9 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 self.log.write_digest(tag, packet);
             }
             Intent::Fingerprint => self.write_fingerprint(cx, packet),
-            Intent::Feedback(had) => {
-                let mut had = had.iter();
-                packet.list(tag::PRUNE, |w| had.next().map_or(Ok(false), |id| id.write(w).map(|()| true)));
+            Intent::Feedback(duplicates) => {
+                let mut duplicates = duplicates.iter();
+                packet.list(tag::PRUNE, |w| duplicates.next().map_or(Ok(false), |id| id.write(w).map(|()| true)));
             }
             Intent::Call => _ = packet.section(tag::RUMOURS, |_| Ok(())),
             Intent::Rumours { from } => self.write_rumours(cx, to, from, packet),
@@ -406,5 +434,5 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
 
 fn write_pull(wanted: &[Wanted], packet: &mut Writer<'_>) {
     let mut wanted = wanted.iter();
-    packet.list(tag::MESSAGE_PULL, |w| wanted.next().map_or(Ok(false), |one| one.write(w).map(|()| true)));
+    packet.list(tag::MESSAGE_PULL, |w| wanted.next().map_or(Ok(false), |range| range.write(w).map(|()| true)));
 }

@@ -1,6 +1,13 @@
-//! Pull repairs what push has missed. Probes carry a fingerprint of the messages that a member keeps. If two differ,
-//! the members compare their recent messages, then the ranges of each origin, and ask for what they missed
-//! (anti-entropy in the sense of Demers et al., PODC 1987).
+//! Finds and fetches the messages that this node has missed (anti-entropy: Demers et al., PODC 1987).
+//!
+//! Each member keeps recent messages in its *history*; a *place* is a position in it. Repair has three steps:
+//!
+//! 1. Pings and acks carry a *fingerprint*, a hash of the history. A mismatch starts the repair.
+//! 2. The two members exchange the ids of their latest messages, and send each other what is missing.
+//! 3. If the mismatch lasts, they exchange *digests*. A digest lists a range of sequence numbers for each *origin*, the
+//!    member that published those messages. Each side then *pulls* the numbers that it lacks.
+//!
+//! A message is *settled* once it is old enough to have reached all members. Younger ones are not compared.
 
 use gossip_collections::{SmallVec, backoff};
 
@@ -11,7 +18,7 @@ use super::message::MessagePlace;
 use super::overlay::slots::LinkSlot;
 use super::push::flights::Flight;
 use super::topics::interests::Interests;
-use super::{Broadcast, Intent, MessageId, timing};
+use super::{Broadcast, Intent, MessageId, OpenPull, timing};
 use crate::config::BroadcastMode;
 use crate::identity::Identity;
 use crate::peer::Peer;
@@ -19,21 +26,25 @@ use crate::protocol::{Cx, Source, Target};
 use crate::wire::broadcast::{Announcement, Message as WireMessage, ShortId, Wanted};
 use crate::wire::{Item as _, List, Writer, tag};
 
-/// Maximum number of origins in a request.
-const MAX_WANTED: usize = 32;
-/// Maximum number of messages in the answer to a request.
+/// Maximum number of ranges of sequence numbers in one pull request.
+const MAX_RANGES_PER_PULL: usize = 32;
+/// Number of sequence numbers after the first one that the bitmap of a requested range covers.
+const RANGE_BITMAP_BITS: u64 = 64;
+/// Maximum number of messages in the response to one pull request.
 pub(crate) const MAX_PULLED: usize = 64;
-/// Maximum number of messages in a small answer, which goes in datagrams.
-const MANY_PULLED: usize = 16;
-/// Maximum number of times that the time between two comparisons doubles while nothing new comes.
-const MAX_DOUBLINGS: u32 = 5;
-/// Number of messages of a full answer that may be lost before the next ones are asked for at once.
-const TOLERATED_LOSSES: usize = 8;
-/// Number of origins that a digest has room for, at least.
-const MIN_DIGEST_ORIGINS: usize = 32;
+/// Maximum number of messages in a response that always goes in datagrams. A larger one may use a stream.
+const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
+/// Maximum number of times that the interval between digests doubles while no new message arrives.
+const MAX_DIGEST_BACKOFF_EXPONENT: u32 = 5;
+/// Number of messages of a full response that may still be missing when the next digest is requested.
+const TOLERATED_RESPONSE_LOSSES: usize = 8;
+/// Number of origins that fit into one digest in any case.
+const MIN_ORIGINS_PER_DIGEST: usize = 32;
+/// Age at which a fingerprint mismatch counts as a new one, in multiples of the time that a message needs to settle.
+const MISMATCH_LIFETIME_FACTOR: u32 = 25;
 
 impl<P: Peer> Broadcast<P> {
-    /// Handles messages with full ids: answers to a pull, and messages for random members.
+    /// Handles messages that were not pushed along a link: responses to a pull, and copies sent straight to this node.
     pub(super) fn handle_messages(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -41,28 +52,31 @@ impl<P: Peer> Broadcast<P> {
         messages: List<'_, WireMessage<'_>>,
     ) {
         let slot = from.row.and_then(|row| self.links.find(row));
-        let mut had = SmallVec::new();
+        let mut duplicates = SmallVec::new();
         for wire in messages.iter() {
             let id = MessageId::new(wire.origin, wire.sequence);
-            // The look-up comes before the payload is touched.
+            // This node may have only the id of the message, because its topic was filtered out. Then add the content.
             if self.find_left_out(id).is_some_and(|place| self.fill(cx, place, &wire, slot)) {
                 continue;
             }
-            if self.log.knows(id) || is_own(cx, wire.origin) {
+            if self.log.knows(id) || is_this_node(cx, wire.origin) {
                 cx.stats.broadcast_duplicates += 1;
                 if cx.config.broadcast.mode == BroadcastMode::Rumour {
-                    had.push(ShortId::of(cx.hashes.short(wire.origin), wire.sequence));
+                    duplicates.push(ShortId::of(cx.hashes.short(wire.origin), wire.sequence));
                 }
                 continue;
             }
             self.receive(cx, id, &wire, &Arrival { from: from.addr, slot, pushed: false });
-            self.go_on(cx, from.addr);
+            self.count_pulled_message(cx, from.addr);
         }
-        if !had.is_empty() && from.is_known() {
-            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Feedback(had));
+
+        // In rumour mongering, the sender stops spreading a message when it hears that others have it.
+        if !duplicates.is_empty() && from.is_known() {
+            self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Feedback(duplicates));
         }
     }
 
+    /// Writes as many of these messages as fit, and queues the rest for another packet.
     pub(super) fn write_messages(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -70,56 +84,62 @@ impl<P: Peer> Broadcast<P> {
         places: &[MessagePlace],
         packet: &mut Writer<'_>,
     ) {
-        let rest = &places[self.write_places(cx, places, packet, &|_| None)..];
+        let rest = &places[self.write_from_history(cx, places, packet, &|_| None)..];
         if !rest.is_empty() {
             self.intents.push(cx.stats, to.clone(), Intent::Messages(SmallVec::from_slice(rest)));
         }
     }
 
-    /// Writes messages without their content.
-    pub(super) fn write_names(
+    /// Like [`Self::write_messages`], but each message has only its id and a hash of its topic. This is for a receiver
+    /// that does not subscribe to those topics.
+    pub(super) fn write_without_content(
         &mut self,
         cx: &mut Cx<'_, P>,
         to: &Target<P>,
         places: &[MessagePlace],
         packet: &mut Writer<'_>,
     ) {
-        let key = cx.hashes;
-        let rest = &places[self.write_places(cx, places, packet, &|message| Some(key.topic(message.topic())))..];
+        let hashes = cx.hashes;
+        let consumed = self.write_from_history(cx, places, packet, &|message| Some(hashes.topic(message.topic())));
+        let rest = &places[consumed..];
         if !rest.is_empty() {
             self.intents.push(cx.stats, to.clone(), Intent::Names(SmallVec::from_slice(rest)));
         }
     }
 
-    /// Writes the first of these messages, as many as fit. Returns how many are done with.
-    pub(super) fn write_places(
+    /// Writes messages from the history until the packet is full. Returns how many of `places` were written or skipped.
+    /// `leave_out` selects the messages that are written without their content.
+    pub(super) fn write_from_history(
         &self,
         cx: &mut Cx<'_, P>,
         places: &[MessagePlace],
         packet: &mut Writer<'_>,
         leave_out: LeaveOut<'_>,
     ) -> usize {
-        let (mut done, mut outdated) = (0, 0);
+        let mut consumed = 0;
+        let mut outdated = 0;
         packet.list(tag::MESSAGES, |w| {
             // Messages that have left the history are skipped.
-            while let Some(place) = places.get(done) {
+            while let Some(place) = places.get(consumed) {
                 if let Some(message) = self.log.history.to_wire(cx.now, *place, leave_out) {
                     message.write(w)?;
-                    done += 1;
+                    consumed += 1;
                     return Ok(true);
                 }
-                done += 1;
+                consumed += 1;
                 outdated += 1;
             }
             Ok(false)
         });
+
         cx.stats.broadcast_outdated += outdated;
-        cx.stats.broadcast_unfit += u64::from(done == 0 && !places.is_empty());
+        cx.stats.broadcast_unfit += u64::from(consumed == 0 && !places.is_empty());
         // A message that does not fit into a packet of its own is skipped, too.
-        done.max(1).min(places.len())
+        consumed.max(1).min(places.len())
     }
 
-    /// Answers a graft with full ids: the neighbour does not know the short names, or the content was left out for it.
+    /// Handles a neighbour's request for messages with their full ids and content (GRAFT_NAMED). It sends this if it
+    /// cannot resolve the short name of an origin, or if it got a message without the content.
     pub(super) fn handle_graft_named(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -129,11 +149,11 @@ impl<P: Peer> Broadcast<P> {
     ) {
         let mut places: SmallVec<[MessagePlace; 4]> =
             ids.iter().take(MAX_PULLED).filter_map(|id| self.log.history.find_short(id)).collect();
-        // Content that was left out here as well has to come from other members.
-        places.retain(|place| self.log.history.left_out(*place).is_none() && self.may_graft(cx, slot, *place));
+        // If this node lacks the content too, the neighbour has to get it from another member.
+        places.retain(|place| self.log.history.left_out(*place).is_none() && self.try_count_graft(cx, slot, *place));
         for place in &places {
             if let Some(flight) = self.flights.get_mut(*place) {
-                flight.have.insert(slot);
+                flight.holders.insert(slot);
                 flight.pending.remove(slot);
             }
         }
@@ -142,78 +162,97 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Counts the messages of a full answer. There are probably more, so this node compares again when it has them.
-    fn go_on(&mut self, cx: &mut Cx<'_, P>, from: &P) {
-        if let Some((_, left)) = self.pulling.as_mut().filter(|(asked, left)| asked == from && *left > TOLERATED_LOSSES)
-        {
-            *left -= 1;
-            if *left == TOLERATED_LOSSES {
-                self.intents.push(cx.stats, Target::to(from.clone()), Intent::Digest { wants_answer: true });
-            }
+    /// Counts a message from a member that was asked for a full response. That member probably has more, so this node
+    /// asks for its next digest as soon as most of the response has arrived.
+    fn count_pulled_message(&mut self, cx: &mut Cx<'_, P>, from: &P) {
+        let Some(pull) = &mut self.open_pull else { return };
+        if pull.peer != *from || pull.outstanding <= TOLERATED_RESPONSE_LOSSES {
+            return;
+        }
+
+        pull.outstanding -= 1;
+        if pull.outstanding == TOLERATED_RESPONSE_LOSSES {
+            self.intents.push(cx.stats, Target::to(from.clone()), Intent::Digest { wants_answer: true });
         }
     }
 
+    /// Handles a member's digest: requests the messages that it lists and this node lacks.
     pub(super) fn handle_digest(&mut self, cx: &mut Cx<'_, P>, from: &P, digest: List<'_, Announcement>) {
-        let mut wanted = SmallVec::new();
-        let mut total = 0;
-        // The member has answered, so nothing that it was asked for is on its way.
-        let has_answered =
-            self.pulling.as_ref().is_some_and(|(asked, left)| asked == from && *left == TOLERATED_LOSSES);
-        if !self.catch_up.allows(cx.now) {
+        if !self.pull_rate_limit.allows(cx.now) {
             cx.stats.broadcast_catch_up_waits += 1;
             return;
         }
-        for announcement in digest.iter() {
-            let Announcement { origin: of, first, last } = announcement;
-            if is_own(cx, of) {
+
+        // If this digest follows the response to the last pull, none of the messages requested then is still in flight.
+        let is_last_pull_answered = self
+            .open_pull
+            .as_ref()
+            .is_some_and(|pull| pull.peer == *from && pull.outstanding == TOLERATED_RESPONSE_LOSSES);
+        let mut ranges = SmallVec::new();
+        let mut urgent_count = 0;
+        for Announcement { origin: origin_id, first, last } in digest.iter() {
+            if is_this_node(cx, origin_id) {
                 continue;
             }
-            if wanted.len() >= MAX_WANTED {
+            if ranges.len() >= MAX_RANGES_PER_PULL {
                 break;
             }
-            let config = &cx.config.broadcast;
-            let patience = if config.mode.compares() { config.gossip_interval } else { timing::settled_after(cx) };
-            let (now, known) = (cx.now, cx.table.find(of.id).is_some());
-            let Some(origin) = self.log.origin(now, &Keeping::new(cx), known, of) else { continue };
+
+            let is_member = cx.table.find(origin_id.id).is_some();
+            let Some(origin) = self.log.origin(cx.now, &Keeping::new(cx), is_member, origin_id) else { continue };
             if origin.from == 0 {
+                // This node hears of the origin for the first time.
                 origin.begin(first);
                 origin.history = last;
             }
-            if cx.table.find_addr(from).is_some_and(|row| cx.table.row(row).member == of) {
-                origin.note_first_kept(now, first);
+            let is_sent_by_origin = cx.table.find_addr(from).is_some_and(|row| cx.table.row(row).member == origin_id);
+            if is_sent_by_origin {
+                origin.note_first_kept(cx.now, first);
             }
-            let mut holes = origin.missing(first, last).peekable();
-            let Some(first) = holes.peek().copied() else { continue };
-            // Messages that another member was asked for may be on their way.
-            if !has_answered && origin.asked.is_some_and(|asked| now < asked + patience) {
+
+            let mut missing = origin.missing(first, last).peekable();
+            let Some(first_missing) = missing.peek().copied() else { continue };
+            // Do not ask again while the response to an earlier request, perhaps to another member, may be in flight.
+            let config = &cx.config.broadcast;
+            let retry_after = if config.mode.compares() { config.gossip_interval } else { timing::settled_after(cx) };
+            if !is_last_pull_answered && origin.asked.is_some_and(|asked_at| cx.now < asked_at + retry_after) {
                 continue;
             }
-            // A few messages may be missing here and there among thousands.
+
+            // The missing numbers may be scattered. Each range names one of them, and has a bitmap for those after it.
             let mut count = 0;
-            while let Some(first) = holes.next_if(|_| count < MAX_PULLED && wanted.len() < MAX_WANTED) {
-                let more = core::iter::from_fn(|| holes.next_if(|at| *at - first <= 64));
-                let more = more.fold(0, |bits, at| bits | 1 << (at - first - 1));
-                let one = Wanted { origin: of, first, more };
-                count += one.sequences().count();
-                wanted.push(one);
+            while let Some(first) = missing.next_if(|_| count < MAX_PULLED && ranges.len() < MAX_RANGES_PER_PULL) {
+                let mut bitmap = 0;
+                while let Some(sequence) = missing.next_if(|sequence| *sequence - first <= RANGE_BITMAP_BITS) {
+                    bitmap |= 1 << (sequence - first - 1);
+                }
+                let range = Wanted { origin: origin_id, first, more: bitmap };
+                count += range.sequences().count();
+                ranges.push(range);
             }
-            drop(holes);
-            origin.asked = Some(now);
-            // A newcomer has time for the history, most of which is old news of the key-value store.
-            total += if first >= origin.from && first > origin.history { count } else { 0 };
+            drop(missing);
+            origin.asked = Some(cx.now);
+
+            // Messages from before this node first heard of the origin are not urgent. Most are old key-value updates.
+            if first_missing >= origin.from && first_missing > origin.history {
+                urgent_count += count;
+            }
             cx.stats.broadcast_pulls += count as u64;
-            self.catch_up.spend(count * self.log.history.usual_bytes());
+            self.pull_rate_limit.spend(count * self.log.history.usual_bytes());
         }
-        if total >= MAX_PULLED {
-            self.pulling = Some((from.clone(), MAX_PULLED));
-        } else if has_answered {
-            self.pulling = None;
+
+        if urgent_count >= MAX_PULLED {
+            self.open_pull = Some(OpenPull { peer: from.clone(), outstanding: MAX_PULLED });
+        } else if is_last_pull_answered {
+            self.open_pull = None;
         }
-        if !wanted.is_empty() {
-            self.intents.push(cx.stats, Target::to(from.clone()), Intent::Pull(wanted));
+        if !ranges.is_empty() {
+            self.intents.push(cx.stats, Target::to(from.clone()), Intent::Pull(ranges));
         }
     }
 
+    /// Handles a pull request: sends those of the requested messages that are still in the history. `interests` are
+    /// the topics whose content the requester wants.
     pub(super) fn handle_pull(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -221,38 +260,44 @@ impl<P: Peer> Broadcast<P> {
         interests: &Interests,
         wanted: List<'_, Wanted>,
     ) {
-        let ids = wanted.iter().flat_map(|one| one.sequences().map(move |at| MessageId::new(one.origin, at)));
+        let ids = wanted
+            .iter()
+            .flat_map(|range| range.sequences().map(move |sequence| MessageId::new(range.origin, sequence)));
         let places = ids.take(4 * MAX_PULLED).filter_map(|id| self.log.history.find(id)).take(MAX_PULLED);
         let places: SmallVec<[MessagePlace; 4]> = places.collect();
         if !places.is_empty() {
-            let many = places.len() > MANY_PULLED;
-            let to = if many { Target::patient(cx, from.clone()) } else { Target::to(from.clone()) };
+            let is_large = places.len() > MAX_SMALL_RESPONSE_MESSAGES;
+            let to = if is_large { Target::patient(cx, from.clone()) } else { Target::to(from.clone()) };
             self.send_places(cx, to, places, interests);
         }
     }
 
-    /// Compares messages with a member if the fingerprint on its probe differs.
+    /// Handles the hash of a member's history, which came with a ping or an ack. If it differs from this node's, the
+    /// member gets the ids of the latest messages. If the mismatch lasts, it gets a digest.
     pub(super) fn handle_fingerprint(&mut self, cx: &mut Cx<'_, P>, from: &P, fingerprint: u32) {
         if self.log.agrees(cx.now, &Keeping::new(cx), fingerprint) {
-            self.differed = None;
+            self.mismatch_since = None;
             return;
         }
-        let age = cx.now.since(*self.differed.get_or_insert(cx.now));
+        let mismatch_age = cx.now.since(*self.mismatch_since.get_or_insert(cx.now));
         let settled_after = timing::settled_after(cx);
-        // Some differences stay until the messages are forgotten: a restarted node lacks those of its earlier
-        // generation. So members compare less and less often while nothing new comes (Trickle, RFC 6206). Only when all
-        // origins were told in vain, the time doubles.
-        let round = 1 + (self.log.origins() / MIN_DIGEST_ORIGINS) as u32;
-        let pace = backoff(settled_after, self.vain / round, MAX_DOUBLINGS);
-        if cx.now >= self.told_recent + pace / 4 {
-            self.tell_recent(cx, from);
+
+        // Some mismatches cannot be repaired, and last until the messages leave the history. For example, a restarted
+        // node lacks those of its earlier run. So digests back off while no new message arrives (Trickle, RFC 6206).
+        // The interval doubles each time that the digests have covered all origins.
+        let digests_per_cycle = 1 + (self.log.origins() / MIN_ORIGINS_PER_DIGEST) as u32;
+        let fruitless_cycles = self.digests_without_progress / digests_per_cycle;
+        let interval = backoff(settled_after, fruitless_cycles, MAX_DIGEST_BACKOFF_EXPONENT);
+        if cx.now >= self.recent_ids_sent_at + interval / 4 {
+            self.send_recent_ids(cx, from);
         }
-        // An old difference may be another one by now, so messages in transit get time to arrive.
-        if age > settled_after * 25 {
-            self.differed = Some(cx.now);
-        } else if age >= timing::skew(settled_after) && cx.now >= self.compared + pace {
-            self.compared = cx.now;
-            self.vain = self.vain.saturating_add(1);
+
+        if mismatch_age > settled_after * MISMATCH_LIFETIME_FACTOR {
+            // By now the mismatch may have a new cause, such as messages in flight. Give those time to arrive.
+            self.mismatch_since = Some(cx.now);
+        } else if mismatch_age >= timing::skew(settled_after) && cx.now >= self.digest_sent_at + interval {
+            self.digest_sent_at = cx.now;
+            self.digests_without_progress = self.digests_without_progress.saturating_add(1);
             self.intents.push(cx.stats, Target::to(from.clone()), Intent::Digest { wants_answer: true });
         }
     }
@@ -262,16 +307,23 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
     }
 
-    /// Sends the ids of recent messages. They mostly include the difference, so that not everything has to be compared.
-    fn tell_recent(&mut self, cx: &mut Cx<'_, P>, to: &P) {
-        // Other members count a message as old enough a little sooner or later.
-        let (aged, skew, age) =
-            (timing::settled_after(cx), timing::skew(timing::settled_after(cx)), timing::recent(cx));
-        let edge = |flight: &Flight| cx.now + skew >= flight.since + aged && cx.now <= flight.since + aged + skew;
-        let mut recent = self.flights.recent(cx.now, age).map(|(_, flight)| flight);
-        let few = self.flights.recent(cx.now, age).take(MAX_PULLED + 1).count() <= MAX_PULLED;
-        if cx.now >= self.told_recent + aged / 4 && few && !recent.any(edge) {
-            self.told_recent = cx.now;
+    /// Sends a member the ids of the latest messages. A missed message is usually among them, which saves a digest.
+    fn send_recent_ids(&mut self, cx: &mut Cx<'_, P>, to: &P) {
+        let settled_after = timing::settled_after(cx);
+        let recent_period = timing::recent(cx);
+        let is_due = cx.now >= self.recent_ids_sent_at + settled_after / 4;
+        let is_short_list = self.flights.recent(cx.now, recent_period).take(MAX_PULLED + 1).count() <= MAX_PULLED;
+
+        // Members begin to compare a message at slightly different times. While one is that close to the age limit,
+        // it may be the cause of the mismatch, and nothing need be missing.
+        let skew = timing::skew(settled_after);
+        let is_near_age_limit = |flight: &Flight| {
+            let settles_at = flight.accepted_at + settled_after;
+            cx.now + skew >= settles_at && cx.now <= settles_at + skew
+        };
+        let mut recent = self.flights.recent(cx.now, recent_period).map(|(_, flight)| flight);
+        if is_due && is_short_list && !recent.any(is_near_age_limit) {
+            self.recent_ids_sent_at = cx.now;
             self.intents.push(cx.stats, Target::to(to.clone()), Intent::Recent);
         }
     }
@@ -282,7 +334,8 @@ impl<P: Peer> Broadcast<P> {
         _ = packet.section(tag::MESSAGE_RECENT, |w| recent.try_for_each(|(_, flight)| flight.short.write(w)));
     }
 
-    /// Handles the ids of a member's recent messages: sends it what it lacks, and this node's ids if it has more.
+    /// Handles the ids of a member's latest messages. It is sent the messages that it lacks. If it lists one that this
+    /// node lacks, it gets this node's ids in return.
     pub(super) fn handle_recent(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -290,17 +343,20 @@ impl<P: Peer> Broadcast<P> {
         interests: &Interests,
         ids: List<'_, ShortId>,
     ) {
-        let known: SmallVec<[ShortId; 16]> = ids.iter().take(MAX_PULLED).collect();
-        // Younger messages are on their way. Others had the settled ones long before, so they do not list them.
-        let aged = timing::settled_after(cx);
-        let due = |flight: &Flight| cx.now >= flight.since + aged && !flight.settled;
-        // Other members list the messages of at least half that time.
-        let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| due(flight));
-        let lacking = recent.filter(|(_, flight)| !known.contains(&flight.short)).map(|(place, _)| place);
-        let places: SmallVec<[MessagePlace; 4]> = lacking.take(MANY_PULLED).collect();
+        let listed: SmallVec<[ShortId; 16]> = ids.iter().take(MAX_PULLED).collect();
+
+        // Skip young messages, which may still be in flight to the member. Also skip those that were already old when
+        // they arrived here: the member probably got them too long ago to list them.
+        let settled_after = timing::settled_after(cx);
+        let should_be_listed = |flight: &Flight| cx.now >= flight.accepted_at + settled_after && !flight.settled;
+        // The member's list may cover a shorter period than this node's, so compare only the newer half of it.
+        let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| should_be_listed(flight));
+        let lacking = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(place, _)| place);
+        let places: SmallVec<[MessagePlace; 4]> = lacking.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
         self.send_places(cx, Target::to(from.clone()), places, interests);
-        if known.iter().any(|id| self.log.history.find_short(*id).is_none()) {
-            self.tell_recent(cx, from);
+
+        if listed.iter().any(|id| self.log.history.find_short(*id).is_none()) {
+            self.send_recent_ids(cx, from);
         }
     }
 
@@ -311,7 +367,8 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Whether a sender is this node. A former generation of it is not: its messages are lost here, but not elsewhere.
-fn is_own<P: Peer>(cx: &Cx<'_, P>, sender: Identity) -> bool {
-    sender.id == cx.me.id && sender.generation >= cx.me.generation
+/// Whether an origin is this node in its current run or a later one. The messages of its earlier runs are pulled like
+/// those of any other member, because the restart has lost them here.
+fn is_this_node<P: Peer>(cx: &Cx<'_, P>, origin: Identity) -> bool {
+    origin.id == cx.me.id && origin.generation >= cx.me.generation
 }

@@ -1,30 +1,44 @@
-//! Sends messages of this node: checks and numbers them, and divides payloads that are too long for a datagram.
+//! Publishes this node's own messages: validates each, gives it the next sequence number, and hands it to the code
+//! that also stores and forwards the messages of others.
+//!
+//! A payload that does not fit into one datagram is sent *in parts*. The message then carries only a *manifest*, which
+//! describes the payload, and the module `bulk` transfers the parts. A *short id* is a 4-byte form of a message's id.
 
 use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
-use super::Broadcast;
 use super::error::BroadcastError;
 use super::message::{Held, MessageId, SendOptions};
+use super::{Broadcast, LastSent};
 use crate::payload::Payload;
 use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::wire::broadcast::{Body, Class, Content, MAX_AFTER, MAX_MESSAGE_KEY, MAX_TOPIC, Order, ShortId};
 use crate::wire::bulk::{MAX_PARTS, Manifest};
 
-/// Maximum length of a packet besides topic and payload: header, list of ids, section, message.
-const OVERHEAD: usize = 96;
-/// Maximum length of a packet besides the bytes of a part.
+/// Bytes of a datagram that are reserved for headers when it carries one whole message.
+const MESSAGE_OVERHEAD: usize = 96;
+/// Bytes of a datagram that are reserved for headers when it carries one part of a large payload.
 const PART_OVERHEAD: usize = 48;
 
-/// Maximum length of topic and payload together for a message in one piece.
+/// What a new message carries.
+#[derive(Clone, Copy)]
+enum Carries<'a> {
+    /// The whole payload.
+    Payload(&'a [u8]),
+    /// The encoded description of a payload that follows in parts.
+    Manifest(&'a [u8]),
+}
+
+/// Returns the maximum length of topic and payload together for a message that fits into one datagram.
 pub(crate) fn max_len(mtu: usize) -> usize {
-    mtu.saturating_sub(OVERHEAD)
+    mtu.saturating_sub(MESSAGE_OVERHEAD)
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Sends a message. Internal protocols call this directly, with reserved topics and while the node is leaving.
+    /// Validates and sends a message. Reserved topics are allowed here, and so is sending while the node leaves,
+    /// because internal protocols such as the key-value store need both.
     pub(crate) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -42,14 +56,15 @@ impl<P: Peer> Broadcast<P> {
         if topic.len() > MAX_TOPIC {
             return Err(BroadcastError::TopicLength);
         }
-        self.check_room(cx, options.class)?;
+        self.check_backpressure(cx, options.class)?;
+
         let fits = topic.len() + payload.len() <= max;
         if !fits && options.ordered {
-            // A member may complete a later payload before an earlier one, which would break the order.
+            // Ordered messages cannot go in parts: a receiver may complete a later payload before an earlier one.
             return Err(BroadcastError::TooLarge { max });
         }
         let id = if fits {
-            self.send(cx, options, topic, &payload, false)
+            self.send(cx, options, topic, Carries::Payload(&payload))
         } else {
             self.send_in_parts(cx, options, topic, payload)?
         };
@@ -57,7 +72,7 @@ impl<P: Peer> Broadcast<P> {
         Ok(id)
     }
 
-    /// Sends a manifest, and offers the payload to members that want it.
+    /// Sends a payload that is too large for a datagram: broadcasts its manifest, and stores it for members to fetch.
     fn send_in_parts(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -65,89 +80,105 @@ impl<P: Peer> Broadcast<P> {
         topic: &[u8],
         payload: Payload<'_>,
     ) -> Result<MessageId, BroadcastError> {
-        let part = (cx.config.transport.datagram_mtu - PART_OVERHEAD) as u16;
-        let most = u64::from(part) * u64::from(MAX_PARTS);
-        let most = usize::try_from(most.min(u32::MAX.into())).unwrap_or(usize::MAX);
-        let max = most.min(cx.config.broadcast.bulk_bytes / 2);
+        let part_len = (cx.config.transport.datagram_mtu - PART_OVERHEAD) as u16;
+        let wire_limit = (u64::from(part_len) * u64::from(MAX_PARTS)).min(u32::MAX.into());
+        let store_limit = cx.config.broadcast.bulk_bytes / 2;
+        let max = usize::try_from(wire_limit).unwrap_or(usize::MAX).min(store_limit);
         if payload.len() > max {
             return Err(BroadcastError::TooLarge { max });
         }
-        self.bulk.make_own_room(cx, payload.len()).map_err(|retry_after| busy(cx, retry_after))?;
-        self.skip_taken_ids(cx, options.class);
-        let manifest = Manifest::of(cx.hashes, part, &payload);
-        let id = self.send(cx, options, topic, &manifest.encode(), true);
-        if let Some(head) = self.find(id).cloned() {
-            let short = ShortId::of(cx.hashes.short(id.origin()), id.sequence);
-            self.bulk.publish(cx, short, head, manifest, payload.into_bytes());
+
+        self.bulk.make_own_room(cx, payload.len()).map_err(|retry_after| busy_error(cx, retry_after))?;
+        self.skip_colliding_ids(cx, options.class);
+
+        let manifest = Manifest::of(cx.hashes, part_len, &payload);
+        let id = self.send(cx, options, topic, Carries::Manifest(&manifest.encode()));
+        if let Some(message) = self.find(id).cloned() {
+            let short_id = ShortId::of(cx.hashes.short(id.origin()), id.sequence);
+            self.bulk.publish(cx, short_id, message, manifest, payload.into_bytes());
         }
         Ok(id)
     }
 
-    /// Uses up sequence numbers whose short ids belong to other payloads, because the store is keyed by short ids.
-    fn skip_taken_ids(&mut self, cx: &mut Cx<'_, P>, class: Class) {
+    /// Skips sequence numbers whose 4-byte short id collides with that of a stored payload, since payloads are looked
+    /// up by it. Each skipped number is sent as a message without content, so that receivers see no gap.
+    fn skip_colliding_ids(&mut self, cx: &mut Cx<'_, P>, class: Class) {
         while self.bulk.knows(ShortId::of(cx.hashes.short(*cx.me), self.next_sequence(cx))) {
             let id = self.next_id(cx);
             self.accept_message(cx, Held::Withdrawn { id, class, back: 0 }, 0, None);
         }
     }
 
-    fn send(
-        &mut self,
-        cx: &mut Cx<'_, P>,
-        options: &SendOptions<'_>,
-        topic: &[u8],
-        payload: &[u8],
-        in_parts: bool,
-    ) -> MessageId {
+    /// Numbers and encodes a message, stores it in the history, and starts to spread it.
+    fn send(&mut self, cx: &mut Cx<'_, P>, options: &SendOptions<'_>, topic: &[u8], carries: Carries<'_>) -> MessageId {
         let id = self.next_id(cx);
-        let (expires, key) = (options.expires_ms(), options.key.unwrap_or_default());
-        let after: SmallVec<[u8; 4]> = options.after.iter().filter_map(|id| self.short_of(*id)).flatten().collect();
-        let order = options.ordered.then(|| Order { previous: self.next_ordered(id), after: &after });
-        let body = Body::Content(Content { expires, key, order, in_parts, topic, payload, ..Content::default() });
+        let predecessors: SmallVec<[u8; 4]> =
+            options.after.iter().filter_map(|id| self.encode_short_id(*id)).flatten().collect();
+        let order = options.ordered.then(|| Order { previous: self.chain_ordered(id), after: &predecessors });
+
+        let (Carries::Payload(payload) | Carries::Manifest(payload)) = carries;
+        let body = Body::Content(Content {
+            expires: options.expires_ms(),
+            key: options.key.unwrap_or_default(),
+            order,
+            in_parts: matches!(carries, Carries::Manifest(_)),
+            topic,
+            payload,
+            ..Content::default()
+        });
         self.accept_message(cx, Held::new(cx.now, id, options.class, &body), 0, None);
         id
     }
 
-    /// Cancels a message of this node whose content is still kept. The cancellation is a message of its own.
-    pub(super) fn cancel(&mut self, cx: &mut Cx<'_, P>, other: MessageId) -> Result<MessageId, BroadcastError> {
-        self.check_room(cx, Class::Urgent)?;
-        let canceled = self.log.history.find(other).and_then(|place| self.log.history.get(place));
+    /// Cancels a message that this node has sent, by sending another message that refers to it. Fails if the history
+    /// no longer has its content.
+    pub(super) fn cancel(&mut self, cx: &mut Cx<'_, P>, target: MessageId) -> Result<MessageId, BroadcastError> {
+        self.check_backpressure(cx, Class::Urgent)?;
+        let canceled = self.log.history.find(target).and_then(|place| self.log.history.get(place));
         let class = canceled.ok_or(BroadcastError::Gone)?.class;
         let id = self.next_id(cx);
-        let held = Held::Withdrawn { id, class, back: id.sequence - other.sequence };
-        self.accept_message(cx, held, 0, None);
+        let cancellation = Held::Withdrawn { id, class, back: id.sequence - target.sequence };
+        self.accept_message(cx, cancellation, 0, None);
         self.follow_manifests(cx);
         Ok(id)
     }
 
-    fn short_of(&self, id: MessageId) -> Option<[u8; 4]> {
+    /// Returns the 4-byte wire form of a message's id, or `None` if the message has left the history.
+    fn encode_short_id(&self, id: MessageId) -> Option<[u8; 4]> {
         let short = self.log.history.find(id).and_then(|place| self.log.history.short(place))?;
         Some(short.0.to_be_bytes())
     }
 
-    /// Makes this message the last ordered one. Returns the distance to the one before, or 0 if that is not kept.
-    fn next_ordered(&mut self, id: MessageId) -> u64 {
-        let last = self.ordered.replace(id).filter(|last| last.origin() == id.origin());
-        let kept = last.filter(|last| self.log.history.find(*last).is_some());
-        kept.map_or(0, |last| id.sequence - last.sequence)
+    /// Appends a message to this node's chain of ordered messages. Returns how many sequence numbers back the previous
+    /// one is, or 0 if the history has none of this generation.
+    fn chain_ordered(&mut self, id: MessageId) -> u64 {
+        let previous = self.last_ordered.replace(id).filter(|previous| previous.origin() == id.origin());
+        let previous = previous.filter(|previous| self.log.history.find(*previous).is_some());
+        previous.map_or(0, |previous| id.sequence - previous.sequence)
     }
 
+    /// Returns the sequence number of the next message. Each generation (run) of this node starts at 1.
     fn next_sequence(&self, cx: &Cx<'_, P>) -> u64 {
-        if self.sent.0 == cx.me.generation { self.sent.1 + 1 } else { 1 }
+        if self.last_sent.generation == cx.me.generation { self.last_sent.sequence + 1 } else { 1 }
     }
 
     fn next_id(&mut self, cx: &Cx<'_, P>) -> MessageId {
         let sequence = self.next_sequence(cx);
-        self.sent = (cx.me.generation, sequence);
+        self.last_sent = LastSent { generation: cx.me.generation, sequence };
         MessageId::new(*cx.me, sequence)
     }
 
-    fn check_room(&self, cx: &mut Cx<'_, P>, class: Class) -> Result<(), BroadcastError> {
-        self.is_busy(cx, class).map_or(Ok(()), |retry_after| Err(busy(cx, retry_after)))
+    /// Applies back-pressure: fails with `Busy` while too much waits to be sent.
+    fn check_backpressure(&self, cx: &mut Cx<'_, P>, class: Class) -> Result<(), BroadcastError> {
+        match self.is_busy(cx, class) {
+            Some(retry_after) => Err(busy_error(cx, retry_after)),
+            None => Ok(()),
+        }
     }
 }
 
-fn busy<P>(cx: &mut Cx<'_, P>, retry_after: Duration) -> BroadcastError {
+/// Counts a message that is refused for lack of room, and returns the error for it.
+fn busy_error<P>(cx: &mut Cx<'_, P>, retry_after: Duration) -> BroadcastError {
     cx.stats.broadcast_busy += 1;
     BroadcastError::Busy { retry_after }
 }

@@ -1,4 +1,4 @@
-//! Timers for messages in transit: multiples of the round trips that membership measures, and limits.
+//! The times that broadcast waits for messages to spread. They scale with the typical round trip, within fixed limits.
 
 use core::time::Duration;
 
@@ -7,18 +7,18 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 
 /// Approximate number of typical round trips after which a message has reached all members.
-const REACH: u32 = 7;
+const ROUND_TRIPS_TO_REACH_ALL: u32 = 7;
 /// Minimum of [`reach`]. A shorter timer sends more packets, and saves no time that a user notices.
 const MIN_REACH: Duration = Duration::from_millis(100);
 /// Maximum of [`reach`], however long the paths are.
 const MAX_REACH: Duration = Duration::from_secs(10);
 
-/// Minimum of [`recent`]. On most clusters the messages of this time are few enough to be listed by id.
+/// Minimum time for which a message counts as recent. Most clusters send few enough in that time to list their ids.
 const MIN_RECENT: Duration = Duration::from_secs(4);
 
 /// Returns how long a message may be in transit. A member that still lacks it then has missed it.
 pub(crate) fn reach<P: Peer>(table: &Table<P>) -> Duration {
-    (table.typical_round_trip() * REACH).clamp(MIN_REACH, MAX_REACH)
+    (table.typical_round_trip() * ROUND_TRIPS_TO_REACH_ALL).clamp(MIN_REACH, MAX_REACH)
 }
 
 /// Returns the age from which members compare whether they have a message: `broadcast.announce_after`, doubled until
@@ -32,7 +32,7 @@ pub(crate) fn settled_after<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     after
 }
 
-/// Returns how much sooner or later other members find a message old enough to compare, or too old.
+/// Returns by how much members may differ in the age of a message, since they receive it at different times.
 pub(crate) fn skew(settled_after: Duration) -> Duration {
     settled_after * 3 / 8
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use gossip_core::Instant;
 
 /// The history counts as complete once no old message has come for this time.
-const QUIET: Duration = Duration::from_secs(2);
+const HISTORY_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum time after joining for which messages are kept back.
-const LONGEST: Duration = Duration::from_secs(10);
+const MAX_HOLD_TIME: Duration = Duration::from_secs(10);
 
 /// Waiting messages, each with the time at which it was sent.
 #[derive(Debug)]
@@ -22,7 +22,8 @@ impl<T> Backlog<T> {
         Self { waiting: Vec::new(), due: None }
     }
 
-    /// Keeps a message while the history is incomplete, and returns it otherwise.
+    /// Holds a message back while the history is still arriving, and returns it otherwise. `joined` is when this member
+    /// joined the cluster. `is_old` says that the message belongs to the history, and is not new to the application.
     pub(crate) fn take(
         &mut self,
         now: Instant,
@@ -31,12 +32,12 @@ impl<T> Backlog<T> {
         is_old: bool,
         message: T,
     ) -> Option<T> {
-        let Some(joined) = joined.filter(|joined| now < *joined + LONGEST) else { return Some(message) };
-        if self.due.is_none() && now >= joined + QUIET && !is_old {
+        let Some(joined) = joined.filter(|joined| now < *joined + MAX_HOLD_TIME) else { return Some(message) };
+        if self.due.is_none() && now >= joined + HISTORY_IDLE_TIMEOUT && !is_old {
             return Some(message);
         }
         if is_old || self.due.is_none() {
-            self.due = Some((joined + LONGEST).min(now + QUIET));
+            self.due = Some((joined + MAX_HOLD_TIME).min(now + HISTORY_IDLE_TIMEOUT));
         }
         self.waiting.push((sent, message));
         None
@@ -68,7 +69,7 @@ mod tests {
         let mut keeps = |number, now, is_old| backlog.take(at(now), joined, at(number), is_old, number).is_none();
         assert!(keeps(3, 0, false) && keeps(1, 1, true) && keeps(2, 1, true) && keeps(4, 2, false));
         assert!(!keeps(9, 10, true));
-        assert_eq!((backlog.due(), backlog.take_due(at(2))), (Some(at(1) + QUIET), vec![]));
+        assert_eq!((backlog.due(), backlog.take_due(at(2))), (Some(at(1) + HISTORY_IDLE_TIMEOUT), vec![]));
         assert_eq!(backlog.take_due(at(3)), [1, 2, 3, 4]);
         assert_eq!(backlog.take(at(3), joined, at(0), false, 5), Some(5));
         assert_eq!(backlog.take(at(3), None, at(0), true, 5), Some(5), "alone there is no history to come");

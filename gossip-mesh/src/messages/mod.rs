@@ -1,4 +1,10 @@
-//! Messages to all members, by topic.
+//! Publish and subscribe: messages to all members, by topic.
+//!
+//! [`Topic::publish`] hands a message to the node, the protocol state machine, and waits while the node's queues are
+//! full. The node does not report its own messages back, so they go to the local subscribers from here.
+//!
+//! Messages of other members arrive as events of the node. `past` drops those that are not new to the application, and
+//! `topics` puts the others into the queue of each subscriber.
 
 mod backlog;
 mod past;
@@ -19,17 +25,20 @@ use crate::lock;
 use crate::mesh::{Mesh, Shared};
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
-pub(crate) use backlog::Backlog;
-pub(crate) use past::{Kept, Past};
-pub(crate) use topics::{FIRST_SUBSCRIPTION, Own, Topics};
+use topics::QueueItem;
 
-/// Pause before a message is offered again to a node that has no room for it.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// Number of messages, and of their bytes, after which a batch lets other tasks have the node.
-const BATCH: usize = 256;
-const BATCH_BYTES: usize = 1 << 20;
-/// Maximum number of senders whose names are remembered.
-const MAX_SENDERS: usize = 1024;
+pub(crate) use backlog::Backlog;
+pub(crate) use past::{Past, StoredMessage};
+pub(crate) use topics::{FIRST_SUBSCRIPTION, OwnBatch, Topics};
+
+/// Time to wait before publishing again when the node's send queues are full.
+const BUSY_RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// Maximum number of messages that are published while the node is locked once. Then other tasks get their turn.
+const MAX_BATCH_MESSAGES: usize = 256;
+/// A batch of messages also ends once its payloads reach this many bytes.
+const MAX_BATCH_BYTES: usize = 1 << 20;
+/// Maximum number of entries in the cache of senders' names. A full cache is cleared.
+const MAX_CACHED_SENDER_NAMES: usize = 1024;
 
 /// A received message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,11 +77,8 @@ impl<P: Address> Mesh<P> {
         Topic { mesh: self.clone(), name: Bytes::copy_from_slice(name.as_ref()) }
     }
 
-    /// Sends a message without waiting for room, and hands it to the subscribers here. Unlike [`Topic::publish`] it
-    /// reports the node's own error.
-    ///
-    /// # Errors
-    /// See [`BroadcastError`].
+    /// Sends a message to all members and to the local subscribers. Unlike [`Topic::publish`], it fails instead of
+    /// waiting when the send queues are full, and it returns the protocol's error unchanged.
     #[doc(hidden)]
     pub fn try_publish(
         &self,
@@ -99,27 +105,37 @@ impl<P: Address> Mesh<P> {
         if topic.starts_with(PREFIX) {
             return Err(BroadcastError::ReservedTopic);
         }
-        let mut bytes = 0;
-        let has_room = |payload: &&Bytes| {
-            bytes += payload.len();
-            bytes - payload.len() < BATCH_BYTES
-        };
-        let count = payloads.iter().take(BATCH).take_while(has_room).count();
-        let ids = self.handle().publish_many(options, &topic, &payloads[..count])?;
-        let sent = self.shared.now();
-        let kept = |(id, payload): (&MessageId, &Bytes)| Kept {
+
+        let ids = self.handle().publish_many(options, &topic, first_batch(payloads))?;
+
+        let sent_at = self.shared.now();
+        let to_stored = |(id, payload): (&MessageId, &Bytes)| StoredMessage {
             id: *id,
-            sent,
+            sent: sent_at,
             topic: topic.clone(),
             payload: payload.clone(),
         };
-        let messages: Arc<[Kept]> = ids.iter().zip(payloads).map(kept).collect();
+        let messages: Arc<[StoredMessage]> = ids.iter().zip(payloads).map(to_stored).collect();
         let mut past = lock(&self.shared.past);
-        messages.iter().for_each(|message| past.keep(message.clone()));
+        for message in messages.iter() {
+            past.store(message.clone());
+        }
         drop(past);
+
         self.shared.topics.deliver_own(messages);
         Ok(ids)
     }
+}
+
+/// Returns the leading payloads that are published together. The last one may exceed the limit on bytes.
+fn first_batch(payloads: &[Bytes]) -> &[Bytes] {
+    let mut count = 0;
+    let mut bytes = 0;
+    while count < payloads.len().min(MAX_BATCH_MESSAGES) && bytes < MAX_BATCH_BYTES {
+        bytes += payloads[count].len();
+        count += 1;
+    }
+    &payloads[..count]
 }
 
 impl<P: Address> Topic<P> {
@@ -140,8 +156,8 @@ impl<P: Address> Topic<P> {
         self.mesh.shared.runtime.cooperate().await;
         loop {
             match self.mesh.try_publish(options, self.name.clone(), payload.clone()) {
-                Err(BroadcastError::Busy { .. }) => self.mesh.sleep(RETRY_PAUSE).await,
-                sent => return sent.map_err(|error| self.refused(error)),
+                Err(BroadcastError::Busy { .. }) => self.mesh.sleep(BUSY_RETRY_INTERVAL).await,
+                sent => return sent.map_err(|error| self.error_with_topic(error)),
             }
         }
     }
@@ -163,9 +179,10 @@ impl<P: Address> Topic<P> {
                     ids.extend(sent);
                     futures_lite::future::yield_now().await;
                 }
-                Err(BroadcastError::Busy { .. }) => self.mesh.sleep(RETRY_PAUSE).await,
+                Err(BroadcastError::Busy { .. }) => self.mesh.sleep(BUSY_RETRY_INTERVAL).await,
                 Err(error) => {
-                    let (topic, sent) = (self.name.escape_ascii(), ids.len());
+                    let topic = self.name.escape_ascii();
+                    let sent = ids.len();
                     let message = format!("the topic \"{topic}\", after {sent} messages were sent: {error}");
                     return Err(Error::of_broadcast(message, error));
                 }
@@ -180,88 +197,113 @@ impl<P: Address> Topic<P> {
     /// misses messages, for example because it is 64 MiB behind, gets one [`ErrorKind::Lagged`] and goes on.
     pub fn subscribe(&self) -> Subscription<Result<Message>> {
         let queue = self.mesh.shared.topics.subscribe(&self.name);
-        // A node receives all topics, unless its configuration lists some.
-        let added = self.mesh.handle().with(|node, now| {
-            let is_restricted = node.broadcasts().topics().is_some();
+
+        let subscribed = self.mesh.handle().with(|node, now| {
             if self.name.starts_with(PREFIX) {
                 return Err(BroadcastError::ReservedTopic);
             }
+            // A node receives all topics unless it is restricted to a list. Only then must the topic be added.
+            let is_restricted = node.broadcasts().topics().is_some();
             if is_restricted { node.broadcasts_mut(now).subscribe(&self.name) } else { Ok(()) }
         });
-        let (queue, refusal) = (added.is_ok().then_some(queue), added.err().map(|error| self.refused(error)));
-        Subscription::new(Reader { shared: Arc::clone(&self.mesh.shared), queue, refusal })
+
+        let state = match subscribed {
+            Ok(()) => ReaderState::Subscribed(queue),
+            Err(error) => ReaderState::Refused(Some(self.error_with_topic(error))),
+        };
+        Subscription::new(Reader { shared: Arc::clone(&self.mesh.shared), state })
     }
 
-    fn refused(&self, error: BroadcastError) -> Error {
+    fn error_with_topic(&self, error: BroadcastError) -> Error {
         Error::of_broadcast(format!("the topic \"{}\": {error}", self.name.escape_ascii()), error)
     }
 }
 
+/// The source of the items of a subscription to one topic.
 struct Reader<P: Address> {
     shared: Arc<Shared<P>>,
-    queue: Option<topics::Queue>,
-    refusal: Option<Error>,
+    state: ReaderState,
+}
+
+enum ReaderState {
+    Subscribed(topics::Queue),
+    /// Subscribing has failed. The reader yields this error once, and then ends.
+    Refused(Option<Error>),
 }
 
 impl<P: Address> Source for Reader<P> {
     type Item = Result<Message>;
 
     async fn next(&mut self) -> Option<Result<Message>> {
-        let Some(queue) = &mut self.queue else { return self.refusal.take().map(Err) };
-        let gap = || Error::new(ErrorKind::Lagged, "messages of this topic may have been missed");
-        Some(queue.recv().await?.map(|kept| self.shared.named(kept)).ok_or_else(gap))
+        let queue = match &mut self.state {
+            ReaderState::Subscribed(queue) => queue,
+            ReaderState::Refused(error) => return error.take().map(Err),
+        };
+        Some(match queue.recv().await? {
+            QueueItem::Message(message) => Ok(self.shared.with_sender_name(message)),
+            QueueItem::Gap => Err(Error::new(ErrorKind::Lagged, "messages of this topic may have been missed")),
+        })
     }
 }
 
 impl<P: Address> Shared<P> {
-    /// Takes each event of the node, once.
-    pub(crate) fn note(&self, event: &Event<P>) {
+    /// Handles an event of the node. It must be called exactly once for each, because it delivers to the subscribers.
+    pub(crate) fn on_node_event(&self, event: &Event<P>) {
         match event {
             Event::Members(_) => {
-                if let (2.., now) = self.handle.with(|node, now| (node.members().live(), now)) {
-                    lock(&self.past).join(now);
+                let (live_count, now) = self.handle.with(|node, now| (node.members().live(), now));
+                if live_count >= 2 {
+                    lock(&self.past).mark_joined(now);
                 }
             }
             Event::SeenAt { observed, advertised } => {
                 *lock(&self.seen_at) = (observed != advertised).then(|| observed.clone());
             }
-            Event::Broadcast(message) => match self.receive(message) {
-                (kept, true) if !kept.topic.starts_with(PREFIX) => self.topics.deliver(kept),
-                _ => {}
-            },
+            Event::Broadcast(message) => {
+                let (message, is_new) = self.receive(message);
+                if is_new && !message.topic.starts_with(PREFIX) {
+                    self.topics.deliver(message);
+                }
+            }
             Event::Gap { .. } | Event::Lagged(_) => self.topics.report_gap(),
             _ => {}
         }
     }
 
-    /// Records a message, and returns whether it is new to the application.
-    pub(crate) fn receive(&self, message: &broadcast::Message) -> (Kept, bool) {
+    /// Stores a received message. Returns it, and whether it is new to the application: not sent before this member
+    /// joined, or after a restart, not received by the previous run.
+    pub(crate) fn receive(&self, message: &broadcast::Message) -> (StoredMessage, bool) {
         let (sent, now) = self.handle.inspect(|node, now| (node.broadcasts().sent_at(message.id).unwrap_or(now), now));
-        let (topic, payload) = (Bytes::copy_from_slice(message.topic()), message.payload_bytes());
-        let kept = Kept { id: message.id, sent, topic, payload };
-        let is_new = lock(&self.past).receive(now, &kept);
-        (kept, is_new)
+        let topic = Bytes::copy_from_slice(message.topic());
+        let payload = message.payload_bytes();
+        let stored = StoredMessage { id: message.id, sent, topic, payload };
+        let is_new = lock(&self.past).receive(now, &stored);
+        (stored, is_new)
     }
 
-    pub(crate) fn named(&self, Kept { id, topic, payload, .. }: Kept) -> Message {
-        Message { id, from: self.sender_of(id), topic, payload }
+    /// Converts a stored message to the form that the application gets, which has the name of the sender.
+    pub(crate) fn with_sender_name(&self, StoredMessage { id, topic, payload, .. }: StoredMessage) -> Message {
+        Message { id, from: self.sender_name(id), topic, payload }
     }
 
-    /// Returns the name of a message's sender. It is remembered, because each look-up decodes the member's profile.
-    fn sender_of(&self, id: MessageId) -> String {
+    /// Returns the name of a message's sender. Names are cached, because each look-up decodes the member's metadata.
+    fn sender_name(&self, id: MessageId) -> String {
         let sender = (id.origin, id.generation);
-        if let Some(name) = lock(&self.topics.senders).get(&sender) {
+        if let Some(name) = lock(&self.topics.sender_names).get(&sender) {
             return name.clone();
         }
-        let is_named = |row: gossip_core::Member<'_, P>| row.generation == id.generation && !row.metadata.is_empty();
-        let is_final = self.handle.inspect(|node, _| node.members().get(id.origin).is_some_and(is_named));
+
+        // Cache the name only once the metadata of the sender's current run has arrived. Until then it may change.
+        let has_metadata =
+            |row: gossip_core::Member<'_, P>| row.generation == id.generation && !row.metadata.is_empty();
+        let is_cacheable = self.handle.inspect(|node, _| node.members().get(id.origin).is_some_and(has_metadata));
         let name = self.name_of(id.origin);
-        if is_final {
-            let mut senders = lock(&self.topics.senders);
-            if senders.len() >= MAX_SENDERS {
-                senders.clear();
+        if is_cacheable {
+            let mut sender_names = lock(&self.topics.sender_names);
+            if sender_names.len() >= MAX_CACHED_SENDER_NAMES {
+                sender_names.clear();
             }
-            senders.insert(sender, name.clone());
+            sender_names.insert(sender, name.clone());
         }
         name
     }

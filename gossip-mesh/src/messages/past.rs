@@ -1,5 +1,8 @@
-//! Decides which messages are new. Other members keep a history of minutes and send it to every member that joins. A new
-//! member hands out only messages sent since it joined. A restarted one skips those that it has received before.
+//! Decides which received messages are new to the application, and stores the latest ones.
+//!
+//! Other members keep the messages of the last minutes, and send them to every member that joins. A new member delivers
+//! only those that were sent since it joined. A member that restarts with a data directory skips those that it has
+//! received before. Their ids are in the *seen file*.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,47 +13,49 @@ use gossip_core::{Instant, NodeId};
 
 use crate::disk::SeenFile;
 
-/// Tolerance in the age of messages, which is sent in tenths of a second. Others also notice a join a little earlier.
-const SLACK: Duration = Duration::from_millis(250);
+/// A message that seems to be sent up to this long before the join still counts as new. Ages are sent in tenths of a
+/// second, and other members notice a join a little earlier than the joiner.
+const JOIN_TIME_TOLERANCE: Duration = Duration::from_millis(250);
 /// Maximum size of the recent messages, in bytes.
-const MAX_BYTES: usize = 4 << 20;
+const MAX_RECENT_BYTES: usize = 4 << 20;
 /// Size of a kept message besides its topic and payload, in bytes.
-const OVERHEAD: usize = 96;
+const MESSAGE_OVERHEAD_BYTES: usize = 96;
 
 /// A message that was received or sent here.
 #[derive(Clone, Debug)]
-pub(crate) struct Kept {
+pub(crate) struct StoredMessage {
     pub(crate) id: MessageId,
     pub(crate) sent: Instant,
     pub(crate) topic: Bytes,
     pub(crate) payload: Bytes,
 }
 
-impl Kept {
+impl StoredMessage {
     pub(crate) fn size(&self) -> usize {
-        self.topic.len() + self.payload.len() + OVERHEAD
+        self.topic.len() + self.payload.len() + MESSAGE_OVERHEAD_BYTES
     }
 }
 
-/// The messages of this generation and of the last one.
+/// The latest messages of this run, and the ids of those that the previous run has received.
 pub(crate) struct Past {
     /// The time at which this member first saw another live one.
     pub(crate) joined: Option<Instant>,
     /// The newest messages, in order of arrival.
-    recent: VecDeque<Kept>,
+    recent: VecDeque<StoredMessage>,
     /// Ids of the messages in `recent`.
-    ids: Ids,
-    bytes: usize,
-    seen: Option<SeenFile>,
-    /// Number of ids in the file: as many as other members can keep messages.
-    max_seen: usize,
+    ids: MessageIdSet,
+    recent_bytes: usize,
+    seen_file: Option<SeenFile>,
+    /// Number of ids that the file keeps at least: as many as the history of another member can hold.
+    seen_file_capacity: usize,
 }
 
-/// A set of ids, by sender and generation. Numbers come and go at the ends of a sender's set, which stay in the cache.
+/// A set of message ids: the sequence numbers for each sender and generation (run). Numbers are mostly added and
+/// removed at the ends of a sender's set, which is friendly to the CPU cache.
 #[derive(Default)]
-struct Ids(BTreeMap<(NodeId, u64), BTreeSet<u64>>);
+struct MessageIdSet(BTreeMap<(NodeId, u64), BTreeSet<u64>>);
 
-impl Ids {
+impl MessageIdSet {
     fn contains(&self, id: MessageId) -> bool {
         let Some(numbers) = self.0.get(&(id.origin, id.generation)) else { return false };
         numbers.last() >= Some(&id.sequence) && numbers.contains(&id.sequence)
@@ -71,49 +76,65 @@ impl Ids {
 }
 
 impl Past {
-    pub(crate) fn new(seen: Option<SeenFile>, history_bytes: usize) -> Self {
-        let max_seen = (history_bytes / OVERHEAD).clamp(1024, 1 << 20);
-        Self { joined: None, recent: VecDeque::new(), ids: Ids::default(), bytes: 0, seen, max_seen }
+    pub(crate) fn new(seen_file: Option<SeenFile>, history_bytes: usize) -> Self {
+        let seen_file_capacity = (history_bytes / MESSAGE_OVERHEAD_BYTES).clamp(1024, 1 << 20);
+        Self {
+            joined: None,
+            recent: VecDeque::new(),
+            ids: MessageIdSet::default(),
+            recent_bytes: 0,
+            seen_file,
+            seen_file_capacity,
+        }
     }
 
-    /// Notes that another member is live, and returns since when.
-    pub(crate) fn join(&mut self, now: Instant) -> Instant {
-        if self.joined.is_none() {
-            self.seen.iter_mut().for_each(|seen| seen.record(None, self.max_seen));
+    /// Records that this member has joined a cluster, unless it has before. Returns the time of the first call.
+    pub(crate) fn mark_joined(&mut self, now: Instant) -> Instant {
+        if self.joined.is_none()
+            && let Some(file) = &mut self.seen_file
+        {
+            // Create the file. It tells the next run that this one was a member, even if no message arrives.
+            file.record(None, self.seen_file_capacity);
         }
         *self.joined.get_or_insert(now)
     }
 
-    /// Keeps a received message, and returns whether it is new. Its id is written first, so that a process that is killed
-    /// while it hands the message out does not repeat it later. Each reader of the node's events may call this.
-    pub(crate) fn receive(&mut self, now: Instant, message: &Kept) -> bool {
-        let joined = self.join(now);
+    /// Stores a received message, and returns whether it is new to the application. The id goes to disk first, so that
+    /// a process that is killed during the delivery does not deliver it again. Repeated calls for a message are safe.
+    pub(crate) fn receive(&mut self, now: Instant, message: &StoredMessage) -> bool {
+        let joined = self.mark_joined(now);
         if !self.ids.contains(message.id) {
-            self.seen.iter_mut().for_each(|seen| seen.record(Some(message.id), self.max_seen));
-            self.keep(message.clone());
+            if let Some(file) = &mut self.seen_file {
+                file.record(Some(message.id), self.seen_file_capacity);
+            }
+            self.store(message.clone());
         }
-        let had = self.seen.as_ref().and_then(|seen| seen.had(message.id));
-        had.map_or(message.sent + SLACK >= joined, |had| !had)
+
+        match self.seen_file.as_ref().and_then(|file| file.had(message.id)) {
+            Some(was_received_by_previous_run) => !was_received_by_previous_run,
+            None => message.sent + JOIN_TIME_TOLERANCE >= joined,
+        }
     }
 
-    pub(crate) fn keep(&mut self, message: Kept) {
+    /// Adds a message to the latest ones, and drops the oldest if they exceed the size limit.
+    pub(crate) fn store(&mut self, message: StoredMessage) {
         // A message above the limit would only push all others out.
-        if message.size() > MAX_BYTES {
+        if message.size() > MAX_RECENT_BYTES {
             return;
         }
-        self.bytes += message.size();
+        self.recent_bytes += message.size();
         self.ids.insert(message.id);
         self.recent.push_back(message);
-        while self.bytes > MAX_BYTES
+        while self.recent_bytes > MAX_RECENT_BYTES
             && let Some(oldest) = self.recent.pop_front()
         {
-            self.bytes -= oldest.size();
+            self.recent_bytes -= oldest.size();
             self.ids.remove(oldest.id);
         }
     }
 
     /// The kept messages, sorted by the time at which they were sent.
-    pub(crate) fn recent(&self) -> Vec<Kept> {
+    pub(crate) fn recent(&self) -> Vec<StoredMessage> {
         let mut recent = Vec::from(self.recent.clone());
         recent.sort_by_key(|message| message.sent);
         recent
@@ -126,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_message_is_kept_once_and_its_sender_is_forgotten_with_it() {
-        let message = |sender: &str, sequence, len| Kept {
+        let message = |sender: &str, sequence, len| StoredMessage {
             id: MessageId { origin: NodeId::from_name(sender), generation: 1, sequence },
             sent: Instant::ZERO,
             topic: Bytes::new(),
@@ -138,7 +159,7 @@ mod tests {
         }
         assert_eq!(past.recent().len(), 3);
 
-        past.keep(message("c", 1, MAX_BYTES - OVERHEAD));
+        past.store(message("c", 1, MAX_RECENT_BYTES - MESSAGE_OVERHEAD_BYTES));
         assert_eq!((past.recent().len(), past.ids.0.len()), (1, 1));
     }
 }

@@ -1,4 +1,10 @@
-//! Hands each message to the subscribers of its topic. Each of them has a queue of its own.
+//! Hands each message to the local subscribers of its topic.
+//!
+//! Each subscriber has its own queue, so a slow one does not delay the others. When a queue is full, further messages
+//! are dropped for that subscriber, and a *gap* marker takes their place.
+//!
+//! Messages can arrive right after the start, before the application has subscribed. These *unclaimed* messages are
+//! kept for a short time, and go to the first subscriber of their topic.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -9,145 +15,192 @@ use bytes::Bytes;
 use gossip_core::NodeId;
 use tokio::sync::{broadcast, mpsc};
 
-use super::Kept;
+use super::StoredMessage;
 use crate::lock;
 
 /// Time after the start in which messages wait for the first subscription to their topic.
 pub(crate) const FIRST_SUBSCRIPTION: Duration = Duration::from_secs(10);
-/// Maximum size of the unread messages of one subscriber, in bytes. One message always fits.
-const MAX_UNREAD: usize = 64 << 20;
-/// Maximum number of batches of own messages that wait for a slow reader of all events.
-const MAX_OWN: usize = 256;
+/// Number of unread bytes at which a subscriber's queue is full. The last message may exceed it.
+const MAX_UNREAD_BYTES: usize = 64 << 20;
+/// Maximum number of batches of locally published messages that wait for a slow subscriber to the member's events.
+const MAX_QUEUED_OWN_BATCHES: usize = 256;
 
+/// The subscribers of all topics on this member.
 pub(crate) struct Topics {
     /// `None` once the node has ended.
     state: Mutex<Option<State>>,
-    /// This member's messages, for the readers of all events.
-    own: broadcast::Sender<Own>,
-    /// Names of senders, by id and generation.
-    pub(super) senders: Mutex<BTreeMap<(NodeId, u64), String>>,
+    /// Carries the messages that this member publishes to those who subscribe to all of its events.
+    own_batches: broadcast::Sender<OwnBatch>,
+    /// Cache of the names of senders, by their id and generation (run).
+    pub(super) sender_names: Mutex<BTreeMap<(NodeId, u64), String>>,
 }
 
-/// Messages that this member sent together, and the number of those that it sent before.
-pub(crate) type Own = (u64, Arc<[Kept]>);
+/// Messages that this member has published in one call.
+#[derive(Clone)]
+pub(crate) struct OwnBatch {
+    /// Number of messages that it published before these. From it a receiver can tell how many it has missed.
+    pub(crate) published_before: u64,
+    pub(crate) messages: Arc<[StoredMessage]>,
+}
 
 struct State {
     subscribers: BTreeMap<Bytes, Vec<Subscriber>>,
-    /// Messages from just after the start that had no subscriber, and their size.
-    unclaimed: Option<(VecDeque<Kept>, usize)>,
-    /// Number of own messages.
-    sent: u64,
+    /// `None` once the time for first subscriptions is over.
+    unclaimed: Option<Unclaimed>,
+    /// Number of messages that this member has published.
+    published_count: u64,
 }
 
+/// Messages that arrived just after the start, when their topic had no subscriber yet.
+#[derive(Default)]
+struct Unclaimed {
+    messages: VecDeque<StoredMessage>,
+    /// Total size of all messages that were ever added.
+    added_bytes: usize,
+}
+
+/// An entry in a subscriber's queue.
+pub(super) enum QueueItem {
+    Message(StoredMessage),
+    /// Messages may be missing at this point.
+    Gap,
+}
+
+/// The sending end of a subscriber's queue.
 struct Subscriber {
-    /// `None` marks a gap.
-    to: mpsc::UnboundedSender<Option<Kept>>,
-    unread: Arc<AtomicUsize>,
+    sender: mpsc::UnboundedSender<QueueItem>,
+    unread_bytes: Arc<AtomicUsize>,
+    /// Whether the last item sent was a gap marker, so that another one would add nothing.
     ends_in_gap: bool,
 }
 
-/// The unread messages of a subscriber.
+/// The receiving end of a subscriber's queue.
 pub(super) struct Queue {
-    messages: mpsc::UnboundedReceiver<Option<Kept>>,
-    unread: Arc<AtomicUsize>,
+    receiver: mpsc::UnboundedReceiver<QueueItem>,
+    unread_bytes: Arc<AtomicUsize>,
 }
 
 impl Default for Topics {
     fn default() -> Self {
-        let state = State { subscribers: BTreeMap::new(), unclaimed: Some(Default::default()), sent: 0 };
-        Self { state: Mutex::new(Some(state)), own: broadcast::Sender::new(MAX_OWN), senders: Mutex::default() }
+        let state = State { subscribers: BTreeMap::new(), unclaimed: Some(Unclaimed::default()), published_count: 0 };
+        Self {
+            state: Mutex::new(Some(state)),
+            own_batches: broadcast::Sender::new(MAX_QUEUED_OWN_BATCHES),
+            sender_names: Mutex::default(),
+        }
     }
 }
 
 impl Topics {
+    /// Adds a subscriber. Its queue begins with the messages of the topic that arrived before anybody subscribed.
     pub(super) fn subscribe(&self, topic: &Bytes) -> Queue {
-        let ((to, messages), unread) = (mpsc::unbounded_channel(), Arc::default());
-        let mut subscriber = Subscriber { to, unread: Arc::clone(&unread), ends_in_gap: false };
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let unread_bytes = Arc::default();
+        let mut subscriber = Subscriber { sender, unread_bytes: Arc::clone(&unread_bytes), ends_in_gap: false };
+
         if let Some(state) = lock(&self.state).as_mut() {
-            if let Some((unclaimed, _)) = &mut state.unclaimed {
-                unclaimed.iter().filter(|message| message.topic == topic).for_each(|message| subscriber.push(message));
-                unclaimed.retain(|message| message.topic != topic);
+            if let Some(unclaimed) = &mut state.unclaimed {
+                for message in unclaimed.messages.iter().filter(|message| message.topic == topic) {
+                    subscriber.push(message);
+                }
+                unclaimed.messages.retain(|message| message.topic != topic);
             }
-            state.subscribers.retain(|_, all| {
-                all.retain(|subscriber| !subscriber.to.is_closed());
-                !all.is_empty()
+
+            // Forget the subscriptions that have been dropped, on all topics.
+            state.subscribers.retain(|_, subscribers| {
+                subscribers.retain(|subscriber| !subscriber.sender.is_closed());
+                !subscribers.is_empty()
             });
             state.subscribers.entry(topic.clone()).or_default().push(subscriber);
         }
-        Queue { messages, unread }
+        Queue { receiver, unread_bytes }
     }
 
-    /// Subscribes to this member's messages. Also returns the number of those before.
-    pub(crate) fn subscribe_own(&self) -> (broadcast::Receiver<Own>, u64) {
+    /// Subscribes to the messages that this member publishes, on any topic. Also returns how many it has published.
+    pub(crate) fn subscribe_own(&self) -> (broadcast::Receiver<OwnBatch>, u64) {
         let state = lock(&self.state);
-        (self.own.subscribe(), state.as_ref().map_or(0, |state| state.sent))
+        (self.own_batches.subscribe(), state.as_ref().map_or(0, |state| state.published_count))
     }
 
-    pub(super) fn deliver_own(&self, messages: Arc<[Kept]>) {
+    /// Delivers messages that this member has published: to the subscribers of their topic, and to those of all events.
+    pub(super) fn deliver_own(&self, messages: Arc<[StoredMessage]>) {
         let mut state = lock(&self.state);
         let Some(state) = state.as_mut() else { return };
         for message in messages.iter() {
-            state.subscribers.get_mut(&message.topic).into_iter().flatten().for_each(|to| to.push(message));
+            for subscriber in state.subscribers.get_mut(&message.topic).into_iter().flatten() {
+                subscriber.push(message);
+            }
         }
-        let before = state.sent;
-        state.sent += messages.len() as u64;
-        // This fails only if nobody reads all events.
-        _ = self.own.send((before, messages));
+
+        let published_before = state.published_count;
+        state.published_count += messages.len() as u64;
+        // This fails only if nobody subscribes to the member's events.
+        _ = self.own_batches.send(OwnBatch { published_before, messages });
     }
 
-    pub(super) fn deliver(&self, message: Kept) {
+    /// Delivers a message of another member. Just after the start, one without subscribers is kept for the first.
+    pub(super) fn deliver(&self, message: StoredMessage) {
         let mut state = lock(&self.state);
         let Some(state) = state.as_mut() else { return };
-        match (state.subscribers.get_mut(&message.topic), &mut state.unclaimed) {
-            (Some(all), _) => all.iter_mut().for_each(|subscriber| subscriber.push(&message)),
-            (None, Some((unclaimed, size))) if *size < MAX_UNREAD => {
-                *size += message.size();
-                unclaimed.push_back(message);
+        if let Some(subscribers) = state.subscribers.get_mut(&message.topic) {
+            for subscriber in subscribers {
+                subscriber.push(&message);
             }
-            (None, _) => {}
+        } else if let Some(unclaimed) = &mut state.unclaimed
+            && unclaimed.added_bytes < MAX_UNREAD_BYTES
+        {
+            unclaimed.added_bytes += message.size();
+            unclaimed.messages.push_back(message);
         }
     }
 
-    /// Tells all subscribers that messages are missing. Their topic is not known.
+    /// Tells the subscribers of all topics that messages were lost, because the topics of those are not known.
     pub(super) fn report_gap(&self) {
-        lock(&self.state)
-            .iter_mut()
-            .flat_map(|state| state.subscribers.values_mut())
-            .flatten()
-            .for_each(Subscriber::gap);
+        let mut state = lock(&self.state);
+        let Some(state) = state.as_mut() else { return };
+        for subscriber in state.subscribers.values_mut().flatten() {
+            subscriber.push_gap();
+        }
     }
 
+    /// Drops the messages that still wait for a first subscriber, and keeps no such messages from now on.
     pub(crate) fn drop_unclaimed(&self) {
-        lock(&self.state).iter_mut().for_each(|state| state.unclaimed = None);
+        if let Some(state) = lock(&self.state).as_mut() {
+            state.unclaimed = None;
+        }
     }
 
+    /// Ends all subscriptions. Subscribers can still read what is in their queues.
     pub(crate) fn close(&self) {
         lock(&self.state).take();
     }
 }
 
 impl Subscriber {
-    fn push(&mut self, message: &Kept) {
-        if self.unread.load(Relaxed) >= MAX_UNREAD {
-            return self.gap();
+    /// Queues a message, or a gap marker if the queue is full.
+    fn push(&mut self, message: &StoredMessage) {
+        if self.unread_bytes.load(Relaxed) >= MAX_UNREAD_BYTES {
+            return self.push_gap();
         }
-        self.unread.fetch_add(message.size(), Relaxed);
+        self.unread_bytes.fetch_add(message.size(), Relaxed);
         self.ends_in_gap = false;
-        _ = self.to.send(Some(message.clone()));
+        _ = self.sender.send(QueueItem::Message(message.clone()));
     }
 
-    fn gap(&mut self) {
+    fn push_gap(&mut self) {
         if !std::mem::replace(&mut self.ends_in_gap, true) {
-            _ = self.to.send(None);
+            _ = self.sender.send(QueueItem::Gap);
         }
     }
 }
 
 impl Queue {
-    /// Waits for the next message, or for `Some(None)` at a gap.
-    pub(super) async fn recv(&mut self) -> Option<Option<Kept>> {
-        let message = self.messages.recv().await?;
-        self.unread.fetch_sub(message.as_ref().map_or(0, Kept::size), Relaxed);
-        Some(message)
+    /// Waits for the next item. Returns `None` once the node has stopped and the queue is empty.
+    pub(super) async fn recv(&mut self) -> Option<QueueItem> {
+        let item = self.receiver.recv().await?;
+        if let QueueItem::Message(message) = &item {
+            self.unread_bytes.fetch_sub(message.size(), Relaxed);
+        }
+        Some(item)
     }
 }

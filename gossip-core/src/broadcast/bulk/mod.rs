@@ -222,10 +222,10 @@ impl<P: Peer> Bulk<P> {
     pub(super) fn follow(
         &mut self,
         cx: &mut Cx<'_, P>,
-        heralded: &mut Vec<(ShortId, (MemberIndex, Path))>,
+        pushed_manifests: &mut Vec<(ShortId, (MemberIndex, Path))>,
         withdrawn: Vec<ShortId>,
     ) {
-        for (short, neighbour) in heralded.drain(..) {
+        for (short, neighbour) in pushed_manifests.drain(..) {
             self.push_parts(cx, short, neighbour);
         }
         for short in withdrawn {

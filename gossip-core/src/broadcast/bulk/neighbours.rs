@@ -101,7 +101,7 @@ impl<P: Peer> Neighbours<P> {
 }
 
 impl<P> Neighbour<P> {
-    fn has_notes(&self) -> bool {
+    fn has_control_entries(&self) -> bool {
         self.notes.iter().any(|notes| !notes.is_empty())
     }
 }
@@ -129,7 +129,7 @@ impl<P: Peer> Bulk<P> {
         for (status, notes) in NOTES.iter().zip(&mut neighbour.notes).filter(|(_, notes)| !notes.is_empty()) {
             notes.drain(..status.write(notes, packet));
         }
-        let mut has_more = neighbour.has_notes();
+        let mut has_more = neighbour.has_control_entries();
         if to.lane == Lane::Stream {
             has_more |= self.write_orders(cx, slot, packet);
             has_more |= self.write_spans(cx, slot, header, packet);
@@ -151,7 +151,8 @@ impl<P: Peer> Bulk<P> {
             self.neighbours.review_at = if is_streaming { Some(soon) } else { next.map(|next| next.max(soon)) };
         }
         if self.neighbours.flush_at.take_if(|at| *at <= cx.now).is_some() {
-            let waiting: Slots = self.neighbours.iter().filter(|(_, one)| one.has_notes()).map(|(at, _)| at).collect();
+            let waiting: Slots =
+                self.neighbours.iter().filter(|(_, one)| one.has_control_entries()).map(|(at, _)| at).collect();
             waiting.iter().for_each(|slot| self.flush(cx, slot, Lane::Datagram));
         }
     }

@@ -105,7 +105,7 @@ impl<P: Peer> Broadcast<P> {
         if !self.manifests.is_empty() {
             self.begin_fetches(cx);
         }
-        self.bulk.follow(cx, &mut self.heralded, self.log.history.take_bodiless());
+        self.bulk.follow(cx, &mut self.pushed_manifests, self.log.history.take_bodiless());
         self.report_complete(cx);
     }
 
@@ -128,7 +128,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Returns the neighbour that delivered a message, if it came over a link.
     fn bearer(&mut self, id: MessageId) -> Option<(LinkSlot, MemberIndex, Path)> {
-        let have = self.flights.get_mut(self.log.history.find(id)?)?.have;
+        let have = self.flights.get_mut(self.log.history.find(id)?)?.holders;
         let links = have.iter().filter_map(|slot| Some((slot, self.links.get(slot)?)));
         // A neighbour that is the origin counts as having its own message, so any other neighbour comes first.
         let (slot, link) = links.min_by_key(|(_, link)| link.member.id == id.origin)?;

@@ -37,7 +37,7 @@ impl<P: Peer> Broadcast<P> {
         // A newcomer has time for the messages from before it came, and nobody has those beyond the capacity.
         let oldest = origin.from.max(origin.history.saturating_add(1)).max(pushed.sequence.saturating_sub(capacity));
         let newest = pushed.sequence.saturating_sub(capacity / OVERDUE_PART);
-        if origin.generation != pushed.generation || origin.floor() >= newest || !self.catch_up.allows(cx.now) {
+        if origin.generation != pushed.generation || origin.floor() >= newest || !self.pull_rate_limit.allows(cx.now) {
             return;
         }
 
@@ -54,7 +54,7 @@ impl<P: Peer> Broadcast<P> {
         origin.pass = Pass { through: last, answered_by: cx.now + patience };
         let count = wanted.sequences().count();
         cx.stats.broadcast_pulls += count as u64;
-        self.catch_up.spend(count * usual_bytes);
+        self.pull_rate_limit.spend(count * usual_bytes);
         self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Pull(SmallVec::from_slice(&[wanted])));
     }
 }

@@ -1,4 +1,7 @@
-//! Recent messages: which neighbours have them, and which neighbours they wait for.
+//! The delivery state of each recent message, its *flight*: which neighbours have it, and whose acks are pending.
+//!
+//! A *place* is a message's position in the history. A *slot* numbers the link to a neighbour, and `Slots` is a set of
+//! links. The *send window* limits the bytes that are sent and not yet acked.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -18,36 +21,38 @@ use crate::wire::broadcast::ShortId;
 
 /// Maximum number of recent messages. Acknowledgements of older ones are no longer awaited.
 const MAX_FLIGHTS: usize = 8192;
-/// Acknowledgements are collected while at least this many messages arrive within this time.
-const BUSY: usize = 4;
-const BUSY_FOR: Duration = Duration::from_millis(20);
+/// Acks are delayed, so that several share a packet, while this many messages arrive within [`BUSY_PERIOD`].
+const BUSY_MESSAGE_COUNT: usize = 4;
+const BUSY_PERIOD: Duration = Duration::from_millis(20);
 
 /// A message that was received or sent recently.
 #[derive(Debug)]
 pub(crate) struct Flight {
     pub(crate) short: ShortId,
-    pub(crate) since: Instant,
+    /// When this node received or published the message.
+    pub(crate) accepted_at: Instant,
     /// Neighbours that are known to have the message.
-    pub(crate) have: Slots,
+    pub(crate) holders: Slots,
     /// Neighbours that it was pushed to and that have not acknowledged it.
     pub(crate) pending: Slots,
     /// Neighbours for which it is queued.
     pub(crate) queued: Slots,
-    /// Size in bytes, and the neighbours in whose windows it counts.
-    weight: u32,
-    on_way: Slots,
+    size_bytes: u32,
+    /// Neighbours for which its size counts against the send window.
+    in_flight: Slots,
     /// Neighbours for which it had to wait in the queue.
-    pub(crate) late: Slots,
+    pub(crate) delayed: Slots,
     /// Neighbours whose acknowledgement was due while it was still queued.
     pub(crate) overdue: Slots,
     /// Whether it has yet to be announced.
-    pub(crate) announces: bool,
-    /// Whether it had time to reach all members before it was pulled.
+    pub(crate) needs_announcement: bool,
+    /// Whether this node got it only on request, when it was old enough to have reached all members.
     pub(crate) settled: bool,
-    pub(crate) tries: [u8; MAX_LINKS],
-    /// Number of times that each neighbour grafted it.
+    /// For each neighbour, the number of transmissions and of queries whether the message arrived.
+    pub(crate) attempts: [u8; MAX_LINKS],
+    /// For each neighbour, the number of times that it has requested the message.
     pub(crate) grafts: [u8; MAX_LINKS],
-    /// Milliseconds from `since` to the first copy for each neighbour, plus one. 0: no copy.
+    /// For each neighbour, 1 plus the milliseconds from `accepted_at` until its first copy was sent. 0 if none was.
     written: [u16; MAX_LINKS],
 }
 
@@ -55,7 +60,7 @@ impl Flight {
     /// Returns the time since the first copy was written for a neighbour.
     pub(crate) fn took(&self, now: Instant, slot: LinkSlot) -> Option<Duration> {
         let written = self.written[usize::from(slot)].checked_sub(1)?;
-        Some(now.since(self.since + Duration::from_millis(u64::from(written))))
+        Some(now.since(self.accepted_at + Duration::from_millis(u64::from(written))))
     }
 
     /// Whether it is still queued for a neighbour.
@@ -66,28 +71,28 @@ impl Flight {
 
 /// The timer for an acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Due {
+pub(crate) struct AckTimer {
     pub(crate) at: Instant,
     pub(crate) place: MessagePlace,
     pub(crate) slot: LinkSlot,
-    /// Number of bytes that had to leave before the message. Their time is added when the timer expires, because
-    /// answers may tell the speed of the uplink until then.
-    pub(crate) behind: u64,
+    /// Number of bytes that were queued on the uplink ahead of the message. The time to send them is added only when
+    /// the timer expires, because the estimate of the uplink's speed may improve until then.
+    pub(crate) bytes_ahead: u64,
 }
 
 #[derive(Debug)]
 pub(crate) struct Flights {
-    /// In the order of their places, without gaps.
+    /// One entry for each recent message, in the order of the history. `first` is the position of the oldest there.
     flights: VecDeque<Flight>,
     first: MessagePlace,
-    /// Links for which acknowledgements are collected, and when these are sent.
-    pub(crate) collecting: Slots,
-    pub(crate) collected_at: Option<Instant>,
-    pub(crate) due: BinaryHeap<Reverse<Due>>,
+    /// The links that have delayed acks, and when those are to be sent.
+    pub(crate) delayed_ack_links: Slots,
+    pub(crate) delayed_acks_due: Option<Instant>,
+    pub(crate) ack_timers: BinaryHeap<Reverse<AckTimer>>,
     pub(crate) window: Window,
     pub(crate) repeats: Repeats,
     /// Time for which a message counts as recent, and its acknowledgements are awaited.
-    pub(crate) lasting: Duration,
+    pub(crate) recent_period: Duration,
     /// Highest number of recent messages.
     peak: usize,
 }
@@ -97,12 +102,12 @@ impl Flights {
         Self {
             flights: VecDeque::new(),
             first: 0,
-            collecting: Slots::default(),
-            collected_at: None,
-            due: BinaryHeap::new(),
+            delayed_ack_links: Slots::default(),
+            delayed_acks_due: None,
+            ack_timers: BinaryHeap::new(),
             window: Window::new(),
             repeats: Repeats::new(),
-            lasting: Duration::MAX,
+            recent_period: Duration::MAX,
             peak: 0,
         }
     }
@@ -111,10 +116,19 @@ impl Flights {
         self.flights.get_mut(usize::try_from(place.checked_sub(self.first)?).ok()?)
     }
 
-    pub(crate) fn begin(&mut self, now: Instant, place: MessagePlace, short: ShortId, weight: usize, have: Slots) {
-        while self.flights.front().is_some_and(|f| now > f.since + self.lasting) || self.flights.len() >= MAX_FLIGHTS {
+    pub(crate) fn begin(
+        &mut self,
+        now: Instant,
+        place: MessagePlace,
+        short: ShortId,
+        size_bytes: usize,
+        holders: Slots,
+    ) {
+        while self.flights.front().is_some_and(|f| now > f.accepted_at + self.recent_period)
+            || self.flights.len() >= MAX_FLIGHTS
+        {
             if let Some(old) = self.flights.pop_front() {
-                old.on_way.iter().for_each(|slot| self.window.gave_up(self.first, slot, old.weight));
+                old.in_flight.iter().for_each(|slot| self.window.gave_up(self.first, slot, old.size_bytes));
             }
             self.first += 1;
         }
@@ -124,17 +138,17 @@ impl Flights {
         debug_assert_eq!(place, self.first + self.flights.len() as u64, "places follow each other");
         self.flights.push_back(Flight {
             short,
-            since: now,
-            have,
+            accepted_at: now,
+            holders,
             pending: Slots::default(),
             queued: Slots::default(),
-            weight: weight as u32,
-            on_way: Slots::default(),
-            late: Slots::default(),
+            size_bytes: size_bytes as u32,
+            in_flight: Slots::default(),
+            delayed: Slots::default(),
             overdue: Slots::default(),
-            announces: true,
+            needs_announcement: true,
             settled: false,
-            tries: [0; MAX_LINKS],
+            attempts: [0; MAX_LINKS],
             grafts: [0; MAX_LINKS],
             written: [0; MAX_LINKS],
         });
@@ -147,27 +161,27 @@ impl Flights {
 
     /// Whether messages arrive so fast that acknowledgements should be collected.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
-        let before = self.flights.len().checked_sub(BUSY);
-        before.and_then(|at| self.flights.get(at)).is_some_and(|flight| now < flight.since + BUSY_FOR)
+        let before = self.flights.len().checked_sub(BUSY_MESSAGE_COUNT);
+        before.and_then(|at| self.flights.get(at)).is_some_and(|flight| now < flight.accepted_at + BUSY_PERIOD)
     }
 
     /// Returns the messages that are younger than `age`, newest first.
     pub(crate) fn recent(&self, now: Instant, age: Duration) -> impl Iterator<Item = (MessagePlace, &Flight)> {
         let newest = (self.first..self.first + self.flights.len() as u64).rev().zip(self.flights.iter().rev());
-        newest.take_while(move |(_, flight)| now < flight.since + age)
+        newest.take_while(move |(_, flight)| now < flight.accepted_at + age)
     }
 
     /// Returns when the last message came.
     pub(crate) fn last(&self) -> Option<Instant> {
-        self.flights.back().map(|flight| flight.since)
+        self.flights.back().map(|flight| flight.accepted_at)
     }
 
     pub(crate) fn oldest(&self) -> Option<&Flight> {
         self.flights.front()
     }
 
-    /// Returns the passage to a neighbour, behind `queued` bytes that have not left this node. Acknowledgements of the
-    /// messages that go through it are due at `due`.
+    /// Returns the view through which the outbox of a link writes its messages. `queued` is the number of bytes in the
+    /// uplink's queue. `due` is the ack deadline for messages whose timer expired while they were in the outbox.
     pub(crate) fn passage(&mut self, now: Instant, slot: LinkSlot, due: Instant, queued: u64) -> ToLink<'_> {
         ToLink { flights: self, now, slot, due, queued }
     }
@@ -181,30 +195,30 @@ impl Flights {
         times: (Duration, Duration),
     ) -> Option<Measured> {
         let flight = self.flights.get_mut(usize::try_from(place.checked_sub(self.first)?).ok()?)?;
-        if !flight.on_way.contains(slot) {
+        if !flight.in_flight.contains(slot) {
             return None;
         }
-        flight.on_way.remove(slot);
-        self.window.acknowledged(now, place, slot, flight.weight, times)
+        flight.in_flight.remove(slot);
+        self.window.acknowledged(now, place, slot, flight.size_bytes, times)
     }
 
     /// Starts the timer for an acknowledgement.
     pub(crate) fn expect(&mut self, at: Instant, place: MessagePlace, slot: LinkSlot) {
-        self.due.push(Reverse(Due { at, place, slot, behind: 0 }));
+        self.ack_timers.push(Reverse(AckTimer { at, place, slot, bytes_ahead: 0 }));
     }
 
     /// Stops waiting for an acknowledgement.
     pub(crate) fn give_up(&mut self, place: MessagePlace, slot: LinkSlot) {
-        let Some(flight) = self.get_mut(place).filter(|flight| flight.on_way.contains(slot)) else { return };
-        flight.on_way.remove(slot);
-        let weight = flight.weight;
-        self.window.gave_up(place, slot, weight);
+        let Some(flight) = self.get_mut(place).filter(|flight| flight.in_flight.contains(slot)) else { return };
+        flight.in_flight.remove(slot);
+        let size_bytes = flight.size_bytes;
+        self.window.gave_up(place, slot, size_bytes);
     }
 
-    /// Collects acknowledgements for a neighbour until `at`.
+    /// Delays the acks for a neighbour until `at` at the latest.
     pub(crate) fn collect(&mut self, slot: LinkSlot, at: Instant) {
-        self.collecting.insert(slot);
-        self.collected_at = Some(self.collected_at.map_or(at, |due| due.min(at)));
+        self.delayed_ack_links.insert(slot);
+        self.delayed_acks_due = Some(self.delayed_acks_due.map_or(at, |due| due.min(at)));
     }
 
     /// Returns all recent messages, newest first.
@@ -215,20 +229,20 @@ impl Flights {
     /// Forgets a link, because its slot is used again.
     pub(crate) fn forget_link(&mut self, slot: LinkSlot) {
         for (place, flight) in (self.first..).zip(&mut self.flights) {
-            if flight.on_way.contains(slot) {
-                self.window.gave_up(place, slot, flight.weight);
+            if flight.in_flight.contains(slot) {
+                self.window.gave_up(place, slot, flight.size_bytes);
             }
             for slots in [
-                &mut flight.have,
+                &mut flight.holders,
                 &mut flight.pending,
                 &mut flight.queued,
                 &mut flight.overdue,
-                &mut flight.on_way,
-                &mut flight.late,
+                &mut flight.in_flight,
+                &mut flight.delayed,
             ] {
                 slots.remove(slot);
             }
-            flight.tries[usize::from(slot)] = 0;
+            flight.attempts[usize::from(slot)] = 0;
             flight.grafts[usize::from(slot)] = 0;
             flight.written[usize::from(slot)] = 0;
         }
@@ -236,11 +250,11 @@ impl Flights {
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        earliest([self.due.peek().map(|Reverse(due)| due.at), self.collected_at])
+        earliest([self.ack_timers.peek().map(|Reverse(due)| due.at), self.delayed_acks_due])
     }
 }
 
-/// The passage of messages to a neighbour.
+/// Checks and records the messages that are written into a packet for one neighbour.
 pub(crate) struct ToLink<'a> {
     flights: &'a mut Flights,
     now: Instant,
@@ -258,7 +272,7 @@ impl Passage for ToLink<'_> {
     fn is_needed(&mut self, place: MessagePlace) -> bool {
         let slot = self.slot;
         let Some(flight) = self.flights.get_mut(place) else { return true };
-        let needed = !flight.have.contains(slot);
+        let needed = !flight.holders.contains(slot);
         if !needed {
             flight.pending.remove(slot);
             flight.queued.remove(slot);
@@ -269,26 +283,28 @@ impl Passage for ToLink<'_> {
     }
 
     fn written(&mut self, place: MessagePlace) {
-        let (now, slot) = (self.now, self.slot);
+        let now = self.now;
+        let slot = self.slot;
         let Some(flight) = self.flights.get_mut(place) else { return };
         flight.queued.remove(slot);
         let written = &mut flight.written[usize::from(slot)];
         let is_first = *written == 0;
         if is_first {
-            *written = u16::try_from(now.since(flight.since).as_millis() + 1).unwrap_or(0);
+            *written = u16::try_from(now.since(flight.accepted_at).as_millis() + 1).unwrap_or(0);
         }
-        if now > flight.since {
-            flight.late.insert(slot);
+        if now > flight.accepted_at {
+            flight.delayed.insert(slot);
         }
         let overdue = flight.overdue.contains(slot);
         flight.overdue.remove(slot);
-        let (weight, counted) = (flight.weight, flight.on_way.contains(slot));
-        flight.on_way.insert(slot);
+        let size_bytes = flight.size_bytes;
+        let counted = flight.in_flight.contains(slot);
+        flight.in_flight.insert(slot);
         if !counted {
-            self.flights.window.wrote(slot, weight);
+            self.flights.window.wrote(slot, size_bytes);
             // The answer to an earlier copy would give a round trip near zero (Karn and Partridge, SIGCOMM 1987).
             if is_first {
-                self.flights.window.time(now, place, slot, self.queued + u64::from(weight));
+                self.flights.window.time(now, place, slot, self.queued + u64::from(size_bytes));
             }
         }
         if overdue {
@@ -315,7 +331,7 @@ mod tests {
     #[test]
     fn what_a_neighbour_has_from_another_is_not_sent_to_it() {
         let mut flights = flying(1);
-        flights.get_mut(0).expect("a flight").have.insert(2);
+        flights.get_mut(0).expect("a flight").holders.insert(2);
         assert!(!flights.passage(NOW, 2, NOW, 0).is_needed(0));
         assert!(flights.passage(NOW, 3, NOW, 0).is_needed(0));
     }

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, SmallVec, VecDeque};
 
-use super::GRAFTS;
+use super::MAX_GRAFTS;
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::broadcast::{Broadcast, timing};
@@ -157,7 +157,7 @@ impl<P: Peer> Broadcast<P> {
         if self.tree.load.is_high() {
             LOADED_DELAY.max(timing::reach(cx.table))
         } else {
-            cx.table.typical_round_trip() / if super::is_lossy(cx) { 4 } else { 2 }
+            cx.table.typical_round_trip() / if super::should_retransmit_early(cx) { 4 } else { 2 }
         }
     }
 
@@ -173,26 +173,26 @@ impl<P: Peer> Broadcast<P> {
         let all = self.links.all();
         let branches = self.tree.branches(&self.links);
         for (place, flight) in self.flights.newest_mut() {
-            if !flight.announces {
+            if !flight.needs_announcement {
                 // Older messages have been announced.
                 break;
             }
-            if cx.now < flight.since + delay {
+            if cx.now < flight.accepted_at + delay {
                 left = true;
                 continue;
             }
-            flight.announces = false;
+            flight.needs_announcement = false;
             if self.log.history.get(place).is_none() {
                 // The id of a message without content is not urgent.
                 continue;
             }
             notes.extend(
-                all.without(branches.and(flight.have).and(flight.pending)).iter().map(|slot| (slot, flight.short)),
+                all.without(branches.and(flight.holders).and(flight.pending)).iter().map(|slot| (slot, flight.short)),
             );
         }
         // Oldest first.
         for (slot, short) in notes.into_iter().rev() {
-            self.note(cx, slot, tag::IHAVE, short);
+            self.send_control(cx, slot, tag::IHAVE, short);
         }
         if left {
             self.announce_later(cx);
@@ -214,17 +214,18 @@ impl<P: Peer> Broadcast<P> {
     pub(in crate::broadcast) fn offer(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, have: Slots) {
         let Some(short) = self.log.history.short(place) else { return };
         for slot in self.tree.branches(&self.links).without(have).iter() {
-            self.note(cx, slot, tag::ASK, short);
+            self.send_control(cx, slot, tag::ASK, short);
         }
     }
 
     fn note_recent(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, age: Duration, tag: u8) {
         let most = if self.tree.load.is_high() { MAX_RECENT_LOADED } else { MAX_RECENT };
         let recent = self.flights.recent(cx.now, age).take(most);
-        let lacking = recent.map(|(_, flight)| flight).filter(|flight| !flight.have.and(flight.pending).contains(slot));
+        let lacking =
+            recent.map(|(_, flight)| flight).filter(|flight| !flight.holders.and(flight.pending).contains(slot));
         let lacking: SmallVec<[ShortId; 16]> = lacking.map(|flight| flight.short).collect();
         for short in lacking.into_iter().rev() {
-            self.note(cx, slot, tag, short);
+            self.send_control(cx, slot, tag, short);
         }
     }
 
@@ -244,17 +245,17 @@ impl<P: Peer> Broadcast<P> {
     fn note_announced(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId, asks: bool) {
         if let Some(place) = self.log.history.find_short(id) {
             if let Some(flight) = self.flights.get_mut(place) {
-                if !flight.have.contains(slot) {
+                if !flight.holders.contains(slot) {
                     self.log.history.acknowledge(place);
                 }
-                flight.have.insert(slot);
+                flight.holders.insert(slot);
             }
             if asks {
-                self.note(cx, slot, tag::PUSH_ACK, id);
+                self.send_control(cx, slot, tag::PUSH_ACK, id);
             }
             return;
         }
-        let wait = if asks { Duration::ZERO } else { self.lazy.wait(cx.table, super::is_lossy(cx)) };
+        let wait = if asks { Duration::ZERO } else { self.lazy.wait(cx.table, super::should_retransmit_early(cx)) };
         let lazy = &mut self.lazy;
         if let Some(missing) = lazy.missing.get_mut(&id) {
             if !missing.announcers.contains(&slot) && missing.announcers.len() < 4 {
@@ -286,7 +287,7 @@ impl<P: Peer> Broadcast<P> {
         let mut given_up: SmallVec<[ShortId; 16]> = SmallVec::new();
         for (id, missing) in &mut self.lazy.missing {
             if missing.due <= cx.now {
-                if missing.grafts >= GRAFTS {
+                if missing.grafts >= MAX_GRAFTS {
                     given_up.push(*id);
                     continue;
                 }
@@ -296,8 +297,11 @@ impl<P: Peer> Broadcast<P> {
                 for _ in 0..count {
                     let slot = missing.announcers[missing.next % missing.announcers.len()];
                     missing.next += 1;
-                    wait =
-                        wait.max(self.links.get(slot).map_or(wait, |link| link.way.retry_after(super::is_lossy(cx))));
+                    wait = wait.max(
+                        self.links
+                            .get(slot)
+                            .map_or(wait, |link| link.way.retry_after(super::should_retransmit_early(cx))),
+                    );
                     asked.push((slot, *id));
                 }
                 missing.due = cx.now + wait * (1 << missing.grafts);
@@ -312,7 +316,7 @@ impl<P: Peer> Broadcast<P> {
         }
         for (slot, id) in asked {
             cx.stats.broadcast_grafts += 1;
-            self.note(cx, slot, tag::GRAFT, id);
+            self.send_control(cx, slot, tag::GRAFT, id);
         }
     }
 }

@@ -1,5 +1,14 @@
-//! Eager push along links (Plumtree, Leitão et al., SRDS 2007). Neighbours acknowledge each message. Without an answer
-//! it is sent once more, and then the neighbour is asked for it, so that redundancy follows the loss.
+//! Pushes new messages to neighbours, and retransmits them (the eager push of Plumtree: Leitão et al., SRDS 2007).
+//!
+//! A *neighbour* is a member to which this node has a link, and a *slot* numbers that link. The links that belong to
+//! the spanning tree are its *branches*. Each link has an *outbox*, the queue of what waits to be sent over it.
+//!
+//! A neighbour acks each message. Without an ack the message is sent once more. After that the neighbour is only asked
+//! whether it has the message, which is cheaper. A neighbour that lacks a message requests it with a *graft*.
+//!
+//! A *place* is a message's position in the history, and a *short id* is the 4-byte form of its id. Its *flight*
+//! records which neighbours have it, and which acks are pending. A *manifest* is a message that describes a large
+//! payload, which follows in parts.
 
 pub(super) mod flights;
 pub(super) mod lazy;
@@ -14,7 +23,7 @@ use core::time::Duration;
 
 use gossip_collections::SmallVec;
 
-use self::flights::Due;
+use self::flights::AckTimer;
 use super::message::MessagePlace;
 use super::overlay::estimate::Path;
 use super::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
@@ -27,51 +36,64 @@ use crate::protocol::{Cx, Target};
 use crate::wire::broadcast::{Class, ShortId};
 use crate::wire::tag;
 
-/// Number of times that a message is sent to a neighbour without an acknowledgement, one more under high loss. After
-/// that the neighbour is only asked whether it has the message, up to `TRIES` in total.
-const SENDS: u8 = 2;
-const TRIES: u8 = 6;
-/// Maximum number of times that a neighbour can graft a message. Copies may be lost, but requests must come to an end.
-pub(crate) const GRAFTS: u8 = 5;
-/// Time for which acknowledgements are collected.
+/// Maximum number of times that a message is sent to a neighbour that does not ack it. High packet loss adds one.
+const MAX_TRANSMISSIONS: u8 = 2;
+/// Maximum number of attempts to get a neighbour's ack: transmissions, and then queries whether the message arrived.
+const MAX_ATTEMPTS: u8 = 6;
+/// Maximum number of times that a neighbour may request the same message. Several, because responses can be lost.
+pub(crate) const MAX_GRAFTS: u8 = 5;
+/// Time for which acks are delayed while messages arrive fast, so that several share one packet.
 const ACK_DELAY: Duration = Duration::from_millis(4);
 /// Minimum number of neighbours that an urgent message is pushed to.
 const URGENT_FANOUT: usize = 3;
 
+/// The position of one neighbour's copy among all copies of a message that this node has sent.
+struct SendOrder {
+    /// Number of copies that were sent before this one.
+    position: usize,
+    copies: usize,
+}
+
 impl<P: Peer> Broadcast<P> {
-    /// Pushes a new message to the neighbours that should get it at once.
-    pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, place: MessagePlace, have: Slots) {
-        let (begins_here, is_congested) = (have == Slots::default(), self.flights.window.is_congested());
-        self.tree.dirty |= self.tree.load.count(cx.now, begins_here, is_congested, self.links.len());
+    /// Pushes a new message along the tree, except to the `holders`, which have it already. An urgent message may also
+    /// take links outside the tree.
+    pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, place: MessagePlace, holders: Slots) {
+        // Count the message towards this node's load. A change of the load makes it review its place in the tree.
+        let starts_here = holders == Slots::default();
+        let is_congested = self.flights.window.is_congested();
+        self.tree.dirty |= self.tree.load.count(cx.now, starts_here, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
-        // A manifest is one short message, however many parts follow it. So only the uplink shows their load.
+        // A large payload counts as just one message there, so its load shows only in the queue of the uplink.
         if self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now) {
             self.tree.dirty |= self.tree.load.note_full(cx.now, branches.len());
         }
-        let mut to = branches;
+
+        let mut receivers = branches;
         if class == Class::Urgent {
-            to = to.and(self.shortest_besides(branches));
+            receivers = receivers.and(self.extra_links_for_urgent(branches));
         }
-        let topic = self.topic_of(cx, place);
-        let to = to.without(have);
-        // The order alternates, see `uplink`.
+        let receivers = receivers.without(holders);
         let slots: SmallVec<[LinkSlot; MAX_LINKS]> =
-            if is_ascending(place) { to.iter().collect() } else { to.iter().rev().collect() };
+            if sends_in_ascending_order(place) { receivers.iter().collect() } else { receivers.iter().rev().collect() };
+
+        let topic = self.topic_of(cx, place);
         for slot in slots {
             match topic {
+                // Nobody behind this link subscribes to the topic. A link of the tree still gets the message's id.
                 Some(topic) if !self.links.get(slot).is_some_and(|link| link.wanted.contains(topic)) => {
                     if branches.contains(slot) {
                         self.push_named(cx, slot, class, place);
                     }
                 }
-                Some(_) if self.is_fetched(place) => (),
+                // This node is still fetching the content, and pushes the message when that has arrived.
+                Some(_) if self.is_being_fetched(place) => (),
                 _ => self.push_to(cx, slot, class, place),
             }
         }
     }
 
-    /// Returns the shortest links outside the tree, as many as an urgent message needs.
-    fn shortest_besides(&self, branches: Slots) -> Slots {
+    /// Returns the links outside the tree with the shortest round trips, enough to reach [`URGENT_FANOUT`] neighbours.
+    fn extra_links_for_urgent(&self, branches: Slots) -> Slots {
         let mut others: SmallVec<[(Duration, LinkSlot); MAX_LINKS]> = SmallVec::new();
         others.extend(self.links.iter().map(|(slot, link)| (link.way.shortest, slot)));
         others.retain(|(_, slot)| !branches.contains(*slot));
@@ -81,24 +103,30 @@ impl<P: Peer> Broadcast<P> {
 
     /// Pushes a message to a neighbour, which has to acknowledge it.
     pub(super) fn push_to(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) {
-        let manifest = self.is_manifest(place).then(|| self.log.history.short(place)).flatten();
-        manifest.into_iter().for_each(|short| self.bulk.await_confirmation(short, slot));
+        let manifest = if self.is_manifest(place) { self.log.history.short(place) } else { None };
+        if let Some(short_id) = manifest {
+            self.bulk.await_confirmation(short_id, slot);
+        }
+
         if self.enqueue(cx, slot, class, place) {
             if manifest.is_some() && !self.bulk.will_order(cx.now, slot, self.flights.is_busy(cx.now)) {
-                self.herald(slot, place);
+                self.schedule_parts(slot, place);
             }
             self.flush(cx, slot);
         }
     }
 
-    /// Notes a manifest that goes to a neighbour for the first time. Parts of the payload may follow it.
-    fn herald(&mut self, slot: LinkSlot, place: MessagePlace) {
-        if let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.tries[usize::from(slot)] == 1) {
-            self.heralded.extend(self.links.get(slot).map(|link| (flight.short, (link.row, Path::of(&link.way)))));
+    /// Arranges for the parts of a large payload to follow the first copy of its manifest to a neighbour.
+    fn schedule_parts(&mut self, slot: LinkSlot, place: MessagePlace) {
+        let Some(flight) = self.flights.get_mut(place) else { return };
+        let Some(link) = self.links.get(slot) else { return };
+        if flight.attempts[usize::from(slot)] == 1 {
+            self.pushed_manifests.push((flight.short, (link.row, Path::of(&link.way))));
         }
     }
 
-    /// Queues a message that a neighbour has to acknowledge. Returns false if it is queued already or has no room.
+    /// Puts a message into a link's outbox, and starts the timer for its ack. Returns false if the message is queued
+    /// there already, or if the outbox is full.
     pub(super) fn enqueue(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, class: Class, place: MessagePlace) -> bool {
         let Some(link) = self.links.get_mut(slot) else { return false };
         if self.flights.get_mut(place).is_some_and(|flight| flight.queued.contains(slot)) {
@@ -109,60 +137,65 @@ impl<P: Peer> Broadcast<P> {
             return false;
         }
         self.outbox_peak = self.outbox_peak.max(link.outbox.waiting(class));
-        let due = cx.now + self.flights.repeats.patience(link.way.retry_after(is_lossy(cx)));
-        let is_measured = self.flights.repeats.is_measured;
+
+        let ack_deadline = cx.now + self.flights.repeats.patience(link.way.retry_after(should_retransmit_early(cx)));
+        let has_seen_ack = self.flights.repeats.is_measured;
         let Some(flight) = self.flights.get_mut(place) else { return true };
-        let waits = flight.pending.contains(slot);
+        let has_timer = flight.pending.contains(slot);
         flight.pending.insert(slot);
         flight.queued.insert(slot);
-        flight.tries[usize::from(slot)] += 1;
-        if flight.tries[usize::from(slot)] == 1 {
+        flight.attempts[usize::from(slot)] += 1;
+        if flight.attempts[usize::from(slot)] == 1 {
             self.log.history.push_one(place, true);
         }
-        // A message that is grafted before it is acknowledged has a timer already.
-        if !waits {
-            // The uplink first carries what is queued. Before the first answer, that may include all copies.
-            let copies = if is_measured { 0 } else { flight.pending.len() * self.log.history.bytes_of(place) };
-            let behind = cx.uplink.backlog.bytes(cx.now) + copies as u64;
-            self.flights.due.push(Reverse(Due { at: due, place, slot, behind }));
+
+        // The timer is running already if the neighbour has requested a message whose ack is still pending.
+        if !has_timer {
+            // The timeout is extended by the time for the bytes that leave before this copy. Until a first ack has
+            // measured the uplink, assume that this includes the copies for all neighbours.
+            let copy_bytes = if has_seen_ack { 0 } else { flight.pending.len() * self.log.history.bytes_of(place) };
+            let bytes_ahead = cx.uplink.backlog.bytes(cx.now) + copy_bytes as u64;
+            self.flights.ack_timers.push(Reverse(AckTimer { at: ack_deadline, place, slot, bytes_ahead }));
         }
         true
     }
 
-    /// Sends a message that a neighbour asks for.
+    /// Handles a graft, a neighbour's request for a message that it lacks: sends it, within the retransmission budget.
     pub(super) fn handle_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId) {
         let Some(place) = self.log.history.find_short(id) else { return };
         let Some(class) = self.log.history.class(place) else { return };
-        if self.may_graft(cx, slot, place) && self.flights.repeats.spend() {
-            // The acknowledgement answers this copy, not an earlier question.
+        if self.try_count_graft(cx, slot, place) && self.flights.repeats.spend() {
+            // Measure the round trip of the next ack from now, not from an earlier attempt.
             self.flights.repeats.note(cx.now, place, slot, None);
-            // A copy that was on its way is lost.
+            // The request shows that any earlier copy was lost, so that no longer counts against the send window.
             self.flights.give_up(place, slot);
             self.push_to(cx, slot, class, place);
         }
     }
 
-    /// Whether a neighbour may graft a message once more. Older messages are pulled by ranges.
-    pub(super) fn may_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) -> bool {
+    /// Counts a neighbour's request for a message, and returns whether to serve it. Requests are refused after
+    /// [`MAX_GRAFTS`], and for messages that are no longer recent. The neighbour has to pull those.
+    pub(super) fn try_count_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) -> bool {
         let Some(flight) = self.flights.get_mut(place) else { return false };
         let grafts = &mut flight.grafts[usize::from(slot)];
-        let may = *grafts < GRAFTS;
-        if may {
+        let is_allowed = *grafts < MAX_GRAFTS;
+        if is_allowed {
             *grafts += 1;
         } else {
             cx.stats.broadcast_grafts_refused += 1;
         }
-        may
+        is_allowed
     }
 
-    /// Queues a packet for a link, unless one is queued already or nothing may be sent now.
+    /// Schedules a packet for a link's outbox, unless one is scheduled already. A full send window holds back
+    /// messages, but not acks and other control ids.
     pub(super) fn flush(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        if !self.flights.window.has_room(slot) && !link.outbox.has_notes() {
+        if !self.flights.window.has_room(slot) && !link.outbox.has_control_entries() {
             return;
         }
         if self.intents.is_full(Lane::Datagram) {
-            // The messages go with the next packet for this link.
+            // The queue of outgoing packets is full. The outbox is sent with the next packet for this link.
             return;
         }
         if !core::mem::replace(&mut link.outbox.queued, true) {
@@ -171,8 +204,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Sends messages that had to wait for the window.
-    fn flush_waiting(&mut self, cx: &mut Cx<'_, P>) {
+    /// Flushes the links whose messages were blocked by the send window.
+    fn flush_blocked_links(&mut self, cx: &mut Cx<'_, P>) {
         for slot in self.flights.window.take_waiting().iter() {
             if self.links.get(slot).is_some_and(|link| link.outbox.has_messages()) {
                 self.flush(cx, slot);
@@ -180,8 +213,9 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Drops queued pushes to a neighbour with a new parent, which pushes them instead. They are still announced.
-    pub(super) fn call_back(&mut self, slot: LinkSlot) {
+    /// Drops the messages of normal urgency that are queued for a neighbour which has moved to another parent in the
+    /// tree. That parent pushes them instead. This node still announces their ids.
+    pub(super) fn cancel_queued_pushes(&mut self, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
         for place in link.outbox.call_back(Class::Normal) {
             let Some(flight) = self.flights.get_mut(place) else { continue };
@@ -192,164 +226,205 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Queues a short id for a neighbour, in the section with this tag.
-    pub(super) fn note(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) {
-        if self.keep_note(cx, slot, tag, id) {
+    /// Sends a neighbour a control entry about a message, such as an ack or a request. `tag` says which kind.
+    pub(super) fn send_control(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) {
+        if self.queue_control(cx, slot, tag, id) {
             self.flush(cx, slot);
         }
     }
 
-    fn keep_note(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) -> bool {
+    /// Puts a control entry into a link's outbox without scheduling a packet. Returns false if it was dropped.
+    fn queue_control(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) -> bool {
         let Some(link) = self.links.get_mut(slot) else { return false };
-        let kept = link.outbox.note(tag, id);
-        cx.stats.broadcast_notes_full += u64::from(!kept);
-        kept
+        let is_queued = link.outbox.note(tag, id);
+        cx.stats.broadcast_notes_full += u64::from(!is_queued);
+        is_queued
     }
 
-    /// Acknowledges a message that a neighbour pushed.
+    /// Acks a message that a neighbour has pushed. While messages arrive fast, the ack waits up to [`ACK_DELAY`].
     pub(super) fn acknowledge(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) {
         if !self.flights.is_busy(cx.now) {
-            self.note(cx, slot, tag, id);
-        } else if self.keep_note(cx, slot, tag, id) {
+            self.send_control(cx, slot, tag, id);
+        } else if self.queue_control(cx, slot, tag, id) {
             self.flights.collect(slot, cx.now + ACK_DELAY);
         }
     }
 
-    /// Sends the acknowledgements that were collected.
-    pub(super) fn send_collected(&mut self, cx: &mut Cx<'_, P>) {
-        if self.flights.collected_at.take_if(|at| *at <= cx.now).is_some() {
-            let collecting = core::mem::take(&mut self.flights.collecting);
-            collecting.iter().for_each(|slot| self.flush(cx, slot));
+    /// Sends the delayed acks, if their time has come.
+    pub(super) fn flush_delayed_acks(&mut self, cx: &mut Cx<'_, P>) {
+        if self.flights.delayed_acks_due.take_if(|at| *at <= cx.now).is_some() {
+            for slot in core::mem::take(&mut self.flights.delayed_ack_links).iter() {
+                self.flush(cx, slot);
+            }
         }
     }
 
-    /// Handles the news that a neighbour has a message.
-    pub(super) fn acknowledged(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId) {
+    /// Handles a neighbour's ack of a message.
+    pub(super) fn on_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId) {
         let Some(link) = self.links.get_mut(slot) else { return };
         link.heard = cx.now;
         let Some(place) = self.log.history.find_short(id) else { return };
         let Some(flight) = self.flights.get_mut(place) else { return };
-        if !flight.have.contains(slot) {
+
+        if !flight.holders.contains(slot) {
             self.log.history.acknowledge(place);
-            if let Some(took) = flight.took(cx.now, slot) {
-                cx.answered(link.row, took);
+            if let Some(rtt) = flight.took(cx.now, slot) {
+                cx.answered(link.row, rtt);
             }
         }
-        flight.have.insert(slot);
+        flight.holders.insert(slot);
+
         if flight.pending.contains(slot) {
             flight.pending.remove(slot);
-            // An acknowledgement does not show which copy it belongs to (Karn and Partridge, SIGCOMM 1987).
-            let once = flight.tries[usize::from(slot)] == 1 && flight.grafts[usize::from(slot)] == 0;
-            self.flights.repeats.earn();
-            if let Some(took) =
-                self.flights.repeats.answered(cx.now, place, slot, &link.way, cx.uplink.backlog.jitter())
-            {
-                self.flights.repeats.was_hasty(took, link.way.timeout());
-                link.way.sample_queue(took);
-            }
-            let Some(flight) = self.flights.get_mut(place) else { return };
-            let took = (!flight.late.contains(slot)).then(|| cx.now.since(flight.since));
-            if let Some(took) = took.filter(|_| once) {
-                let (place, copies) = order(place, slot, &flight.tries);
-                self.tree.load.uplink.sample(place, copies, link.way.lateness(took));
-            }
-            let measured = self.flights.handle_ack(cx.now, place, slot, (link.way.shortest, cx.uplink.jitter * 2));
-            if let Some(Measured { late, queued, .. }) = measured.filter(|_| once) {
-                cx.uplink.backlog.measure(cx.now, queued, late);
-            }
-            let measured = measured.map(|measured| measured.took);
-            if self.tree.load.is_high() {
-                measured.into_iter().for_each(|took| link.way.sample_queue(took));
-            } else if let Some(took) = took.or(measured).filter(|_| once) {
-                link.way.sample_queue(took);
-            }
-            self.flush_waiting(cx);
-        } else if let Some(took) = self.flights.repeats.answered_again(place, slot) {
-            self.flights.repeats.was_hasty(took, link.way.timeout());
-            link.way.sample_late(took);
+            self.on_awaited_ack(cx, slot, place);
+        } else if let Some(rtt) = self.flights.repeats.on_duplicate_ack(place, slot) {
+            // A second ack shows that both copies arrived. The retransmission was spurious, so lengthen the timeout.
+            self.flights.repeats.on_spurious_retransmission(rtt, link.way.timeout());
+            link.way.sample_late(rtt);
         }
     }
 
-    /// Looks after messages that were not acknowledged in time.
-    pub(super) fn repeat_pushes(&mut self, cx: &mut Cx<'_, P>) {
-        while let Some(Reverse(Due { at, place, slot, behind })) = self.flights.due.peek().copied() {
+    /// Updates the estimates of the link and of this node's uplink with an ack that was pending. Then sends the
+    /// messages for which the ack has made room in the send window.
+    #[inline]
+    fn on_awaited_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) {
+        let Some(link) = self.links.get_mut(slot) else { return };
+        let repeats = &mut self.flights.repeats;
+        repeats.earn();
+        if let Some(rtt) = repeats.answered(cx.now, place, slot, &link.way, cx.uplink.backlog.jitter()) {
+            // The timing of the ack shows that the timeout was too short.
+            repeats.on_spurious_retransmission(rtt, link.way.timeout());
+            link.way.sample_queue(rtt);
+        }
+
+        // After a retransmission it is unknown which copy an ack belongs to (Karn and Partridge, SIGCOMM 1987).
+        let Some(flight) = self.flights.get_mut(place) else { return };
+        let was_sent_once = flight.attempts[usize::from(slot)] == 1 && flight.grafts[usize::from(slot)] == 0;
+        // The age of the message is a round trip only if it did not wait in the outbox.
+        let unqueued_rtt = (!flight.delayed.contains(slot)).then(|| cx.now.since(flight.accepted_at));
+        if let Some(rtt) = unqueued_rtt.filter(|_| was_sent_once) {
+            let SendOrder { position, copies } = send_order(place, slot, &flight.attempts);
+            self.tree.load.uplink.sample(position, copies, link.way.lateness(rtt));
+        }
+
+        let window_sample = self.flights.handle_ack(cx.now, place, slot, (link.way.shortest, cx.uplink.jitter * 2));
+        if let Some(Measured { late, queued, .. }) = window_sample.filter(|_| was_sent_once) {
+            cx.uplink.backlog.measure(cx.now, queued, late);
+        }
+
+        // Under high load, only the messages that the send window has timed measure the link.
+        let window_rtt = window_sample.map(|sample| sample.took);
+        let link_rtt =
+            if self.tree.load.is_high() { window_rtt } else { unqueued_rtt.or(window_rtt).filter(|_| was_sent_once) };
+        if let Some(rtt) = link_rtt {
+            link.way.sample_queue(rtt);
+        }
+
+        self.flush_blocked_links(cx);
+    }
+
+    /// Handles all ack timers that have expired.
+    pub(super) fn handle_ack_timeouts(&mut self, cx: &mut Cx<'_, P>) {
+        while let Some(Reverse(AckTimer { at, place, slot, bytes_ahead })) = self.flights.ack_timers.peek().copied() {
             if at > cx.now {
                 break;
             }
-            self.flights.due.pop();
-            let at = at + cx.uplink.backlog.wait_behind(behind);
-            if at > cx.now && self.flights.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
-                self.flights.expect(at, place, slot);
+            self.flights.ack_timers.pop();
+
+            // Allow for the time that the message spent behind other bytes in the queue of this node's uplink.
+            let deadline = at + cx.uplink.backlog.wait_behind(bytes_ahead);
+            if deadline > cx.now && self.flights.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
+                self.flights.expect(deadline, place, slot);
             } else {
-                self.repeat_push(cx, place, slot);
+                self.on_ack_timeout(cx, place, slot);
             }
         }
-        self.flush_waiting(cx);
+        self.flush_blocked_links(cx);
     }
 
-    /// Sends a message again to a neighbour that has not acknowledged it, or asks whether it arrived.
-    fn repeat_push(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
+    /// Handles a missing ack: retransmits the message, asks the neighbour whether it arrived, or gives up.
+    fn on_ack_timeout(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        let timeout = self.flights.repeats.patience(link.way.retry_after(is_lossy(cx)));
+        let timeout = self.flights.repeats.patience(link.way.retry_after(should_retransmit_early(cx)));
         let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
+            // The message has not left the outbox yet. Its timer starts again when it does.
             flight.overdue.insert(slot);
             return;
         }
-        let (tries, short, since) = (flight.tries[usize::from(slot)], flight.short, flight.since);
-        let is_first = tries == 1 && !flight.late.contains(slot);
-        if is_first && since + timeout > cx.now {
-            // The timeout has grown meanwhile: the path has changed, or has a queue.
-            self.flights.expect(since + timeout, place, slot);
+
+        let attempts = flight.attempts[usize::from(slot)];
+        let short_id = flight.short;
+        let accepted_at = flight.accepted_at;
+        let is_first_undelayed_copy = attempts == 1 && !flight.delayed.contains(slot);
+        if is_first_undelayed_copy && accepted_at + timeout > cx.now {
+            // The link's timeout has grown since the timer was set, so keep waiting.
+            self.flights.expect(accepted_at + timeout, place, slot);
             return;
         }
-        if tries >= TRIES {
+
+        let is_link_silent = link.heard <= accepted_at;
+        if attempts >= MAX_ATTEMPTS {
             flight.pending.remove(slot);
             self.flights.give_up(place, slot);
-            if link.heard <= since {
+            if is_link_silent {
                 self.lose_link(cx, slot);
             }
             return;
         }
+
         let Some(class) = self.log.history.class(place) else { return self.flights.give_up(place, slot) };
-        let is_silent = link.heard <= since;
         self.lazy.hasten(cx);
-        self.flights.repeats.note(cx.now, place, slot, is_first.then_some(since));
-        if tries < SENDS + u8::from(cx.table.loss.is_high()) && self.may_repeat() {
+        self.flights.repeats.note(cx.now, place, slot, is_first_undelayed_copy.then_some(accepted_at));
+        if attempts < MAX_TRANSMISSIONS + u8::from(cx.table.loss.is_high()) && self.try_spend_retransmission() {
             self.flights.give_up(place, slot);
-            self.flights.get_mut(place).into_iter().for_each(|flight| flight.pending.remove(slot));
+            if let Some(flight) = self.flights.get_mut(place) {
+                flight.pending.remove(slot);
+            }
             return self.push_to(cx, slot, class, place);
         }
-        if tries == SENDS && self.log.history.bytes_of(place) > SHORT {
-            self.links.get(slot).into_iter().for_each(|link| cx.table.doubt_path(link.row));
+
+        // A long message that stays without an ack may exceed the MTU of the path. Have that tested.
+        let may_exceed_mtu = attempts == MAX_TRANSMISSIONS && self.log.history.bytes_of(place) > SHORT;
+        if let Some(link) = self.links.get(slot).filter(|_| may_exceed_mtu) {
+            cx.table.doubt_path(link.row);
         }
-        self.flights.get_mut(place).into_iter().for_each(|flight| flight.tries[usize::from(slot)] += 1);
-        self.flights.expect(cx.now + timeout * (1 << (tries - 1)), place, slot);
-        self.note(cx, slot, tag::ASK, short);
-        if is_silent {
+
+        // Ask whether the message arrived instead of sending it again, with exponential backoff.
+        if let Some(flight) = self.flights.get_mut(place) {
+            flight.attempts[usize::from(slot)] += 1;
+        }
+        self.flights.expect(cx.now + timeout * (1 << (attempts - 1)), place, slot);
+        self.send_control(cx, slot, tag::ASK, short_id);
+        if is_link_silent {
             self.check(cx, slot);
         }
     }
 
-    /// Whether a late message may be sent again at once. Under load it is more likely late than lost.
-    fn may_repeat(&mut self) -> bool {
+    /// Takes one retransmission from the budget, and returns whether there was one. None is allowed under load or
+    /// congestion, where a missing ack is more likely late than lost.
+    fn try_spend_retransmission(&mut self) -> bool {
         !self.tree.load.is_high() && !self.flights.window.is_congested() && self.flights.repeats.spend()
     }
 }
 
-/// Whether many packets are lost, so that repairs should begin early. Behind queues they would only add to the delay.
-fn is_lossy<P: Peer>(cx: &Cx<'_, P>) -> bool {
+/// Whether to use the shorter retransmission timeout: many packets are lost, and there is no sign of queueing, which
+/// early retransmissions would make worse.
+fn should_retransmit_early<P: Peer>(cx: &Cx<'_, P>) -> bool {
     cx.table.loss.is_high() && !cx.uplink.shows_queues(cx.now)
 }
 
-/// Whether the copies of a message leave in the order of the links, rather than in reverse.
-fn is_ascending(place: MessagePlace) -> bool {
+/// Whether the copies of a message are sent in ascending order of links. The order alternates from message to message.
+/// So the delay that a copy suffers behind the others can be told apart from the round trip of its link.
+fn sends_in_ascending_order(place: MessagePlace) -> bool {
     place % 2 == 0
 }
 
-/// Returns the position of a neighbour's copy among all copies of a message, and their number.
-fn order(place: MessagePlace, slot: LinkSlot, tries: &[u8; MAX_LINKS]) -> (usize, usize) {
-    let copies = tries.iter().filter(|tries| **tries > 0).count();
-    let before = tries[..usize::from(slot)].iter().filter(|tries| **tries > 0).count();
-    (if is_ascending(place) { before } else { (copies - 1).saturating_sub(before) }, copies)
+/// Returns where a neighbour's copy came in the order of sending. `attempts` is above 0 for each link that got a copy.
+fn send_order(place: MessagePlace, slot: LinkSlot, attempts: &[u8; MAX_LINKS]) -> SendOrder {
+    let copies = attempts.iter().filter(|count| **count > 0).count();
+    let on_lower_slots = attempts[..usize::from(slot)].iter().filter(|count| **count > 0).count();
+    let position =
+        if sends_in_ascending_order(place) { on_lower_slots } else { (copies - 1).saturating_sub(on_lower_slots) };
+    SendOrder { position, copies }
 }

@@ -1,4 +1,5 @@
-//! Sections from neighbours, and the packets written for them.
+//! Handles what neighbours send: pushed messages, acks, announcements and requests. A *neighbour* is a member to which
+//! this node has a link, and a *slot* numbers that link. A *place* is a message's position in the history.
 
 use crate::broadcast::accept::Arrival;
 use crate::broadcast::message::MessagePlace;
@@ -11,6 +12,7 @@ use crate::wire::overlay::LinkKind;
 use crate::wire::{List, tag};
 
 impl<P: Peer> Broadcast<P> {
+    /// Handles pushed messages: acks each, and stores and forwards the new ones. `slot` is `None` without a link.
     fn handle_pushed(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -19,28 +21,37 @@ impl<P: Peer> Broadcast<P> {
         pushed: List<'_, Pushed<'_>>,
     ) {
         for wire in pushed.iter() {
-            let short = ShortId::of(wire.origin, wire.sequence);
-            // The look-up comes before the payload is touched, so that a copy costs little.
-            // Among many thousands of messages two may share a short id.
+            let short_id = ShortId::of(wire.origin, wire.sequence);
+            // Look for a duplicate before the payload is copied. The sequence number is compared as well, because two
+            // of many thousand messages may share a 4-byte short id.
             let is_same =
                 |place: &MessagePlace| self.log.history.id(*place).is_some_and(|id| id.sequence == wire.sequence);
-            if let Some(place) = self.log.history.find_short(short).filter(is_same) {
+            if let Some(place) = self.log.history.find_short(short_id).filter(is_same) {
                 if self.log.history.left_out(place).is_some() && self.fill(cx, place, &wire, slot) {
-                    slot.into_iter().for_each(|slot| self.acknowledge(cx, slot, tag::PUSH_ACK, short));
+                    if let Some(slot) = slot {
+                        self.acknowledge(cx, slot, tag::PUSH_ACK, short_id);
+                    }
                     continue;
                 }
                 match slot {
-                    Some(slot) => self.handle_copy(cx, slot, place, short),
+                    Some(slot) => self.handle_duplicate(cx, slot, place, short_id),
                     None => cx.stats.broadcast_duplicates += 1,
                 }
                 continue;
             }
+
             let Some(row) = cx.table.find_only_short(wire.origin) else {
-                slot.into_iter().for_each(|slot| self.note(cx, slot, tag::GRAFT_NAMED, short));
+                // The origin's short name is unknown or ambiguous here, so ask for the message with its full id.
+                if let Some(slot) = slot {
+                    self.send_control(cx, slot, tag::GRAFT_NAMED, short_id);
+                }
                 continue;
             };
+
             let id = MessageId::new(cx.table.row(row).member, wire.sequence);
-            slot.into_iter().for_each(|slot| self.acknowledge(cx, slot, tag::PUSH_ACK, short));
+            if let Some(slot) = slot {
+                self.acknowledge(cx, slot, tag::PUSH_ACK, short_id);
+            }
             if self.log.knows(id) || id.origin == cx.me.id {
                 cx.stats.broadcast_duplicates += 1;
                 continue;
@@ -50,21 +61,23 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles a copy of a known message. Answers PRUNE if the link is no branch of the tree, except to a repeat.
-    fn handle_copy(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace, short: ShortId) {
+    /// Handles a duplicate. If it came over a link outside the tree, the response is PRUNE, which tells the neighbour
+    /// to stop pushing there. A retransmission only gets another ack.
+    fn handle_duplicate(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace, short_id: ShortId) {
         cx.stats.broadcast_duplicates += 1;
-        self.lazy.came_again(cx.now, short);
+        self.lazy.came_again(cx.now, short_id);
         if self.is_manifest(place) {
-            self.bulk.handle_question(cx.now, slot, short);
+            self.bulk.handle_question(cx.now, slot, short_id);
         }
-        let mut again = false;
+
+        let mut is_retransmission = false;
         if let Some(flight) = self.flights.get_mut(place) {
-            again = flight.have.contains(slot) && !flight.pending.contains(slot);
-            flight.have.insert(slot);
+            is_retransmission = flight.holders.contains(slot) && !flight.pending.contains(slot);
+            flight.holders.insert(slot);
         }
-        let branch = self.tree.branches(&self.links).contains(slot);
-        let tag = if branch || again { tag::PUSH_ACK } else { tag::PRUNE };
-        self.acknowledge(cx, slot, tag, short);
+        let is_tree_link = self.tree.branches(&self.links).contains(slot);
+        let tag = if is_tree_link || is_retransmission { tag::PUSH_ACK } else { tag::PRUNE };
+        self.acknowledge(cx, slot, tag, short_id);
     }
 
     /// Handles a section that only neighbours may send. The sender may wrongly take this node for its neighbour.
@@ -80,12 +93,12 @@ impl<P: Peer> Broadcast<P> {
         };
         let Some(slot) = self.links.find(row) else {
             cx.stats.broadcast_strangers += 1;
-            // All sections of a packet get one answer.
-            let told = self.last_rejected.replace((cx.now, row)) == Some((cx.now, row));
-            if !told && !self.awaits(row) {
+            // Tell the sender that there is no link, but only once for all sections of a packet.
+            let already_told = self.last_rejected.replace((cx.now, row)) == Some((cx.now, row));
+            if !already_told && !self.awaits(row) {
                 self.tell_link(cx, Target { row: Some(row), ..Target::answer(from) }, LinkKind::Drop, 0);
             }
-            // The message counts all the same: the two ends of a link learn one after the other that the link is gone.
+            // Pushed messages are still accepted, because the sender may not know yet that the link is gone.
             if let Section::Push(pushed) = section {
                 self.handle_pushed(cx, from, None, pushed);
             }
@@ -94,11 +107,12 @@ impl<P: Peer> Broadcast<P> {
         if let Some(link) = self.links.get_mut(slot) {
             link.heard = cx.now;
         }
+
         match section {
             Section::Advert(advert) => self.handle_advert(cx, slot, advert),
             Section::Interests(told) => self.handle_interests(cx, slot, &told),
             Section::Push(pushed) => self.handle_pushed(cx, from, Some(slot), pushed),
-            Section::Ack(ids) => ids.iter().for_each(|id| self.acknowledged(cx, slot, id)),
+            Section::Ack(ids) => ids.iter().for_each(|id| self.on_ack(cx, slot, id)),
             Section::Prune(ids) => self.handle_pruned(cx, slot, ids),
             Section::IHave(ids) => self.handle_announced(cx, slot, ids, false),
             Section::Ask(ids) => self.handle_announced(cx, slot, ids, true),
@@ -108,9 +122,12 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Handles PRUNE: the neighbour had the messages, and takes the link for no branch. A new advert settles it.
+    /// Handles PRUNE: the neighbour had these messages already, and does not consider the link part of the tree. This
+    /// node stops treating it as a child, and advertises its position in the tree to it again.
     fn handle_pruned(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, ids: List<'_, ShortId>) {
-        ids.iter().for_each(|id| self.acknowledged(cx, slot, id));
+        for id in ids.iter() {
+            self.on_ack(cx, slot, id);
+        }
         if let Some(link) = self.links.get_mut(slot) {
             link.child = false;
             link.told = None;

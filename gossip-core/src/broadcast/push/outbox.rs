@@ -1,4 +1,6 @@
-//! The queue of a link. Everything queued is sent together, so that packets to a neighbour are few and full.
+//! The *outbox* of a link: the messages that wait to be sent to one neighbour, and the control entries, such as acks
+//! and requests, each of which is a 4-byte *short id* of a message. They are sent together, so that packets are few and
+//! full. A *place* is a message's position in the history, and its *class* is its urgency.
 
 use alloc::vec::Vec;
 
@@ -20,7 +22,7 @@ use crate::wire::{Item as _, Writer, tag};
 pub(crate) const MAX_WAITING: usize = 4096;
 
 /// Sections of short ids that are written before messages, in this order.
-const LISTS: [u8; 5] = [tag::PUSH_ACK, tag::PRUNE, tag::GRAFT, tag::GRAFT_NAMED, tag::ASK];
+const CONTROL_TAGS: [u8; 5] = [tag::PUSH_ACK, tag::PRUNE, tag::GRAFT, tag::GRAFT_NAMED, tag::ASK];
 
 /// Decides which messages go to a neighbour, and when.
 pub(crate) trait Passage {
@@ -36,11 +38,11 @@ pub(crate) trait Passage {
 pub(crate) struct Outbox {
     /// Places and sizes of the queued messages, by class.
     messages: [VecDeque<(MessagePlace, u32)>; Class::ALL.len()],
-    /// Number of packets for which several classes waited, modulo 8.
+    /// Counts, modulo 8, the packets for which several classes competed. It decides which class goes first.
     turn: u8,
     /// Size of the queued messages in bytes.
     weight: usize,
-    lists: [Vec<ShortId>; LISTS.len()],
+    lists: [Vec<ShortId>; CONTROL_TAGS.len()],
     announced: Vec<ShortId>,
     /// Whether an intent for this link is queued already.
     pub(crate) queued: bool,
@@ -82,7 +84,7 @@ impl Outbox {
 
     /// Queues a short id for the section with this tag. Returns false if too many wait.
     pub(crate) fn note(&mut self, tag: u8, id: ShortId) -> bool {
-        let list = match LISTS.iter().position(|of| *of == tag) {
+        let list = match CONTROL_TAGS.iter().position(|of| *of == tag) {
             Some(at) => &mut self.lists[at],
             None => &mut self.announced,
         };
@@ -98,7 +100,7 @@ impl Outbox {
     }
 
     /// Whether short ids are queued.
-    pub(crate) fn has_notes(&self) -> bool {
+    pub(crate) fn has_control_entries(&self) -> bool {
         self.lists.iter().any(|ids| !ids.is_empty()) || !self.announced.is_empty()
     }
 
@@ -128,7 +130,7 @@ impl Outbox {
         passage: &mut impl Passage,
     ) {
         let before = packet.len();
-        for (tag, list) in LISTS.iter().zip(&mut self.lists) {
+        for (tag, list) in CONTROL_TAGS.iter().zip(&mut self.lists) {
             write_ids(packet, *tag, list);
         }
         let mut order = self.order().into_iter();
@@ -186,16 +188,20 @@ impl<P: Peer> Broadcast<P> {
             // The link is new, so the neighbour does not know this node's interests and may push soon.
             link.write_wanted(packet);
         }
-        let (due, flights) = (cx.now + link.way.timeout(), &mut self.flights);
-        let (key, wanted) = (cx.hashes, &link.wanted);
+
+        let due = cx.now + link.way.timeout();
+        let flights = &mut self.flights;
+        let key = cx.hashes;
+        let wanted = &link.wanted;
         let unwanted = |message: &Message| Some(key.topic(message.topic())).filter(|topic| !wanted.contains(*topic));
         let leave_out = |message: &Message| if *wanted == Interests::All { None } else { unwanted(message) };
         let mut passage = flights.passage(cx.now, slot, due, cx.uplink.backlog.bytes(cx.now));
         let before = packet.len();
         link.outbox.write(cx.now, &self.log.history, packet, cx.stats, &leave_out, &mut passage);
         // If not even one id fits into the caller's buffer, the next packet would have no more room.
-        let goes_on = if link.outbox.has_notes() { packet.len() > before } else { link.outbox.has_messages() };
-        if goes_on {
+        let needs_another_packet =
+            if link.outbox.has_control_entries() { packet.len() > before } else { link.outbox.has_messages() };
+        if needs_another_packet {
             self.flush(cx, slot);
         }
     }

@@ -1,4 +1,5 @@
-//! Back-pressure: while too much is queued, the application has to wait, before any message of its own is lost.
+//! Back-pressure: while too much is queued, the application must wait before it publishes more. So its messages are
+//! refused instead of being dropped from a full queue.
 
 use core::time::Duration;
 
@@ -18,19 +19,20 @@ impl<P: Peer> Broadcast<P> {
     /// Returns how long the application should wait, if at all: as long as the oldest queued message has waited.
     pub(in crate::broadcast) fn is_busy(&self, cx: &Cx<'_, P>, class: Class) -> Option<Duration> {
         let config = &cx.config.broadcast;
-        let max = config.max_unsent_bytes.min(config.history_bytes / 2);
+        let max_bytes = config.max_unsent_bytes.min(config.history_bytes / 2);
         if self.intents.waiting() > MAX_INTENTS / 2 {
             return Some(MIN_RETRY_AFTER);
         }
         if self.links.len() == 0 {
             // Without neighbours each queued intent takes packets of its own.
-            let packets = max / cx.config.transport.datagram_mtu;
+            let packets = max_bytes / cx.config.transport.datagram_mtu;
             return (self.intents.waiting() > packets).then_some(MIN_RETRY_AFTER);
         }
-        let full = self.links.iter().map(|(_, link)| &link.outbox);
-        let full = full.filter(|outbox| outbox.weight() > max || outbox.waiting(class) > MAX_WAITING / 2);
-        let firsts = full.map(|outbox| Class::ALL.iter().filter_map(|class| outbox.first(*class)).min());
-        let waited = firsts.map(|first| {
+
+        let outboxes = self.links.iter().map(|(_, link)| &link.outbox);
+        let full = outboxes.filter(|outbox| outbox.weight() > max_bytes || outbox.waiting(class) > MAX_WAITING / 2);
+        let waited = full.map(|outbox| {
+            let first = Class::ALL.iter().filter_map(|class| outbox.first(*class)).min();
             let since = first.and_then(|place| self.log.history.since(place));
             since.map_or(MIN_RETRY_AFTER, |since| cx.now.since(since))
         });

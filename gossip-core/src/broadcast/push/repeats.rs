@@ -1,4 +1,5 @@
-//! Repeated messages: a budget for them, and the round trips of those that were repeated too early.
+//! Limits retransmissions by a budget, and detects spurious ones. A retransmission, or *repeat*, is spurious if the
+//! ack was only late. The timeout then grows, so that this happens less often.
 
 use core::time::Duration;
 
@@ -11,11 +12,11 @@ use crate::time::Instant;
 
 /// Maximum of the budget. Each acknowledged message adds one, and each repeat takes one. So in the long run a message
 /// is sent at most twice on average, whatever the network and the neighbours do.
-const BUDGET: u16 = 256;
+const MAX_RETRANSMISSION_BUDGET: u16 = 256;
 /// Maximum number of repeats that are remembered, to learn from needless ones.
 const MAX_REMEMBERED: usize = 64;
-/// Each acknowledged message takes this part off the extra wait.
-const WAIT_DECAY: u32 = 32;
+/// Each ack shrinks the extra wait that spurious retransmissions have caused, by one part in this many.
+const EXTRA_WAIT_DECAY_DIVISOR: u32 = 32;
 
 /// The last two attempts to bring a message to a neighbour.
 #[derive(Debug)]
@@ -32,8 +33,8 @@ pub(crate) struct Repeats {
     budget: u16,
     /// Newest first.
     last: VecDeque<Repeat>,
-    /// How much later than expected answers to needless repeats came lately. Behind a slow link that holds for all
-    /// neighbours, so that not each of them has to show it.
+    /// Extra wait before a retransmission: by how much recent acks have exceeded their timeout. It applies to all
+    /// neighbours, because a slow uplink delays all of them.
     lateness: Duration,
     /// Whether any answer came yet.
     pub(crate) is_measured: bool,
@@ -41,7 +42,7 @@ pub(crate) struct Repeats {
 
 impl Repeats {
     pub(crate) fn new() -> Self {
-        Self { budget: BUDGET, last: VecDeque::new(), lateness: Duration::ZERO, is_measured: false }
+        Self { budget: MAX_RETRANSMISSION_BUDGET, last: VecDeque::new(), lateness: Duration::ZERO, is_measured: false }
     }
 
     /// Takes one repeat from the budget. Returns false if nothing is left.
@@ -53,8 +54,8 @@ impl Repeats {
 
     /// Adds one repeat to the budget, for an acknowledged message.
     pub(crate) fn earn(&mut self) {
-        self.budget = (self.budget + 1).min(BUDGET);
-        self.lateness -= self.lateness / WAIT_DECAY;
+        self.budget = (self.budget + 1).min(MAX_RETRANSMISSION_BUDGET);
+        self.lateness -= self.lateness / EXTRA_WAIT_DECAY_DIVISOR;
         self.is_measured = true;
     }
 
@@ -63,8 +64,8 @@ impl Repeats {
         timeout + self.lateness
     }
 
-    /// Notes that an answer took this long instead of `timeout`, and that the message was repeated needlessly.
-    pub(crate) fn was_hasty(&mut self, took: Duration, timeout: Duration) {
+    /// Records a spurious retransmission: the ack took `took`, although it was expected within `timeout`.
+    pub(crate) fn on_spurious_retransmission(&mut self, took: Duration, timeout: Duration) {
         self.lateness = self.lateness.max(took.min(timeout * 4).saturating_sub(timeout));
     }
 
@@ -104,7 +105,7 @@ impl Repeats {
 
     /// Handles another acknowledgement of the same message. It shows that both copies arrived, as a duplicate SACK does
     /// (RFC 3708). So the first one was answered later than expected. Returns the least time that this took.
-    pub(crate) fn answered_again(&mut self, place: MessagePlace, slot: LinkSlot) -> Option<Duration> {
+    pub(crate) fn on_duplicate_ack(&mut self, place: MessagePlace, slot: LinkSlot) -> Option<Duration> {
         let is_this = |repeat: &Repeat| (repeat.place, repeat.slot) == (place, slot) && repeat.answered.is_some();
         let repeat = self.last.iter().position(is_this).and_then(|at| self.last.remove(at))?;
         repeat.answered.map(|answered| answered.since(repeat.tries[0]))
@@ -147,10 +148,10 @@ mod tests {
         let (again, answered) = (first + way.timeout(), first + way.timeout() + way.shortest);
         let mut repeats = Repeats::new();
         repeats.note(again, 1, 3, Some(first));
-        assert_eq!(repeats.answered_again(1, 3), None, "no answer yet");
+        assert_eq!(repeats.on_duplicate_ack(1, 3), None, "no answer yet");
         assert_eq!(repeats.answered(answered, 1, 3, &way, Duration::ZERO), None);
-        assert_eq!(repeats.answered_again(1, 3), Some(way.timeout() + way.shortest));
-        assert_eq!(repeats.answered_again(1, 3), None);
+        assert_eq!(repeats.on_duplicate_ack(1, 3), Some(way.timeout() + way.shortest));
+        assert_eq!(repeats.on_duplicate_ack(1, 3), None);
     }
 
     #[test]
@@ -162,16 +163,16 @@ mod tests {
             }
             repeats.spend()
         });
-        assert!((2500..2500 + usize::from(BUDGET) + 1).contains(&spent.count()));
+        assert!((2500..2500 + usize::from(MAX_RETRANSMISSION_BUDGET) + 1).contains(&spent.count()));
     }
 
     #[test]
     fn a_needless_repeat_lengthens_the_wait_for_all_neighbours_until_answers_come_in_time() {
         let (mut repeats, timeout) = (Repeats::new(), Duration::from_millis(20));
         assert_eq!(repeats.patience(timeout), timeout);
-        repeats.was_hasty(timeout * 2, timeout);
+        repeats.on_spurious_retransmission(timeout * 2, timeout);
         assert_eq!(repeats.patience(timeout), timeout * 2);
-        repeats.was_hasty(timeout * 100, timeout);
+        repeats.on_spurious_retransmission(timeout * 100, timeout);
         assert_eq!(repeats.patience(timeout), timeout * 4);
         (0..300).for_each(|_| repeats.earn());
         assert!(repeats.patience(timeout) < timeout * 11 / 10);

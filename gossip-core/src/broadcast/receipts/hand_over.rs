@@ -197,6 +197,8 @@ impl<P: Peer> Broadcast<P> {
     /// Whether a message still waits for a neighbour, or is too young to have reached all members.
     fn is_on_its_way(&mut self, cx: &Cx<'_, P>, place: MessagePlace) -> bool {
         let spread_time = cx.config.membership.gossip_interval;
-        self.flights.get_mut(place).is_some_and(|flight| flight.is_queued() || cx.now < flight.since + spread_time)
+        self.flights
+            .get_mut(place)
+            .is_some_and(|flight| flight.is_queued() || cx.now < flight.accepted_at + spread_time)
     }
 }

@@ -54,7 +54,7 @@ impl<P: Peer> Broadcast<P> {
             return;
         }
         let Some(flight) = self.flights.oldest() else { return };
-        let age = cx.now.since(flight.since);
+        let age = cx.now.since(flight.accepted_at);
         if !(timing::settled_after(cx) * 2..timing::recent(cx) * 2).contains(&age) {
             return;
         }

@@ -3,7 +3,7 @@
 
 use gossip_collections::{BTreeMap, SmallVec};
 
-use crate::broadcast::accept::Arrival;
+use crate::broadcast::accept::{Arrival, MessageKind};
 use crate::broadcast::log::gaps::report_gap;
 use crate::broadcast::message::{Held, MessagePlace};
 use crate::broadcast::overlay::slots::LinkSlot;
@@ -74,7 +74,7 @@ impl<P: Peer> Broadcast<P> {
         self.fetches.next = Some(cx.now);
     }
 
-    pub(in crate::broadcast) fn is_fetched(&self, place: MessagePlace) -> bool {
+    pub(in crate::broadcast) fn is_being_fetched(&self, place: MessagePlace) -> bool {
         self.log.history.id(place).is_some_and(|id| self.fetches.open.contains_key(&id))
     }
 
@@ -115,19 +115,19 @@ impl<P: Peer> Broadcast<P> {
             self.stop_fetching(cx, id, topic, (!gone).then_some(place));
             return None;
         }
-        if !self.catch_up.allows(cx.now) {
+        if !self.pull_rate_limit.allows(cx.now) {
             cx.stats.broadcast_catch_up_waits += 1;
-            self.fetches.open.get_mut(&id)?.due = self.catch_up.poll_timeout(true).unwrap_or(cx.now);
+            self.fetches.open.get_mut(&id)?.due = self.pull_rate_limit.poll_timeout(true).unwrap_or(cx.now);
             return None;
         }
-        self.catch_up.spend(self.log.history.usual_bytes());
+        self.pull_rate_limit.spend(self.log.history.usual_bytes());
         cx.stats.broadcast_fetches += 1;
         let fetch = self.fetches.open.get_mut(&id)?;
         fetch.tries += 1;
         fetch.due = cx.now + cx.table.typical_patience() * (1 << (tries / 3));
         let first = slot.filter(|_| tries == 0);
         if let Some((slot, short)) = first.zip(self.log.history.short(place)) {
-            self.note(cx, slot, tag::GRAFT_NAMED, short);
+            self.send_control(cx, slot, tag::GRAFT_NAMED, short);
             return None;
         }
         let to = self.whom_to_ask(cx, id, topic, tries)?;
@@ -166,7 +166,7 @@ impl<P: Peer> Broadcast<P> {
     /// Pushes a message to the neighbours that waited for it, with or without content.
     fn push_again(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace) {
         let Some(flight) = self.flights.get_mut(place) else { return };
-        let have = flight.have.and(flight.pending);
+        let have = flight.holders.and(flight.pending);
         if let Some(class) = self.log.history.class(place) {
             self.push(cx, class, place, have);
         }
@@ -203,10 +203,10 @@ impl<P: Peer> Broadcast<P> {
         cx.stats.broadcast_displaced += u64::from(self.log.history.fill(place, held));
         self.fetches.open.remove(&id);
         if let Some((flight, slot)) = self.flights.get_mut(place).zip(slot) {
-            flight.have.insert(slot);
+            flight.holders.insert(slot);
         }
         self.push_again(cx, place);
-        self.tell_application(cx, place, false);
+        self.deliver_if_wanted(cx, place, MessageKind::Ordinary);
         true
     }
 

@@ -312,7 +312,7 @@ impl<P: Peer> Broadcast<P> {
             self.ask_recent(cx, slot);
         }
         if left && self.tree.load.is_high() {
-            self.call_back(slot);
+            self.cancel_queued_pushes(slot);
         }
     }
 
