@@ -35,7 +35,7 @@ impl Advert {
         let skills = seats.clone().flat_map(|seat| &seat.skills);
         // The advert stays the same while a worker on standby reserves one task after the other.
         let slots =
-            seats.clone().filter(|seat| !seat.stands_by()).map(|seat| u32::from(seat.slots)).sum::<u32>().max(1);
+            seats.clone().filter(|seat| !seat.is_standby()).map(|seat| u32::from(seat.slots)).sum::<u32>().max(1);
         let can = Some(list(skills.clone())).filter(|can| !can.is_empty())?;
         let sets = seats.clone().filter(|seat| seat.skills.len() > 1).map(|seat| list(seat.skills.iter()));
         let sets = sets.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(";");
@@ -239,7 +239,7 @@ impl Cluster {
     }
 
     /// The live workers with this skill, ascending.
-    pub(crate) fn able(&self, skill: &Skill) -> &[NodeId] {
+    pub(crate) fn workers_with(&self, skill: &Skill) -> &[NodeId] {
         self.able.get(skill).map_or(&[], Vec::as_slice)
     }
 
@@ -282,7 +282,7 @@ impl Cluster {
     }
 
     /// Whether this generation of a member goes on.
-    pub(crate) fn lives(&self, member: Identity) -> bool {
+    pub(crate) fn is_live_generation(&self, member: Identity) -> bool {
         self.live.get(&member.id) == Some(&member.generation)
     }
 
@@ -354,7 +354,7 @@ mod tests {
     fn an_advert_is_text_that_a_person_can_read() {
         let advert = Advert { slots: 4, skills: vec!["ocr".parse().unwrap(), "translate".parse().unwrap()] };
         let mut workers = crate::worker::slots::Slots::default();
-        advert.skills.iter().for_each(|skill| _ = workers.add_seat(vec![skill.clone()], 2));
+        advert.skills.iter().for_each(|skill| _ = workers.register_worker(vec![skill.clone()], 2));
         assert_eq!(workers.advert().unwrap(), "slots=4 can=ocr,translate");
         assert_eq!(Advert::decode(b"slots=4 new=1 can=translate,ocr,ocr"), Some(advert));
         for invalid in ["", "slots=4", "slots=0 can=ocr", "slots=x can=ocr", "slots=1 can=a b", "slots=1 can=a;b"] {
@@ -413,10 +413,10 @@ mod tests {
         let ocr: Skill = "ocr".parse().unwrap();
         let mut cluster = Cluster::new(member(0).id);
         cluster.advertise(member(1).id, Some(b"slots=1 can=ocr"));
-        assert_eq!(cluster.able(&ocr), []);
+        assert_eq!(cluster.workers_with(&ocr), []);
         cluster.up(member(1));
-        assert_eq!(cluster.able(&ocr), [member(1).id]);
+        assert_eq!(cluster.workers_with(&ocr), [member(1).id]);
         cluster.advertise(member(1).id, None);
-        assert_eq!(cluster.able(&ocr), []);
+        assert_eq!(cluster.workers_with(&ocr), []);
     }
 }

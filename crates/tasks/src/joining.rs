@@ -2,7 +2,7 @@
 
 use gossip_core::{Instant, Node, Peer};
 
-use crate::owner::recovery::JOIN_TIME;
+use crate::owner::recovery::JOIN_WAIT;
 use crate::tasks::Tasks;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,12 +24,12 @@ impl Tasks {
     /// Notes that this member does not know its cluster yet. Until [`Tasks::end_joining`], and for five seconds at most, no
     /// task counts as kept or as unknown. After that time new tasks are [short of copies](crate::Copies::is_short).
     pub fn begin_joining(&mut self, now: Instant) {
-        self.joining = Joining::Until(now + JOIN_TIME);
+        self.joining = Joining::Until(now + JOIN_WAIT);
     }
 
     /// Notes that this member knows its cluster.
     pub fn end_joining<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        self.act(node, now, |tasks| tasks.stop_waiting(Joining::Done));
+        self.run_command(node, now, |tasks| tasks.stop_waiting(Joining::Done));
     }
 
     /// Whether [`Tasks::end_joining`] is still to come.

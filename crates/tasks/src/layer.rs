@@ -1,4 +1,7 @@
-//! Events of the node, and deadlines.
+//! Connects [`Tasks`] to the node: it dispatches the node's events and incoming messages, and runs the timers.
+//!
+//! A worker's *advert* is its entry in the key-value store with its skills and slots. A task's *keepers* are the
+//! members that store its record. A *flush* sends the messages that a change has queued.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -8,11 +11,13 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::kv::Scope;
 use gossip_core::{Event, Identity, Instant, Layer, MemberChange, MemberEvent, Node, NodeId, Peer};
 
+use crate::replica::copies::CopyResponse;
 use crate::store::OriginLog;
 use crate::store::ends::Mark;
 use crate::task::State;
-use crate::tasks::{ADVERT, PORT, Tasks};
+use crate::tasks::{ADVERT_KEY, PORT, Tasks};
 use crate::wire::Message;
+use crate::worker::slots::Offer;
 
 impl<P: Peer> Layer<P> for Tasks {
     fn port(&self) -> u8 {
@@ -25,7 +30,7 @@ impl<P: Peer> Layer<P> for Tasks {
         }
         match event {
             Event::Direct(direct) if direct.port == PORT => {
-                self.hear(direct.from.id);
+                self.on_message_from(direct.from.id);
                 match Message::decode(self.now, &direct.data) {
                     Some(Message::Want(id)) if id.is_partial() => self.tell_origin(node, direct.from.id, id),
                     Some(message) => self.handle_message(direct.from, message),
@@ -33,7 +38,7 @@ impl<P: Peer> Layer<P> for Tasks {
                 }
             }
             Event::Sent { id, result } => {
-                if !self.settle(*id, *result) {
+                if !self.on_send_result(*id, *result) {
                     return false;
                 }
             }
@@ -43,23 +48,25 @@ impl<P: Peer> Layer<P> for Tasks {
                     return false;
                 }
             }
-            Event::Kv(change) if &*change.key == ADVERT => {
+            Event::Kv(change) if &*change.key == ADVERT_KEY => {
                 let Scope::Own(id) = change.scope else { return false };
                 if id == self.me.id {
-                    // It may be the advert of a generation before this one. If the key-value store refuses the new one,
-                    // offers come in vain.
+                    // The entry may be left over from an earlier generation of this member, so write the current one.
+                    // If that fails, the only harm is that this member gets offers which it cannot use.
                     _ = self.advertise(node, now);
                 } else {
                     self.read_advert(node, id);
-                    // Workers of earlier versions drop an offer that comes before their seat.
+                    // Older versions drop an offer that arrives before the worker is registered, so offer again.
                     self.owner.forget_offers(id);
                 }
             }
             Event::Lagged(_) => {
                 self.catch_up(node);
-                let is_over = |id: &&DirectId| !node.directs().is_pending(**id);
-                let over: Vec<DirectId> = self.outbox.sent.keys().filter(is_over).copied().collect();
-                over.into_iter().for_each(|id| _ = self.settle(id, Err(Undelivered::NoAnswer)));
+                let is_no_longer_pending = |id: &&DirectId| !node.directs().is_pending(**id);
+                let lost_ids: Vec<DirectId> = self.outbox.sent.keys().filter(is_no_longer_pending).copied().collect();
+                for id in lost_ids {
+                    self.on_send_result(id, Err(Undelivered::NoAnswer));
+                }
             }
             _ => return false,
         }
@@ -72,9 +79,10 @@ impl<P: Peer> Layer<P> for Tasks {
         if self.flush_at.is_some() && self.next_deadline().is_none_or(|at| at > now) {
             return self.flush(node);
         }
+
         self.handle_greetings();
         self.handle_transfers();
-        self.handle_logs();
+        self.handle_log_timeouts();
         self.handle_recovery();
         self.handle_joining();
         if self.lookups.deadline.is_some_and(|at| at <= now) {
@@ -85,7 +93,7 @@ impl<P: Peer> Layer<P> for Tasks {
         self.worker.handle_timeout(now);
         self.handle_owner_timeouts();
         self.repeat_copies();
-        self.owner.plan_rounds(now);
+        self.owner.plan_due_offer_rounds(now);
         self.flush(node);
     }
 
@@ -101,7 +109,7 @@ impl<P: Peer> Layer<P> for Tasks {
 }
 
 impl Tasks {
-    /// Finds the next deadline. Deadlines change only in calls that flush afterwards.
+    /// Returns the earliest timer. Timers change only in calls that end with a flush, so the flush caches this value.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let others = [
             self.store.poll_timeout(),
@@ -117,20 +125,21 @@ impl Tasks {
         logs.chain(others.into_iter().flatten()).min()
     }
 
+    /// Dispatches a message from a peer.
     pub(crate) fn handle_message(&mut self, from: Identity, message: Message) {
         match message {
-            Message::Offer { skill, waits } => self.worker.offered(from.id, &skill, waits),
+            Message::Offer { skill, waits } => self.worker.handle_offer(from.id, &skill, Offer::from_flag(waits)),
             Message::Take { skill, slots } if self.wants_best(from.id, &skill) => self.bid(from, &skill, slots),
-            Message::Take { skill, slots } => self.give(from, skill, slots),
-            Message::Give { skill, more, tasks } => self.handle_tasks(from, &skill, more, tasks),
+            Message::Take { skill, slots } => self.give_tasks(from, skill, slots),
+            Message::Give { skill, more, tasks } => self.handle_give(from, &skill, Offer::from_flag(more), tasks),
             Message::Copies(records) => {
                 let refused = self.handle_copies(from.id, records);
-                self.refuse(from.id, refused);
+                self.send_refusal(from.id, refused);
             }
             Message::Reports(reports) => {
                 for mut report in reports {
                     report.hops = report.hops.saturating_add(1);
-                    self.deliver(report);
+                    self.route_report(report);
                 }
             }
             Message::Stop(id) => self.stop_run(id),
@@ -143,13 +152,13 @@ impl Tasks {
             }
             Message::Refuse(ids) => {
                 for id in ids {
-                    self.acknowledge(from.id, id, false);
-                    // A keeper also refuses a question about a task whose copy is still on its way.
+                    self.on_copy_response(from.id, id, CopyResponse::Refused);
+                    // A keeper also refuses a query for a task whose copy it has not received yet. Send the copy again.
                     if self.owner.recovery().has_asked(from.id, id) {
-                        self.share(id);
+                        self.replicate(id);
                     }
-                    self.note_answer(from.id, id);
-                    self.fetched(from.id, id);
+                    self.on_recovery_response(from.id, id);
+                    self.on_fetch_response(from.id, id);
                 }
             }
             Message::Hello { asks: true } => self.greet_back(from.id),
@@ -160,7 +169,7 @@ impl Tasks {
             Message::Want(id) if self.store.get(id).is_some() => self.outbox.copy(from.id, [id]),
             Message::Want(id) => match self.mark_of(id) {
                 Some(mark) => self.send_marks(from.id, &[mark]),
-                None => self.refuse(from.id, vec![id]),
+                None => self.send_refusal(from.id, vec![id]),
             },
             Message::Begin(begin) => self.handle_begin(from, &begin),
             Message::Reply { transfer, reply } => self.handle_reply(from.id, transfer, reply),
@@ -169,13 +178,15 @@ impl Tasks {
         }
     }
 
-    /// Handles members that came or went. Returns false if all of that was known.
+    /// Handles members that have joined, restarted, failed or left. Returns false if nothing has changed.
     fn handle_members<P: Peer>(&mut self, node: &mut Node<P>, changes: Vec<(Identity, MemberChange)>) -> bool {
-        let (mut changed, mut back, mut left) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut changed = Vec::new();
+        let mut came_up = Vec::new();
+        let mut left = BTreeSet::new();
         for (member, change) in changes {
             let is_new = match change {
                 MemberChange::Up | MemberChange::Flapping => {
-                    back.push(member.id);
+                    came_up.push(member.id);
                     self.cluster.up(member)
                 }
                 MemberChange::Down => self.cluster.down(member.id),
@@ -192,7 +203,8 @@ impl Tasks {
         if !self.cluster.has_changed {
             return false;
         }
-        // Whether it is gone or another generation of it began: it has neither offers nor tasks.
+
+        // A member that is gone or has restarted has lost its offers and its runs.
         for id in changed {
             self.worker.forget(id);
             self.outbox.forget(id);
@@ -201,26 +213,31 @@ impl Tasks {
             self.lanes.forget(id);
             self.forget_transfers(id);
             self.owner.forget(id);
-            // The key may be older than the member's arrival, as in a restored store. No event reports it then.
+            // The advert may have arrived before the member, as from a restored key-value store. No event reports it
+            // then.
             self.read_advert(node, id);
-            self.lose_runs(id);
+            self.handle_lost_worker(id);
         }
-        // The same holds for the advert of this member's last generation. If the store refuses the change, offers come
-        // in vain.
+
+        // An advert of this member's previous generation may also be there without an event, so write the current one.
+        // If that fails, the only harm is that this member gets offers which it cannot use.
         _ = self.advertise(node, self.now);
         self.rebalance(&left);
-        back.into_iter().for_each(|id| self.welcome(id));
+        for id in came_up {
+            self.send_owed_greeting(id);
+        }
         true
     }
 
-    /// Takes the time, and follows the node if it has raised its generation. It does so when others remember a higher
-    /// one, as after a restart with a clock that was set back. Returns whether that or a sleep has changed anything.
+    /// Sets the clock, and catches up with two changes of the node: a suspension of the machine, and a new generation.
+    /// The node raises its generation when peers remember a higher one, as after a restart with a clock that was set
+    /// back. Returns whether either has happened.
     #[inline(never)]
     pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         self.now = now;
         let slept = node.slept().saturating_sub(core::mem::replace(&mut self.slept, node.slept()));
         if !slept.is_zero() {
-            self.store.hasten_expiries(slept);
+            self.store.advance_expiries(slept);
             self.expire_tasks();
         }
         if self.me == node.identity() {
@@ -236,7 +253,7 @@ impl Tasks {
         true
     }
 
-    /// Reads the live members and their adverts as they are now.
+    /// Reads the live members and their adverts from the node.
     pub(crate) fn read_members<P: Peer>(&mut self, node: &Node<P>) {
         for member in node.members().iter().filter(|member| member.status.is_live()) {
             self.cluster.up(Identity::new(member.id, member.generation));
@@ -244,7 +261,7 @@ impl Tasks {
         }
     }
 
-    /// Compares the members with the node's table, after events were lost.
+    /// Resynchronises the members and adverts with the node, after events were lost.
     fn catch_up<P: Peer>(&mut self, node: &mut Node<P>) {
         let members = node.members();
         let is_gone = |id: &NodeId| members.get(*id).is_none_or(|member| !member.status.is_live());
@@ -256,8 +273,9 @@ impl Tasks {
         self.read_members(node);
     }
 
+    /// Updates the cached skills and slots of one member.
     fn read_advert<P: Peer>(&mut self, node: &Node<P>, id: NodeId) {
-        let stored = || node.kv().get(Scope::Own(id), ADVERT).map(|entry| entry.value);
+        let stored = || node.kv().get(Scope::Own(id), ADVERT_KEY).map(|entry| entry.value);
         let own = (id == self.me.id).then(|| self.worker.advert());
         self.cluster.advertise(id, own.as_ref().map_or_else(stored, |own| own.as_deref().map(str::as_bytes)));
     }
@@ -327,16 +345,16 @@ mod tests {
         let (mut node, mut tasks) = start();
         let probe = Message::Hello { asks: false }.encode(NOW);
         receive(&mut node, &mut tasks, member(2), &probe);
-        assert!(!tasks.greetings.is_old(member(2).id));
+        assert!(!tasks.greetings.is_version_1(member(2).id));
 
         tasks.ask_version(member(2).id);
         receive(&mut node, &mut tasks, member(2), &probe);
-        assert!(tasks.greetings.is_old(member(2).id));
+        assert!(tasks.greetings.is_version_1(member(2).id));
 
         receive(&mut node, &mut tasks, member(2), &Message::Version(2).encode(NOW));
         tasks.ask_version(member(2).id);
         receive(&mut node, &mut tasks, member(2), &probe);
-        assert!(tasks.greetings.takes_pieces(member(2).id));
+        assert!(tasks.greetings.supports_fragments(member(2).id));
     }
 
     #[test]

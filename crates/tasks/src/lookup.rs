@@ -48,7 +48,7 @@ impl Tasks {
     /// For a [partial](TaskId::partial) id it asks for the origin. After the news, [`Tasks::find`] has the whole id, unless no
     /// member knows it.
     pub fn fetch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) -> bool {
-        self.act(node, now, |tasks| {
+        self.run_command(node, now, |tasks| {
             let is_known = tasks.store.get(id).is_some();
             if (id.origin == tasks.me || is_known) && tasks.is_owner(id) {
                 return false;
@@ -75,18 +75,21 @@ impl Tasks {
         let origins =
             self.store.logs.keys().copied().chain(runs).filter(|it| it.generation == generation).map(|it| it.id);
         let members = node.members().iter().map(|member| member.id);
-        let origin = origins.chain(members).chain(self.lookups.origins.iter().copied()).find(|it| partial.fits(*it))?;
+        let origin = origins
+            .chain(members)
+            .chain(self.lookups.origins.iter().copied())
+            .find(|it| partial.may_have_origin(*it))?;
         Some(TaskId { origin: Identity::new(origin, generation), ..partial })
     }
 
     /// Answers a question for a partial id.
     pub(crate) fn tell_origin<P: Peer>(&mut self, node: &Node<P>, to: NodeId, partial: TaskId) {
-        self.refuse(to, core::iter::once(partial).chain(self.complete(node, partial)).collect());
+        self.send_refusal(to, core::iter::once(partial).chain(self.complete(node, partial)).collect());
     }
 
     /// Handles such an answer that has the whole id.
     pub(crate) fn handle_origin(&mut self, partial: TaskId, origin: NodeId) {
-        if !partial.fits(origin) || self.lookups.open.remove(&partial).is_none() {
+        if !partial.may_have_origin(origin) || self.lookups.open.remove(&partial).is_none() {
             return;
         }
         if self.lookups.origins.len() >= MAX_ORIGINS {
@@ -97,7 +100,7 @@ impl Tasks {
     }
 
     /// Handles a member's answer, or its silence, about a task that the application has fetched.
-    pub(crate) fn fetched(&mut self, from: NodeId, id: TaskId) {
+    pub(crate) fn on_fetch_response(&mut self, from: NodeId, id: TaskId) {
         let Some(mut lookup) = self.lookups.open.remove(&id) else { return };
         lookup.awaited.remove(&from);
         if self.store.get(id).is_some() || !self.ask_further(id, lookup) {
@@ -139,7 +142,7 @@ impl Tasks {
                 lookup.awaited.insert(member, self.now);
                 // A member that does not know this protocol is passed over after its greeting.
                 self.greet(member);
-                self.say(member, &Message::Want(id), Sent::Want(id));
+                self.queue_message(member, &Message::Want(id), Sent::Want(id));
             }
         }
         let is_open = !lookup.awaited.is_empty() || self.joining.waits_until().is_some();
@@ -154,7 +157,7 @@ impl Tasks {
         let is_new = |member: &NodeId| *member != self.me.id && !asked.contains(member);
         match self.cluster.replica_set(id.origin.id).iter().map(|keeper| keeper.id).find(is_new) {
             Some(keeper) => vec![keeper],
-            None if self.cluster.lives(id.origin) => Vec::new(),
+            None if self.cluster.is_live_generation(id.origin) => Vec::new(),
             None => {
                 self.cluster.live().filter(is_new).filter(|it| self.cluster.takes_part(*it)).take(FAN_OUT).collect()
             }

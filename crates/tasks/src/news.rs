@@ -1,4 +1,4 @@
-//! News for the application, and the reasons that it may show to people.
+//! Events for the application, the errors of a submission, and the reasons why a task waits.
 
 use core::fmt;
 
@@ -6,12 +6,12 @@ use gossip_core::NodeId;
 
 use crate::task::{Task, TaskId};
 
-/// News for the application, from [`crate::Tasks::poll_news`].
+/// An event for the application, from [`crate::Tasks::poll_news`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
     /// Run this task, and then call [`crate::Tasks::end`].
     Run {
-        /// The seat that it is for, from [`crate::Tasks::work`].
+        /// The id of the registered worker that should run it, from [`crate::Tasks::work`].
         seat: u64,
         /// Id of the task. It is the same for each start.
         id: TaskId,
@@ -20,31 +20,31 @@ pub enum News {
         /// The task.
         task: Task,
     },
-    /// End a run: nobody needs its result any more.
+    /// Abort a run, because its result is no longer needed.
     Stop {
-        /// The seat that runs the task.
+        /// The id of the registered worker that runs the task.
         seat: u64,
         /// Id of the task.
         id: TaskId,
     },
-    /// May this member begin this start of the task? It asks before a task starts that [needs a permission]. The task
-    /// waits until the application answers by [`crate::Tasks::permit`]. Only one member may get the permission for a start.
+    /// Asks whether this member may start a task that [needs a permit]. The task waits until the application responds
+    /// with [`crate::Tasks::permit`]. Only one member may get the permit for each start.
     ///
-    /// [needs a permission]: Task::needs_permit
+    /// [needs a permit]: Task::needs_permit
     MayStart {
         /// Id of the task.
         id: TaskId,
         /// Number of the start, from 1.
         start: u32,
     },
-    /// All live keepers of a task that was submitted here have answered. [`crate::Tasks::copies`] tells whether they are
-    /// as many as promised.
+    /// Each live replica of a task that was submitted here has stored or refused its copy. [`crate::Tasks::copies`]
+    /// tells whether there are enough copies.
     Kept(TaskId),
-    /// The answer to [`crate::Tasks::fetch`] has come.
+    /// The query of [`crate::Tasks::fetch`] has completed.
     Fetched(TaskId),
     /// A task that was submitted here has started, or waits again.
     Changed(TaskId),
-    /// The worker of a task that was submitted here has said something about its progress.
+    /// The worker of a task that was submitted here has reported progress.
     Progress(TaskId),
     /// A task that was submitted here has ended.
     Ended(TaskId),
@@ -88,14 +88,14 @@ impl core::error::Error for SubmitError {}
 pub enum Why {
     /// No live member has the skill, or meets the other [needs](crate::Needs).
     NoWorker,
-    /// The application has not answered [`News::MayStart`] yet.
+    /// The application has not responded to [`News::MayStart`] yet.
     NoPermit,
-    /// All workers with the skill are busy, hot or avoided.
+    /// All workers with the skill are busy, have too high a CPU load, or are avoided for their low trust score.
     Busy {
         /// Their number.
         workers: usize,
     },
-    /// All workers with the skill rest after failures.
+    /// The owner has backed off from all workers with the skill, because their last runs have failed.
     Resting {
         /// Their number.
         workers: usize,

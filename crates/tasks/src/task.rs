@@ -1,4 +1,9 @@
-//! Tasks, and the records that members keep of them.
+//! A task, its id, and the record that a member stores about it.
+//!
+//! - The *origin* of a task is the member where it was submitted.
+//! - Its *owner* queues it, assigns it to workers and decides how it ends. That is the origin while it is alive.
+//! - Its *keepers* are the members that store its record: the owner and the replicas.
+//! - A *start* begins one execution of the task, a *run*. Starts are numbered from 1.
 
 use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
@@ -16,55 +21,61 @@ use crate::cluster::MAX_SKILLS;
 use crate::extras::Extras;
 use crate::replica::copies::Missing;
 use crate::replica::holders::Holders;
-use crate::store::memory::{LARGE, charge};
+use crate::store::memory::{LARGE, accounted_bytes};
 use crate::trust::Verdict;
 
 /// Maximum length of the text about a task's progress, in bytes.
-pub(crate) const MAX_PROGRESS: usize = 200;
-/// Memory that a record takes beside its payload and result, roughly.
-const OVERHEAD: usize = 400;
-/// Number of bytes of the origin's id in the text of a task's id.
-const SHOWN: usize = 4;
-/// Takes the place of the other bytes in a partial id.
-const NOT_SHOWN: [u8; 12] = *b"????????????";
+pub(crate) const MAX_PROGRESS_LEN: usize = 200;
+/// The approximate memory of a record without its input and result.
+const RECORD_OVERHEAD_BYTES: usize = 400;
+/// How many leading bytes of the origin's node id appear in the text form of a task id.
+const ID_PREFIX_LEN: usize = 4;
+/// Fills the rest of the origin's node id in a task id that was parsed from text.
+const PARTIAL_ID_PADDING: [u8; 12] = *b"????????????";
 
-/// Id of a task: the generation of the member where it was submitted, and a number.
+/// The id of a task: the member where it was submitted, with its generation, and a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TaskId {
     /// The member where the task was submitted.
     pub origin: Identity,
-    /// Number of the task among those of the origin.
+    /// The sequence number of the task among those from this generation of the origin.
     pub number: u64,
 }
 
 impl TaskId {
-    /// Reads the text of an id, which has only the start of the origin. The result is displayed as that text, but equals
-    /// the id of no task. [`Tasks::fetch`](crate::Tasks::fetch) asks other members for the rest.
+    /// Parses the text form of an id, which has only a prefix of the origin's node id.
+    ///
+    /// The result is a *partial* id. It is displayed as the same text, but does not equal the full id of any task.
+    /// [`Tasks::fetch`](crate::Tasks::fetch) asks other members for the full id.
     pub fn partial(text: &str) -> Option<Self> {
-        let (start, rest) = text.split_once('.')?;
+        let (prefix, rest) = text.split_once('.')?;
         let (generation, number) = rest.split_once(".t")?;
-        let mut bytes = [0; 16];
-        bytes[..SHOWN].copy_from_slice(&u32::from_str_radix(start, 16).ok()?.to_be_bytes());
-        bytes[SHOWN..].copy_from_slice(&NOT_SHOWN);
-        let origin = Identity::new(NodeId::from_bytes(bytes), generation.parse().ok()?);
-        Some(Self { origin, number: number.parse().ok()? }).filter(|id| id.to_string() == text)
+
+        let mut node_id = [0; 16];
+        node_id[..ID_PREFIX_LEN].copy_from_slice(&u32::from_str_radix(prefix, 16).ok()?.to_be_bytes());
+        node_id[ID_PREFIX_LEN..].copy_from_slice(&PARTIAL_ID_PADDING);
+        let origin = Identity::new(NodeId::from_bytes(node_id), generation.parse().ok()?);
+        let id = Self { origin, number: number.parse().ok()? };
+
+        // Only the canonical spelling is valid, so an extra leading zero or an upper-case digit is refused.
+        (id.to_string() == text).then_some(id)
     }
 
-    /// Whether the id is from [`TaskId::partial`].
+    /// Whether the id has only a prefix of its origin's node id, because it comes from [`TaskId::partial`].
     pub fn is_partial(&self) -> bool {
-        self.origin.id.as_bytes()[SHOWN..] == NOT_SHOWN
+        self.origin.id.as_bytes()[ID_PREFIX_LEN..] == PARTIAL_ID_PADDING
     }
 
-    /// Whether the text of the id may name this origin.
-    pub(crate) fn fits(&self, origin: NodeId) -> bool {
-        self.origin.id.as_bytes()[..SHOWN] == origin.as_bytes()[..SHOWN]
+    /// Whether `origin` begins with the node id prefix that the text form of this id shows.
+    pub(crate) fn may_have_origin(&self, origin: NodeId) -> bool {
+        self.origin.id.as_bytes()[..ID_PREFIX_LEN] == origin.as_bytes()[..ID_PREFIX_LEN]
     }
 }
 
 /// The first eight digits of the origin's id, its generation, and the number: `6e87284d.1763700000000.t42`.
 impl fmt::Display for TaskId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.origin.id.as_bytes()[..SHOWN].iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        self.origin.id.as_bytes()[..ID_PREFIX_LEN].iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
         write!(f, ".{}.t{}", self.origin.generation, self.number)
     }
 }
@@ -73,7 +84,7 @@ impl fmt::Display for TaskId {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Skill(Arc<str>);
 
-/// The error for a text that is no [`Skill`].
+/// The error for a text that is not a valid [`Skill`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidSkill;
 
@@ -89,28 +100,29 @@ impl FromStr for Skill {
     type Err = InvalidSkill;
 
     fn from_str(text: &str) -> Result<Self, InvalidSkill> {
-        if is_skill(text) { Ok(Self(text.into())) } else { Err(InvalidSkill) }
+        if is_valid_skill_name(text) { Ok(Self(text.into())) } else { Err(InvalidSkill) }
     }
 }
 
 impl Skill {
-    /// Several skills of one seat as one, joined by commas. A task that needs several is offered and run under this name.
+    /// Joins several skills with commas. A task that needs several skills is offered and run under such a joined name.
     pub(crate) fn all_of(skills: &[&Self]) -> Self {
         Self(skills.iter().map(|skill| &***skill).collect::<Vec<_>>().join(",").into())
     }
 
-    /// Reads a skill, or the name of [`Self::all_of`].
+    /// Parses one skill, or a comma-separated list of skills.
     pub(crate) fn parse_all(text: &str) -> Option<Self> {
-        let is_valid = text.split(',').enumerate().all(|(at, part)| at < MAX_SKILLS && is_skill(part));
+        let is_valid = text.split(',').enumerate().all(|(index, part)| index < MAX_SKILLS && is_valid_skill_name(part));
         is_valid.then(|| Self(text.into()))
     }
 
+    /// Returns the single skills in a comma-separated list.
     pub(crate) fn parts(&self) -> impl Iterator<Item = &str> {
         self.0.split(',')
     }
 }
 
-fn is_skill(text: &str) -> bool {
+fn is_valid_skill_name(text: &str) -> bool {
     (1..=32).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
 }
 
@@ -137,23 +149,24 @@ impl fmt::Display for Skill {
 /// Work to be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
-    /// The skill that a worker needs. In a run of a task that [needs](crate::Needs) several, these are the ones that the seat
-    /// has, joined by commas.
+    /// The skill that a worker must have. If the task [needs](crate::Needs) several, its worker sees here those of them
+    /// that it has, joined by commas.
     pub skill: Skill,
     /// The worker's input.
     pub payload: Arc<[u8]>,
     /// Tasks of a higher priority start first. Default 0.
     pub priority: u8,
-    /// How often the task may start again after its worker failed, or it failed there. Default 2.
+    /// How often the task may start again after a run has failed or its worker has disappeared. Default 2.
     pub retries: u8,
     /// The task ends as [`Outcome::Expired`] if it has to wait longer than this.
     pub expires: Option<Duration>,
-    /// Whether the owner compares some free workers, which takes about 0.15 s. Otherwise the first one gets the task.
+    /// Whether the owner collects requests from free workers for about 0.15 s, and picks the best one. Otherwise the
+    /// first worker that asks gets the task.
     pub choose_best: bool,
-    /// A run that takes longer has failed. The application that runs the task ends it.
+    /// The time limit of one run. The application that runs the task enforces it, and reports a failure.
     pub timeout: Option<Duration>,
-    /// Whether each start needs a permission from outside, such as from a consensus protocol: see
-    /// [`crate::News::MayStart`]. With [`Self::retries`] 0 the task then starts once in all, even in a partition.
+    /// Whether each start needs a permit from the application, which may ask a consensus protocol: see
+    /// [`crate::News::MayStart`]. With [`Self::retries`] 0 the task then starts at most once, even in a partition.
     pub needs_permit: bool,
 }
 
@@ -176,11 +189,12 @@ impl Task {
 /// How a task ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// A worker did it.
+    /// A worker completed it.
     Done,
-    /// It failed each time that it was tried.
+    /// Its last run failed, and it is not retried.
     Failed,
-    /// Its last worker disappeared with it. A late result still counts.
+    /// Its worker or its owner disappeared, and it may not start again. A result that arrives later replaces this
+    /// outcome.
     Lost,
     /// Somebody cancelled it.
     Cancelled,
@@ -191,9 +205,9 @@ pub enum Outcome {
 /// The state of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It waits at its owner.
+    /// It waits at its owner to be assigned to a worker.
     Waiting,
-    /// A worker has it.
+    /// It is assigned to this worker.
     Running(Identity),
     /// It is over.
     Ended {
@@ -209,75 +223,81 @@ pub enum State {
 /// Everything that a member knows about a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The task. Its payload is empty once it is done.
+    /// The task. Its input is dropped once it has completed successfully.
     pub task: Task,
-    /// Its further settings.
+    /// Its optional settings, such as a start delay or an idempotency key.
     pub extras: Extras,
     /// Number of times that it has started, as far as this member knows.
     pub starts: u32,
-    /// Its state.
+    /// Whether it is waiting, running or has ended.
     pub state: State,
     /// When it was submitted.
     pub submitted: Instant,
-    /// When it ends if it still waits: see [`Task::expires`].
+    /// When it expires if it is still waiting: see [`Task::expires`].
     pub expiry: Option<Instant>,
-    /// When it came into this state.
+    /// When it entered its current state.
     pub since: Instant,
-    /// Number of copies on other members, once a task from this member is safe.
+    /// How many replicas held a copy when the submission completed. Set only at the member where it was submitted.
     pub copies: Option<usize>,
-    /// The last words of its worker about its progress. Only the owner knows them.
+    /// The latest progress text from its worker. Only the owner has it.
     pub progress: Option<String>,
-    /// This member's verdict on the result: see [`crate::Tasks::rate`].
+    /// This member's rating of the result: see [`crate::Tasks::rate`].
     pub verdict: Option<Verdict>,
-    /// Whether the origin itself decided how it ended. Then that end counts, should there be another one.
+    /// Whether the origin itself decided the outcome. Such an outcome wins a conflict with one from a later owner,
+    /// unless it is `Lost`.
     pub(crate) is_final: bool,
-    /// Where it failed last. It starts there again only if nobody else can do it.
+    /// The worker at which the task last failed, or that it did not reach. The next start prefers any other worker.
     pub(crate) avoid: Option<NodeId>,
-    /// The permission for its next start. Only the owner that asked for it may use it.
+    /// The state of the permit for the next start. It is not replicated: only the owner that asked for it may use it.
     pub(crate) permit: Permit,
-    /// Whether the record was restored, and has neither changed nor come from another member since.
+    /// Whether the record was restored from disk, and has neither changed nor been received from a peer since.
     pub(crate) is_from_disk: bool,
-    /// Keepers that hold no copy, as far as the owner knows.
+    /// The replicas that have not acknowledged their copy, or have refused it. The owner maintains this list.
     pub(crate) missing: Vec<Missing>,
-    /// Keepers that have sent or acknowledged the record since its last change.
+    /// The keepers that have sent or acknowledged the record since its last change, and so need no copy.
     pub(crate) holders: Holders,
-    /// Whether this member is sure that the task has not started. Set only for a task that [`Self::is_lost_in_doubt`].
+    /// Whether this member is sure that the task has not started. Set only for tasks with neither retries nor permits,
+    /// which a new owner would otherwise have to declare lost.
     pub(crate) is_unstarted: bool,
-    /// The time by which the submission and the end lie before the beginning of this member's clock.
+    /// How long before this member's clock started the task was submitted. Zero unless `submitted` is zero.
     pub(crate) submitted_before: Duration,
+    /// How long before this member's clock started the task ended. Zero unless `since` is zero.
     pub(crate) ended_before: Duration,
-    /// Whether it is a copy that lay on the disk for longer than earlier versions remember that its task has ended.
+    /// Whether this unfinished copy was restored after a downtime of an hour or more. Versions up to 0.1.2 may have
+    /// forgotten by now that the task is done, and would run it again, so they are not sent this copy.
     pub(crate) is_old_copy: bool,
 }
 
-/// A moment that may lie before the beginning of this member's clock, which an [`Instant`] cannot.
+/// A point in time that may be earlier than the start of this member's clock. An [`Instant`] cannot express that.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
+    /// The point in time, or zero if it is earlier than the start of the clock.
     pub(crate) at: Instant,
-    /// The rest of its age, if `at` is zero.
-    pub(crate) before: Duration,
+    /// How long before the start of the clock it is. Zero unless `at` is zero.
+    pub(crate) before_zero: Duration,
 }
 
 impl Moment {
     pub(crate) fn new(at: Instant) -> Self {
-        Self { at, before: Duration::ZERO }
+        Self { at, before_zero: Duration::ZERO }
     }
 
-    pub(crate) fn earlier(self, time: Duration) -> Self {
-        let clock = self.at.since(Instant::ZERO);
+    /// Returns the moment that is `duration` before this one.
+    pub(crate) fn earlier(self, duration: Duration) -> Self {
+        let since_zero = self.at.since(Instant::ZERO);
         Self {
-            at: Instant::ZERO + clock.saturating_sub(time),
-            before: self.before.saturating_add(time.saturating_sub(clock)),
+            at: Instant::ZERO + since_zero.saturating_sub(duration),
+            before_zero: self.before_zero.saturating_add(duration.saturating_sub(since_zero)),
         }
     }
 }
 
-/// The state of the permission that [`Task::needs_permit`] demands.
+/// The state of the permit that a task with [`Task::needs_permit`] must get before each start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Permit {
-    /// Nobody has asked for it yet.
+    /// The owner has not asked for a permit yet.
     Missing,
-    /// The application was asked.
+    /// The owner has asked the application, and awaits its decision.
     Asked,
     /// The start with this number may begin.
     Granted(u32),
@@ -309,27 +329,27 @@ impl Record {
         }
     }
 
-    /// When it came into its state.
-    pub(crate) fn changed(&self) -> Moment {
-        Moment { at: self.since, before: if self.has_ended() { self.ended_before } else { Duration::ZERO } }
+    /// Returns when the task entered its current state.
+    pub(crate) fn state_changed_at(&self) -> Moment {
+        Moment { at: self.since, before_zero: if self.has_ended() { self.ended_before } else { Duration::ZERO } }
     }
 
-    pub(crate) fn set_changed(&mut self, moment: Moment) {
+    pub(crate) fn set_state_changed_at(&mut self, moment: Moment) {
         self.since = moment.at;
-        self.ended_before = moment.before;
+        self.ended_before = moment.before_zero;
     }
 
     pub(crate) fn set_submitted(&mut self, moment: Moment) {
         self.submitted = moment.at;
-        self.submitted_before = moment.before;
+        self.submitted_before = moment.before_zero;
     }
 
-    /// The time since the submission. It includes the time for which the task's members were off.
+    /// Returns the time since the submission. It includes the time for which the task's keepers were shut down.
     pub(crate) fn age(&self, now: Instant) -> Duration {
         now.since(self.submitted).saturating_add(self.submitted_before)
     }
 
-    /// The time until the task may start: see [`Extras::set_delay`].
+    /// Returns what remains of the task's start delay: see [`Extras::set_delay`].
     pub fn delay_left(&self, now: Instant) -> Duration {
         self.extras.delay().saturating_sub(self.age(now))
     }
@@ -339,7 +359,7 @@ impl Record {
         matches!(self.state, State::Ended { .. })
     }
 
-    /// The worker that has the task.
+    /// Returns the worker that runs the task. `None` if the task is waiting or has ended.
     pub fn worker(&self) -> Option<Identity> {
         if let State::Running(worker) = self.state { Some(worker) } else { None }
     }
@@ -355,21 +375,26 @@ impl Record {
     }
 
     /// Whether the task may start once more.
-    pub(crate) fn has_tries(&self) -> bool {
+    pub(crate) fn has_tries_left(&self) -> bool {
         self.starts <= u32::from(self.task.retries)
     }
 
-    /// Whether a new owner has to end the task as lost, if an earlier one may have started it.
-    pub(crate) fn is_lost_in_doubt(&self) -> bool {
+    /// Whether a new owner must declare the task lost if the previous owner may have started it. Such a task allows no
+    /// retry, and has no permit that would rule out a second start.
+    pub(crate) fn is_lost_if_maybe_started(&self) -> bool {
         self.task.retries == 0 && !self.task.needs_permit
     }
 
-    /// Whether somebody has to permit the next start first.
+    /// Whether the next start needs a permit that has not been granted yet.
     pub(crate) fn lacks_permit(&self) -> bool {
         self.task.needs_permit && self.permit != Permit::Granted(self.starts.saturating_add(1))
     }
 
-    /// The greater one of two ends counts, at each member alike. `None` if the task has not ended.
+    /// Returns a key that resolves conflicting outcomes of one task: each member keeps the outcome with the greater
+    /// key. `None` if the task has not ended.
+    ///
+    /// Any other outcome beats `Lost`. Next, an outcome that the origin decided wins. The remaining fields only break
+    /// ties.
     pub(crate) fn end_rank(&self) -> Option<impl Ord + use<>> {
         let State::Ended { outcome, by, result } = &self.state else { return None };
         Some((*outcome != Outcome::Lost, self.is_final, Reverse(*by), Reverse(*outcome as u8), Arc::clone(result)))
@@ -381,9 +406,13 @@ impl Record {
 
     /// Memory that the record takes, in bytes.
     pub(crate) fn size(&self) -> usize {
-        OVERHEAD + self.extras.as_bytes().len() + charge(self.task.payload.len()) + charge(self.result_len())
+        RECORD_OVERHEAD_BYTES
+            + self.extras.as_bytes().len()
+            + accounted_bytes(self.task.payload.len())
+            + accounted_bytes(self.result_len())
     }
 
+    /// Whether the input or the result is longer than [`LARGE`], and so needs a transfer of its own.
     pub(crate) fn is_large(&self) -> bool {
         self.task.payload.len().max(self.result_len()) > LARGE
     }

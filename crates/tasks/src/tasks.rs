@@ -1,4 +1,13 @@
-//! The tasks of one member: its roles, and the state that they share.
+//! [`Tasks`], the state machine of one member for the distributed task queue.
+//!
+//! A member plays up to three roles:
+//! - The *owner* of a task queues it, assigns it to a worker and decides how it ends. That is the member where the task
+//!   was submitted (its *origin*), for as long as that member is alive.
+//! - A *replica* stores a copy of the task, and becomes the owner if the owner fails. The owner and the replicas
+//!   together are the task's *keepers*.
+//! - A *worker* requests tasks from their owners, runs them and reports the results.
+//!
+//! Commands and events first only change the state. A *flush* then assigns tasks to workers and sends the messages.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -26,42 +35,55 @@ use crate::task::{Record, TaskId};
 use crate::trust::Trust;
 use crate::worker::Worker;
 
-/// Port of the messages.
+/// The direct-message port on which members exchange the messages of the task protocol.
 pub(crate) const PORT: u8 = gossip_core::reserved::port::TASKS;
-/// Key of a worker's advert, in its own scope.
-pub(crate) const ADVERT: &[u8] = gossip_core::reserved::key::WORK;
+/// The key in the key-value store under which each worker advertises its skills and its number of slots.
+pub(crate) const ADVERT_KEY: &[u8] = gossip_core::reserved::key::WORK;
 
-/// The tasks that a member submits, keeps and runs: see the [crate documentation](crate).
+/// The tasks that a member submits, stores and runs: see the [crate documentation](crate).
 #[derive(Debug)]
 pub struct Tasks {
     pub(crate) config: TasksConfig,
+    /// The id and the generation of the local member.
     pub(crate) me: Identity,
+    /// The time that the driver passed with the latest call.
     pub(crate) now: Instant,
-    /// The value of [`Node::slept`] at that time.
+    /// The total time for which the machine has been suspended, as [`Node::slept`] reported it in the latest call.
     pub(crate) slept: Duration,
+    /// The live members, their advertised skills, and the keepers for each origin.
     pub(crate) cluster: Cluster,
+    /// The records of all tasks that this member owns or has a copy of.
     pub(crate) store: Store,
 
-    // The roles. Only its own module sees the fields of each.
+    // The state of the three roles. The fields of each are private to its module.
     pub(crate) owner: Owner,
     pub(crate) replica: Replica,
     pub(crate) worker: Worker,
 
+    /// The reputation score of each worker.
     pub(crate) trust: Trust,
+    /// Outgoing messages that are queued or not yet acknowledged.
     pub(crate) outbox: Outbox,
+    /// The handshakes that tell whether a peer speaks the task protocol, and which version.
     pub(crate) greetings: Greetings,
+    /// Pending queries for tasks that other members store.
     pub(crate) lookups: Lookups,
+    /// Whether this member is still joining its cluster. Submissions and queries then wait for a few seconds.
     pub(crate) joining: Joining,
+    /// Events that the application has not polled yet.
     pub(crate) news: VecDeque<News>,
     pub(crate) counters: Counters,
+    /// The maximum message length for each peer: that of a datagram, or that of a stream frame.
     pub(crate) lanes: Lanes,
+    /// Messages that are too long for one packet, and are being sent or received in fragments.
     pub(crate) transfers: Transfers,
-    /// Whether messages wait for the next timeout: see [`Self::flush_once_a_turn`].
+    /// Whether the flush is deferred to the next timeout, instead of following each command and event.
     defers: bool,
-    /// The time of the first change since the last flush.
+    /// When the deferred flush is due: the time of the first change since the last flush.
     pub(crate) flush_at: Option<Instant>,
-    /// The next deadline, as of the last change.
+    /// The earliest timer, as computed by the last flush.
     pub(crate) deadline: Option<Instant>,
+    /// How many random numbers have been drawn. [`Self::random_below`] hashes this counter.
     draws: u64,
 }
 
@@ -97,14 +119,16 @@ impl Tasks {
         tasks
     }
 
-    /// From now on commands and events only make the layer's timeout due, and that matches tasks with workers and sends the
-    /// messages. So all changes of one turn of the driver share their messages.
+    /// Batches outgoing messages from now on.
+    ///
+    /// A command or event then sends nothing, and only makes the layer's timeout due. The timeout assigns tasks to
+    /// workers and sends the messages. All changes in one iteration of the driver's loop thus share their packets.
     pub fn flush_once_a_turn(&mut self) {
         self.defers = true;
     }
 
-    /// Divides the times for which tasks are remembered, so that a short simulation meets them. Call it before the
-    /// first task.
+    /// Divides the retention times of ended tasks by `factor`, so that a short simulation reaches them. Call it before
+    /// the first task.
     pub fn shorten_horizons(&mut self, factor: NonZeroU32) {
         self.store.haste = factor.get();
     }
@@ -114,55 +138,66 @@ impl Tasks {
         self.config.max_payload.min(self.longest_body())
     }
 
-    /// Changes [`TasksConfig::weights`].
+    /// Replaces the weights by which this member compares workers: see [`TasksConfig::weights`].
     pub fn set_weights(&mut self, weights: [u16; 4]) {
         self.config.weights = weights;
     }
 
-    /// The next news for the application.
+    /// Returns the next event for the application.
     pub fn poll_news(&mut self) -> Option<News> {
         self.news.pop_front()
     }
 
-    /// Everything that this member knows of a task.
+    /// Returns this member's record of a task.
     pub fn get(&self, id: TaskId) -> Option<&Record> {
         self.store.get(id)
     }
 
-    /// The tasks that this member keeps.
+    /// Returns all tasks that this member owns or has a copy of.
     pub fn iter(&self) -> impl Iterator<Item = (TaskId, &Record)> {
         self.store.iter()
     }
 
-    /// The members that keep the tasks from an origin. The first of them is the owner.
+    /// Returns the members that store the tasks submitted at `origin`. The first of them is the owner.
     pub fn keepers(&mut self, origin: NodeId) -> Arc<[Identity]> {
         self.cluster.replica_set(origin)
     }
 
-    /// Memory that the tasks take here, in bytes.
+    /// Returns the memory that tasks use at this member, in bytes.
     pub fn bytes(&self) -> usize {
         self.store.bytes() + self.bytes_in_transit()
     }
 
-    /// Counters since the start.
+    /// Returns the statistics since this state machine was created.
     pub fn counters(&self) -> &Counters {
         &self.counters
     }
 
-    /// Does something, and then everything that follows from it.
-    pub(crate) fn act<P: Peer, R>(&mut self, node: &mut Node<P>, now: Instant, f: impl FnOnce(&mut Self) -> R) -> R {
+    /// Advances the clock, runs `command`, and then flushes or schedules a flush.
+    pub(crate) fn run_command<P: Peer, R>(
+        &mut self,
+        node: &mut Node<P>,
+        now: Instant,
+        command: impl FnOnce(&mut Self) -> R,
+    ) -> R {
         self.advance(node, now);
-        let result = f(self);
+        let result = command(self);
         self.flush_soon(node);
         result
     }
 
+    /// Flushes now, or at the next timeout if flushes are deferred.
     pub(crate) fn flush_soon<P: Peer>(&mut self, node: &mut Node<P>) {
-        if self.defers { _ = self.flush_at.get_or_insert(self.now) } else { self.flush(node) }
+        if self.defers {
+            self.flush_at.get_or_insert(self.now);
+        } else {
+            self.flush(node);
+        }
     }
 
-    /// Returns a number below `bound`, which is not zero.
-    pub(crate) fn draw(&mut self, bound: usize) -> usize {
+    /// Returns a pseudo-random number in `0..bound`. The sequence depends only on this member's identity. `bound` must
+    /// not be zero.
+    pub(crate) fn random_below(&mut self, bound: usize) -> usize {
         self.draws += 1;
         let mut hasher = SipHasher13::new_with_keys(self.me.generation, self.draws);
         hasher.write(self.me.id.as_bytes());

@@ -58,7 +58,7 @@ impl Tasks {
     /// Everything that does not work. Empty if all is well. Looks at each task that this member owns.
     pub fn troubles<P: Peer>(&self, node: &Node<P>, now: Instant) -> Vec<Trouble> {
         let workers = self.unreachable_workers().map(|(worker, since)| Trouble::UnreachableWorker { worker, since });
-        let wanted = self.promised(node, |status| status != Status::Left);
+        let wanted = self.promised_copies(node, |status| status != Status::Left);
         let mut short = Vec::new();
         for log in self.store.logs.values().filter(|log| log.role != Role::Keeper && log.open > 0) {
             let too_few = (log.told.len() < wanted).then_some(self.replica.resized_at());
@@ -80,7 +80,7 @@ impl Tasks {
             log.records.iter().map(|(number, record)| (TaskId { origin: *origin, number: *number }, record))
         });
         let waiting = tasks.filter(|(id, record)| {
-            let is_queued = record.state == State::Waiting && self.retry_at(*id).is_none() && !self.is_held(*id);
+            let is_queued = record.state == State::Waiting && self.retry_at(*id).is_none() && !self.is_deferred(*id);
             is_queued && record.since + WORKER_TIME <= now
         });
         let hopeless = waiting.filter(|(id, record)| {

@@ -18,7 +18,7 @@ pub(crate) const VERSION: u8 = 2;
 /// Added to the version by a member that drains. Version 0.1.2 reads the sum as a later version.
 const DRAINS: u8 = 0x80;
 /// Time to return a greeting.
-const PATIENCE: Duration = Duration::from_secs(2);
+const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Greetings {
@@ -47,11 +47,11 @@ impl Greetings {
     }
 
     /// Whether a member is known to take long messages.
-    pub(crate) fn takes_pieces(&self, member: NodeId) -> bool {
+    pub(crate) fn supports_fragments(&self, member: NodeId) -> bool {
         self.versions.get(&member).is_some_and(|version| *version > 1)
     }
 
-    pub(crate) fn is_old(&self, member: NodeId) -> bool {
+    pub(crate) fn is_version_1(&self, member: NodeId) -> bool {
         self.versions.get(&member) == Some(&1)
     }
 
@@ -79,7 +79,7 @@ impl Tasks {
         let is_known = self.greetings.has_heard(to);
         if !is_known && !self.greetings.greeted.contains_key(&to) {
             self.greetings.greeted.insert(to, None);
-            self.say(to, &Message::Hello { asks: true }, Sent::Hello);
+            self.queue_message(to, &Message::Hello { asks: true }, Sent::Hello);
         }
         is_known
     }
@@ -94,9 +94,9 @@ impl Tasks {
     }
 
     pub(crate) fn ask_version(&mut self, member: NodeId) {
-        self.greetings.awaited.entry(member).or_default().0 = self.now + PATIENCE;
+        self.greetings.awaited.entry(member).or_default().0 = self.now + GREETING_TIMEOUT;
         if self.greet(member) {
-            self.say(member, &Message::Hello { asks: true }, Sent::Note);
+            self.queue_message(member, &Message::Hello { asks: true }, Sent::Note);
         }
     }
 
@@ -112,7 +112,7 @@ impl Tasks {
 
     /// Handles the answer of version 1. Release 0.1.2 sends the same message unasked, as a probe.
     pub(crate) fn handle_plain_greeting(&mut self, sender: Identity) {
-        if self.greetings.awaited.contains_key(&sender.id) && !self.greetings.takes_pieces(sender.id) {
+        if self.greetings.awaited.contains_key(&sender.id) && !self.greetings.supports_fragments(sender.id) {
             self.handle_version(sender, 1);
         }
     }
@@ -121,7 +121,7 @@ impl Tasks {
     pub(crate) fn greet_back(&mut self, to: NodeId) {
         self.greetings.owed.remove(&to);
         let version = if self.cluster.leaves { VERSION | DRAINS } else { VERSION };
-        self.say(to, &Message::Version(version), Sent::Answer);
+        self.queue_message(to, &Message::Version(version), Sent::Answer);
     }
 
     /// A greeting could not be returned. It is, once the member is back.
@@ -130,7 +130,7 @@ impl Tasks {
     }
 
     /// A member is back, or new.
-    pub(crate) fn welcome(&mut self, member: NodeId) {
+    pub(crate) fn send_owed_greeting(&mut self, member: NodeId) {
         if self.greetings.owed.contains(&member) {
             self.greet_back(member);
         }
@@ -141,12 +141,12 @@ impl Tasks {
         if !has_arrived {
             self.greetings.greeted.remove(&to);
         } else if let Some(end) = self.greetings.greeted.get_mut(&to) {
-            *end = Some(self.now + PATIENCE);
+            *end = Some(self.now + GREETING_TIMEOUT);
         }
     }
 
     /// A member has sent something, so it takes part.
-    pub(crate) fn hear(&mut self, from: NodeId) {
+    pub(crate) fn on_message_from(&mut self, from: NodeId) {
         if !self.greetings.heard.insert(from) {
             return;
         }

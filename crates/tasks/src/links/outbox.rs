@@ -1,4 +1,12 @@
-//! Messages to other members: queued, sent, and known to have arrived or not.
+//! The outgoing messages of the task protocol, from the time they are queued until they are acknowledged or have
+//! failed.
+//!
+//! There are three queues:
+//! - *Copies* are task records for the members that replicate them. Only the ids are queued, so the latest state is
+//!   sent.
+//! - *Reports* tell a task's owner about a run. The latest report for each task and worker is retried until it is
+//!   acknowledged.
+//! - All other messages are queued as encoded bytes.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -9,91 +17,111 @@ use gossip_core::direct::DirectId;
 use gossip_core::{Instant, NodeId};
 
 use crate::links::long::Piece;
-use crate::store::memory::{LARGE, charge};
+use crate::store::memory::{LARGE, accounted_bytes};
 use crate::task::{Skill, TaskId};
-use crate::wire::{Report, What};
+use crate::wire::{Report, ReportKind};
 
-/// Copies wait for company while this many messages with copies are on the way to a member.
-const WINDOW: usize = 4;
-/// Maximum number of messages with copies on the way to a member. Above [`WINDOW`] only full ones are sent.
-const MAX_WINDOW: usize = 64;
+/// With this many messages of copies in flight to a peer, further copies wait until they fill a message.
+const MAX_IN_FLIGHT_PARTIAL: usize = 4;
+/// With this many messages of copies in flight to a peer, even full messages wait.
+const MAX_IN_FLIGHT_FULL: usize = 64;
 /// Number of copies that fill a message, roughly.
-const COMPANY: usize = 16;
-/// Maximum number of reports that are kept for other members.
-const MAX_PASSED_ON: usize = 4096;
+const COPIES_PER_FULL_MESSAGE: usize = 16;
+/// With this many reports queued, further ones that this member only forwards are dropped.
+const MAX_FORWARDED_REPORTS: usize = 4096;
 
-/// A message that the node sends, and what depends on its arrival.
+/// What a message in flight contains, as far as is needed to handle its ack or its loss.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Sent {
+    /// An offer: tasks for this skill are waiting.
     Offer(Skill),
+    /// A worker's request for tasks.
     Take,
+    /// Tasks that were assigned to a worker, each with its start number.
     Give(Skill, Vec<(TaskId, u32)>),
+    /// The records of these tasks.
     Copies(Vec<TaskId>),
-    /// The reports with these numbers.
+    /// These reports, each with the sequence number that it had in the outbox.
     Reports(Vec<(ReportKey, u64)>),
-    /// A greeting.
+    /// A handshake request, which asks whether the peer speaks the task protocol.
     Hello,
-    /// A greeting that is returned.
+    /// The response to a handshake request.
     Answer,
-    /// A question about a task.
+    /// A query for the record of this task.
     Want(TaskId),
-    /// A test of the stream lane.
+    /// A test of whether long messages reach the peer over a stream.
     Probe,
-    /// A message of a transfer.
+    /// A message that belongs to a fragmented transfer.
     Piece(Piece),
-    /// A part of a result.
+    /// Streamed output of this running task.
     Part(TaskId),
-    /// Nothing depends on it.
+    /// A message whose ack or loss needs no handling.
     Note,
 }
 
 /// The task and the worker of a report.
 pub(crate) type ReportKey = (TaskId, NodeId);
 
+/// A report that has not been acknowledged yet.
 #[derive(Debug)]
 struct Waiting {
     report: Report,
-    /// A later report for the same task has another number, so that an acknowledgement counts only for what was sent.
+    /// The sequence number of this report. The ack for a report that it has replaced does not match it.
     number: u64,
-    /// Number of times that its receiver did not answer.
+    /// How often sending it has timed out.
     failures: u32,
 }
 
-/// Copies for one member.
+/// The copies for one peer.
 #[derive(Debug, Default)]
 struct Copies {
+    /// The tasks whose records are still to be sent.
     ids: BTreeSet<TaskId>,
+    /// The number of messages with copies that are in flight to the peer.
     under_way: usize,
+}
+
+/// A report that is due to be sent.
+pub(crate) struct DueReport {
+    pub(crate) key: ReportKey,
+    /// The sequence number of the report in the outbox.
+    pub(crate) number: u64,
+    /// Whether to send it by way of another member. This alternates each time that sending it times out.
+    pub(crate) is_indirect: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
+    /// The encoded messages that the node has not accepted yet, each with its receiver.
     pub(crate) notes: VecDeque<(NodeId, Vec<u8>, Sent)>,
     copies: BTreeMap<NodeId, Copies>,
     reports: BTreeMap<ReportKey, Waiting>,
     /// Reports that are to be sent, and when.
     due: BTreeSet<(Instant, ReportKey)>,
+    /// The sequence number of the report that was queued last.
     numbers: u64,
     /// Memory of the large results in reports.
     large_bytes: usize,
+    /// The messages in flight, by the id that the node gave them.
     pub(crate) sent: BTreeMap<DirectId, Sent>,
-    /// Messages with copies, and when they are overdue.
+    /// The sent messages with copies, each with the time at which its ack is overdue.
     overdue: VecDeque<(Instant, DirectId)>,
-    /// When the node may take messages again.
+    /// When to try sending again, after the node has refused a message because too many are in flight.
     pub(crate) retry: Option<Instant>,
 }
 
 impl Outbox {
-    /// Queues a report to the task's owner. It replaces an earlier one about the same run. Returns false if a report that is
-    /// passed on finds no room.
-    pub(crate) fn report(&mut self, at: Instant, report: Report) -> bool {
+    /// Queues a report for the task's owner, to be sent at the time `at`. It replaces an earlier report for the same
+    /// task and worker. Returns false if the queue is too full for a forwarded report.
+    pub(crate) fn queue_report(&mut self, at: Instant, report: Report) -> bool {
         let key = (report.id, report.worker.id);
-        let before = self.reports.get(&key);
-        let is_cancelled = before.is_some_and(|before| before.report.what == What::Cancel);
-        if is_cancelled && matches!(report.what, What::Running(_)) {
+        let earlier_report = self.reports.get(&key);
+        let is_cancelled =
+            earlier_report.is_some_and(|earlier_report| earlier_report.report.what == ReportKind::Cancel);
+        if is_cancelled && matches!(report.what, ReportKind::Running(_)) {
             return true;
         }
-        if report.hops > 0 && before.is_none() && self.reports.len() >= MAX_PASSED_ON {
+        if report.hops > 0 && earlier_report.is_none() && self.reports.len() >= MAX_FORWARDED_REPORTS {
             return false;
         }
         self.numbers += 1;
@@ -113,18 +141,19 @@ impl Outbox {
         self.copies.values().any(|copies| copies.ids.contains(&id))
     }
 
-    /// Whether news of this worker's run are on the way.
-    pub(crate) fn reports(&self, key: ReportKey) -> bool {
+    /// Whether a report for this task and worker is queued or in flight.
+    pub(crate) fn has_report(&self, key: ReportKey) -> bool {
         self.reports.contains_key(&key)
     }
 
-    /// The reports that are due, with their numbers, and whether their receiver did not answer before.
-    pub(crate) fn take_due(&mut self, now: Instant) -> Vec<(ReportKey, u64, bool)> {
+    /// Returns the reports that are due to be sent. They stay in the outbox until they are acknowledged.
+    pub(crate) fn take_due(&mut self, now: Instant) -> Vec<DueReport> {
         let mut due = Vec::new();
         while self.due.first().is_some_and(|(at, _)| *at <= now) {
             let Some((_, key)) = self.due.pop_first() else { break };
-            let waiting = self.reports.get(&key);
-            due.extend(waiting.map(|waiting| (key, waiting.number, waiting.failures % 2 == 1)));
+            if let Some(waiting) = self.reports.get(&key) {
+                due.push(DueReport { key, number: waiting.number, is_indirect: waiting.failures % 2 == 1 });
+            }
         }
         due
     }
@@ -133,56 +162,61 @@ impl Outbox {
         self.reports.get(&key).map(|waiting| &waiting.report)
     }
 
-    /// A report has arrived.
-    pub(crate) fn reported(&mut self, key: ReportKey, number: u64) {
+    /// Removes a report that needs no further sending, unless a newer one has replaced it.
+    pub(crate) fn on_report_acked(&mut self, key: ReportKey, number: u64) {
         if self.reports.get(&key).is_some_and(|waiting| waiting.number == number) {
             self.large_bytes -= self.reports.remove(&key).map_or(0, |waiting| large_bytes(&waiting.report));
         }
     }
 
-    /// A report is to be sent again.
-    pub(crate) fn report_again(&mut self, at: Instant, key: ReportKey, number: u64, is_silent: bool) {
+    /// Schedules a report to be sent again at the time `at`, unless a newer one has replaced it.
+    pub(crate) fn retry_report(&mut self, at: Instant, key: ReportKey, number: u64, has_timed_out: bool) {
         if let Some(waiting) = self.reports.get_mut(&key).filter(|waiting| waiting.number == number) {
-            waiting.failures += u32::from(is_silent);
+            waiting.failures += u32::from(has_timed_out);
             self.due.insert((at, key));
         }
     }
 
-    /// Queues copies of these records.
+    /// Queues the records of these tasks for the peer `to`.
     pub(crate) fn copy(&mut self, to: NodeId, ids: impl IntoIterator<Item = TaskId>) {
         self.copies.entry(to).or_default().ids.extend(ids);
     }
 
-    /// Members that copies may be sent to now.
+    /// Returns the peers that have queued copies, and few enough messages in flight to be sent another one.
     pub(crate) fn receivers(&self) -> Vec<NodeId> {
-        let may = |copies: &Copies| {
-            let is_full = copies.ids.len() >= COMPANY && copies.under_way < MAX_WINDOW;
-            !copies.ids.is_empty() && (copies.under_way < WINDOW || is_full)
+        let can_send = |copies: &Copies| {
+            let is_full = copies.ids.len() >= COPIES_PER_FULL_MESSAGE && copies.under_way < MAX_IN_FLIGHT_FULL;
+            !copies.ids.is_empty() && (copies.under_way < MAX_IN_FLIGHT_PARTIAL || is_full)
         };
-        self.copies.iter().filter(|(_, copies)| may(copies)).map(|(to, _)| *to).collect()
+        self.copies.iter().filter(|(_, copies)| can_send(copies)).map(|(to, _)| *to).collect()
     }
 
-    /// The next copy for a member after this one.
+    /// Returns the next task whose record is queued for the peer `to`, in the order of the ids.
     pub(crate) fn next_copy(&self, to: NodeId, after: Option<TaskId>) -> Option<TaskId> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.copies.get(&to)?.ids.range((start, Bound::Unbounded)).next().copied()
     }
 
-    /// These copies are on the way, or needless.
-    pub(crate) fn copied(&mut self, to: NodeId, ids: &[TaskId], is_sent: bool) {
+    /// Removes these tasks from the queue of copies for the peer `to`.
+    pub(crate) fn dequeue_copies(&mut self, to: NodeId, ids: &[TaskId]) {
         if let Some(copies) = self.copies.get_mut(&to) {
-            ids.iter().for_each(|id| _ = copies.ids.remove(id));
-            copies.under_way += usize::from(is_sent);
+            for id in ids {
+                copies.ids.remove(id);
+            }
         }
     }
 
-    /// Notes that a message with copies was sent.
-    pub(crate) fn sent_copies(&mut self, now: Instant, id: DirectId, ids: Vec<TaskId>) {
-        self.sent.insert(id, Sent::Copies(ids));
-        self.overdue.push_back((now + OVERDUE, id));
+    /// Records that the copies of these tasks are no longer queued for the peer `to`, but in flight in `message`.
+    pub(crate) fn on_copies_sent(&mut self, now: Instant, to: NodeId, message: DirectId, ids: Vec<TaskId>) {
+        self.dequeue_copies(to, &ids);
+        if let Some(copies) = self.copies.get_mut(&to) {
+            copies.under_way += 1;
+        }
+        self.sent.insert(message, Sent::Copies(ids));
+        self.overdue.push_back((now + COPY_RESEND_TIMEOUT, message));
     }
 
-    /// A message with copies that should have been acknowledged by now.
+    /// Returns the receiver and the tasks of the next message with copies whose ack is overdue.
     pub(crate) fn take_overdue(&mut self, now: Instant) -> Option<(NodeId, Vec<TaskId>)> {
         while self.overdue.front().is_some_and(|(at, _)| *at <= now) {
             let (_, id) = self.overdue.pop_front()?;
@@ -193,8 +227,8 @@ impl Outbox {
         None
     }
 
-    /// A message with copies has arrived, or will not.
-    pub(crate) fn copies_settled(&mut self, to: NodeId) {
+    /// Records that a message with copies is no longer in flight, because it was acknowledged or has failed.
+    pub(crate) fn on_copies_send_result(&mut self, to: NodeId) {
         if let Some(copies) = self.copies.get_mut(&to) {
             copies.under_way = copies.under_way.saturating_sub(1);
             if copies.under_way == 0 && copies.ids.is_empty() {
@@ -203,7 +237,7 @@ impl Outbox {
         }
     }
 
-    /// A member is gone: nothing waits for it any more.
+    /// Drops the queued copies for a peer that has failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.copies.remove(&member);
     }
@@ -221,10 +255,12 @@ impl Outbox {
     /// The tasks whose result or cancellation has not reached their owner.
     pub(crate) fn unsettled_ends(&self) -> impl Iterator<Item = TaskId> {
         let reports = self.reports.values().map(|waiting| &waiting.report);
-        reports.filter(|it| matches!(it.what, What::Done(_) | What::Failed(_) | What::Cancel)).map(|it| it.id)
+        reports
+            .filter(|it| matches!(it.what, ReportKind::Done(_) | ReportKind::Failed(_) | ReportKind::Cancel))
+            .map(|it| it.id)
     }
 
-    /// Whether everything has arrived.
+    /// Whether no message is queued, and no report or copy is in flight.
     pub(crate) fn is_empty(&self) -> bool {
         self.notes.is_empty()
             && self.reports.is_empty()
@@ -237,15 +273,16 @@ impl Outbox {
     }
 }
 
-/// The memory of a large result in a report, or 0.
+/// Returns the memory that a report's result counts for if it is longer than [`LARGE`], and 0 otherwise.
 pub(crate) fn large_bytes(report: &Report) -> usize {
     match &report.what {
-        What::Done(result) | What::Failed(result) if result.len() > LARGE => charge(result.len()),
+        ReportKind::Done(result) | ReportKind::Failed(result) if result.len() > LARGE => accounted_bytes(result.len()),
         _ => 0,
     }
 }
 
-/// Copies of new tasks are sent once more if they are not acknowledged after this time, because somebody waits for that.
-const OVERDUE: Duration = Duration::from_millis(250);
-/// How long a message waits if the node has too many in flight.
-pub(crate) const PAUSE: Duration = Duration::from_millis(100);
+/// The copy of a new task is sent once more if it is not acknowledged after this time, because the submitter waits for
+/// it.
+const COPY_RESEND_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long to wait before sending again, when the node has too many messages in flight or a handshake is pending.
+pub(crate) const SEND_RETRY_DELAY: Duration = Duration::from_millis(100);

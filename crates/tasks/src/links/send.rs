@@ -1,4 +1,8 @@
-//! Hands messages to the node, and acts on their fate.
+//! The flush, which hands queued messages to the node, and the handling of their acks and losses.
+//!
+//! A task's *owner* is the member that assigns it to workers. A *report* tells the owner about a run. A *copy* is a
+//! task's record for one of its *keepers*, the members that replicate it. A message that is too long for one packet
+//! becomes a *transfer*, which is sent in fragments.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -11,26 +15,30 @@ use gossip_core::direct::{DirectId, Undelivered};
 use gossip_core::{CommandError, Node, NodeId, Peer};
 
 use crate::extras::Extras;
-use crate::links::outbox::{PAUSE, ReportKey, Sent, large_bytes};
-use crate::owner::starts::NotGiven;
-use crate::task::{Outcome, Record, State, TaskId};
+use crate::links::outbox::{DueReport, ReportKey, SEND_RETRY_DELAY, Sent, large_bytes};
+use crate::owner::starts::GiveFailure;
+use crate::replica::copies::CopyResponse;
+use crate::task::{Outcome, Record, Skill, State, TaskId};
 use crate::tasks::{PORT, Tasks};
-use crate::wire::{COPIES, Message, REPORTS, Report, What, Writer};
+use crate::wire::{COPIES, Message, REPORTS, Report, ReportKind, Writer};
+
+/// How long a report waits before it is sent again, after any failure other than a timeout.
+const REPORT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Why a message did not arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// It was not sent at all, because the receiver is gone.
+    /// It was never sent, usually because the receiver is no longer a member.
     Unsent,
-    /// The receiver is gone. It may have seen it.
+    /// The receiver failed or left after it was sent, and may have received it.
     Gone,
-    /// The receiver had no room for it.
+    /// The receiver's inbox was full.
     Refused,
-    /// The receiver does not answer. It may have seen it.
+    /// No ack came in time. The receiver may have received it.
     Silent,
-    /// The receiver has had no memory for it for some time.
+    /// The receiver had no memory for the transfer until it timed out.
     NoRoom,
-    /// The receiver can never take it: it has too little memory, or knows no pieces.
+    /// The receiver can never accept it: its memory limit is too low, or it does not support fragments.
     TooLarge,
 }
 
@@ -45,22 +53,24 @@ impl From<Undelivered> for Failure {
 }
 
 impl Tasks {
-    /// Queues a message.
-    pub(crate) fn say(&mut self, to: NodeId, message: &Message, sent: Sent) {
+    /// Encodes a message and queues it for the next flush. `sent` determines how its ack or loss is handled.
+    pub(crate) fn queue_message(&mut self, to: NodeId, message: &Message, sent: Sent) {
         self.outbox.notes.push_back((to, message.encode(self.now), sent));
     }
 
-    /// Matches tasks with free slots, and sends what there is to send.
+    /// Matches waiting tasks with free slots, and sends all queued messages.
     #[inline(never)]
     pub(crate) fn flush<P: Peer>(&mut self, node: &mut Node<P>) {
         self.outbox.retry = self.outbox.retry.filter(|at| *at > self.now);
         if self.cluster.has_changed {
             self.rebalance(&BTreeSet::new());
         }
+
+        // Each step can cause more work for an earlier one, so repeat until nothing is left.
         loop {
-            self.ask();
+            self.request_tasks();
             self.make_offers();
-            self.ask();
+            self.request_tasks();
             self.ask_keepers();
             self.queue_reports();
             self.drop_previews();
@@ -68,36 +78,42 @@ impl Tasks {
             self.send_copies(node);
             self.send_long(node);
             self.choose_lanes(node);
-            let failed = self.send_notes(node);
-            if failed.is_empty() && !self.owner.has_offers() && !core::mem::take(&mut self.transfers.has_new) {
+            let failed = self.send_queued(node);
+            if failed.is_empty() && !self.owner.has_planned_offers() && !core::mem::take(&mut self.transfers.has_new) {
                 break;
             }
-            failed.into_iter().for_each(|(to, sent, failure)| self.undelivered(to, sent, failure));
+            for (to, sent, failure) in failed {
+                self.on_undelivered(to, sent, failure);
+            }
         }
-        self.trim();
-        (self.deadline, self.flush_at) = (self.next_deadline(), None);
+
+        self.free_memory();
+        self.deadline = self.next_deadline();
+        self.flush_at = None;
     }
 
-    fn send_notes<P: Peer>(&mut self, node: &mut Node<P>) -> Vec<(NodeId, Sent, Failure)> {
+    /// Hands the encoded messages to the node, until it has too many in flight. Returns those that cannot be sent.
+    fn send_queued<P: Peer>(&mut self, node: &mut Node<P>) -> Vec<(NodeId, Sent, Failure)> {
         let mut failed = Vec::new();
         while let Some((to, bytes, sent)) = self.outbox.notes.pop_front() {
             match node.send_to(self.now, to, PORT, &bytes) {
                 Ok(id) => _ = self.outbox.sent.insert(id, sent),
                 Err(CommandError::TooManyPending { .. }) => {
                     self.outbox.notes.push_front((to, bytes, sent));
-                    self.outbox.retry = Some(self.now + PAUSE);
+                    self.outbox.retry = Some(self.now + SEND_RETRY_DELAY);
                     break;
                 }
-                Err(CommandError::TooLarge { .. }) => failed.extend(self.split(to, &bytes, sent)),
+                Err(CommandError::TooLarge { .. }) => failed.extend(self.start_transfer(to, &bytes, sent)),
                 Err(_) => failed.push((to, sent, Failure::Unsent)),
             }
         }
         failed
     }
 
-    /// Sends a message in pieces that the node has refused as too long. Returns it if that is not possible.
-    fn split(&mut self, to: NodeId, bytes: &[u8], sent: Sent) -> Option<(NodeId, Sent, Failure)> {
-        let mut message = Message::decode(self.now, bytes).filter(|_| !self.greetings.is_old(to));
+    /// Sends a message in fragments, after the node has refused it as too long. Returns the failure if that is not
+    /// possible either.
+    fn start_transfer(&mut self, to: NodeId, bytes: &[u8], sent: Sent) -> Option<(NodeId, Sent, Failure)> {
+        let mut message = Message::decode(self.now, bytes).filter(|_| !self.greetings.is_version_1(to));
         if message.as_mut().is_none_or(|message| message.body().is_none()) {
             return Some((to, sent, Failure::TooLarge));
         }
@@ -105,73 +121,90 @@ impl Tasks {
         None
     }
 
-    /// Puts reports that are due into messages, those for one owner together.
+    /// Encodes the reports that are due. Reports for the same receiver share their messages.
     fn queue_reports(&mut self) {
-        let mut messages: BTreeMap<NodeId, Vec<(ReportKey, u64)>> = BTreeMap::new();
-        for (key, number, is_detour) in self.outbox.take_due(self.now) {
-            let owner = self.cluster.replica_set(key.0.origin.id).first().map_or(self.me.id, |owner| owner.id);
+        let mut by_receiver: BTreeMap<NodeId, Vec<(ReportKey, u64)>> = BTreeMap::new();
+        for DueReport { key, number, is_indirect } in self.outbox.take_due(self.now) {
+            let (id, _) = key;
+            let owner = self.cluster.replica_set(id.origin.id).first().map_or(self.me.id, |owner| owner.id);
             if owner == self.me.id {
                 let report = self.outbox.get_report(key).cloned();
-                self.outbox.reported(key, number);
+                self.outbox.on_report_acked(key, number);
                 if let Some(mut report) = report {
                     report.hops = report.hops.saturating_add(1);
-                    self.deliver(report);
+                    self.route_report(report);
                 }
                 continue;
             }
-            // A member that does not know this protocol would take the report, and drop it.
+
+            // Wait for the handshake. A peer without the task protocol would acknowledge the report, and drop it.
             if !self.greet(owner) {
-                self.outbox.report_again(self.now + PAUSE, key, number, false);
+                self.outbox.retry_report(self.now + SEND_RETRY_DELAY, key, number, false);
                 continue;
             }
-            // An owner that does not answer this member may answer another one.
-            let to = if is_detour { self.anybody_but(owner).unwrap_or(owner) } else { owner };
+
+            // An owner that this member cannot reach may be reachable by way of another member.
+            let to = if is_indirect { self.random_member_except(owner).unwrap_or(owner) } else { owner };
             match self.outbox.get_report(key).filter(|report| large_bytes(report) > 0).cloned() {
                 Some(report) => {
-                    let to = if self.greetings.takes_pieces(to) { to } else { owner };
+                    let to = if self.greetings.supports_fragments(to) { to } else { owner };
                     self.transfers.send(to, Message::Reports(vec![report]), Sent::Reports(vec![(key, number)]));
                 }
-                None => messages.entry(to).or_default().push((key, number)),
+                None => by_receiver.entry(to).or_default().push((key, number)),
             }
         }
-        for (to, keys) in messages {
-            let (mut writer, mut written) = (Writer::new(self.now), Vec::new());
-            writer.bytes.push(REPORTS);
-            for (key, number) in keys {
-                let Some(report) = self.outbox.get_report(key).cloned() else { continue };
-                let before = writer.bytes.len();
+
+        for (to, reports) in by_receiver {
+            self.pack_reports(to, reports);
+        }
+    }
+
+    /// Packs reports into messages for the peer `to`, and queues those. Each report is given by its key and its
+    /// sequence number in the outbox.
+    fn pack_reports(&mut self, to: NodeId, reports: Vec<(ReportKey, u64)>) {
+        let mut writer = Writer::new(self.now);
+        writer.bytes.push(REPORTS);
+        let mut packed = Vec::new();
+        for (key, number) in reports {
+            let Some(report) = self.outbox.get_report(key).cloned() else { continue };
+            let previous_len = writer.bytes.len();
+            writer.report(&report);
+
+            if writer.bytes.len() > self.lanes.room(to) && !packed.is_empty() {
+                // The message is full. Queue it without this report, which begins the next message.
+                self.want_frames(to);
+                writer.bytes.truncate(previous_len);
+                self.outbox.notes.push_back((to, writer.bytes, Sent::Reports(core::mem::take(&mut packed))));
+                writer = Writer::new(self.now);
+                writer.bytes.push(REPORTS);
                 writer.report(&report);
-                if writer.bytes.len() > self.lanes.room(to) && !written.is_empty() {
-                    self.want_frames(to);
-                    writer.bytes.truncate(before);
-                    self.outbox.notes.push_back((to, writer.bytes, Sent::Reports(written)));
-                    (writer, written) = (Writer::new(self.now), Vec::new());
-                    writer.bytes.push(REPORTS);
-                    writer.report(&report);
-                }
-                written.push((key, number));
             }
-            self.outbox.notes.push_back((to, writer.bytes, Sent::Reports(written)));
+            packed.push((key, number));
         }
+        self.outbox.notes.push_back((to, writer.bytes, Sent::Reports(packed)));
     }
 
-    fn anybody_but(&mut self, owner: NodeId) -> Option<NodeId> {
-        let others = |id: &NodeId| *id != owner && *id != self.me.id;
-        let count = self.cluster.live().filter(others).count();
-        let at = if count > 0 { self.draw(count) } else { return None };
-        let others = |id: &NodeId| *id != owner && *id != self.me.id;
-        self.cluster.live().filter(others).nth(at)
+    /// Chooses a live member at random that is neither this one nor `excluded`.
+    fn random_member_except(&mut self, excluded: NodeId) -> Option<NodeId> {
+        let local_id = self.me.id;
+        let is_candidate = |id: &NodeId| *id != excluded && *id != local_id;
+        let count = self.cluster.live().filter(is_candidate).count();
+        if count == 0 {
+            return None;
+        }
+        let index = self.random_below(count);
+        self.cluster.live().filter(is_candidate).nth(index)
     }
 
-    /// Queues copies of new tasks again that somebody waits for.
+    /// Queues each copy again whose ack is overdue, if the submitter of its task still waits for that ack.
     pub(crate) fn repeat_copies(&mut self) {
         while let Some((to, ids)) = self.outbox.take_overdue(self.now) {
-            let promised = ids.into_iter().filter(|id| self.owner.is_pending(*id));
-            self.outbox.copy(to, promised);
+            let pending_ids = ids.into_iter().filter(|id| self.owner.is_pending(*id));
+            self.outbox.copy(to, pending_ids);
         }
     }
 
-    /// Sends copies: a full message at once, less only if few are on the way to that member.
+    /// Sends the queued copies, until the limit of messages in flight is reached for each peer.
     fn send_copies<P: Peer>(&mut self, node: &mut Node<P>) {
         while self.outbox.retry.is_none() {
             let receivers = self.outbox.receivers();
@@ -185,201 +218,247 @@ impl Tasks {
         }
     }
 
+    /// Sends one message with as many of the copies for the peer `to` as fit into it.
     fn send_copies_to<P: Peer>(&mut self, node: &mut Node<P>, to: NodeId) {
-        let (mut writer, mut ids, room) = (Writer::new(self.now), Vec::new(), self.lanes.room(to));
+        let max_len = self.lanes.room(to);
+        let mut writer = Writer::new(self.now);
         writer.bytes.push(COPIES);
-        let mut last = None;
-        while let Some(id) = self.outbox.next_copy(to, last) {
-            let before = writer.bytes.len();
-            let is_large = self.store.get(id).is_some_and(Record::is_large);
-            if is_large {
+        let mut packed_ids = Vec::new();
+        let mut last_id = None;
+        while let Some(id) = self.outbox.next_copy(to, last_id) {
+            last_id = Some(id);
+            if self.store.get(id).is_some_and(Record::is_large) {
                 self.transfers.copy(to, id);
+                self.outbox.dequeue_copies(to, &[id]);
+                continue;
             }
-            if is_large || self.copy_for(to, id).map(|record| writer.record(id, &record)).is_none() {
-                self.outbox.copied(to, &[id], false);
-            } else if writer.bytes.len() > room && !ids.is_empty() {
-                writer.bytes.truncate(before);
+            let Some(record) = self.copy_for(to, id) else {
+                self.outbox.dequeue_copies(to, &[id]);
+                continue;
+            };
+
+            let previous_len = writer.bytes.len();
+            writer.record(id, &record);
+            if writer.bytes.len() > max_len && !packed_ids.is_empty() {
+                writer.bytes.truncate(previous_len);
                 self.want_frames(to);
                 break;
-            } else {
-                ids.push(id);
             }
-            last = Some(id);
+            packed_ids.push(id);
         }
-        if ids.is_empty() {
+        if packed_ids.is_empty() {
             return;
         }
+
         match node.send_to(self.now, to, PORT, &writer.bytes) {
-            Ok(id) => {
-                self.outbox.copied(to, &ids, true);
-                self.outbox.sent_copies(self.now, id, ids);
-            }
-            Err(CommandError::TooManyPending { .. }) => self.outbox.retry = Some(self.now + PAUSE),
-            Err(CommandError::TooLarge { .. }) if room > self.lanes.datagram => self.lanes.forget(to),
+            Ok(message) => self.outbox.on_copies_sent(self.now, to, message, packed_ids),
+            Err(CommandError::TooManyPending { .. }) => self.outbox.retry = Some(self.now + SEND_RETRY_DELAY),
+            // The message was sized for a stream frame. The next attempt sizes it for a datagram.
+            Err(CommandError::TooLarge { .. }) if max_len > self.lanes.datagram => self.lanes.forget(to),
             Err(error) => {
-                self.outbox.copied(to, &ids, false);
+                self.outbox.dequeue_copies(to, &packed_ids);
                 if matches!(error, CommandError::TooLarge { .. }) {
-                    ids.into_iter().for_each(|id| self.transfers.copy(to, id));
+                    for id in packed_ids {
+                        self.transfers.copy(to, id);
+                    }
                 }
             }
         }
     }
 
-    /// A record as its receiver can read it. `None` if it gets none, or gets it later.
+    /// Returns a task's record in the form that the protocol version of the peer `to` can read. `None` if the peer gets
+    /// no copy, or gets it once its version is known.
     pub(crate) fn copy_for(&mut self, to: NodeId, id: TaskId) -> Option<Record> {
         if let Some(mark) = self.mark_of(id) {
-            // The end was forgotten before its copy left.
+            // The record was deleted before its copy was sent, so the peer gets the tombstone instead.
             self.send_marks(to, &[mark]);
         }
+
+        // Every protocol version can read a record without extras.
         let version = if self.store.get(id)?.extras.as_bytes().is_empty() { Some(1) } else { self.version(to) };
-        let is_released = !self.cluster.has_site(to);
-        let record = self.store.local_mut(id).filter(|it| !(it.is_old_copy && it.is_from_disk && is_released))?;
-        record.missing.iter_mut().filter(|it| it.keeper == to).for_each(|missing| missing.is_refused = false);
+
+        // Releases up to 0.1.2 may have forgotten that the task of an old copy is done, and would run it again.
+        let is_legacy_peer = !self.cluster.has_site(to);
+        let record = self.store.get_mut_unindexed(id)?;
+        if record.is_old_copy && record.is_from_disk && is_legacy_peer {
+            return None;
+        }
+
+        for missing in record.missing.iter_mut().filter(|missing| missing.keeper == to) {
+            missing.is_refused = false;
+        }
         match version {
             None => self.greetings.hold_copy(to, id),
-            Some(1) if record.extras.are_required() => self.acknowledge(to, id, false),
+            Some(1) if record.extras.are_required() => self.on_copy_response(to, id, CopyResponse::Refused),
             Some(1) => return Some(Record { extras: Extras::default(), ..record.clone() }),
             Some(_) => return Some(record.clone()),
         }
         None
     }
 
-    /// Handles the outcome of a message. Returns false if another protocol sent it.
-    pub(crate) fn settle(&mut self, id: DirectId, result: Result<(), Undelivered>) -> bool {
+    /// Handles the ack or the failure of a message. Returns false if the message belongs to another protocol.
+    pub(crate) fn on_send_result(&mut self, id: DirectId, result: Result<(), Undelivered>) -> bool {
         let Some(sent) = self.outbox.sent.remove(&id) else { return false };
         if let Sent::Copies(_) = sent {
-            self.outbox.copies_settled(id.to);
+            self.outbox.on_copies_send_result(id.to);
         }
         match result {
-            Ok(()) => self.owner.note_reachable(id.to),
+            Ok(()) => self.owner.mark_reachable(id.to),
             Err(Undelivered::NoAnswer | Undelivered::InboxFull) if matches!(sent, Sent::Offer(_) | Sent::Give(..)) => {
                 self.note_unreachable(id.to);
             }
             Err(_) => (),
         }
         match result {
-            Ok(()) => self.delivered(id.to, sent),
-            Err(reason) => self.undelivered(id.to, sent, reason.into()),
+            Ok(()) => self.on_delivered(id.to, sent),
+            Err(reason) => self.on_undelivered(id.to, sent, reason.into()),
         }
         true
     }
 
-    pub(crate) fn delivered(&mut self, to: NodeId, sent: Sent) {
+    /// Handles the ack of a message.
+    pub(crate) fn on_delivered(&mut self, to: NodeId, sent: Sent) {
         match sent {
-            Sent::Copies(ids) => ids.into_iter().for_each(|task| self.acknowledge(to, task, true)),
-            Sent::Reports(reports) => reports.into_iter().for_each(|(key, number)| self.outbox.reported(key, number)),
+            Sent::Copies(ids) => {
+                for id in ids {
+                    self.on_copy_response(to, id, CopyResponse::Stored);
+                }
+            }
+            Sent::Reports(reports) => {
+                for (key, number) in reports {
+                    self.outbox.on_report_acked(key, number);
+                }
+            }
             Sent::Give(_, tasks) => {
-                // The order to stop may have overtaken the task.
+                // The `Stop` message for a cancelled task may have overtaken the task itself, so send it again.
                 for (id, _) in tasks {
                     if self.store.get(id).is_some_and(|record| record.outcome() == Some(Outcome::Cancelled)) {
-                        self.say(to, &Message::Stop(id), Sent::Note);
+                        self.queue_message(to, &Message::Stop(id), Sent::Note);
                     }
                 }
             }
             Sent::Hello => self.greeted(to, true),
             Sent::Probe => self.lanes.probe_arrived(to),
             Sent::Piece(piece) => self.piece_settled(to, piece, None),
-            Sent::Part(id) => self.worker.part_settled(id, to, true),
+            Sent::Part(id) => self.worker.on_part_send_result(id, to, true),
             _ => (),
         }
     }
 
-    pub(crate) fn undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
+    /// Handles a message that could not be sent, or was not acknowledged.
+    pub(crate) fn on_undelivered(&mut self, to: NodeId, sent: Sent, failure: Failure) {
         if matches!(failure, Failure::Silent | Failure::TooLarge) {
             self.lanes.forget(to);
         }
-        // Several items have shared a frame, and each may fit into a datagram.
-        let is_shared = match &sent {
+
+        // If a message with several items was too large, each item may still fit into a datagram of its own.
+        let has_several_items = match &sent {
             Sent::Give(_, tasks) => tasks.len() > 1,
             Sent::Reports(reports) => reports.len() > 1,
             _ => false,
         };
-        let failure = if failure == Failure::TooLarge && is_shared { Failure::Unsent } else { failure };
+        let failure = if failure == Failure::TooLarge && has_several_items { Failure::Unsent } else { failure };
+
         match sent {
             Sent::Offer(skill) if !matches!(failure, Failure::Unsent | Failure::Gone) => {
                 self.owner.forget_offer(to, &skill);
             }
             Sent::Take => self.worker.forget(to),
-            Sent::Give(skill, tasks) => {
-                if matches!(failure, Failure::TooLarge | Failure::NoRoom | Failure::Unsent) {
-                    // The worker keeps its slots free until it has an answer.
-                    self.say(to, &Message::Give { skill: skill.clone(), more: false, tasks: Vec::new() }, Sent::Note);
-                }
-                self.owner.forget_offer(to, &skill);
-                for (id, start) in tasks {
-                    match failure {
-                        Failure::TooLarge => {
-                            let what = What::Failed(self.too_large("input", "the worker", to));
-                            let worker = self.store.get(id).and_then(Record::worker).filter(|worker| worker.id == to);
-                            worker.into_iter().for_each(|worker| {
-                                self.deliver(Report { id, start, worker, hops: 0, what: what.clone() });
-                            });
-                        }
-                        Failure::Unsent | Failure::NoRoom => self.not_given(to, id, start, NotGiven::Unseen),
-                        _ => self.not_given(to, id, start, NotGiven::Unknown),
+            Sent::Give(skill, tasks) => self.on_give_undelivered(to, &skill, tasks, failure),
+            Sent::Copies(ids) => self.on_copies_undelivered(to, ids, failure),
+            Sent::Piece(piece) => self.piece_settled(to, piece, Some(failure)),
+            // The owner is gone. The next owner gets the streamed output from its beginning.
+            Sent::Part(_) if matches!(failure, Failure::Unsent | Failure::Gone) => (),
+            Sent::Part(id) => self.worker.on_part_send_result(id, to, false),
+            Sent::Reports(reports) => self.on_reports_undelivered(to, reports, failure),
+            Sent::Hello => self.greeted(to, false),
+            Sent::Answer if failure == Failure::Silent => self.greet_back(to),
+            Sent::Answer => self.owe_greeting(to),
+            Sent::Want(id) => self.on_fetch_response(to, id),
+            Sent::Offer(_) | Sent::Probe | Sent::Note => (),
+        }
+    }
+
+    /// Takes back the tasks, each with its start number, whose assignment did not reach the worker `to`.
+    fn on_give_undelivered(&mut self, to: NodeId, skill: &Skill, tasks: Vec<(TaskId, u32)>, failure: Failure) {
+        if matches!(failure, Failure::TooLarge | Failure::NoRoom | Failure::Unsent) {
+            // The worker reserves its slots until it gets a response, so send an empty one.
+            let empty_response = Message::Give { skill: skill.clone(), more: false, tasks: Vec::new() };
+            self.queue_message(to, &empty_response, Sent::Note);
+        }
+        self.owner.forget_offer(to, skill);
+
+        for (id, start) in tasks {
+            match failure {
+                Failure::TooLarge => {
+                    let what = ReportKind::Failed(self.too_large_reason("input", "the worker", to));
+                    if let Some(worker) = self.store.get(id).and_then(Record::worker).filter(|worker| worker.id == to) {
+                        self.route_report(Report { id, start, worker, hops: 0, what });
                     }
                 }
+                Failure::Unsent | Failure::NoRoom => self.on_give_failed(to, id, start, GiveFailure::Unseen),
+                _ => self.on_give_failed(to, id, start, GiveFailure::Unknown),
             }
-            Sent::Copies(ids) if matches!(failure, Failure::Silent | Failure::Refused) => {
-                for id in ids {
+        }
+    }
+
+    /// Queues lost copies again if the peer `to` is still a keeper, or gives up on those that it cannot store.
+    fn on_copies_undelivered(&mut self, to: NodeId, ids: Vec<TaskId>, failure: Failure) {
+        for id in ids {
+            match failure {
+                Failure::Silent | Failure::Refused => {
                     if self.cluster.replica_set(id.origin.id).iter().any(|keeper| keeper.id == to) {
                         self.outbox.copy(to, [id]);
                     }
                 }
+                Failure::TooLarge | Failure::NoRoom => self.on_copy_too_large(to, id),
+                Failure::Unsent | Failure::Gone => (),
             }
-            Sent::Copies(ids) if matches!(failure, Failure::TooLarge | Failure::NoRoom) => {
-                ids.into_iter().for_each(|id| self.leave_out(to, id));
-            }
-            Sent::Piece(piece) => self.piece_settled(to, piece, Some(failure)),
-            // The next owner gets the parts from their start.
-            Sent::Part(_) if matches!(failure, Failure::Unsent | Failure::Gone) => (),
-            Sent::Part(id) => self.worker.part_settled(id, to, false),
-            Sent::Reports(reports) => {
-                for (key, number) in reports {
-                    let is_done =
-                        self.outbox.get_report(key).is_some_and(|report| matches!(report.what, What::Done(_)));
-                    if failure == Failure::TooLarge && is_done {
-                        self.replace_result(to, key, number);
-                        continue;
-                    }
-                    let pause = Duration::from_millis(if failure == Failure::Silent { 0 } else { 200 });
-                    self.outbox.report_again(self.now + pause, key, number, failure == Failure::Silent);
-                }
-            }
-            Sent::Hello => self.greeted(to, false),
-            Sent::Answer if failure == Failure::Silent => self.greet_back(to),
-            Sent::Answer => self.owe_greeting(to),
-            Sent::Want(id) => self.fetched(to, id),
-            Sent::Offer(_) | Sent::Copies(_) | Sent::Probe | Sent::Note => (),
         }
     }
 
-    /// A member cannot get the copy of a task. It still has to learn of the end, or it would keep the task open.
-    fn leave_out(&mut self, to: NodeId, id: TaskId) {
+    /// Schedules lost reports to be sent again. A result that is too large for its receiver becomes a failure.
+    fn on_reports_undelivered(&mut self, to: NodeId, reports: Vec<(ReportKey, u64)>, failure: Failure) {
+        let has_timed_out = failure == Failure::Silent;
+        let delay = if has_timed_out { Duration::ZERO } else { REPORT_RETRY_DELAY };
+        for (key, number) in reports {
+            let is_result =
+                self.outbox.get_report(key).is_some_and(|report| matches!(report.what, ReportKind::Done(_)));
+            if failure == Failure::TooLarge && is_result {
+                self.fail_oversized_result(to, key, number);
+            } else {
+                self.outbox.retry_report(self.now + delay, key, number, has_timed_out);
+            }
+        }
+    }
+
+    /// Gives up on a copy that the peer `to` cannot store. If the task is done, the peer gets a record without the
+    /// result instead. Otherwise it would consider the task unfinished for ever.
+    fn on_copy_too_large(&mut self, to: NodeId, id: TaskId) {
         if let Some(record @ Record { state: State::Ended { outcome: Outcome::Done, by, .. }, .. }) =
             self.copy_for(to, id)
         {
-            // Any other end replaces this one.
+            // `Lost` has the lowest rank among outcomes, so this record never replaces the real result.
             let result = b"it is done, but its result is too large for this member: ask another one"[..].into();
             let state = State::Ended { outcome: Outcome::Lost, by, result };
-            self.say(to, &Message::Copies(vec![(id, Record { state, ..record })]), Sent::Note);
+            self.queue_message(to, &Message::Copies(vec![(id, Record { state, ..record })]), Sent::Note);
         }
-        self.acknowledge(to, id, false);
+        self.on_copy_response(to, id, CopyResponse::Refused);
     }
 
-    /// The reason of a failure for data that a member can never take.
-    fn too_large(&self, what: &str, role: &str, member: NodeId) -> Arc<[u8]> {
-        let limit = if self.greetings.is_old(member) { "version or stream lane" } else { "tasks.max_bytes" };
+    /// Returns the failure text for an input or result that `member` can never accept.
+    fn too_large_reason(&self, what: &str, role: &str, member: NodeId) -> Arc<[u8]> {
+        let limit = if self.greetings.is_version_1(member) { "version or stream lane" } else { "tasks.max_bytes" };
         format!("its {what} is too large for the {limit} of {role}").into_bytes().into()
     }
 
-    /// A result that its owner cannot receive is a failure.
-    fn replace_result(&mut self, to: NodeId, key: ReportKey, number: u64) {
+    /// Replaces a result that the task's owner cannot receive with a report of a failure.
+    fn fail_oversized_result(&mut self, to: NodeId, key: ReportKey, number: u64) {
         let report = self.outbox.get_report(key).cloned();
-        self.outbox.reported(key, number);
+        self.outbox.on_report_acked(key, number);
         if let Some(mut report) = report {
-            report.what = What::Failed(self.too_large("result", "its owner", to));
-            self.deliver(report);
+            report.what = ReportKind::Failed(self.too_large_reason("result", "its owner", to));
+            self.route_report(report);
         }
     }
 }

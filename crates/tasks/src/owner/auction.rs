@@ -37,15 +37,19 @@ impl Tasks {
     }
 
     /// Gives tasks to the best bidders. The others learn that there are none for them.
-    pub(crate) fn award(&mut self) {
+    pub(crate) fn close_due_auctions(&mut self) {
         let due = self.owner.auctions.iter().filter(|(_, auction)| auction.ends <= self.now);
         let due: Vec<Skill> = due.map(|(skill, _)| skill.clone()).collect();
         for skill in due {
             let mut bids = self.owner.auctions.remove(&skill).map(|auction| auction.bids).unwrap_or_default();
             bids.sort_by_cached_key(|(worker, slots)| Reverse(self.score(*worker, *slots)));
-            bids.retain(|(worker, _)| self.cluster.lives(*worker));
+            bids.retain(|(worker, _)| self.cluster.is_live_generation(*worker));
             for (worker, slots) in bids {
-                if worker == self.me { self.start_own(&skill) } else { self.give(worker, skill.clone(), slots) }
+                if worker == self.me {
+                    self.start_local_task(&skill);
+                } else {
+                    self.give_tasks(worker, skill.clone(), slots);
+                }
             }
         }
     }

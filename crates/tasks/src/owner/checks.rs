@@ -26,13 +26,13 @@ pub(crate) struct Checks {
 
 impl Checks {
     /// Notes that a task has started.
-    pub(crate) fn watch(&mut self, now: Instant) {
+    pub(crate) fn schedule_regular(&mut self, now: Instant) {
         self.regular.get_or_insert(now + INTERVAL);
     }
 
     /// Notes that a copy says that a task runs.
-    pub(crate) fn doubt(&mut self, now: Instant, id: TaskId) {
-        self.watch(now);
+    pub(crate) fn schedule_inherited(&mut self, now: Instant, id: TaskId) {
+        self.schedule_regular(now);
         self.inherited.insert((now + REPORT_TIME, id));
     }
 
@@ -53,7 +53,7 @@ impl Tasks {
         }
         if self.owner.checks.regular.take_if(|at| *at <= now).is_some() {
             for id in self.store.running().filter(|id| self.store.owns(id.origin)) {
-                self.owner.checks.watch(now);
+                self.owner.checks.schedule_regular(now);
                 due.extend(self.store.get(id).filter(|record| record.since + INTERVAL <= now).map(|_| id));
             }
         }
@@ -69,7 +69,7 @@ impl Tasks {
         }
         for (worker, ids) in by_worker {
             for ids in ids.chunks(16) {
-                self.say(worker, &Message::Check(ids.into()), Sent::Note);
+                self.queue_message(worker, &Message::Check(ids.into()), Sent::Note);
             }
         }
     }

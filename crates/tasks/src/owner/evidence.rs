@@ -16,7 +16,7 @@ const ONE: u32 = 1 << 10;
 
 /// The end of a run, as its owner saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lesson {
+pub(crate) enum RunOutcome {
     /// Done after this time.
     Done(Duration),
     Failed,
@@ -61,26 +61,26 @@ impl Evidence {
         self.rests_until
     }
 
-    pub(crate) fn learn(&mut self, now: Instant, lesson: Lesson) {
+    pub(crate) fn learn(&mut self, now: Instant, outcome: RunOutcome) {
         let halvings = now.since(self.faded).as_secs() / HALF_LIFE.as_secs();
-        // The first lesson starts the first half-life, wherever the clock stands.
+        // The first outcome starts the first half-life, wherever the clock stands.
         if halvings > 0 || *self == Self::default() {
             for count in [&mut self.done, &mut self.failed, &mut self.lost] {
                 *count = count.checked_shr(u32::try_from(halvings).unwrap_or(u32::MAX)).unwrap_or(0);
             }
             self.faded = now;
         }
-        let count = match lesson {
-            Lesson::Done(took) => {
+        let count = match outcome {
+            RunOutcome::Done(took) => {
                 self.streak = 0;
                 self.took = if self.took.is_zero() { took } else { (self.took * 4 + took) / 5 };
                 &mut self.done
             }
-            Lesson::Failed => {
+            RunOutcome::Failed => {
                 self.streak = self.streak.saturating_add(1);
                 &mut self.failed
             }
-            Lesson::Lost => &mut self.lost,
+            RunOutcome::Lost => &mut self.lost,
         };
         *count = count.saturating_add(ONE);
     }
@@ -91,12 +91,12 @@ impl Evidence {
     }
 
     pub(crate) fn rest(&mut self, now: Instant) {
-        self.rests_until = now + rest(self.streak);
+        self.rests_until = now + failure_backoff(self.streak);
     }
 }
 
 /// How long a worker rests after this many failures in a row.
-pub(crate) fn rest(failures: u32) -> Duration {
+pub(crate) fn failure_backoff(failures: u32) -> Duration {
     if failures < STREAK { Duration::ZERO } else { backoff(REST, failures - STREAK, 6_u8) }
 }
 
@@ -112,16 +112,16 @@ mod tests {
     fn experience_fades() {
         let mut evidence = Evidence::default();
         let later = Instant::ZERO + HALF_LIFE;
-        (0..4).for_each(|_| evidence.learn(Instant::ZERO, Lesson::Lost));
-        evidence.learn(later, Lesson::Done(Duration::from_secs(1)));
+        (0..4).for_each(|_| evidence.learn(Instant::ZERO, RunOutcome::Lost));
+        evidence.learn(later, RunOutcome::Done(Duration::from_secs(1)));
         assert_eq!((evidence.done(), evidence.lost()), (1000, 2000));
     }
 
     #[test]
     fn experience_fades_alike_on_any_clock() {
         let (mut evidence, start) = (Evidence::default(), Instant::ZERO + HALF_LIFE * 9 / 10);
-        evidence.learn(start, Lesson::Lost);
-        evidence.learn(start + HALF_LIFE / 2, Lesson::Lost);
+        evidence.learn(start, RunOutcome::Lost);
+        evidence.learn(start + HALF_LIFE / 2, RunOutcome::Lost);
         assert_eq!(evidence.lost(), 2000);
     }
 
@@ -129,12 +129,12 @@ mod tests {
     fn a_rest_grows_with_the_failures_and_ends_with_a_success() {
         let mut evidence = Evidence::default();
         let mut rests = [0; 10].map(|_| {
-            evidence.learn(Instant::ZERO, Lesson::Failed);
+            evidence.learn(Instant::ZERO, RunOutcome::Failed);
             evidence.rest(Instant::ZERO);
             evidence.rests_until().as_micros() / 1_000_000
         });
         assert_eq!(rests, [0, 0, 1, 2, 4, 8, 16, 32, 64, 64]);
-        evidence.learn(Instant::ZERO, Lesson::Done(REST));
+        evidence.learn(Instant::ZERO, RunOutcome::Done(REST));
         rests[0] = u64::from(evidence.is_failing());
         assert_eq!(rests[0], 0);
     }

@@ -1,4 +1,11 @@
-//! The owner's side: it decides who runs the tasks, and how they end.
+//! The owner role: it queues tasks, assigns them to workers, and decides how they end.
+//!
+//! A task's *origin* is the member where it was submitted. Its *keepers* are the members that store its record. The
+//! first keeper is the *owner*, and the others are replicas. The origin is the owner for as long as it is alive.
+//!
+//! - An *offer* tells a worker that tasks for a skill are waiting.
+//! - A *run* is one execution of a task.
+//! - A task that was restored from disk is *deferred* until the replicas have sent their records of it.
 
 mod auction;
 mod checks;
@@ -13,6 +20,13 @@ pub(crate) mod routing;
 pub(crate) mod starts;
 mod submitting;
 
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use gossip_core::{Instant, NodeId};
+
 use self::auction::Auction;
 use self::checks::Checks;
 use self::evidence::Evidence;
@@ -20,51 +34,61 @@ use self::queue::Queue;
 use self::recovery::Recovery;
 use self::retries::Retries;
 use self::routing::Routing;
-use crate::store::memory::charge;
-use alloc::collections::{BTreeMap, BTreeSet};
-
-use alloc::sync::Arc;
-use alloc::vec::Vec;
-use core::time::Duration;
-
-use gossip_core::{Instant, NodeId};
-
 use crate::links::outbox::Sent;
 use crate::news::News;
-use crate::owner::evidence::Lesson;
+use crate::owner::evidence::RunOutcome;
+use crate::store::memory::accounted_bytes;
 use crate::task::{Moment, Outcome, Permit, Record, Skill, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
+/// How the previous owner of a task has stopped owning it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Handover {
+    /// It left gracefully, and told the replicas about each start. A task that is recorded as waiting does not run.
+    Orderly,
+    /// It failed, or nothing is known about it. It may have started a task that is recorded as waiting.
+    Abrupt,
+}
+
+/// The state of this member in its role as the owner of tasks.
 #[derive(Debug, Default)]
 pub(crate) struct Owner {
-    /// The number of the last task that was submitted here.
+    /// The sequence number of the last task that was submitted here.
     last: u64,
-    /// The highest number that a mark has named before a task had it.
+    /// The highest sequence number that a peer's tombstone has declared ended before this member had assigned it.
     falsely_marked: u64,
-    /// Submissions that not all keepers have answered yet, and the members that have.
+    /// The submissions that still wait for replicas, each with the replicas that have responded so far.
     pending_submits: BTreeMap<TaskId, BTreeSet<NodeId>>,
-    /// The waiting tasks.
+    /// The waiting tasks, in one queue for each skill.
     queues: BTreeMap<Skill, Queue>,
-    /// Skills whose queue has changed.
+    /// The skills for which the next flush has to send or withdraw offers.
     dirty_queues: BTreeSet<Skill>,
+    /// Which workers meet the requirements of the waiting tasks.
     routing: Routing,
+    /// For each skill, the requests from workers that are being collected in order to pick the best worker.
     auctions: BTreeMap<Skill, Auction>,
+    /// The timers of tasks that wait for their start delay or their retry backoff.
     retries: Retries,
+    /// The timers for asking workers whether they still run their tasks.
     checks: Checks,
+    /// The tasks that were restored from disk, and the queries to their replicas.
     recovery: Recovery,
+    /// The statistics of each worker's runs, and its backoff after failures.
     evidence: BTreeMap<NodeId, Evidence>,
-    /// Workers that take no messages, and since when.
+    /// The live workers that do not acknowledge messages, and since when.
     unreachable: BTreeMap<NodeId, Instant>,
-    /// When they are probed next.
+    /// When the unreachable workers are probed next.
     probe: Option<Instant>,
-    /// By running task: the number of the start, and its result so far.
+    /// For each running task that streams its output: the start number of the run, and the output so far.
     previews: BTreeMap<TaskId, (u32, Vec<u8>)>,
 }
 
 impl Owner {
-    /// Whether to believe a mark for tasks from this generation up to this number. Only a faulty member marks a number
-    /// that no task has yet. Honest keepers then repeat that mark, also once the task exists.
+    /// Whether to believe a tombstone that declares tasks from this member ended, up to the sequence number `number`.
+    ///
+    /// Only a faulty peer covers a number that is not assigned yet. Honest replicas then repeat its tombstone, even
+    /// after the task exists. So all numbers up to the highest false one are distrusted from then on.
     pub(crate) fn may_have_ended(&mut self, number: u64) -> bool {
         if number > self.last {
             self.falsely_marked = self.falsely_marked.max(number);
@@ -72,175 +96,190 @@ impl Owner {
         number > self.falsely_marked
     }
 
-    /// Whether the submitter of a task still waits for its copies.
+    /// Whether the submission of a task still waits for responses from its replicas.
     pub(crate) fn is_pending(&self, id: TaskId) -> bool {
         self.pending_submits.contains_key(&id)
     }
 
-    /// Forgets that a keeper has answered for a submission.
-    pub(crate) fn forget_answer(&mut self, id: TaskId, keeper: NodeId) {
+    /// Makes a pending submission wait for a new response from `keeper`.
+    pub(crate) fn forget_copy_response(&mut self, id: TaskId, keeper: NodeId) {
         if let Some(answered) = self.pending_submits.get_mut(&id) {
             answered.remove(&keeper);
         }
     }
 
-    /// Plans offers for these skills.
+    /// Makes the next flush update the offers for these skills.
     pub(crate) fn plan_offers(&mut self, skills: &[Skill]) {
         self.dirty_queues.extend(skills.iter().cloned());
     }
 
-    /// Plans the rounds of offers that are due.
-    pub(crate) fn plan_rounds(&mut self, now: Instant) {
+    /// Makes the next flush send further offers for each queue whose offer timer has expired.
+    pub(crate) fn plan_due_offer_rounds(&mut self, now: Instant) {
         let due = self.queues.iter().filter(|(_, queue)| queue.round().is_some_and(|at| at <= now));
         self.dirty_queues.extend(due.map(|(skill, _)| skill.clone()));
     }
 
-    pub(crate) fn has_offers(&self) -> bool {
+    pub(crate) fn has_planned_offers(&self) -> bool {
         !self.dirty_queues.is_empty()
     }
 
-    /// Notes that a worker may not know of the tasks that wait for a skill.
+    /// Forgets that `worker` has an offer for `skill`, so that it can get a new one.
     pub(crate) fn forget_offer(&mut self, worker: NodeId, skill: &Skill) {
         if let Some(queue) = self.queues.get_mut(skill) {
             queue.forget(worker);
         }
     }
 
-    /// The same for all skills.
+    /// Forgets all offers to `worker`, so that it can get new ones.
     pub(crate) fn forget_offers(&mut self, worker: NodeId) {
         self.queues.values_mut().for_each(|queue| queue.forget(worker));
     }
 
-    /// Forgets a member that failed or restarted.
+    /// Drops the queries and offers to a peer that has failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.recovery.forget(member);
         self.unreachable.remove(&member);
         self.forget_offers(member);
     }
 
-    pub(crate) fn note_reachable(&mut self, worker: NodeId) {
+    pub(crate) fn mark_reachable(&mut self, worker: NodeId) {
         self.unreachable.remove(&worker);
     }
 
-    /// Notes that only a copy says that a task runs. Its worker is asked soon.
-    pub(crate) fn doubt_run(&mut self, now: Instant, id: TaskId) {
-        self.checks.doubt(now, id);
+    /// Schedules an early query to the worker of a run that this member knows of only from another keeper's record.
+    pub(crate) fn schedule_run_check(&mut self, now: Instant, id: TaskId) {
+        self.checks.schedule_inherited(now, id);
     }
 
     pub(crate) fn recovery(&mut self) -> &mut Recovery {
         &mut self.recovery
     }
 
-    /// Memory of the previews.
+    /// Returns the memory of the output that running tasks have streamed to this member.
     pub(crate) fn bytes(&self) -> usize {
-        self.previews.values().map(|(_, bytes)| charge(bytes.len())).sum()
+        self.previews.values().map(|(_, bytes)| accounted_bytes(bytes.len())).sum()
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let rounds = self.queues.values().filter_map(Queue::round);
-        let auctions = self.auctions.values().map(|auction| auction.ends);
+        let offer_rounds = self.queues.values().filter_map(Queue::round);
+        let auction_ends = self.auctions.values().map(|auction| auction.ends);
         let others = [self.checks.poll_timeout(), self.retries.poll_timeout(), self.recovery.deadline, self.probe];
-        rounds.chain(auctions).chain(others.into_iter().flatten()).min()
+        offer_rounds.chain(auction_ends).chain(others.into_iter().flatten()).min()
     }
 }
 
 impl Tasks {
-    /// Puts a task into its queue, once its delay is over.
-    pub(crate) fn wait(&mut self, id: TaskId) {
+    /// Sets a task to waiting, and queues it for a worker as soon as its start delay has passed.
+    pub(crate) fn wait_for_worker(&mut self, id: TaskId) {
         if self.begin_waiting(id) {
             self.enqueue_after(id, Duration::ZERO);
         }
     }
 
-    /// Notes that a task waits. Returns false if it may not be queued, because it is held or has expired.
+    /// Sets a task's state to waiting. Returns false if it must not be queued, because it is deferred or has expired.
     pub(crate) fn begin_waiting(&mut self, id: TaskId) -> bool {
         let now = self.now;
-        let changed = self.store.change(id, |record| {
+        let has_expired = self.store.change(id, |record| {
             record.state = State::Waiting;
             record.since = now;
-            record.permit = if record.permit == Permit::Asked { Permit::Missing } else { record.permit };
+            if record.permit == Permit::Asked {
+                record.permit = Permit::Missing;
+            }
             record.progress = None;
-            record.is_unstarted = record.is_lost_in_doubt();
-            record.expiry.is_none_or(|at| at > now)
+            record.is_unstarted = record.is_lost_if_maybe_started();
+            record.expiry.is_some_and(|expiry| expiry <= now)
         });
-        self.share_if_draining(id);
-        if self.hold(id) {
+        self.replicate_if_draining(id);
+
+        if self.defer_if_restored(id) {
             return false;
         }
-        if changed == Some(false) {
-            self.finish(id, Outcome::Expired, self.me.id, [][..].into());
+        if has_expired == Some(true) {
+            self.end_task(id, Outcome::Expired, self.me.id, [][..].into());
             return false;
         }
+
         if self.store.get(id).is_some_and(|record| record.starts > 0) {
-            self.note_change(id);
+            self.notify_changed(id);
         }
         true
     }
 
-    fn note_change(&mut self, id: TaskId) {
+    /// Tells the application that a task has started or waits again, if the task was submitted here.
+    fn notify_changed(&mut self, id: TaskId) {
         if id.origin.id == self.me.id {
             self.news.push_back(News::Changed(id));
         }
     }
 
-    /// A task disappeared with its worker. It starts again, if it may.
-    pub(crate) fn lose(&mut self, id: TaskId, worker: NodeId) {
-        self.learn(worker, Lesson::Lost);
-        if self.store.get(id).is_some_and(|record| record.has_tries()) {
+    /// Handles a run that has disappeared with its worker. The task is queued again if it has a retry left, and ends as
+    /// lost otherwise.
+    pub(crate) fn handle_lost_run(&mut self, id: TaskId, worker: NodeId) {
+        self.record_run_outcome(worker, RunOutcome::Lost);
+        if self.store.get(id).is_some_and(|record| record.has_tries_left()) {
             self.counters.again += 1;
-            self.wait(id);
-            // The keepers count the starts too, so that a task that kills its workers ends when its owner is one of them.
-            self.share(id);
+            self.wait_for_worker(id);
+            // The replicas need the start count too. Otherwise a task that crashes each member that runs it would get
+            // new tries from each new owner.
+            self.replicate(id);
         } else {
-            self.finish(id, Outcome::Lost, worker, b"the worker disappeared"[..].into());
+            self.end_task(id, Outcome::Lost, worker, b"the worker disappeared"[..].into());
         }
     }
 
-    /// Ends a task.
-    pub(crate) fn finish(&mut self, id: TaskId, outcome: Outcome, by: NodeId, result: Arc<[u8]>) {
+    /// Ends a task now, with an outcome that this member has decided. `by` is the last worker, or the member that
+    /// caused the end.
+    pub(crate) fn end_task(&mut self, id: TaskId, outcome: Outcome, by: NodeId, result: Arc<[u8]>) {
         let is_final = id.origin.id == self.me.id;
-        self.close(id, State::Ended { outcome, by, result }, is_final, Moment::new(self.now));
+        self.set_ended(id, State::Ended { outcome, by, result }, is_final, Moment::new(self.now));
     }
 
-    /// Notes the end of a task, and tells everybody who should know.
-    pub(crate) fn close(&mut self, id: TaskId, end: State, is_final: bool, since: Moment) {
+    /// Stores the outcome of a task, stops its run, and informs the replicas and the application.
+    ///
+    /// `is_final` says that the task's origin has decided this outcome.
+    pub(crate) fn set_ended(&mut self, id: TaskId, end: State, is_final: bool, ended_at: Moment) {
         let Some(record) = self.store.get(id) else { return };
-        let (worker, had_ended) = (record.worker(), record.has_ended());
-        self.unline(id);
+        let worker = record.worker();
+        let had_ended = record.has_ended();
+
+        self.dequeue(id);
         self.owner.recovery.end(id);
         self.store.change(id, |record| {
             record.state = end;
             record.is_final = is_final;
-            record.set_changed(since);
+            record.set_state_changed_at(ended_at);
             record.progress = None;
             if record.outcome() == Some(Outcome::Done) {
                 record.task.payload = [][..].into();
             }
         });
-        let by = self.store.get(id).and_then(Record::ended_by);
-        // The last worker of a cancelled task may be the member that cancelled it.
+
+        // Stop the run, unless its own worker has ended the task. A cancellation stops it in any case, because the
+        // member that cancels may also be the worker.
+        let ended_by = self.store.get(id).and_then(Record::ended_by);
         let is_cancelled = self.store.get(id).is_some_and(|record| record.outcome() == Some(Outcome::Cancelled));
-        match worker.filter(|worker| Some(worker.id) != by || is_cancelled) {
+        match worker.filter(|worker| Some(worker.id) != ended_by || is_cancelled) {
             Some(worker) if worker == self.me => self.stop_run(id),
-            Some(worker) if self.is_owner(id) => self.say(worker.id, &Message::Stop(id), Sent::Note),
+            Some(worker) if self.is_owner(id) => self.queue_message(worker.id, &Message::Stop(id), Sent::Note),
             _ => (),
         }
-        self.share(id);
+
+        self.replicate(id);
         if had_ended {
-            self.correct_end(id);
+            self.send_corrected_end(id);
         } else {
-            self.announce(id);
+            self.notify_ended(id);
         }
     }
 
-    /// Tells the application that a task from here has ended.
-    pub(crate) fn announce(&mut self, id: TaskId) {
+    /// Counts a task's outcome and tells the application about it, if the task was submitted here.
+    pub(crate) fn notify_ended(&mut self, id: TaskId) {
         if id.origin.id == self.me.id {
             let counters = &mut self.counters;
             let record = self.store.get(id);
-            let time = record.map(|record| record.age(self.now).saturating_sub(record.extras.delay()));
+            let latency = record.map(|record| record.age(self.now).saturating_sub(record.extras.delay()));
             match record.and_then(Record::outcome) {
-                Some(Outcome::Done) => counters.count_done(time.unwrap_or_default()),
+                Some(Outcome::Done) => counters.count_done(latency.unwrap_or_default()),
                 Some(Outcome::Failed) => counters.failed += 1,
                 Some(Outcome::Lost) => counters.lost += 1,
                 Some(Outcome::Cancelled) => counters.cancelled += 1,
@@ -251,53 +290,54 @@ impl Tasks {
         }
     }
 
-    /// Begins to act as the owner of a task that another member owned.
-    pub(crate) fn adopt(&mut self, id: TaskId, is_orderly: bool) {
-        if self.hold(id) {
+    /// Begins to act as the owner of a task that came from a previous owner or from disk.
+    pub(crate) fn take_over(&mut self, id: TaskId, handover: Handover) {
+        if self.defer_if_restored(id) {
             return;
         }
         let Some(record) = self.store.get(id) else { return };
-        let may_have_started = !is_orderly && !record.is_unstarted && record.delay_left(self.now).is_zero();
+        let may_have_started =
+            handover == Handover::Abrupt && !record.is_unstarted && record.delay_left(self.now).is_zero();
         match record.state {
-            State::Waiting if record.is_lost_in_doubt() && may_have_started => {
+            State::Waiting if record.is_lost_if_maybe_started() && may_have_started => {
                 let reason = b"its owner disappeared, and it may have started"[..].into();
-                self.finish(id, Outcome::Lost, self.me.id, reason);
+                self.end_task(id, Outcome::Lost, self.me.id, reason);
             }
-            State::Waiting => self.wait(id),
-            State::Running(worker) if !self.cluster.lives(worker) => self.lose(id, worker.id),
-            State::Running(_) => self.owner.checks.doubt(self.now, id),
+            State::Waiting => self.wait_for_worker(id),
+            State::Running(worker) if !self.cluster.is_live_generation(worker) => self.handle_lost_run(id, worker.id),
+            State::Running(_) => self.owner.checks.schedule_inherited(self.now, id),
             State::Ended { .. } => (),
         }
     }
 
-    /// Tasks that a member ran are lost if that generation of it is over.
-    pub(crate) fn lose_runs(&mut self, worker: NodeId) {
+    /// Treats the runs at `worker` as lost, if the generation of it that was running them has failed or left.
+    pub(crate) fn handle_lost_worker(&mut self, worker: NodeId) {
         let runs: Vec<TaskId> = self.store.running_at(worker).collect();
         for id in runs {
-            let running = self.store.get(id).and_then(Record::worker);
+            let assigned_worker = self.store.get(id).and_then(Record::worker);
             if self.store.owns(id.origin)
-                && !self.is_held(id)
-                && running.is_some_and(|worker| !self.cluster.lives(worker))
+                && !self.is_deferred(id)
+                && assigned_worker.is_some_and(|worker| !self.cluster.is_live_generation(worker))
             {
-                self.lose(id, worker);
+                self.handle_lost_run(id, worker);
             }
         }
     }
 
-    /// Acts on the owner's deadlines that concern single tasks and workers.
+    /// Handles the timers for retries, for picking the best worker, for checking runs and for probing workers.
     pub(crate) fn handle_owner_timeouts(&mut self) {
         self.handle_retries();
-        self.award();
+        self.close_due_auctions();
         self.check_runs();
         self.probe_workers();
     }
 
-    /// Ends the waiting tasks whose time is over.
+    /// Ends the waiting tasks whose expiry time has passed.
     pub(crate) fn expire_tasks(&mut self) {
         while let Some(id) = self.store.take_expired(self.now) {
-            // Only the owner knows whether the task has started. A later owner checks the expiry when it adopts the task.
-            if self.store.owns(id.origin) && !self.is_held(id) {
-                self.finish(id, Outcome::Expired, self.me.id, [][..].into());
+            // Only the owner knows whether the task has started. A later owner checks the expiry when it takes over.
+            if self.store.owns(id.origin) && !self.is_deferred(id) {
+                self.end_task(id, Outcome::Expired, self.me.id, [][..].into());
             }
         }
     }

@@ -35,7 +35,7 @@ impl Tasks {
         self.owner.unreachable.retain(|worker, _| self.cluster.advert(*worker).is_some());
         self.owner.probe = (!self.owner.unreachable.is_empty()).then_some(now + PROBE_INTERVAL);
         for worker in self.owner.unreachable.keys().copied().collect::<Vec<_>>() {
-            self.say(worker, &Message::Hello { asks: true }, Sent::Note);
+            self.queue_message(worker, &Message::Hello { asks: true }, Sent::Note);
         }
     }
 

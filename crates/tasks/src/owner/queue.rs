@@ -1,4 +1,8 @@
-//! Tasks that wait at their owner for a worker with one skill, and the workers that know of them.
+//! The owner's queue of the waiting tasks for one skill.
+//!
+//! The queue also tracks its *offers*: the messages that tell workers that tasks are waiting. A new task causes a few
+//! offers at once. While tasks keep waiting, further offers go out in *rounds* of growing size. A task's *audience* is
+//! the set of workers that meet its further requirements, such as tags.
 
 use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -10,31 +14,33 @@ use gossip_core::{Instant, NodeId};
 use crate::owner::routing::Audience;
 use crate::task::{Permit, Record, TaskId};
 
-/// Number of workers that learn of a new task at first.
+/// The number of offers that a new task causes at once.
 const INITIAL_OFFERS: usize = 3;
-/// The same for a task that should go to the best one.
-const BIDDERS: usize = 8;
+/// The number of offers that a new task causes if it should go to the best worker.
+const INITIAL_OFFERS_CHOOSE_BEST: usize = 8;
 /// Interval between rounds of offers. The number of offers doubles in each round while tasks wait.
 const ROUND_INTERVAL: Duration = Duration::from_millis(400);
 /// Maximum number of offers in a round.
 const MAX_OFFERS: usize = 64;
-/// A worker that has not taken anything for this time is asked again.
-const OFFER_AGAIN: Duration = Duration::from_secs(30);
-/// Number of tasks that are searched for one that has not failed at a worker before.
-const SEARCHED: usize = 16;
+/// A worker that has not requested a task this long after an offer may get a new offer.
+const OFFER_LIFETIME: Duration = Duration::from_secs(30);
+/// How many tasks at the front of the queue are searched for one that a worker may take.
+const MAX_SEARCH_DEPTH: usize = 16;
 
-/// Higher priority first, then the older task.
+/// The sort key of a queued task: the higher priority comes first, then the earlier submission.
 pub(crate) type Place = (Reverse<u8>, Instant, TaskId);
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
-    /// The tasks by the workers that may take them. `None` stands for all that have the skill.
+    /// The waiting tasks, grouped by their audience. `None` stands for all workers that have the skill.
     waiting: BTreeMap<Option<Audience>, BTreeSet<Place>>,
-    /// Workers that know that tasks wait here, and since when.
+    /// The workers that have an offer, and since when.
     offered: BTreeMap<NodeId, Instant>,
-    /// Number of offers that are due.
+    /// The number of offers that the next flush should send.
     due: usize,
+    /// When the next round of offers is due.
     round: Option<Instant>,
+    /// The number of offers in the last round.
     width: usize,
 }
 
@@ -46,11 +52,11 @@ impl Queue {
     pub(crate) fn push(&mut self, id: TaskId, record: &Record, audience: Option<Audience>) {
         self.waiting.entry(audience).or_default().insert(place(id, record));
         if matches!(record.permit, Permit::Granted(_)) {
-            // Workers that found nothing while it waited for its permission have to hear of it again.
+            // Workers that got nothing while the task waited for its permit need a new offer.
             self.offered.clear();
         }
-        let first = if record.task.choose_best { BIDDERS } else { INITIAL_OFFERS };
-        self.due = (self.due + first).min(MAX_OFFERS);
+        let offer_count = if record.task.choose_best { INITIAL_OFFERS_CHOOSE_BEST } else { INITIAL_OFFERS };
+        self.due = (self.due + offer_count).min(MAX_OFFERS);
     }
 
     pub(crate) fn remove(&mut self, place: Place, audience: Option<Audience>) {
@@ -66,7 +72,7 @@ impl Queue {
         self.waiting.is_empty()
     }
 
-    /// Number of tasks that need nothing but the skill.
+    /// Returns the number of tasks that have no requirement but the skill.
     pub(crate) fn plain_len(&self) -> usize {
         self.waiting.get(&None).map_or(0, BTreeSet::len)
     }
@@ -75,27 +81,34 @@ impl Queue {
         self.waiting.keys().flatten()
     }
 
-    /// The next task for a worker: the first one of those at the front that it may have. Tasks for other workers do not
-    /// stand in its way.
-    pub(crate) fn next_for(&self, worker: NodeId, may: impl Fn(TaskId, Option<&Audience>) -> bool) -> Option<TaskId> {
-        let is_for = |audience: &Audience| audience.workers.binary_search(&worker).is_ok();
-        let open = self.waiting.iter().filter(|(audience, _)| audience.as_ref().is_none_or(is_for));
-        let firsts =
-            open.filter_map(|(audience, places)| places.iter().take(SEARCHED).find(|it| may(it.2, audience.as_ref())));
-        firsts.min().map(|(_, _, id)| *id)
+    /// Returns the first task whose audience includes `worker` and that `is_eligible` accepts. Tasks for other
+    /// audiences do not block it.
+    pub(crate) fn next_for(
+        &self,
+        worker: NodeId,
+        is_eligible: impl Fn(TaskId, Option<&Audience>) -> bool,
+    ) -> Option<TaskId> {
+        let includes_worker = |audience: &Audience| audience.workers.binary_search(&worker).is_ok();
+        let groups = self.waiting.iter().filter(|(audience, _)| audience.as_ref().is_none_or(includes_worker));
+        let first_of_each_group = groups.filter_map(|(audience, places)| {
+            places.iter().take(MAX_SEARCH_DEPTH).find(|(_, _, id)| is_eligible(*id, audience.as_ref()))
+        });
+        first_of_each_group.min().map(|(_, _, id)| *id)
     }
 
-    /// The number of offers that are to be made now. Plans the next round.
+    /// Returns the number of offers to send now, and schedules the next round.
     pub(crate) fn take_due(&mut self, now: Instant) -> usize {
         if self.waiting.is_empty() {
-            (self.due, self.round, self.width) = (0, None, 0);
+            self.due = 0;
+            self.round = None;
+            self.width = 0;
             return 0;
         }
         if self.round.is_some_and(|at| at <= now) {
             self.round = None;
             self.width = (self.width * 2).clamp(2 * INITIAL_OFFERS, MAX_OFFERS);
             self.due = self.due.max(self.width);
-            self.offered.retain(|_, since| *since + OFFER_AGAIN > now);
+            self.offered.retain(|_, since| *since + OFFER_LIFETIME > now);
         }
         self.round.get_or_insert(now + ROUND_INTERVAL);
         core::mem::take(&mut self.due)
@@ -105,8 +118,8 @@ impl Queue {
         self.round
     }
 
-    /// Notes that a worker knows of the waiting tasks. Returns whether that is new.
-    pub(crate) fn offer(&mut self, worker: NodeId, now: Instant) -> bool {
+    /// Records that `worker` has an offer. Returns whether it had none before.
+    pub(crate) fn mark_offered(&mut self, worker: NodeId, now: Instant) -> bool {
         self.offered.insert(worker, now).is_none()
     }
 
@@ -118,7 +131,7 @@ impl Queue {
         self.offered.remove(&worker);
     }
 
-    /// The workers that believe that tasks wait here. They are forgotten.
+    /// Removes and returns the workers that have an offer.
     pub(crate) fn take_offered(&mut self) -> BTreeMap<NodeId, Instant> {
         core::mem::take(&mut self.offered)
     }

@@ -8,12 +8,13 @@ use core::time::Duration;
 use gossip_core::{Instant, NodeId};
 
 use crate::links::outbox::Sent;
+use crate::owner::Handover;
 use crate::task::{Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
 /// Time after a restore in which no restored task starts, so that the member can join. Also the interval of repeated questions.
-pub(crate) const JOIN_TIME: Duration = Duration::from_secs(5);
+pub(crate) const JOIN_WAIT: Duration = Duration::from_secs(5);
 /// The owner stops waiting for a live keeper that has answered nothing for this time.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 /// Maximum number of unanswered questions to one keeper.
@@ -50,7 +51,7 @@ impl Recovery {
     /// Notes that an unfinished task was restored.
     pub(crate) fn begin(&mut self, now: Instant, id: TaskId) {
         self.tasks.insert(id, Restored::default());
-        self.joins_until = Some(now + JOIN_TIME);
+        self.joins_until = Some(now + JOIN_WAIT);
     }
 
     /// Notes that the record of a task is current.
@@ -71,7 +72,7 @@ impl Recovery {
 
 impl Tasks {
     /// The other keepers of a restored task that have not answered yet.
-    pub(crate) fn unanswered(&mut self, id: TaskId) -> Vec<NodeId> {
+    pub(crate) fn keepers_yet_to_respond(&mut self, id: TaskId) -> Vec<NodeId> {
         let Some(restored) = self.owner.recovery.tasks.get(&id) else { return Vec::new() };
         let replica_set = self.cluster.replica_set(id.origin.id);
         let keepers = replica_set.iter().map(|keeper| keeper.id);
@@ -79,14 +80,15 @@ impl Tasks {
     }
 
     /// Returns true if the owner must not act on a task yet. It then asks the keepers, and adopts the task later.
-    pub(crate) fn hold(&mut self, id: TaskId) -> bool {
-        let (now, unanswered) = (self.now, self.unanswered(id));
+    pub(crate) fn defer_if_restored(&mut self, id: TaskId) -> bool {
+        let now = self.now;
+        let unanswered = self.keepers_yet_to_respond(id);
         let recovery = &mut self.owner.recovery;
         let Some(restored) = recovery.tasks.get_mut(&id) else { return false };
         let joins_until = recovery.joins_until.filter(|until| *until > now);
         restored.is_held = joins_until.is_some() || !unanswered.is_empty();
         if restored.is_held {
-            recovery.deadline.get_or_insert(joins_until.unwrap_or(now + JOIN_TIME));
+            recovery.deadline.get_or_insert(joins_until.unwrap_or(now + JOIN_WAIT));
         }
         for keeper in unanswered {
             let new = || Questions { queued: BTreeSet::new(), sent: BTreeSet::new(), silent_since: now };
@@ -112,12 +114,12 @@ impl Tasks {
         for (keeper, id) in asked {
             // A member that does not know this protocol is passed over after its greeting.
             self.greet(keeper);
-            self.say(keeper, &Message::Want(id), Sent::Note);
+            self.queue_message(keeper, &Message::Want(id), Sent::Note);
         }
     }
 
     /// Notes that a member has sent its copy of a task, or has none.
-    pub(crate) fn note_answer(&mut self, from: NodeId, id: TaskId) {
+    pub(crate) fn on_recovery_response(&mut self, from: NodeId, id: TaskId) {
         if let Some(questions) = self.owner.recovery.questions.get_mut(&from) {
             if questions.sent.remove(&id) || questions.queued.remove(&id) {
                 questions.silent_since = self.now;
@@ -162,14 +164,14 @@ impl Tasks {
         let Some(restored) = self.owner.recovery.tasks.get(&id).filter(|_| self.store.owns(id.origin)) else { return };
         let waits = |record: &Record| record.state == State::Waiting;
         if restored.is_held {
-            self.adopt(id, false);
-        } else if self.store.get(id).is_some_and(waits) && self.hold(id) {
-            self.unline(id);
+            self.take_over(id, Handover::Abrupt);
+        } else if self.store.get(id).is_some_and(waits) && self.defer_if_restored(id) {
+            self.dequeue(id);
         }
     }
 
     /// Whether the owner has put off acting on a restored task.
-    pub(crate) fn is_held(&self, id: TaskId) -> bool {
+    pub(crate) fn is_deferred(&self, id: TaskId) -> bool {
         self.owner.recovery.tasks.get(&id).is_some_and(|restored| restored.is_held)
     }
 }

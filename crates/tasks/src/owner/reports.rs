@@ -1,114 +1,162 @@
-//! Reports of workers, on their way to the owner and there.
+//! Routes reports to the owner of their task, and handles them there.
+//!
+//! A task's *owner* is the member that assigns it to workers and decides how it ends. A *report* tells the owner about
+//! the progress or the end of a *run*, which is one execution of the task. A cancellation travels as a report too.
+//! Members can briefly disagree about who the owner is, so a member that gets a report for another owner forwards it.
+//!
+//! A run is *current* if the owner's record names its worker and its start number. A report about any other run is
+//! late.
 
+use alloc::string::String;
+use alloc::sync::Arc;
 use core::time::Duration;
 
-use gossip_core::{Instant, Node, NodeId, Peer};
+use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
 use crate::links::outbox::Sent;
 use crate::news::News;
-use crate::owner::evidence::Lesson;
+use crate::owner::evidence::RunOutcome;
 use crate::retry::{self, Retry};
 use crate::task::{Outcome, State, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::{Message, Report, What};
+use crate::wire::{Message, Report, ReportKind};
 
-use super::starts::NotGiven;
+use super::starts::GiveFailure;
 
-/// A report that has passed this many members without finding its owner is dropped.
+/// A report that has been forwarded this many times without reaching its owner is dropped.
 const MAX_HOPS: u8 = 20;
-/// From this number of members on, a report waits before it goes on, because they disagree about its owner.
-const PATIENT_HOPS: u8 = 3;
+/// After this many hops, each further one is delayed. The members disagree about the owner, and need time to converge.
+const HOPS_BEFORE_DELAY: u8 = 3;
+/// How long each of those further hops is delayed.
+const FORWARD_DELAY: Duration = Duration::from_secs(1);
 
 impl Tasks {
-    /// Cancels a task, wherever it is. Nothing happens if it has ended.
+    /// Cancels a task, whichever member owns or runs it. Nothing happens if it has ended.
     pub fn cancel<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) {
-        let report = Report { id, start: 0, worker: self.me, hops: 0, what: What::Cancel };
-        self.act(node, now, |tasks| tasks.deliver(report));
+        let report = Report { id, start: 0, worker: self.me, hops: 0, what: ReportKind::Cancel };
+        self.run_command(node, now, |tasks| tasks.route_report(report));
     }
 
-    /// Handles a report of a task, or passes it on to the task's owner.
-    pub(crate) fn deliver(&mut self, mut report: Report) {
+    /// Handles a report if this member owns its task. Otherwise queues the report for the owner.
+    pub(crate) fn route_report(&mut self, mut report: Report) {
         let is_owner = self.is_owner(report.id);
-        // A restored task may have a result elsewhere, which its cancellation would replace.
-        let is_early = report.what == What::Cancel && !self.unanswered(report.id).is_empty();
-        if is_owner && !is_early && self.store.get(report.id).is_some() {
-            return self.handle_report(report);
+
+        // A task that was restored from disk may have finished elsewhere. Its cancellation waits for the replicas'
+        // records, or it would replace that result.
+        let awaits_replicas = report.what == ReportKind::Cancel && !self.keepers_yet_to_respond(report.id).is_empty();
+        if is_owner && !awaits_replicas && self.store.get(report.id).is_some() {
+            self.handle_report(report);
+            return;
         }
-        // An owner that does not know the task yet soon gets it from its keepers.
+
+        // This member is the owner, but still waits for records from the replicas. It retries after the delay.
         if is_owner {
-            report.hops = report.hops.max(PATIENT_HOPS);
+            report.hops = report.hops.max(HOPS_BEFORE_DELAY);
         }
-        let pause = Duration::from_secs(u64::from(report.hops >= PATIENT_HOPS));
-        let is_lost = report.hops >= MAX_HOPS || !self.outbox.report(self.now + pause, report);
-        self.counters.dropped += u64::from(is_lost);
+
+        let delay = if report.hops >= HOPS_BEFORE_DELAY { FORWARD_DELAY } else { Duration::ZERO };
+        let is_queued = report.hops < MAX_HOPS && self.outbox.queue_report(self.now + delay, report);
+        if !is_queued {
+            self.counters.dropped += 1;
+        }
     }
 
+    /// Applies a report to a task that this member owns.
     fn handle_report(&mut self, report: Report) {
-        let Report { id, start, worker, what, .. } = report;
+        let Report { id, start, worker, what: kind, .. } = report;
         let Some(record) = self.store.get(id) else { return };
-        let (is_current, starts) = (record.worker() == Some(worker) && record.starts == start, record.starts);
-        let (outcome, skill, took) = (record.outcome(), record.task.skill.clone(), self.now.since(record.since));
-        match what {
-            What::Running(text) => match record.state {
-                State::Waiting if self.cluster.lives(worker) => {
-                    self.unline(id);
-                    let now = self.now;
-                    self.store.change(id, |record| {
-                        (record.state, record.since) = (State::Running(worker), now);
-                        record.starts = starts.max(start);
-                    });
-                    self.owner.checks.watch(now);
-                    self.share_if_draining(id);
+        let is_current_run = record.worker() == Some(worker) && record.starts == start;
+
+        match kind {
+            ReportKind::Running(progress) => self.handle_running(id, start, worker, progress),
+            ReportKind::Done(result) => {
+                if is_current_run {
+                    let run_time = self.now.since(record.since);
+                    self.record_run_outcome(worker.id, RunOutcome::Done(run_time));
                 }
-                State::Running(running) if running == worker => {
-                    if let Some(record) = self.store.local_mut(id) {
-                        record.progress = Some(text).filter(|text| !text.is_empty());
-                    }
-                    if id.origin.id == self.me.id {
-                        self.news.push_back(News::Progress(id));
-                    }
-                }
-                // The result of a task that seems to be lost is welcome.
-                State::Ended { outcome: Outcome::Lost, .. } => (),
-                State::Ended { .. } => self.say(worker.id, &Message::Stop(id), Sent::Note),
-                _ => (),
-            },
-            What::Done(result) => {
-                if is_current {
-                    self.learn(worker.id, Lesson::Done(took));
-                }
-                // A late result is as good as any, unless the task has another end.
-                if outcome.is_none_or(|outcome| outcome == Outcome::Lost) {
-                    self.finish(id, Outcome::Done, worker.id, result);
-                } else {
-                    self.counters.second_results += u64::from(outcome == Some(Outcome::Done));
-                }
+                self.handle_result(id, worker.id, result);
             }
-            What::Failed(_) if !is_current => (),
-            What::Failed(reason) => self.handle_failure(id, worker.id, &reason),
-            What::Gone if is_current => self.lose(id, worker.id),
-            What::Declined => {
-                self.not_given(worker.id, id, start, NotGiven::Unseen);
-                self.owner.queues.entry(skill).and_modify(|queue| queue.forget(worker.id));
+            ReportKind::Failed(reason) if is_current_run => self.handle_failure(id, worker.id, &reason),
+            ReportKind::Gone if is_current_run => self.handle_lost_run(id, worker.id),
+            ReportKind::Declined => {
+                let skill = record.task.skill.clone();
+                self.on_give_failed(worker.id, id, start, GiveFailure::Unseen);
+                self.owner.forget_offer(worker.id, &skill);
             }
-            What::Cancel if outcome.is_none() => self.finish(id, Outcome::Cancelled, worker.id, [][..].into()),
-            What::Gone | What::Cancel => (),
+            ReportKind::Cancel if !record.has_ended() => {
+                self.end_task(id, Outcome::Cancelled, worker.id, [][..].into());
+            }
+            // The report is about an earlier run, or cancels a task that has already ended.
+            ReportKind::Failed(_) | ReportKind::Gone | ReportKind::Cancel => {}
         }
     }
 
-    /// Handles a run that has failed. A worker that says what should follow is not to blame for it.
-    fn handle_failure(&mut self, id: TaskId, worker: NodeId, report: &[u8]) {
-        let (reason, wish) = retry::split(report).map_or((report, None), |(reason, wish)| (reason, Some(wish)));
-        if wish.is_none() {
-            self.learn(worker, Lesson::Failed);
+    /// Handles a worker's report that it is running a task.
+    fn handle_running(&mut self, id: TaskId, start: u32, worker: Identity, progress: String) {
+        let Some(record) = self.store.get(id) else { return };
+        match record.state {
+            // This member did not know of the run, as after a change of owner. The task must not start a second time.
+            State::Waiting if self.cluster.is_live_generation(worker) => {
+                self.dequeue(id);
+                let now = self.now;
+                self.store.change(id, |record| {
+                    record.state = State::Running(worker);
+                    record.since = now;
+                    record.starts = record.starts.max(start);
+                });
+                self.owner.checks.schedule_regular(now);
+                self.replicate_if_draining(id);
+            }
+            State::Running(assigned_worker) if assigned_worker == worker => {
+                if let Some(record) = self.store.get_mut_unindexed(id) {
+                    record.progress = Some(progress).filter(|text| !text.is_empty());
+                }
+                if id.origin.id == self.me.id {
+                    self.news.push_back(News::Progress(id));
+                }
+            }
+            // The task was declared lost, but it still runs. Let it finish: its result will replace that outcome.
+            State::Ended { outcome: Outcome::Lost, .. } => {}
+            State::Ended { .. } => self.queue_message(worker.id, &Message::Stop(id), Sent::Note),
+            State::Waiting | State::Running(_) => {}
+        }
+    }
+
+    /// Ends a task with the result of any of its runs, even a late one. The only outcome that a result replaces is
+    /// `Lost`.
+    fn handle_result(&mut self, id: TaskId, worker: NodeId, result: Arc<[u8]>) {
+        let Some(record) = self.store.get(id) else { return };
+        match record.outcome() {
+            None | Some(Outcome::Lost) => self.end_task(id, Outcome::Done, worker, result),
+            Some(Outcome::Done) => self.counters.second_results += 1,
+            Some(Outcome::Failed | Outcome::Cancelled | Outcome::Expired) => {}
+        }
+    }
+
+    /// Retries a task whose current run has failed, or ends it as failed.
+    ///
+    /// `text` is the reason of the failure. Its last line may be the worker's instruction on whether and when to retry.
+    fn handle_failure(&mut self, id: TaskId, worker: NodeId, text: &[u8]) {
+        let (reason, instruction) = match retry::split(text) {
+            Some((reason, instruction)) => (reason, Some(instruction)),
+            None => (text, None),
+        };
+
+        // A failure with a retry instruction is deliberate, so it does not count against the worker.
+        if instruction.is_none() {
+            self.record_run_outcome(worker, RunOutcome::Failed);
             self.store.change(id, |record| record.avoid = Some(worker));
         }
-        if wish == Some(Retry::Never) || !self.store.get(id).is_some_and(|record| record.has_tries()) {
-            return self.finish(id, Outcome::Failed, worker, reason.into());
+
+        let has_tries_left = self.store.get(id).is_some_and(|record| record.has_tries_left());
+        if instruction == Some(Retry::Never) || !has_tries_left {
+            self.end_task(id, Outcome::Failed, worker, reason.into());
+            return;
         }
+
         self.counters.again += 1;
-        match wish {
-            Some(Retry::After(pause)) => self.retry_after(id, pause),
+        match instruction {
+            Some(Retry::After(delay)) => self.retry_after(id, delay),
             _ => self.retry(id),
         }
     }

@@ -10,11 +10,12 @@ use gossip_core::Instant;
 use crate::task::{Permit, State, TaskId};
 use crate::tasks::Tasks;
 
-/// The pause after the first start. It doubles with each further one.
-const FIRST: Duration = Duration::from_millis(500);
-const LONGEST: Duration = Duration::from_secs(60);
+/// The backoff after a task's first failed run. It doubles with each further one.
+const INITIAL_RETRY_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_RETRY_BACKOFF: Duration = Duration::from_secs(60);
 
-/// The ends of the pauses. A new owner knows only the delays, so it starts failed tasks at once.
+/// When each pausing task may start. A new owner knows only the start delays, so it retries failed tasks without a
+/// backoff.
 #[derive(Debug, Default)]
 pub(crate) struct Retries {
     by_task: BTreeMap<TaskId, Instant>,
@@ -39,25 +40,26 @@ impl Tasks {
         self.owner.retries.by_task.get(&id).copied().filter(|_| self.store.owns(id.origin))
     }
 
-    /// Lets a task that has failed wait, and queues it after a pause.
+    /// Sets a failed task to waiting, and queues it after an exponential backoff with jitter.
     pub(crate) fn retry(&mut self, id: TaskId) {
         if !self.begin_waiting(id) {
             return;
         }
         let retries = self.store.get(id).map_or(0, |record| record.starts.saturating_sub(1));
-        let pause = backoff(FIRST, retries, 16_u8).min(LONGEST);
+        let pause = backoff(INITIAL_RETRY_BACKOFF, retries, 16_u8).min(MAX_RETRY_BACKOFF);
         // Tasks that failed together should not all come back at one moment.
-        let jitter = pause / 400 * self.draw(100) as u32;
+        let jitter = pause / 400 * self.random_below(100) as u32;
         self.enqueue_after(id, pause + jitter);
     }
 
-    /// Lets a task that has failed wait for the time that its worker has asked for. The keepers learn that time.
+    /// Sets a failed task to waiting, and queues it after the pause that its worker has asked for. The pause is stored
+    /// as the task's start delay, so the replicas learn it too.
     pub(crate) fn retry_after(&mut self, id: TaskId, pause: Duration) {
         let now = self.now;
         self.store.change(id, |record| record.extras.lengthen_delay(record.age(now).saturating_add(pause)));
         if self.begin_waiting(id) {
             self.enqueue_after(id, pause);
-            self.share(id);
+            self.replicate(id);
         }
     }
 
@@ -68,7 +70,7 @@ impl Tasks {
             return self.enqueue(id);
         }
         let at = self.now + pause;
-        self.unline(id);
+        self.dequeue(id);
         self.owner.retries.by_task.insert(id, at);
         self.owner.retries.by_time.insert((at, id));
     }
@@ -78,10 +80,11 @@ impl Tasks {
         while let Some((_, id)) = self.owner.retries.by_time.first().copied().filter(|(at, _)| *at <= self.now) {
             self.owner.retries.remove(id);
             let waits = self.store.get(id).is_some_and(|it| it.state == State::Waiting && it.permit != Permit::Asked);
-            if waits && self.store.owns(id.origin) && !self.is_held(id) {
+            if waits && self.store.owns(id.origin) && !self.is_deferred(id) {
                 // The time for which it has waited for a worker begins now.
                 let now = self.now;
-                if let Some(record) = self.store.local_mut(id).filter(|record| !record.extras.delay().is_zero()) {
+                if let Some(record) = self.store.get_mut_unindexed(id).filter(|record| !record.extras.delay().is_zero())
+                {
                     record.since = now;
                 }
                 self.enqueue_after(id, Duration::ZERO);

@@ -1,4 +1,6 @@
-//! Counts the copies of a task that other members hold.
+//! Tracks which replicas hold a copy of a task.
+//!
+//! The *keepers* of a task are the members that should store it: its owner and the replicas.
 
 use gossip_core::{Instant, Node, NodeId, Peer, Status};
 
@@ -23,18 +25,38 @@ impl Copies {
     }
 }
 
-/// A keeper that does not hold its copy of a task.
+/// A keeper that is not known to hold its copy of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Missing {
     pub(crate) keeper: NodeId,
+    /// When the copy was first found missing.
     pub(crate) since: Instant,
-    /// Whether the keeper refused the last copy. Otherwise that is on its way.
+    /// Whether the keeper refused the last copy. Otherwise a copy is in flight.
     pub(crate) is_refused: bool,
 }
 
+/// Why a keeper does not hold its copy of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MissingReason {
+    /// The copy has not been acknowledged yet.
+    InFlight,
+    /// The keeper has refused the copy.
+    Refused,
+}
+
+/// A peer's response to the copy of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CopyResponse {
+    /// The peer has acknowledged the message with the copy.
+    Stored,
+    /// The peer has no memory for the copy, or its protocol version cannot receive it.
+    Refused,
+}
+
 impl Record {
-    /// Notes that a keeper has no copy.
-    pub(crate) fn note_missing(&mut self, keeper: NodeId, now: Instant, is_refused: bool) {
+    /// Records that a keeper has no copy of this record.
+    pub(crate) fn mark_copy_missing(&mut self, keeper: NodeId, now: Instant, reason: MissingReason) {
+        let is_refused = reason == MissingReason::Refused;
         match self.missing.iter_mut().find(|missing| missing.keeper == keeper) {
             Some(missing) => missing.is_refused = is_refused,
             None => self.missing.push(Missing { keeper, since: now, is_refused }),
@@ -43,13 +65,15 @@ impl Record {
 }
 
 impl Tasks {
-    /// Number of copies that are promised if members with such a status count.
-    pub(crate) fn promised<P: Peer>(&self, node: &Node<P>, counts: impl Fn(Status) -> bool) -> usize {
+    /// Returns how many replicas a task should have, given the members whose status passes `is_counted`.
+    pub(crate) fn promised_copies<P: Peer>(&self, node: &Node<P>, is_counted: impl Fn(Status) -> bool) -> usize {
         match node.members().len() {
             0 | 1 if node.cluster_id().is_none() && !self.is_joining() => 0,
             // The size of the cluster is not known yet.
             0 | 1 => KEEPERS - 1,
-            _ => node.members().iter().filter(|member| counts(member.status)).take(KEEPERS).count().saturating_sub(1),
+            _ => {
+                node.members().iter().filter(|member| is_counted(member.status)).take(KEEPERS).count().saturating_sub(1)
+            }
         }
     }
 
@@ -57,32 +81,34 @@ impl Tasks {
     /// that reaches too few others accepts tasks all the same.
     pub fn copies<P: Peer>(&self, node: &Node<P>, id: TaskId) -> Option<Copies> {
         let is_owner = self.cluster.peek_replica_set(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id);
-        let held = self.held(id).filter(|_| is_owner)?;
-        Some(Copies { held, promised: self.promised(node, |_| true) })
+        let held = self.count_copies(id).filter(|_| is_owner)?;
+        Some(Copies { held, promised: self.promised_copies(node, |_| true) })
     }
 
-    /// Number of other keepers that hold a task.
-    pub(crate) fn held(&self, id: TaskId) -> Option<usize> {
+    /// Returns how many keepers other than this member hold a copy of a task.
+    pub(crate) fn count_copies(&self, id: TaskId) -> Option<usize> {
         let record = self.store.get(id)?;
         let holds = |keeper| keeper != self.me.id && record.missing.iter().all(|missing| missing.keeper != keeper);
         Some(self.cluster.peek_replica_set(id.origin.id).iter().filter(|keeper| holds(keeper.id)).count())
     }
 
-    /// Notes whether a keeper took its copy. A refusal may overtake the acknowledgement of the message, so it stands until
-    /// the next copy is sent.
-    pub(crate) fn note_copy(&mut self, keeper: NodeId, id: TaskId, is_kept: bool) {
+    /// Records whether a keeper has stored its copy. A refusal may overtake the ack of the message that carried the
+    /// copy, so an ack does not clear a refusal. Sending the next copy does.
+    pub(crate) fn record_copy_response(&mut self, keeper: NodeId, id: TaskId, response: CopyResponse) {
+        let is_stored = response == CopyResponse::Stored;
         let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|other| other.id == keeper);
-        let Some(record) = self.store.local_mut(id) else { return };
-        if is_kept {
+        let Some(record) = self.store.get_mut_unindexed(id) else { return };
+        if is_stored {
             record.missing.retain(|missing| missing.keeper != keeper || missing.is_refused);
         } else if is_keeper {
-            record.note_missing(keeper, self.now, true);
+            record.mark_copy_missing(keeper, self.now, MissingReason::Refused);
         }
-        let holds = is_kept && record.missing.iter().all(|missing| missing.keeper != keeper);
-        self.store.note_holder(id, keeper, holds);
+        let holds = is_stored && record.missing.iter().all(|missing| missing.keeper != keeper);
+        self.store.set_has_copy(id, keeper, holds);
         if holds && is_keeper {
-            self.vouch(keeper, id);
-            // A keeper without room refuses the copy before it answers this.
+            self.confirm_unstarted(keeper, id);
+            // While this member prepares to leave, it asks whether the keeper stays. A keeper without memory sends its
+            // refusal before its response to that.
             self.ask_whether_stays(keeper);
         }
     }

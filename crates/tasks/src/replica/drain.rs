@@ -40,20 +40,20 @@ impl Tasks {
     /// Prepares to leave the cluster. This member runs no further task, and gives out only those whose permit it has asked
     /// for. Members that stay get its tasks, copies and results. The node may leave once [`Tasks::is_settled`] returns true.
     pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
-        self.act(node, now, |tasks| {
+        self.run_command(node, now, |tasks| {
             tasks.worker.close_slots();
             tasks.cluster.leaves = true;
             tasks.cluster.clear_replica_cache();
             let owned = tasks.store.iter().filter(|(id, record)| !record.has_ended() && tasks.store.owns(id.origin));
             for id in owned.map(|(id, _)| id).collect::<Vec<_>>() {
-                let Some(record) = tasks.store.local_mut(id) else { continue };
+                let Some(record) = tasks.store.get_mut_unindexed(id) else { continue };
                 // An owner does not tell its keepers of each start.
                 record.holders = Holders::NONE;
                 let claims_permit = claims_permit(record);
                 // A worker that drains, too, gives its task back.
                 tasks.replica.drain.permitted.extend((record.permit != Permit::Missing).then_some(id));
                 if !claims_permit {
-                    tasks.unline(id);
+                    tasks.dequeue(id);
                 }
             }
             tasks.rebalance(&BTreeSet::new());
@@ -75,7 +75,7 @@ impl Tasks {
     fn awaits_others(&self) -> bool {
         !self.outbox.sent.is_empty()
             || self.cluster.has_changed
-            || self.worker.awaits_tasks()
+            || self.worker.has_pending_requests()
             || self.greetings.awaited().any(|member| self.cluster.takes_part(member))
             || self.replica.drain.permitted.iter().filter_map(|id| self.store.get(*id)).any(claims_permit)
             || self.has_unshared_submits()
@@ -102,9 +102,9 @@ impl Tasks {
     }
 
     /// Sends a change to the keepers that an owner which stays would keep to itself.
-    pub(crate) fn share_if_draining(&mut self, id: TaskId) {
+    pub(crate) fn replicate_if_draining(&mut self, id: TaskId) {
         if self.cluster.leaves {
-            self.share(id);
+            self.replicate(id);
         }
     }
 
@@ -133,19 +133,19 @@ impl Tasks {
 
     /// Handles a member's word on whether it drains.
     pub(crate) fn handle_intent(&mut self, from: Identity, is_draining: bool) {
-        if self.cluster.lives(from) {
+        if self.cluster.is_live_generation(from) {
             self.cluster.note_answer(from.id, is_draining);
             self.replica.drain.answered.extend(self.cluster.leaves.then_some(from.id));
         }
     }
 
     /// Tells the next owner, which has the record, that a task without retries has not started. It could not know otherwise.
-    pub(crate) fn vouch(&mut self, holder: NodeId, id: TaskId) {
-        let Some(record) = self.store.local_mut(id).filter(|record| record.is_unstarted) else { return };
+    pub(crate) fn confirm_unstarted(&mut self, holder: NodeId, id: TaskId) {
+        let Some(record) = self.store.get_mut_unindexed(id).filter(|record| record.is_unstarted) else { return };
         if self.cluster.successor(id.origin.id) == Some(holder) {
             // The next owner may start the task, but not while this member owns it.
             record.is_unstarted = self.cluster.leaves;
-            self.say(holder, &Message::Unstarted(id), Sent::Note);
+            self.queue_message(holder, &Message::Unstarted(id), Sent::Note);
         }
     }
 

@@ -24,14 +24,14 @@ impl Tasks {
     }
 
     /// The mark of a task, if a copy of it says less than that.
-    pub(super) fn mark_against(&self, id: TaskId, copy: &Record) -> Option<Mark> {
+    pub(super) fn mark_superseding(&self, id: TaskId, copy: &Record) -> Option<Mark> {
         let has_result = matches!(&copy.state, State::Ended { result, .. } if **result != *FORGOTTEN);
         self.mark_of(id).filter(|_| !has_result)
     }
 
     pub(crate) fn send_marks(&mut self, to: NodeId, marks: &[Mark]) {
         for marks in marks.chunks((self.lanes.datagram / MARK_LEN).max(1)) {
-            self.refuse(to, marks.iter().flat_map(Mark::to_ids).collect());
+            self.send_refusal(to, marks.iter().flat_map(Mark::to_ids).collect());
         }
     }
 
@@ -68,8 +68,8 @@ impl Tasks {
                 }
             }
             // It may be the answer to a question.
-            self.note_answer(from, first);
-            self.fetched(from, first);
+            self.on_recovery_response(from, first);
+            self.on_fetch_response(from, first);
         }
         by_keeper.into_iter().for_each(|(keeper, marks)| self.send_marks(keeper, &marks));
     }
@@ -81,9 +81,9 @@ impl Tasks {
         for id in open {
             if id.origin.id == self.me.id {
                 let end = State::Ended { outcome: Outcome::Lost, by: self.me.id, result: FORGOTTEN.into() };
-                self.close(id, end, false, Moment::new(self.now));
+                self.set_ended(id, end, false, Moment::new(self.now));
             } else {
-                self.unline(id);
+                self.dequeue(id);
                 self.owner.recovery().end(id);
                 self.store.remove(id);
             }

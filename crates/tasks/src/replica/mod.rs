@@ -1,4 +1,13 @@
-//! Copies: a member joins them with its own records, and takes their tasks over when it becomes the owner.
+//! Replication of task records, and failover to a new owner.
+//!
+//! The tasks that were submitted at one member (their *origin*) are stored by the same few members, their *keepers*.
+//! The first keeper is the *owner*, which assigns the tasks to workers. The others are replicas. Keepers send each
+//! other *copies* of their records, and merge the copies that they receive. When the owner fails, the next keeper takes
+//! over.
+//!
+//! - A *log* is the table of the records from one generation of an origin.
+//! - A *mark* is a tombstone: it says that some tasks have ended and that their records are deleted.
+//! - A member *drains* while it hands its tasks over before it leaves the cluster.
 
 pub(crate) mod copies;
 pub(crate) mod drain;
@@ -7,244 +16,323 @@ pub(crate) mod holders;
 pub(crate) mod placement;
 mod rebalance;
 
-use self::drain::Drain;
-use gossip_core::Instant;
-
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use gossip_core::{Identity, NodeId};
+use gossip_core::{Identity, Instant, NodeId};
 
+use self::drain::Drain;
 use crate::links::outbox::Sent;
-use crate::owner::recovery::JOIN_TIME;
-use crate::replica::rebalance::RECENT;
+use crate::owner::Handover;
+use crate::owner::recovery::JOIN_WAIT;
+use crate::replica::rebalance::REPLICATION_SETTLE_TIME;
 use crate::store::{OriginLog, Role};
 use crate::task::{Outcome, Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
-/// Time for workers to report to a new owner before it starts tasks.
-pub(crate) const GRACE: Duration = Duration::from_secs(2);
-/// A keeper that others have replaced drops its copies after this time.
-pub(crate) const DROP: Duration = Duration::from_secs(60);
+/// How long a new owner waits before it starts tasks, so that workers can first report the tasks that they run.
+pub(crate) const TAKEOVER_DELAY: Duration = Duration::from_secs(2);
+/// How long a member retains its copies after other members have replaced it as a keeper.
+pub(crate) const STALE_COPY_RETENTION: Duration = Duration::from_secs(60);
 
+/// The state of this member in its role as a replica.
 #[derive(Debug, Default)]
 pub(crate) struct Replica {
-    /// Number of keepers for each task.
+    /// The current number of keepers for the tasks that are submitted here, this member included.
     keepers: usize,
+    /// When that number last changed.
     resized_at: Option<Instant>,
+    /// The progress of the hand-over, while this member prepares to leave.
     drain: Drain,
 }
 
 impl Replica {
-    /// When the number of keepers changed last.
+    /// Returns when the number of keepers last changed.
     pub(crate) fn resized_at(&self) -> Option<Instant> {
         self.resized_at
     }
 
-    /// Notes that the last try of a task was broken off while this member drains.
-    pub(crate) fn note_broken_off(&mut self, id: TaskId) {
+    /// Records that a local run was aborted during the drain, and that its task has no retry left.
+    pub(crate) fn record_aborted_last_try(&mut self, id: TaskId) {
         self.drain.broken_off.insert(id);
     }
 
-    /// Forgets a member that failed or restarted.
+    /// Drops the drain's state about a peer that has failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.drain.forget(member);
     }
 }
 
 impl Tasks {
-    /// Whether this member owns the task, or soon will.
+    /// Whether this member is the task's first keeper. It then owns the task, or will after the takeover delay.
     pub(crate) fn is_owner(&mut self, id: TaskId) -> bool {
         self.cluster.replica_set(id.origin.id).first().is_some_and(|owner| owner.id == self.me.id)
     }
 
-    /// Sends a task's record to the members that keep copies, if this one owns it.
-    pub(crate) fn share(&mut self, id: TaskId) {
-        let replica_set = self.cluster.replica_set(id.origin.id);
-        if let Some((_, others)) = replica_set.split_first().filter(|(owner, _)| owner.id == self.me.id) {
-            others.iter().for_each(|keeper| self.outbox.copy(keeper.id, [id]));
+    /// Queues a copy of a task's record for each replica. Does nothing unless this member is the owner.
+    pub(crate) fn replicate(&mut self, id: TaskId) {
+        let keepers = self.cluster.replica_set(id.origin.id);
+        let Some((owner, replicas)) = keepers.split_first() else { return };
+        if owner.id == self.me.id {
+            for replica in replicas {
+                self.outbox.copy(replica.id, [id]);
+            }
         }
     }
 
-    /// Sends a task's new end to the members that may show the one that it has replaced.
-    pub(crate) fn correct_end(&mut self, id: TaskId) {
+    /// Queues a task's record for its live current and former keepers, after one outcome has replaced another. They
+    /// may still show the old outcome to their users.
+    pub(crate) fn send_corrected_end(&mut self, id: TaskId) {
         let Some(log) = self.store.logs.get(&id.origin) else { return };
-        let members = log.former.iter().copied().chain(log.told.iter().map(|keeper| keeper.id));
-        members.filter(|member| self.cluster.is_live(*member)).for_each(|member| self.outbox.copy(member, [id]));
+        let current_keepers = log.told.iter().map(|keeper| keeper.id);
+        for member in log.former.iter().copied().chain(current_keepers) {
+            if self.cluster.is_live(member) {
+                self.outbox.copy(member, [id]);
+            }
+        }
     }
 
-    /// Handles the records that another member sent. Returns those that found no room.
+    /// Stores or merges the records that a peer has sent. Returns the ids of those for which there was no memory.
     pub(crate) fn handle_copies(&mut self, from: NodeId, records: Vec<(TaskId, Record)>) -> Vec<TaskId> {
         self.announce_drain(from);
-        let mut refused = Vec::new();
-        let mut marks = Vec::new();
+
+        let mut refused_ids = Vec::new();
+        let mut tombstones = Vec::new();
         for (id, record) in records {
-            if let Some(mark) = self.mark_against(id, &record) {
-                marks.push(mark);
-                continue;
+            if let Some(mark) = self.mark_superseding(id, &record) {
+                // The task has ended and its record is deleted here. The sender gets the tombstone in return.
+                tombstones.push(mark);
+            } else if !self.handle_copy(from, id, record) {
+                refused_ids.push(id);
             }
-            let theirs = record.state.clone();
-            let mut is_news = true;
-            if let Some(known) = self.store.local_mut(id) {
-                is_news = known.state != theirs;
-                if known.end_rank() > record.end_rank() && record.has_ended() {
-                    self.outbox.copy(from, [id]);
-                }
-                known.is_from_disk = false;
-                known.missing.retain(|missing| missing.keeper != from);
-                self.merge(id, record);
-            } else if !self.add(id, record) {
-                refused.push(id);
-            }
-            if self.store.get(id).is_some_and(|mine| mine.state == theirs) {
-                self.store.note_holder(id, from, true);
-                if is_news {
-                    self.supply(id);
-                    self.ask_successor(id.origin.id);
-                }
-            }
-            self.store.logs.entry(id.origin).and_modify(|log| log.note_former(from));
-            self.note_answer(from, id);
-            self.fetched(from, id);
         }
-        self.send_marks(from, &marks);
-        self.counters.refused += refused.len() as u64;
-        refused
+
+        self.send_marks(from, &tombstones);
+        self.counters.refused += refused_ids.len() as u64;
+        refused_ids
     }
 
-    /// Creates the log for tasks from another generation, unless there is one.
-    fn open_log(&mut self, origin: Identity, grace: Duration) {
-        if !self.store.logs.contains_key(&origin) {
-            let replica_set = self.cluster.replica_set(origin.id);
-            let is_owner = replica_set.first().is_some_and(|owner| owner.id == self.me.id);
-            let role = if is_owner { Role::Heir { at: self.now + grace, is_orderly: false } } else { Role::Keeper };
-            let told = replica_set.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
-            let drop_at = replica_set.iter().all(|keeper| keeper.id != self.me.id).then_some(self.now + DROP);
-            let steady_at = Some(self.now + RECENT);
-            self.store.logs.insert(origin, OriginLog { steady_at, ..OriginLog::new(role, told, drop_at) });
+    /// Stores or merges one record from a peer. Returns false if there is no memory for it.
+    fn handle_copy(&mut self, from: NodeId, id: TaskId, received: Record) -> bool {
+        let received_state = received.state.clone();
+        let mut is_new_state = true;
+        let mut is_accepted = true;
+        if let Some(local) = self.store.get_mut_unindexed(id) {
+            is_new_state = local.state != received_state;
+            if local.end_rank() > received.end_rank() && received.has_ended() {
+                // The two outcomes conflict and the local one wins, so the sender needs it.
+                self.outbox.copy(from, [id]);
+            }
+            local.is_from_disk = false;
+            local.missing.retain(|missing| missing.keeper != from);
+            self.merge_record(id, received);
+        } else {
+            is_accepted = self.insert_copy(id, received);
         }
+
+        // If both sides now agree, the sender needs no copy. Other keepers may still lack a new state.
+        if self.store.get(id).is_some_and(|local| local.state == received_state) {
+            self.store.set_has_copy(id, from, true);
+            if is_new_state {
+                self.forward_record(id);
+                self.ask_successor(id.origin.id);
+            }
+        }
+        if let Some(log) = self.store.logs.get_mut(&id.origin) {
+            log.add_former_keeper(from);
+        }
+
+        // The copy may be the response to a query that this member has sent for the task.
+        self.on_recovery_response(from, id);
+        self.on_fetch_response(from, id);
+        is_accepted
     }
 
-    /// Puts a task back that was on disk.
+    /// Creates the log for `origin`, unless it exists. If this member is the first keeper, it becomes the owner after
+    /// `takeover_delay`.
+    fn ensure_log(&mut self, origin: Identity, takeover_delay: Duration) {
+        if self.store.logs.contains_key(&origin) {
+            return;
+        }
+
+        let keepers = self.cluster.replica_set(origin.id);
+        let is_owner = keepers.first().is_some_and(|owner| owner.id == self.me.id);
+        let role =
+            if is_owner { Role::Heir { at: self.now + takeover_delay, is_orderly: false } } else { Role::Keeper };
+
+        let other_keepers = keepers.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
+        let is_keeper = keepers.iter().any(|keeper| keeper.id == self.me.id);
+        let drop_at = if is_keeper { None } else { Some(self.now + STALE_COPY_RETENTION) };
+        let steady_at = Some(self.now + REPLICATION_SETTLE_TIME);
+        self.store.logs.insert(origin, OriginLog { steady_at, ..OriginLog::new(role, other_keepers, drop_at) });
+    }
+
+    /// Adds a record that was read from disk, or merges it with the record that a peer has sent meanwhile.
     pub(crate) fn restore_record(&mut self, id: TaskId, record: Record) {
-        if let Some(known) = self.store.get(id) {
-            if record.has_ended() || record.starts > known.starts {
-                self.merge(id, record);
+        if let Some(local) = self.store.get(id) {
+            if record.has_ended() || record.starts > local.starts {
+                self.merge_record(id, record);
             }
             return;
         }
-        self.open_log(id.origin, JOIN_TIME);
-        let is_open = !record.has_ended();
+
+        self.ensure_log(id.origin, JOIN_WAIT);
+        let is_unfinished = !record.has_ended();
         if !self.store.insert(self.now, id, Record { is_from_disk: true, ..record }) {
             self.counters.refused += 1;
-        } else if is_open {
+            return;
+        }
+
+        if is_unfinished {
             self.owner.recovery().begin(self.now, id);
-            // Keepers that are known already are not sent the whole log later.
-            self.share(id);
+            // A whole log is sent only when its keepers change, so the present keepers need this record now.
+            self.replicate(id);
             if self.store.owns(id.origin) {
-                self.adopt(id, false);
+                self.take_over(id, Handover::Abrupt);
             }
         }
     }
 
-    fn add(&mut self, id: TaskId, record: Record) -> bool {
-        // A result that was forgotten for lack of memory must not come back and push a newer one out.
-        let is_tight = self.store.bytes() + record.size() > self.config.max_bytes / 2;
-        if is_tight && self.mark_of(id).is_some() && !self.is_fetching(id) {
+    /// Stores a peer's record of a task that has no local record. Returns false if there is no memory for it.
+    fn insert_copy(&mut self, id: TaskId, record: Record) -> bool {
+        // A result that was evicted for lack of memory must not come back and evict a newer one.
+        let is_memory_low = self.store.bytes() + record.size() > self.config.max_bytes / 2;
+        if is_memory_low && self.mark_of(id).is_some() && !self.is_fetching(id) {
             return true;
         }
-        self.open_log(id.origin, GRACE);
+
+        self.ensure_log(id.origin, TAKEOVER_DELAY);
         if !self.store.insert(self.now, id, record) {
+            // Refused copies must not leave empty logs behind, or a peer could fill the memory with those.
             if id.origin != self.me && self.store.logs.get(&id.origin).is_some_and(|log| log.records.is_empty()) {
                 self.store.logs.remove(&id.origin);
             }
             return false;
         }
+
         if self.store.owns(id.origin) {
-            self.adopt(id, false);
+            self.take_over(id, Handover::Abrupt);
         }
         if self.store.get(id).is_some_and(Record::has_ended) {
-            self.announce(id);
+            self.notify_ended(id);
         }
         true
     }
 
-    /// Joins what another member knows of a task with what is known here. The order of the messages makes no difference.
-    fn merge(&mut self, id: TaskId, theirs: Record) {
+    /// Merges another record of a task into the local one. Of two outcomes the higher-ranked one wins, in whichever
+    /// order they arrive.
+    fn merge_record(&mut self, id: TaskId, received: Record) {
         let is_owner = self.is_owner(id);
-        let Some(mine) = self.store.get(id) else { return };
-        let is_running = mine.worker().is_some_and(|worker| self.cluster.lives(worker));
-        if theirs.outcome() == Some(Outcome::Lost) && is_owner && is_running {
-            // The member that lost it did not reach the worker.
+        let Some(local) = self.store.get(id) else { return };
+
+        let has_live_worker = local.worker().is_some_and(|worker| self.cluster.is_live_generation(worker));
+        if received.outcome() == Some(Outcome::Lost) && is_owner && has_live_worker {
+            // The sender declared the task lost because it could not reach the worker. That worker is alive.
             return;
         }
-        let (known, new) = (mine.end_rank(), theirs.end_rank());
-        if new > known {
-            let since = theirs.changed();
-            if let Some(mine) = self.store.local_mut(id) {
-                mine.starts = mine.starts.max(theirs.starts);
+
+        // An unfinished task has the rank `None`, which is below every outcome.
+        let local_rank = local.end_rank();
+        let received_rank = received.end_rank();
+        if received_rank > local_rank {
+            let ended_at = received.state_changed_at();
+            if let Some(local) = self.store.get_mut_unindexed(id) {
+                local.starts = local.starts.max(received.starts);
             }
-            return self.close(id, theirs.state, theirs.is_final, since);
+            self.set_ended(id, received.state, received.is_final, ended_at);
+        } else if local_rank.is_none() {
+            self.merge_unfinished(id, received);
+        } else if received_rank.is_some() && received_rank < local_rank {
+            // The received outcome has lost. Other replicas may have it too, so they all get the winning one.
+            self.replicate(id);
         }
-        if known.is_some() {
-            // Other members may have the same wrong end.
-            if new.is_some() && new < known {
-                self.share(id);
-            }
-            return;
+    }
+
+    /// Merges another record of a task into the local one, when neither of them has ended.
+    fn merge_unfinished(&mut self, id: TaskId, received: Record) {
+        let is_owner = self.is_owner(id);
+        let Some(local) = self.store.get(id) else { return };
+        let starts = local.starts.max(received.starts);
+        let is_waiting = local.state == State::Waiting;
+
+        // More starts are newer. With equal starts, waiting is newer than running: that run is over.
+        let is_newer = (received.starts, received.state == State::Waiting) > (local.starts, is_waiting);
+        let may_be_running = match received.state {
+            // The received record may name a local run that has ended since.
+            State::Running(worker) if worker == self.me => self.is_running(id),
+            State::Running(worker) => self.cluster.is_live_generation(worker),
+            State::Waiting | State::Ended { .. } => false,
+        };
+
+        let start_delay = received.extras.delay();
+        if start_delay > local.extras.delay() {
+            self.store.change(id, |record| record.extras.lengthen_delay(start_delay));
         }
-        let starts = mine.starts.max(theirs.starts);
-        let is_later = (theirs.starts, theirs.state == State::Waiting) > (mine.starts, mine.state == State::Waiting);
-        // A copy may be older than the end of a run here.
-        let may_run = |worker| if worker == self.me { self.is_running(id) } else { self.cluster.lives(worker) };
-        let claims = matches!(theirs.state, State::Running(worker) if may_run(worker));
-        let is_waiting = mine.state == State::Waiting;
-        let delay = theirs.extras.delay();
-        if delay > mine.extras.delay() {
-            self.store.change(id, |record| record.extras.lengthen_delay(delay));
-        }
+
         if is_owner {
-            if is_waiting && claims {
-                self.unline(id);
-                self.store.change(id, |record| (record.state, record.starts) = (theirs.state, starts));
-                self.owner.doubt_run(self.now, id);
+            // An earlier owner may have started the task. Do not start it again, but check with its worker soon.
+            if is_waiting && may_be_running {
+                self.dequeue(id);
+                self.store.change(id, |record| {
+                    record.state = received.state;
+                    record.starts = starts;
+                });
+                self.owner.schedule_run_check(self.now, id);
             }
-        } else if is_later {
+        } else if is_newer {
             self.store.change(id, |record| {
-                (record.state, record.starts, record.since) = (theirs.state, starts, theirs.since);
+                record.state = received.state;
+                record.starts = starts;
+                record.since = received.since;
             });
         }
     }
 
-    /// Becomes the owner of logs whose workers had time to report, and drops those that others keep.
-    pub(crate) fn handle_logs(&mut self) {
+    /// Drops the logs that this member no longer needs, and takes over those whose takeover delay has passed.
+    pub(crate) fn handle_log_timeouts(&mut self) {
         let now = self.now;
-        let mut heirs = Vec::new();
-        let mut dropped = Vec::new();
+        let mut takeovers = Vec::new();
+        let mut expired_origins = Vec::new();
         for (origin, log) in &mut self.store.logs {
-            let is_over = log.records.is_empty() && *origin != self.me && !self.cluster.lives(*origin);
-            if is_over || log.drop_at.is_some_and(|at| at <= now) {
-                dropped.push(*origin);
-            } else if let Role::Heir { at, is_orderly } = log.role {
-                if at <= now {
+            let is_obsolete = log.records.is_empty() && *origin != self.me && !self.cluster.is_live_generation(*origin);
+            if is_obsolete || log.drop_at.is_some_and(|drop_at| drop_at <= now) {
+                expired_origins.push(*origin);
+            } else if let Role::Heir { at: takeover_at, is_orderly } = log.role {
+                if takeover_at <= now {
                     log.role = Role::Owner;
-                    heirs.push((*origin, is_orderly));
+                    let handover = if is_orderly { Handover::Orderly } else { Handover::Abrupt };
+                    takeovers.push((*origin, handover));
                 }
             }
         }
-        dropped.into_iter().for_each(|origin| self.store.drop_log(origin, now + DROP));
-        for (origin, is_orderly) in heirs {
-            let open = self.store.logs.get(&origin).into_iter().flat_map(|log| &log.records);
-            let open = open.filter(|(_, record)| !record.has_ended()).map(|(number, _)| *number);
-            let open: Vec<TaskId> = open.map(|number| TaskId { origin, number }).collect();
-            open.into_iter().for_each(|id| self.adopt(id, is_orderly));
+
+        for origin in expired_origins {
+            self.store.drop_log(origin, now + STALE_COPY_RETENTION);
+        }
+        for (origin, handover) in takeovers {
+            self.take_over_log(origin, handover);
         }
     }
 
-    pub(crate) fn refuse(&mut self, to: NodeId, ids: Vec<TaskId>) {
+    /// Begins to act as the owner of all unfinished tasks of `origin`.
+    fn take_over_log(&mut self, origin: Identity, handover: Handover) {
+        let Some(log) = self.store.logs.get(&origin) else { return };
+        let unfinished_ids: Vec<TaskId> = log
+            .records
+            .iter()
+            .filter(|(_, record)| !record.has_ended())
+            .map(|(number, _)| TaskId { origin, number: *number })
+            .collect();
+        for id in unfinished_ids {
+            self.take_over(id, handover);
+        }
+    }
+
+    /// Tells a peer that this member does not store these tasks. Sends nothing if the list is empty.
+    pub(crate) fn send_refusal(&mut self, to: NodeId, ids: Vec<TaskId>) {
         if !ids.is_empty() {
-            self.say(to, &Message::Refuse(ids), Sent::Note);
+            self.queue_message(to, &Message::Refuse(ids), Sent::Note);
         }
     }
 }

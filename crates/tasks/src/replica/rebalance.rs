@@ -6,16 +6,17 @@ use core::time::Duration;
 
 use gossip_core::{Identity, NodeId};
 
+use crate::replica::copies::MissingReason;
 use crate::replica::holders::Holders;
 use crate::replica::placement::Site;
-use crate::replica::{DROP, GRACE};
+use crate::replica::{STALE_COPY_RETENTION, TAKEOVER_DELAY};
 use crate::store::Role;
 use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
 
 /// Changes of this time may not have reached all keepers when their owner failed. It is longer than the time after which a
 /// failure is noticed.
-pub(crate) const RECENT: Duration = Duration::from_secs(60);
+pub(crate) const REPLICATION_SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// The keepers that this member has to supply with the records of one origin.
 #[derive(Clone, Copy, Debug)]
@@ -65,7 +66,7 @@ impl Tasks {
             }
         }
         self.hand_over_marks();
-        self.claim_runs();
+        self.report_runs_to_new_owners();
         self.review_restored();
         self.check_pending_submits();
     }
@@ -81,12 +82,12 @@ impl Tasks {
             log.role = Role::Keeper;
         } else if before == Role::Keeper {
             let is_orderly = previous.is_some_and(|previous| left.contains(&previous.id));
-            log.role = Role::Heir { at: self.now + GRACE, is_orderly };
+            log.role = Role::Heir { at: self.now + TAKEOVER_DELAY, is_orderly };
         }
         if before != Role::Keeper && log.role == Role::Keeper {
             let waiting = log.records.iter().filter(|(_, record)| record.state == State::Waiting);
             let waiting: Vec<TaskId> = waiting.map(|(number, _)| TaskId { origin, number: *number }).collect();
-            waiting.into_iter().for_each(|id| self.unline(id));
+            waiting.into_iter().for_each(|id| self.dequeue(id));
         }
         previous != Some(owner)
     }
@@ -97,25 +98,29 @@ impl Tasks {
         let replica_set = self.cluster.replica_set(origin.id);
         let Some(log) = self.store.logs.get_mut(&origin) else { return false };
         let others: Vec<Identity> = replica_set.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
-        log.drop_at = (others.len() == replica_set.len()).then(|| log.drop_at.unwrap_or(now + DROP));
+        log.drop_at = (others.len() == replica_set.len()).then(|| log.drop_at.unwrap_or(now + STALE_COPY_RETENTION));
         if log.told == others {
             return false;
         }
 
         let before = core::mem::replace(&mut log.told, others);
-        before.iter().for_each(|keeper| log.note_former(keeper.id));
-        let was_steady = log.steady_at.replace(now + RECENT).is_some_and(|at| at <= now);
+        before.iter().for_each(|keeper| log.add_former_keeper(keeper.id));
+        let was_steady = log.steady_at.replace(now + REPLICATION_SETTLE_TIME).is_some_and(|at| at <= now);
         for (number, record) in &mut log.records {
             // The owner has had time to send an old result to all keepers. So they need not send it to each other.
-            if was_steady && record.has_ended() && record.since + RECENT <= now && record.missing.is_empty() {
+            if was_steady
+                && record.has_ended()
+                && record.since + REPLICATION_SETTLE_TIME <= now
+                && record.missing.is_empty()
+            {
                 record.holders = Holders::ALL;
             }
             record.holders = record.holders.renumbered(&before, &log.told);
             record.missing.retain(|missing| log.told.iter().any(|keeper| keeper.id == missing.keeper));
             for new in log.told.iter().filter(|keeper| log.role != Role::Keeper && !before.contains(keeper)) {
-                record.note_missing(new.id, now, false);
+                record.mark_copy_missing(new.id, now, MissingReason::InFlight);
                 // An answer from the keeper's last generation counts no more.
-                self.owner.forget_answer(TaskId { origin, number: *number }, new.id);
+                self.owner.forget_copy_response(TaskId { origin, number: *number }, new.id);
             }
         }
         true
@@ -135,7 +140,7 @@ impl Tasks {
     }
 
     /// Passes on a record that is news to this member. Its sender may know other keepers.
-    pub(crate) fn supply(&mut self, id: TaskId) {
+    pub(crate) fn forward_record(&mut self, id: TaskId) {
         let duty = self.duty(id.origin);
         let Some(log) = self.store.logs.get(&id.origin) else { return };
         let Some(record) = log.records.get(&id.number) else { return };

@@ -28,7 +28,9 @@ impl Store {
             let records = log.records.clone();
             built.logs.insert(*origin, OriginLog { records, ..OriginLog::new(log.role, log.told.clone(), None) });
         }
-        self.iter().for_each(|(id, _)| built.index(id, true));
+        for (id, _) in self.iter() {
+            built.update_indexes(id, super::IndexOp::Add);
+        }
         built
     }
 }

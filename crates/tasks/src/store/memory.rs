@@ -14,7 +14,7 @@ const WEIGHT: usize = 3;
 const FRESH: Duration = Duration::from_secs(2);
 
 /// The memory that an input or result counts for.
-pub(crate) fn charge(len: usize) -> usize {
+pub(crate) fn accounted_bytes(len: usize) -> usize {
     if len > LARGE { len.saturating_mul(WEIGHT) } else { len }
 }
 
@@ -67,7 +67,7 @@ impl Tasks {
         if len <= LARGE {
             return true;
         }
-        let needed = self.bytes_in_transit().saturating_add(charge(len));
+        let needed = self.bytes_in_transit().saturating_add(accounted_bytes(len));
         needed.saturating_add(self.store.bytes() - self.store.ended_bytes()) <= share && self.forget_results(needed)
     }
 
@@ -88,12 +88,12 @@ impl Tasks {
 
     /// Memory of large data outside the records: on its way, at workers, and in parts of results.
     pub(crate) fn bytes_in_transit(&self) -> usize {
-        self.bytes_of_runs() + self.owner.bytes() + self.transfers.bytes() + self.outbox.large_bytes()
+        self.running_tasks_bytes() + self.owner.bytes() + self.transfers.bytes() + self.outbox.large_bytes()
     }
 
     /// Drops the data of runs that are over, and forgets results above the limit.
-    pub(crate) fn trim(&mut self) {
-        self.worker.drop_inputs();
+    pub(crate) fn free_memory(&mut self) {
+        self.worker.drop_unused_inputs();
         let needed = self.bytes_in_transit();
         if needed > LARGE || self.store.bytes() > self.config.max_bytes.saturating_add(LARGE) {
             self.forget_results(needed);

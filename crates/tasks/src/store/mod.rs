@@ -1,4 +1,8 @@
-//! The records that a member keeps, in one log for each generation of an origin.
+//! The in-memory store of task records, with indexes for their timers and an account of their memory.
+//!
+//! A task's *origin* is the member where it was submitted. The records from one generation of an origin form a *log*. A
+//! log is stored by a few members, its *keepers*. One of them is the *owner*, which assigns the tasks to workers. When
+//! an ended task's record is deleted, a tombstone (a *mark*) remains, so that an old copy cannot start the task again.
 
 mod check;
 pub(crate) mod ends;
@@ -15,25 +19,25 @@ use self::ends::{Ends, KEEP_ENDS, Mark};
 use crate::replica::holders::Holders;
 use crate::task::{Moment, Outcome, Record, State, TaskId};
 
-/// Time for which a finished task is remembered.
-const KEEP_DONE: Duration = Duration::from_secs(3600);
-/// The same for a task that was not done, so that somebody can look into it.
-const KEEP_FAILED: Duration = Duration::from_secs(24 * 3600);
+/// How long the record of a successful task is retained.
+const DONE_RETENTION: Duration = Duration::from_secs(3600);
+/// How long the record of a task with any other outcome is retained, so that somebody can investigate.
+const FAILED_RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of former keepers that a log remembers.
-const MAX_FORMER: usize = 16;
+const MAX_FORMER_KEEPERS: usize = 16;
 
-/// The part that a member plays for the tasks of one origin.
+/// The role of this member for the tasks of one origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// It keeps copies.
+    /// It is a replica: it stores copies, and another member is the owner.
     Keeper,
-    /// It will be the owner at this time. Until then workers report the tasks that they have.
+    /// It is taking over, and becomes the owner at the time `at`. Until then workers report the tasks that they run.
     Heir {
         at: Instant,
-        /// Whether the owner before it left in good order, so that tasks that wait never started.
+        /// Whether the previous owner left gracefully. Tasks that are recorded as waiting then do not run anywhere.
         is_orderly: bool,
     },
-    /// It decides who runs the tasks.
+    /// It assigns the tasks to workers.
     Owner,
 }
 
@@ -41,19 +45,20 @@ pub(crate) enum Role {
 #[derive(Debug)]
 pub(crate) struct OriginLog {
     pub(crate) role: Role,
+    /// The records, by the sequence number of their task.
     pub(crate) records: BTreeMap<u64, Record>,
     /// Number of records of tasks that have not ended.
     pub(crate) open: usize,
-    /// The other keepers, in their order.
+    /// The keepers other than this member, in the order in which they would become the owner.
     pub(crate) told: Vec<Identity>,
-    /// When the owner will have had time to send them all records.
+    /// When the owner will have had time to send all records to the current keepers.
     pub(crate) steady_at: Option<Instant>,
-    /// When this member drops the log, because others keep it now.
+    /// When this member deletes the log. Set only while it is not one of the keepers.
     pub(crate) drop_at: Option<Instant>,
-    /// Numbers of the tasks that the application has fetched. They outlast the next drop.
+    /// The sequence numbers of the tasks that the application has fetched. Their records survive the next `drop_at`.
     pub(crate) fetched: BTreeSet<u64>,
-    /// Members that have kept this log or sent records of it, the latest last. They show their results until they drop
-    /// the log, so they are told when one is replaced.
+    /// The members that were keepers of this log or have sent records of it, the most recent last. They may still show
+    /// its results to users, so they are told when an outcome is replaced.
     pub(crate) former: Vec<NodeId>,
 }
 
@@ -71,45 +76,72 @@ impl OriginLog {
         }
     }
 
-    pub(crate) fn note_former(&mut self, member: NodeId) {
+    /// Adds `member` as the most recent former keeper. The oldest one is dropped if the list is full.
+    pub(crate) fn add_former_keeper(&mut self, member: NodeId) {
         self.former.retain(|other| *other != member);
-        if self.former.len() == MAX_FORMER {
+        if self.former.len() == MAX_FORMER_KEEPERS {
             self.former.remove(0);
         }
         self.former.push(member);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let heir = if let Role::Heir { at, .. } = self.role { Some(at) } else { None };
-        heir.into_iter().chain(self.drop_at).min()
+        let takeover_at = if let Role::Heir { at, .. } = self.role { Some(at) } else { None };
+        takeover_at.into_iter().chain(self.drop_at).min()
     }
 }
 
+/// Whether a record enters the indexes and totals of the store, or leaves them.
+#[derive(Clone, Copy)]
+enum IndexOp {
+    Add,
+    Remove,
+}
+
+impl IndexOp {
+    fn apply_to_total(self, total: &mut usize, amount: usize) {
+        match self {
+            Self::Add => *total += amount,
+            Self::Remove => *total -= amount,
+        }
+    }
+
+    fn apply_to_index<T: Ord>(self, index: &mut BTreeSet<T>, entry: T) {
+        match self {
+            Self::Add => index.insert(entry),
+            Self::Remove => index.remove(&entry),
+        };
+    }
+}
+
+/// All task records of this member.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) logs: BTreeMap<Identity, OriginLog>,
+    /// The memory of all records.
     bytes: usize,
-    /// The share of ended tasks.
+    /// The part of `bytes` that belongs to ended tasks, which can be evicted.
     ended_bytes: usize,
     max_bytes: usize,
-    /// The factor by which a simulation has shortened the times for which anything is remembered.
+    /// The divisor for all retention times. It is 1 except in simulations.
     pub(crate) haste: u32,
-    /// Tasks at their workers.
+    /// The running tasks, indexed by their worker.
     running: BTreeSet<(NodeId, TaskId)>,
-    /// Deadlines of waiting tasks.
+    /// The waiting tasks that can expire, by their expiry time.
     expiries: BTreeSet<(Instant, TaskId)>,
-    /// When each ended task is forgotten.
+    /// The ended tasks, by the time at which their records are deleted.
     endings: BTreeSet<(Instant, TaskId)>,
-    /// When each of them ended. The oldest make room first.
+    /// The ended tasks, by the time at which they ended. The oldest are evicted first when memory is short.
     ended_at: BTreeSet<(Instant, TaskId)>,
+    /// The tombstones of the ended tasks whose records are deleted.
     pub(crate) ends: Ends,
-    /// Marks from other members that the application has not saved yet.
+    /// The tombstones from peers that the application has not saved yet.
     pub(crate) unsaved_marks: Vec<Mark>,
     /// Tasks by their origin and their idempotency key.
     keys: BTreeMap<(NodeId, [u8; 16]), TaskId>,
-    /// Tasks whose large input is in the changes that were saved.
+    /// The tasks whose large input is already in the journal on disk, and need not be written again.
     pub(crate) saved_inputs: BTreeSet<TaskId>,
-    /// Tasks that changed since the application last saved them, if it does.
+    /// The tasks that have changed since the last save. `None` if the application does not save tasks.
     pub(crate) unsaved: Option<BTreeSet<TaskId>>,
 }
 
@@ -137,7 +169,7 @@ impl Store {
         self.logs.get(&id.origin)?.records.get(&id.number)
     }
 
-    /// The task that was submitted at this member with an idempotency key.
+    /// Returns the task that was submitted at `origin` with this idempotency key.
     pub(crate) fn by_key(&self, origin: NodeId, key: [u8; 16]) -> Option<TaskId> {
         self.keys.get(&(origin, key)).copied()
     }
@@ -148,24 +180,25 @@ impl Store {
         })
     }
 
-    /// Whether this member decides about the task.
+    /// Whether this member is the owner of the tasks from `origin`, and has completed any takeover.
     pub(crate) fn owns(&self, origin: Identity) -> bool {
         self.logs.get(&origin).is_some_and(|log| log.role == Role::Owner)
     }
 
     /// Number of unfinished tasks from all generations of an origin.
-    pub(crate) fn open(&self, origin: NodeId) -> usize {
-        let lives = Identity::new(origin, 0)..=Identity::new(origin, u64::MAX);
-        self.logs.range(lives).map(|(_, log)| log.open).sum()
+    pub(crate) fn unfinished_count(&self, origin: NodeId) -> usize {
+        let generations = Identity::new(origin, 0)..=Identity::new(origin, u64::MAX);
+        self.logs.range(generations).map(|(_, log)| log.open).sum()
     }
 
-    /// Adds a record to an existing log. Returns false if there is no room for it, even without old results.
+    /// Adds a record to an existing log, and evicts the oldest ended tasks if memory is short. Returns false if the
+    /// record still does not fit.
     pub(crate) fn insert(&mut self, now: Instant, id: TaskId, record: Record) -> bool {
         let size = record.size();
         while self.bytes + size > self.max_bytes {
             match self.ended_at.pop_first() {
                 Some((_, oldest)) => self.forget_result(now, oldest),
-                // A limit that was lowered must not cost a task that was acknowledged.
+                // An unfinished task from disk was accepted earlier, so it stays even if the limit is lower now.
                 None if record.is_from_disk && !record.has_ended() => break,
                 None => return false,
             }
@@ -173,12 +206,12 @@ impl Store {
         let Some(log) = self.logs.get_mut(&id.origin) else { return false };
         self.keys.extend(record.extras.idempotency_key().map(|key| ((id.origin.id, key), id)));
         log.records.insert(id.number, record);
-        self.index(id, true);
+        self.update_indexes(id, IndexOp::Add);
         true
     }
 
     pub(crate) fn remove(&mut self, id: TaskId) -> Option<Record> {
-        self.index(id, false);
+        self.update_indexes(id, IndexOp::Remove);
         self.saved_inputs.remove(&id);
         let record = self.logs.get_mut(&id.origin)?.records.remove(&id.number)?;
         if let Some(key) = record.extras.idempotency_key().filter(|key| self.by_key(id.origin.id, *key) == Some(id)) {
@@ -187,7 +220,7 @@ impl Store {
         Some(record)
     }
 
-    /// Removes a task that has ended, and keeps only its number.
+    /// Deletes the record of an ended task, and leaves a tombstone.
     pub(crate) fn forget_result(&mut self, now: Instant, id: TaskId) {
         if self.remove(id).is_some() {
             let left = KEEP_ENDS / self.haste;
@@ -195,87 +228,91 @@ impl Store {
         }
     }
 
-    /// Brings the expiry of all tasks closer, because the clock has stood still for this time.
-    pub(crate) fn hasten_expiries(&mut self, time: Duration) {
+    /// Moves the expiry of all tasks earlier by `time`. The clock has stood still that long while the machine was
+    /// suspended.
+    pub(crate) fn advance_expiries(&mut self, time: Duration) {
         let expiring: Vec<TaskId> =
             self.iter().filter(|(_, record)| record.expiry.is_some()).map(|(id, _)| id).collect();
         for id in expiring {
-            self.index(id, false);
-            if let Some(record) = self.local_mut(id) {
+            self.update_indexes(id, IndexOp::Remove);
+            if let Some(record) = self.get_mut_unindexed(id) {
                 record.expiry = record.expiry.map(|at| Moment::new(at).earlier(time).at);
             }
-            self.index(id, true);
+            self.update_indexes(id, IndexOp::Add);
         }
     }
 
-    /// Changes a record. All changes go through here, because the indexes depend on its state.
-    pub(crate) fn change<R>(&mut self, id: TaskId, f: impl FnOnce(&mut Record) -> R) -> Option<R> {
-        self.index(id, false);
-        let record = self.local_mut(id)?;
+    /// Updates a record and its index entries, and marks it as unsaved. No other keeper is known to have the new state.
+    pub(crate) fn change<R>(&mut self, id: TaskId, update: impl FnOnce(&mut Record) -> R) -> Option<R> {
+        self.update_indexes(id, IndexOp::Remove);
+        let record = self.get_mut_unindexed(id)?;
         record.is_from_disk = false;
         record.holders = Holders::NONE;
-        let result = f(record);
+        let result = update(record);
         record.is_unstarted &= record.state == State::Waiting;
-        self.index(id, true);
+        self.update_indexes(id, IndexOp::Add);
         Some(result)
     }
 
-    /// A record, to change fields that are neither saved nor indexed.
-    pub(crate) fn local_mut(&mut self, id: TaskId) -> Option<&mut Record> {
+    /// Returns a record for changing fields that no index depends on. The change does not cause a save.
+    pub(crate) fn get_mut_unindexed(&mut self, id: TaskId) -> Option<&mut Record> {
         self.logs.get_mut(&id.origin)?.records.get_mut(&id.number)
     }
 
-    /// Notes whether a member has a record, if that member is one of its keepers.
-    pub(crate) fn note_holder(&mut self, id: TaskId, member: NodeId, holds: bool) {
+    /// Records whether `member` has the current state of a task. Does nothing unless it is one of the task's keepers.
+    pub(crate) fn set_has_copy(&mut self, id: TaskId, member: NodeId, has_copy: bool) {
         let Some(log) = self.logs.get_mut(&id.origin) else { return };
         let place = log.told.iter().position(|keeper| keeper.id == member);
         if let Some((record, place)) = log.records.get_mut(&id.number).zip(place) {
-            record.holders.set(place, holds);
+            record.holders.set(place, has_copy);
         }
     }
 
-    /// Adds a record to the indexes, or removes it.
-    fn index(&mut self, id: TaskId, is_new: bool) {
+    /// Adds a record to the indexes and totals for its state, or removes it from them. Also marks it as unsaved.
+    fn update_indexes(&mut self, id: TaskId, op: IndexOp) {
         let Some(log) = self.logs.get_mut(&id.origin) else { return };
         let Some(record) = log.records.get(&id.number) else { return };
-        let (size, is_open) = (record.size(), usize::from(!record.has_ended()));
-        log.open = if is_new { log.open + is_open } else { log.open - is_open };
-        let (index, at) = match &record.state {
-            State::Waiting => (&mut self.expiries, record.expiry),
-            State::Running(worker) => {
-                let place = (worker.id, id);
-                _ = if is_new { self.running.insert(place) } else { self.running.remove(&place) };
-                (&mut self.expiries, None)
+        let size = record.size();
+        op.apply_to_total(&mut self.bytes, size);
+        op.apply_to_total(&mut log.open, usize::from(!record.has_ended()));
+
+        match &record.state {
+            State::Waiting => {
+                if let Some(expiry) = record.expiry {
+                    op.apply_to_index(&mut self.expiries, (expiry, id));
+                }
             }
+            State::Running(worker) => op.apply_to_index(&mut self.running, (worker.id, id)),
             State::Ended { outcome, .. } => {
-                self.ended_bytes = if is_new { self.ended_bytes + size } else { self.ended_bytes - size };
-                let keep = if *outcome == Outcome::Done { KEEP_DONE } else { KEEP_FAILED };
-                let place = (record.since, id);
-                _ = if is_new { self.ended_at.insert(place) } else { self.ended_at.remove(&place) };
-                (&mut self.endings, Some(record.since + (keep / self.haste).saturating_sub(record.ended_before)))
+                let retention = if *outcome == Outcome::Done { DONE_RETENTION } else { FAILED_RETENTION };
+                let delete_at = record.since + (retention / self.haste).saturating_sub(record.ended_before);
+                op.apply_to_total(&mut self.ended_bytes, size);
+                op.apply_to_index(&mut self.ended_at, (record.since, id));
+                op.apply_to_index(&mut self.endings, (delete_at, id));
             }
-        };
-        if let Some(at) = at {
-            _ = if is_new { index.insert((at, id)) } else { index.remove(&(at, id)) };
         }
-        self.bytes = if is_new { self.bytes + size } else { self.bytes - size };
-        self.unsaved.iter_mut().for_each(|unsaved| _ = unsaved.insert(id));
+
+        if let Some(unsaved) = &mut self.unsaved {
+            unsaved.insert(id);
+        }
     }
 
-    /// Removes a log. Tasks that were fetched since the last drop stay until `next`.
-    pub(crate) fn drop_log(&mut self, origin: Identity, next: Instant) {
+    /// Deletes a log. Records that the application has fetched since the last call stay until `next_drop_at`.
+    pub(crate) fn drop_log(&mut self, origin: Identity, next_drop_at: Instant) {
         let Some(log) = self.logs.get_mut(&origin) else { return };
         let fetched = core::mem::take(&mut log.fetched);
         let numbers: Vec<u64> = log.records.keys().copied().filter(|number| !fetched.contains(number)).collect();
         let is_emptied = numbers.len() == log.records.len();
-        log.drop_at = Some(next);
-        numbers.into_iter().for_each(|number| _ = self.remove(TaskId { origin, number }));
+        log.drop_at = Some(next_drop_at);
+        for number in numbers {
+            self.remove(TaskId { origin, number });
+        }
         if is_emptied {
             self.logs.remove(&origin);
         }
     }
 
-    /// The tasks that a member runs, as far as is known here.
+    /// Returns the tasks that run at `worker`, according to the local records.
     pub(crate) fn running_at(&self, worker: NodeId) -> impl Iterator<Item = TaskId> + '_ {
         let first = TaskId { origin: Identity::new(NodeId::from_bytes([0; 16]), 0), number: 0 };
         self.running.range((worker, first)..).take_while(move |(at, _)| *at == worker).map(|(_, id)| *id)
@@ -285,13 +322,13 @@ impl Store {
         self.running.iter().map(|(_, id)| *id)
     }
 
-    /// A waiting task that has expired.
+    /// Removes one waiting task whose expiry time has passed from the expiry index, and returns it.
     pub(crate) fn take_expired(&mut self, now: Instant) -> Option<TaskId> {
         self.expiries.first().filter(|(at, _)| *at <= now)?;
         self.expiries.pop_first().map(|(_, id)| id)
     }
 
-    /// Forgets tasks that ended long ago.
+    /// Deletes the records and tombstones whose retention time has passed.
     pub(crate) fn forget(&mut self, now: Instant) {
         while let Some((_, id)) = self.endings.first().copied().filter(|(at, _)| *at <= now) {
             self.endings.pop_first();
@@ -307,7 +344,7 @@ impl Store {
 
     /// The ended tasks, the oldest first.
     pub(crate) fn ended(&self) -> impl Iterator<Item = TaskId> + '_ {
-        // A loop that forgets these ends, even if the index should name a record that is gone.
+        // Skip ids without a record. A caller that evicts these tasks in a loop would otherwise never finish.
         self.ended_at.iter().map(|(_, id)| *id).filter(|id| self.get(*id).is_some())
     }
 
@@ -374,8 +411,8 @@ mod tests {
         assert!(store.running_at(worker.id).eq([id(1)]));
         store.change(id(1), end);
         assert!(store.running_at(worker.id).next().is_none());
-        assert_eq!(store.poll_timeout(), Some(Instant::ZERO + KEEP_DONE));
-        store.forget(Instant::ZERO + KEEP_DONE);
+        assert_eq!(store.poll_timeout(), Some(Instant::ZERO + DONE_RETENTION));
+        store.forget(Instant::ZERO + DONE_RETENTION);
         assert_eq!((store.get(id(1)), store.bytes()), (None, 0));
     }
 }

@@ -1,4 +1,10 @@
-//! Records on disk, so that tasks outlive all members that keep them.
+//! Saves and restores task records, so that tasks survive a restart of all members that store them.
+//!
+//! This module does no I/O. The application writes the encoded bytes to disk: a snapshot of all tasks, followed by a
+//! journal of changes. Both are sequences of entries. An entry is a record, the removal of a record, or a *mark*. A
+//! mark is a tombstone for a range of tasks that have ended and whose records are deleted.
+//!
+//! An input or result is *large* if it is longer than [`LARGE`]. The journal has each large input only once.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -12,10 +18,11 @@ use super::ends::Mark;
 use crate::store::memory::LARGE;
 use crate::task::{Moment, Record, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::{Reader, Writer};
+use crate::wire::{Reader, SavedEntry, Writer};
 
-/// Time after which versions up to 0.1.2 forget that a task has ended. They must not get an older copy as unfinished.
-const MAX_AGE: Duration = Duration::from_secs(3600);
+/// How long versions up to 0.1.2 remember that a task is done. They would run it again if they got an older, unfinished
+/// record of it.
+const LEGACY_RESULT_RETENTION: Duration = Duration::from_secs(3600);
 
 /// The error for saved tasks that cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,15 +39,17 @@ impl core::error::Error for Damaged {}
 /// The age of saved tasks, for [`Tasks::restore_aged`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Age {
-    /// The time from this write to the member's last one. Results are kept that much shorter.
+    /// The time from this write to the member's last write before it stopped. It is deducted from the retention time of
+    /// results.
     pub served: Duration,
-    /// The time since that last write. It counts only for the expiry of tasks, so no absence costs a result.
+    /// The downtime since that last write. It brings waiting tasks closer to their expiry, but results do not age by
+    /// it.
     pub absent: Duration,
 }
 
 impl Tasks {
-    /// Keeps a list of changed tasks from now on, for [`Tasks::save_changes`]. [`Layer::has_news`] is true while there are
-    /// any.
+    /// Tracks from now on which tasks change, for [`Tasks::save_changes`]. [`Layer::has_news`] is true while there are
+    /// unsaved changes.
     ///
     /// [`Layer::has_news`]: gossip_core::Layer::has_news
     pub fn track_changes(&mut self) {
@@ -49,58 +58,72 @@ impl Tasks {
 
     /// Encodes the tasks that have changed since the last call. `None` if there are none.
     pub fn save_changes(&mut self, now: Instant) -> Option<Vec<u8>> {
-        let ids = core::mem::take(self.store.unsaved.as_mut()?);
+        let changed_ids = core::mem::take(self.store.unsaved.as_mut()?);
         let mut writer = Writer::new(now);
-        for id in ids {
-            let is_large = self.store.get(id).is_some_and(|record| record.task.payload.len() > LARGE);
-            let is_saved = is_large && !self.store.saved_inputs.insert(id);
-            match self.store.get(id) {
-                Some(record) if is_saved => writer.saved_again(id, record),
-                Some(record) => writer.saved(id, Some(record)),
-                None => match self.store.ends.get(now, id) {
-                    Some(mark) => writer.saved_mark(&mark),
-                    None => writer.saved(id, None),
-                },
-            }
+        for id in changed_ids {
+            self.write_change(&mut writer, now, id);
         }
-        self.store.unsaved_marks.drain(..).for_each(|mark| writer.saved_mark(&mark));
-        (!writer.bytes.is_empty()).then_some(writer.bytes)
+        for mark in self.store.unsaved_marks.drain(..) {
+            writer.saved_mark(&mark);
+        }
+        if writer.bytes.is_empty() { None } else { Some(writer.bytes) }
     }
 
-    /// Encodes all tasks.
+    /// Encodes the journal entry for one changed task: its record, its tombstone or its removal.
+    fn write_change(&mut self, writer: &mut Writer, now: Instant, id: TaskId) {
+        let has_large_input = self.store.get(id).is_some_and(|record| record.task.payload.len() > LARGE);
+        let is_input_saved = has_large_input && !self.store.saved_inputs.insert(id);
+        match self.store.get(id) {
+            Some(record) if is_input_saved => writer.saved_without_input(id, record),
+            Some(record) => writer.saved(id, Some(record)),
+            None => match self.store.ends.get(now, id) {
+                Some(mark) => writer.saved_mark(&mark),
+                None => writer.saved(id, None),
+            },
+        }
+    }
+
+    /// Encodes a snapshot of all tasks.
     pub fn save(&self, now: Instant) -> Vec<u8> {
         self.save_in_pieces(now).concat()
     }
 
-    /// Encodes all tasks, in pieces that are to be joined. Large inputs and results are not copied.
+    /// Encodes a snapshot of all tasks as buffers that the caller concatenates. Large inputs and results are shared
+    /// with the records instead of being copied.
     pub fn save_in_pieces(&self, now: Instant) -> Vec<Arc<[u8]>> {
         let mut writer = Writer::new(now);
         writer.pieces = Some(Vec::new());
-        // Marks come first, because earlier versions take them for removals.
-        let ends = &self.store.ends;
-        ends.origins().flat_map(|origin| ends.marks(now, origin)).for_each(|mark| writer.saved_mark(&mark));
-        self.store.iter().for_each(|(id, record)| writer.saved(id, Some(record)));
+
+        // Tombstones come first. Older versions read them as removals, which must not delete a restored record.
+        let tombstones = &self.store.ends;
+        for mark in tombstones.origins().flat_map(|origin| tombstones.marks(now, origin)) {
+            writer.saved_mark(&mark);
+        }
+        for (id, record) in self.store.iter() {
+            writer.saved(id, Some(record));
+        }
+
         writer.pieces.into_iter().flatten().chain([writer.bytes.into()]).collect()
     }
 
-    /// Memory of the large records whose data the next [`Tasks::save_changes`] will copy.
+    /// Returns the memory of the records whose large input or result the next [`Tasks::save_changes`] will copy.
     pub(crate) fn unsaved_large_bytes(&self) -> usize {
-        let is_new =
-            |id: &TaskId, record: &Record| record.task.payload.is_empty() || !self.store.saved_inputs.contains(id);
-        let records = self
-            .store
-            .unsaved
-            .iter()
-            .flatten()
-            .filter_map(|id| self.store.get(*id).filter(|it| it.is_large() && is_new(id, it)));
-        records.map(Record::size).sum()
+        let mut total_bytes = 0;
+        for id in self.store.unsaved.iter().flatten() {
+            let Some(record) = self.store.get(*id).filter(|record| record.is_large()) else { continue };
+            let is_input_saved = !record.task.payload.is_empty() && self.store.saved_inputs.contains(id);
+            if !is_input_saved {
+                total_bytes += record.size();
+            }
+        }
+        total_bytes
     }
 
-    /// Restores tasks that were saved some time ago. Later changes must be restored after earlier ones. Anything newer
-    /// that this member has learnt meanwhile stays.
+    /// Restores tasks from bytes that were saved `age` ago. Restore the writes in the order in which they were made.
+    /// Newer state that this member has received from peers meanwhile is not overwritten.
     ///
-    /// An unfinished task starts five seconds later at the earliest, and only when its other keepers have sent their copies
-    /// or have been silent for a minute.
+    /// An unfinished task starts five seconds later at the earliest. It also waits until its replicas have sent their
+    /// records of it, or have been silent for a minute.
     ///
     /// # Errors
     /// If the bytes are damaged. Tasks before the damage are restored.
@@ -114,7 +137,8 @@ impl Tasks {
         self.restore_aged(node, now, Age { served: Duration::ZERO, absent: age }, bytes)
     }
 
-    /// As [`Tasks::restore`], for one of several writes.
+    /// As [`Tasks::restore`], for one of several writes. `age` tells the member's uptime after that write from its
+    /// downtime.
     ///
     /// # Errors
     /// If the bytes are damaged. Tasks before the damage are restored.
@@ -125,24 +149,39 @@ impl Tasks {
         age: Age,
         bytes: &[u8],
     ) -> Result<(), Damaged> {
-        self.act(node, now, |tasks| {
+        self.run_command(node, now, |tasks| {
             let mut reader = Reader::new(now, bytes);
             while !reader.is_empty() {
-                match reader.saved().ok_or(Damaged)? {
-                    (head, None, _) if Mark::begins_with(head) => {
-                        let mut next = || reader.saved().map(|(id, ..)| id).ok_or(Damaged);
-                        let mark = Mark::from_ids(&[head, next()?, next()?]).ok_or(Damaged)?;
-                        tasks.restore_mark(&Mark { left: mark.left.saturating_sub(age.served), ..mark });
-                    }
-                    (id, None, _) => tasks.drop_restored(id),
-                    (id, Some(record), lacks_input) => tasks.restore_saved(id, record, lacks_input, age),
-                }
+                tasks.restore_entry(&mut reader, age)?;
             }
             Ok(())
         })
     }
 
-    /// Removes a record that an earlier write has restored.
+    /// Decodes the next saved entry, and applies it to the store.
+    fn restore_entry(&mut self, reader: &mut Reader<'_>, age: Age) -> Result<(), Damaged> {
+        match reader.saved().ok_or(Damaged)? {
+            // A tombstone is encoded as three removals: a header, and the first and the last id of its range.
+            SavedEntry::Removal(header) if Mark::begins_with(header) => {
+                let first = reader.saved().ok_or(Damaged)?.id();
+                let last = reader.saved().ok_or(Damaged)?.id();
+                let mark = Mark::from_ids(&[header, first, last]).ok_or(Damaged)?;
+                self.restore_mark(&Mark { left: mark.left.saturating_sub(age.served), ..mark });
+            }
+            SavedEntry::Removal(id) => self.drop_restored(id),
+            SavedEntry::Record(id, record) => self.restore_saved_record(id, record, age),
+            SavedEntry::RecordWithoutInput(id, mut record) => {
+                // An earlier entry has the input. If that entry was not written or found no memory, skip this one.
+                if let Some(earlier) = self.store.get(id).filter(|earlier| !earlier.task.payload.is_empty()) {
+                    record.task.payload = Arc::clone(&earlier.task.payload);
+                    self.restore_saved_record(id, record, age);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a task's record if it came from an earlier saved entry and has not been updated since.
     fn drop_restored(&mut self, id: TaskId) {
         if self.store.get(id).is_some_and(|known| known.is_from_disk) {
             self.store.remove(id);
@@ -150,30 +189,30 @@ impl Tasks {
         }
     }
 
+    /// Adds a saved tombstone to the store.
     fn restore_mark(&mut self, mark: &Mark) {
-        // A single task was forgotten here. A range has come from another member, and left the results here as they were.
+        // A tombstone for a single task means that this member deleted the record. One for a range came from a peer,
+        // and did not delete the local results.
         if mark.numbers.start() == mark.numbers.end() {
             self.drop_restored(TaskId { origin: mark.origin, number: *mark.numbers.start() });
         }
         self.store.ends.add(self.now, mark);
     }
 
-    fn restore_saved(&mut self, id: TaskId, mut record: Record, lacks_input: bool, age: Age) {
-        if lacks_input {
-            // The input is missing if its record found no room, or was never written.
-            let Some(known) = self.store.get(id).filter(|known| !known.task.payload.is_empty()) else { return };
-            record.task.payload = Arc::clone(&known.task.payload);
-        }
+    /// Ages the timestamps of a saved record, and stores it in place of any record from an earlier entry.
+    fn restore_saved_record(&mut self, id: TaskId, mut record: Record, age: Age) {
         self.drop_restored(id);
 
-        let total = age.served.saturating_add(age.absent);
-        record.expiry = record.expiry.map(|at| self.now + at.since(self.now).saturating_sub(total));
-        record.set_submitted(Moment { at: record.submitted, before: record.submitted_before }.earlier(total));
+        let since_write = age.served.saturating_add(age.absent);
+        record.expiry = record.expiry.map(|expiry| self.now + expiry.since(self.now).saturating_sub(since_write));
+        let submitted_at = Moment { at: record.submitted, before_zero: record.submitted_before };
+        record.set_submitted(submitted_at.earlier(since_write));
         if record.has_ended() {
-            record.set_changed(record.changed().earlier(age.served));
+            record.set_state_changed_at(record.state_changed_at().earlier(age.served));
         }
-        record.is_old_copy =
-            id.origin.id != self.me.id && !record.has_ended() && age.absent >= MAX_AGE / self.store.haste;
+
+        let is_unfinished_copy = id.origin.id != self.me.id && !record.has_ended();
+        record.is_old_copy = is_unfinished_copy && age.absent >= LEGACY_RESULT_RETENTION / self.store.haste;
         self.restore_record(id, record);
     }
 }

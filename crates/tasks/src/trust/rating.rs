@@ -52,8 +52,8 @@ impl Tasks {
         id: TaskId,
         verdict: Verdict,
     ) -> Result<NodeId, RateError> {
-        self.act(node, now, |tasks| {
-            let record = tasks.store.local_mut(id).ok_or(RateError::Unknown)?;
+        self.run_command(node, now, |tasks| {
+            let record = tasks.store.get_mut_unindexed(id).ok_or(RateError::Unknown)?;
             let State::Ended { outcome: Outcome::Done, by, .. } = record.state else { return Err(RateError::NotDone) };
             let earlier = record.verdict.replace(verdict);
             if earlier != Some(verdict) {

@@ -1,4 +1,9 @@
-//! Messages between members, and their bytes. Integers are varints, times are in milliseconds before or after now.
+//! The messages of the task protocol, and their encoding.
+//!
+//! Integers are varints. Members share no clock, so times are milliseconds before or after the moment of encoding.
+//!
+//! A task's *owner* is the member that assigns it to workers. A *transfer* sends a long message in fragments. Its
+//! *body* is the task's input or result, and its *head* is the rest of the message.
 
 mod reader;
 mod writer;
@@ -10,67 +15,74 @@ use alloc::vec::Vec;
 use gossip_core::{Identity, Instant};
 use siphasher::sip::SipHasher13;
 
-pub(crate) use self::reader::Reader;
+pub(crate) use self::reader::{Reader, SavedEntry};
 pub(crate) use self::writer::Writer;
 use crate::task::{Outcome, Record, Skill, State, Task, TaskId};
 
 /// A message between members.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Message {
-    /// Owner to worker: tasks for this skill wait here, or none do any more.
+    /// Owner to worker: tasks for this skill are waiting (`waits`), or none are any more.
     Offer { skill: Skill, waits: bool },
-    /// Worker to owner: there are this many free slots for the skill.
+    /// Worker to owner: a request for up to `slots` tasks for this skill.
     Take { skill: Skill, slots: u8 },
-    /// Owner to worker: tasks to run, and whether more wait.
+    /// Owner to worker: the response to `Take`, with the tasks to run and whether more are waiting.
     Give { skill: Skill, more: bool, tasks: Vec<Given> },
-    /// Records for their owner, or for a member that keeps copies.
+    /// Task records, for their owner or for a replica.
     Copies(Vec<(TaskId, Record)>),
-    /// Worker to owner, perhaps by way of other members.
+    /// Worker to owner: progress and results. Other members may forward them.
     Reports(Vec<Report>),
-    /// Owner to worker: nobody needs the result any more.
+    /// Owner to worker: abort this task, because its result is no longer needed.
     Stop(TaskId),
-    /// Owner to worker: reports of these tasks are overdue. Does the worker still have them?
+    /// Owner to worker: a query whether these runs still exist, each given by its task and its start number.
     Check(Vec<(TaskId, u32)>),
-    /// The sender has no room for copies of these tasks, or does not know them. A partial id may be followed by the whole one.
-    /// The list may also consist of [marks](crate::store::ends::Mark).
+    /// The sender has no memory for the copies of these tasks, or does not know the tasks.
+    ///
+    /// The list has two further uses. A [partial id](TaskId::partial) followed by a full one resolves the partial id.
+    /// The list may also consist of [tombstones](crate::store::ends::Mark).
     Refuse(Vec<TaskId>),
-    /// The sender takes part in this protocol, and asks whether the receiver does.
+    /// The handshake: the sender speaks this protocol. With `asks` it requests a response.
     Hello { asks: bool },
-    /// The sender would like to have a copy.
+    /// A query for the record of this task.
     Want(TaskId),
-    /// Returns a greeting, and names the sender's version of this protocol. Version 1 returns a `Hello`.
+    /// The response to `Hello`, with the sender's version of this protocol. Version 1 responds with `Hello` instead.
     Version(u8),
-    /// Tests whether a message of this length arrives.
+    /// Padding that tests whether long messages reach the receiver.
     Probe,
-    /// Announces a long message.
+    /// Announces a transfer.
     Begin(Begin),
-    /// The receiver's word about a long message.
+    /// The receiver's response to the announcement or the completion of a transfer.
     Reply { transfer: u64, reply: Reply },
-    /// Bytes of a long message.
+    /// One fragment of a transfer.
     Piece { transfer: u64, offset: usize, data: Vec<u8> },
-    /// Worker to owner: bytes of the result so far.
+    /// Worker to owner: output that a running task has streamed.
     Part { id: TaskId, start: u32, offset: usize, data: Vec<u8> },
-    /// To the next owner: this task without retries has not started.
+    /// To the next owner: this task without retries has not started, so it need not be declared lost at a takeover.
     Unstarted(TaskId),
 }
 
-/// The announcement of a long message.
+/// The announcement of a transfer.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Begin {
+    /// The id that the sender has given to the transfer.
     pub(crate) transfer: u64,
-    /// Lengths of the head and of the body.
+    /// The length of the message without its body, in bytes.
     pub(crate) head: usize,
+    /// The length of the input or result, in bytes.
     pub(crate) body: usize,
-    /// The task of the body, and the [`digest`] of a body that is a result.
+    /// The task that the body belongs to, and the body's [`digest`] if it is a result. The receiver may already have
+    /// it.
     pub(crate) subject: Option<(TaskId, Option<u64>)>,
 }
 
+/// What the receiver of a transfer tells its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
+    /// Send the head and the body.
     SendAll,
-    /// The receiver has the body.
+    /// Send only the head, because the receiver already has the body.
     SendHead,
-    /// The receiver has no room now.
+    /// The receiver has no memory for the message now.
     Later,
     /// The message is too long for the receiver's memory.
     Never,
@@ -78,6 +90,7 @@ pub(crate) enum Reply {
     Complete,
 }
 
+/// The replies, indexed by their code on the wire.
 const REPLIES: [Reply; 5] = [Reply::SendAll, Reply::SendHead, Reply::Later, Reply::Never, Reply::Complete];
 
 /// The kinds of a message's body.
@@ -87,22 +100,23 @@ pub(crate) enum Body {
     Result,
 }
 
-/// Maximum lengths of [`Message::Piece`] and [`Message::Part`] without their data.
+/// Maximum length of [`Message::Piece`] without its data.
 pub(crate) const PIECE_HEADER: usize = 24;
+/// Maximum length of [`Message::Part`] without its data.
 pub(crate) const PART_HEADER: usize = 56;
 
-/// Tells two results of a task apart.
+/// Hashes a result, to tell two different results of one task apart.
 pub(crate) fn digest(bytes: &[u8]) -> u64 {
     SipHasher13::new().hash(bytes)
 }
 
 pub(crate) fn encode_piece(transfer: u64, offset: usize, data: &[u8]) -> Vec<u8> {
-    let mut to = Writer::new(Instant::ZERO);
-    to.bytes.push(PIECE);
-    to.varint(transfer);
-    to.varint(offset as u64);
-    to.blob(data);
-    to.bytes
+    let mut writer = Writer::new(Instant::ZERO);
+    writer.bytes.push(PIECE);
+    writer.varint(transfer);
+    writer.varint(offset as u64);
+    writer.blob(data);
+    writer.bytes
 }
 
 /// A task that an owner gives to a worker.
@@ -122,7 +136,7 @@ pub(crate) fn given_len(task: &Task) -> usize {
     70 + task.skill.len() + task.payload.len()
 }
 
-/// News of a task for its owner.
+/// A message to a task's owner about one run of the task, or a cancellation.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Report {
     pub(crate) id: TaskId,
@@ -130,38 +144,39 @@ pub(crate) struct Report {
     pub(crate) worker: Identity,
     /// Number of members that have passed the report on.
     pub(crate) hops: u8,
-    pub(crate) what: What,
+    pub(crate) what: ReportKind,
 }
 
-/// Content of a report.
+/// What a report says.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum What {
-    /// The worker has the task, and says this about its progress.
+pub(crate) enum ReportKind {
+    /// The worker is running the task. The text describes its progress, and may be empty.
     Running(String),
-    /// The task is done.
+    /// The run has succeeded with this result.
     Done(Arc<[u8]>),
-    /// The run has failed.
+    /// The run has failed for this reason.
     Failed(Arc<[u8]>),
     /// The worker does not have the task any more.
     Gone,
     /// The worker did not start the task.
     Declined,
-    /// A user cancels the task. The worker is the member that passes this on.
+    /// A user cancels the task. The report's `worker` is the member at which the user asked.
     Cancel,
 }
 
-/// Added to the outcome of a task if its origin decided it.
+/// A flag in the outcome byte of a record: the member where the task was submitted has decided this outcome.
 const FINAL: u8 = 0x80;
 
-/// Marks a saved record without its input.
-const SAVED_AGAIN: u8 = 2;
+/// The tag of a record on disk whose input is left out, because an earlier entry has it.
+const SAVED_WITHOUT_INPUT: u8 = 2;
 
 /// Flags of a task.
 const CHOOSE_BEST: u8 = 1;
 const NEEDS_PERMIT: u8 = 2;
-/// Extras follow the payload. Since version 2.
+/// The task's optional settings follow its input. Since protocol version 2.
 const HAS_EXTRAS: u8 = 4;
 
+// The first byte of each message.
 const OFFER: u8 = 0;
 const TAKE: u8 = 1;
 const GIVE: u8 = 2;
@@ -181,7 +196,7 @@ const PART: u8 = 15;
 const UNSTARTED: u8 = 16;
 
 impl Message {
-    /// The input or the result of a message about a single task.
+    /// Returns the input or the result in a message about a single task.
     pub(crate) fn body(&mut self) -> Option<(TaskId, Body, &mut Arc<[u8]>)> {
         match self {
             Self::Give { tasks, .. } => match &mut tasks[..] {
@@ -196,7 +211,7 @@ impl Message {
                 _ => None,
             },
             Self::Reports(reports) => match &mut reports[..] {
-                [Report { id, what: What::Done(result) | What::Failed(result), .. }] => {
+                [Report { id, what: ReportKind::Done(result) | ReportKind::Failed(result), .. }] => {
                     Some((*id, Body::Result, result))
                 }
                 _ => None,
@@ -206,100 +221,105 @@ impl Message {
     }
 
     pub(crate) fn encode(&self, now: Instant) -> Vec<u8> {
-        let mut to = Writer::new(now);
+        let mut writer = Writer::new(now);
         match self {
             Self::Offer { skill, waits } => {
-                to.bytes.extend([OFFER, u8::from(*waits)]);
-                to.blob(skill.as_bytes());
+                writer.bytes.extend([OFFER, u8::from(*waits)]);
+                writer.blob(skill.as_bytes());
             }
             Self::Take { skill, slots } => {
-                to.bytes.extend([TAKE, *slots]);
-                to.blob(skill.as_bytes());
+                writer.bytes.extend([TAKE, *slots]);
+                writer.blob(skill.as_bytes());
             }
             Self::Give { skill, more, tasks } => {
-                to.bytes.extend([GIVE, u8::from(*more)]);
-                to.blob(skill.as_bytes());
+                writer.bytes.extend([GIVE, u8::from(*more)]);
+                writer.blob(skill.as_bytes());
                 for given in tasks {
-                    to.id(given.id);
-                    to.varint(given.start.into());
-                    to.task(&given.task, &[]);
+                    writer.id(given.id);
+                    writer.varint(given.start.into());
+                    writer.task(&given.task, &[]);
                 }
             }
             Self::Copies(records) => {
-                to.bytes.push(COPIES);
-                records.iter().for_each(|(id, record)| to.record(*id, record));
+                writer.bytes.push(COPIES);
+                records.iter().for_each(|(id, record)| writer.record(*id, record));
             }
             Self::Reports(reports) => {
-                to.bytes.push(REPORTS);
-                reports.iter().for_each(|report| to.report(report));
+                writer.bytes.push(REPORTS);
+                reports.iter().for_each(|report| writer.report(report));
             }
             Self::Stop(id) => {
-                to.bytes.push(STOP);
-                to.id(*id);
+                writer.bytes.push(STOP);
+                writer.id(*id);
             }
             Self::Check(ids) => {
-                to.bytes.push(CHECK);
+                writer.bytes.push(CHECK);
                 for (id, start) in ids {
-                    to.id(*id);
-                    to.varint((*start).into());
+                    writer.id(*id);
+                    writer.varint((*start).into());
                 }
             }
             Self::Refuse(ids) => {
-                to.bytes.push(REFUSE);
-                ids.iter().for_each(|id| to.id(*id));
+                writer.bytes.push(REFUSE);
+                ids.iter().for_each(|id| writer.id(*id));
             }
-            Self::Hello { asks } => to.bytes.extend([HELLO, u8::from(*asks)]),
+            Self::Hello { asks } => writer.bytes.extend([HELLO, u8::from(*asks)]),
             Self::Want(id) => {
-                to.bytes.push(WANT);
-                to.id(*id);
+                writer.bytes.push(WANT);
+                writer.id(*id);
             }
             Self::Unstarted(id) => {
-                to.bytes.push(UNSTARTED);
-                to.id(*id);
+                writer.bytes.push(UNSTARTED);
+                writer.id(*id);
             }
-            Self::Version(version) => to.bytes.extend([VERSION, *version]),
-            Self::Probe => to.bytes.push(PROBE),
-            Self::Begin(begin) => to.begin(begin),
+            Self::Version(version) => writer.bytes.extend([VERSION, *version]),
+            Self::Probe => writer.bytes.push(PROBE),
+            Self::Begin(begin) => writer.begin(begin),
             Self::Reply { transfer, reply } => {
-                to.bytes.extend([REPLY, *reply as u8]);
-                to.varint(*transfer);
+                writer.bytes.extend([REPLY, *reply as u8]);
+                writer.varint(*transfer);
             }
             Self::Piece { transfer, offset, data } => return encode_piece(*transfer, *offset, data),
             Self::Part { id, start, offset, data } => {
-                to.bytes.push(PART);
-                to.id(*id);
-                to.varint((*start).into());
-                to.varint(*offset as u64);
-                to.blob(data);
+                writer.bytes.push(PART);
+                writer.id(*id);
+                writer.varint((*start).into());
+                writer.varint(*offset as u64);
+                writer.blob(data);
             }
         }
-        to.bytes
+        writer.bytes
     }
 
     /// Reads a message. `None` if it is invalid, or of a kind that this version does not know.
     pub(crate) fn decode(now: Instant, bytes: &[u8]) -> Option<Self> {
-        let mut from = Reader::new(now, bytes);
-        let message = match from.u8()? {
-            OFFER => Self::Offer { waits: from.flag()?, skill: from.skill()? },
-            TAKE => Self::Take { slots: from.u8()?, skill: from.skill()? },
-            GIVE => Self::Give { more: from.flag()?, skill: from.skill()?, tasks: from.all(Reader::given)? },
-            COPIES => Self::Copies(from.all(Reader::record)?),
-            REPORTS => Self::Reports(from.all(Reader::report)?),
-            STOP => Self::Stop(from.id()?),
-            CHECK => Self::Check(from.all(|from| Some((from.id()?, from.u32()?)))?),
-            REFUSE => Self::Refuse(from.all(Reader::id)?),
-            HELLO => Self::Hello { asks: from.flag()? },
-            WANT => Self::Want(from.id()?),
-            UNSTARTED => Self::Unstarted(from.id()?),
-            VERSION => Self::Version(from.u8()?),
+        let mut reader = Reader::new(now, bytes);
+        let message = match reader.u8()? {
+            OFFER => Self::Offer { waits: reader.flag()?, skill: reader.skill()? },
+            TAKE => Self::Take { slots: reader.u8()?, skill: reader.skill()? },
+            GIVE => Self::Give { more: reader.flag()?, skill: reader.skill()?, tasks: reader.all(Reader::given)? },
+            COPIES => Self::Copies(reader.all(Reader::record)?),
+            REPORTS => Self::Reports(reader.all(Reader::report)?),
+            STOP => Self::Stop(reader.id()?),
+            CHECK => Self::Check(reader.all(|reader| Some((reader.id()?, reader.u32()?)))?),
+            REFUSE => Self::Refuse(reader.all(Reader::id)?),
+            HELLO => Self::Hello { asks: reader.flag()? },
+            WANT => Self::Want(reader.id()?),
+            UNSTARTED => Self::Unstarted(reader.id()?),
+            VERSION => Self::Version(reader.u8()?),
             PROBE => return Some(Self::Probe),
-            BEGIN => Self::Begin(from.begin()?),
-            REPLY => Self::Reply { reply: *REPLIES.get(usize::from(from.u8()?))?, transfer: from.varint()? },
-            PIECE => Self::Piece { transfer: from.varint()?, offset: from.usize()?, data: from.blob()?.into() },
-            PART => Self::Part { id: from.id()?, start: from.u32()?, offset: from.usize()?, data: from.blob()?.into() },
+            BEGIN => Self::Begin(reader.begin()?),
+            REPLY => Self::Reply { reply: *REPLIES.get(usize::from(reader.u8()?))?, transfer: reader.varint()? },
+            PIECE => Self::Piece { transfer: reader.varint()?, offset: reader.usize()?, data: reader.blob()?.into() },
+            PART => Self::Part {
+                id: reader.id()?,
+                start: reader.u32()?,
+                offset: reader.usize()?,
+                data: reader.blob()?.into(),
+            },
             _ => return None,
         };
-        from.is_empty().then_some(message)
+        reader.is_empty().then_some(message)
     }
 }
 
@@ -346,12 +366,12 @@ mod tests {
         let (id, record) = records().swap_remove(1);
         let report = |what| Report { id, start: 2, worker: identity(3), hops: 1, what };
         let reports = [
-            What::Running("page 3 of 9".into()),
-            What::Done(b"text"[..].into()),
-            What::Failed(b""[..].into()),
-            What::Gone,
-            What::Declined,
-            What::Cancel,
+            ReportKind::Running("page 3 of 9".into()),
+            ReportKind::Done(b"text"[..].into()),
+            ReportKind::Failed(b""[..].into()),
+            ReportKind::Gone,
+            ReportKind::Declined,
+            ReportKind::Cancel,
         ];
         vec![
             Message::Offer { skill: skill.clone(), waits: true },

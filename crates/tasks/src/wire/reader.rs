@@ -6,15 +6,34 @@ use core::time::Duration;
 use gossip_collections::Cursor;
 use gossip_core::{Identity, Instant, NodeId};
 
-use super::{Begin, CHOOSE_BEST, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
+use super::{Begin, CHOOSE_BEST, FINAL, Given, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT};
 use crate::extras::Extras;
 use crate::store::ends::Mark;
-use crate::task::{MAX_PROGRESS, Moment, Outcome, Record, Skill, State, Task, TaskId};
+use crate::task::{MAX_PROGRESS_LEN, Moment, Outcome, Record, Skill, State, Task, TaskId};
+
+/// One entry of a snapshot or of the journal on disk.
+pub(crate) enum SavedEntry {
+    /// The record of this task is deleted.
+    Removal(TaskId),
+    /// The whole record of a task.
+    Record(TaskId, Record),
+    /// A record whose large input is left out, because an earlier entry has it.
+    RecordWithoutInput(TaskId, Record),
+}
+
+impl SavedEntry {
+    pub(crate) fn id(&self) -> TaskId {
+        match self {
+            Self::Removal(id) | Self::Record(id, _) | Self::RecordWithoutInput(id, _) => *id,
+        }
+    }
+}
 
 /// Reads the parts of a message. Each method returns `None` at an invalid one.
 pub(crate) struct Reader<'a> {
     rest: Cursor<'a>,
     now: Instant,
+    /// The origin of the last task id that was read. The next id may refer to it instead of repeating it.
     origin: Option<Identity>,
 }
 
@@ -53,7 +72,9 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn begin(&mut self) -> Option<Begin> {
-        let (transfer, head, body) = (self.varint()?, self.usize()?, self.usize()?);
+        let transfer = self.varint()?;
+        let head = self.usize()?;
+        let body = self.usize()?;
         let subject = match self.u8()? {
             0 => None,
             1 => Some((self.id()?, None)),
@@ -86,17 +107,20 @@ impl<'a> Reader<'a> {
         Some(TaskId { origin, number: self.varint()? })
     }
 
-    fn time(&mut self) -> Option<Option<Duration>> {
+    /// Reads an optional duration, encoded as milliseconds plus one, or as zero for `None`.
+    fn optional_duration(&mut self) -> Option<Option<Duration>> {
         Some(self.varint()?.checked_sub(1).map(Duration::from_millis))
     }
 
-    /// A moment in the past.
-    fn past(&mut self) -> Option<Moment> {
-        Some(Moment::new(self.now).earlier(self.time()??))
+    /// Reads an age, and returns the moment that long before now.
+    fn past_moment(&mut self) -> Option<Moment> {
+        Some(Moment::new(self.now).earlier(self.optional_duration()??))
     }
 
     pub(super) fn task(&mut self) -> Option<(Task, Extras)> {
-        let (skill, priority, retries) = (self.skill()?, self.u8()?, self.u8()?);
+        let skill = self.skill()?;
+        let priority = self.u8()?;
+        let retries = self.u8()?;
         let flags = self.u8().filter(|flags| flags & !(CHOOSE_BEST | NEEDS_PERMIT | HAS_EXTRAS) == 0)?;
         let task = Task {
             skill,
@@ -104,8 +128,8 @@ impl<'a> Reader<'a> {
             retries,
             choose_best: flags & CHOOSE_BEST != 0,
             needs_permit: flags & NEEDS_PERMIT != 0,
-            expires: self.time()?,
-            timeout: self.time()?,
+            expires: self.optional_duration()?,
+            timeout: self.optional_duration()?,
             payload: self.blob()?.into(),
         };
         Some((task, if flags & HAS_EXTRAS == 0 { Extras::default() } else { Extras::decode(self.blob()?)? }))
@@ -116,11 +140,14 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn record(&mut self) -> Option<(TaskId, Record)> {
-        let (id, starts) = (self.id().filter(|id| !Mark::begins_with(*id))?, self.u32()?);
-        let (submitted, since, (task, extras)) = (self.past()?, self.past()?, self.task()?);
+        let id = self.id().filter(|id| !Mark::begins_with(*id))?;
+        let starts = self.u32()?;
+        let submitted = self.past_moment()?;
+        let since = self.past_moment()?;
+        let (task, extras) = self.task()?;
         let mut record = Record { extras, starts, ..Record::new(task, self.now) };
         record.set_submitted(submitted);
-        record.set_changed(since);
+        record.set_state_changed_at(since);
         let kind = self.u8()?;
         let outcome = match kind & !FINAL {
             0 if kind == 0 => return Some((id, record)),
@@ -136,11 +163,12 @@ impl<'a> Reader<'a> {
         Some((id, Record { state, is_final: kind & FINAL != 0, ..record }))
     }
 
-    /// Reads a saved task, and whether its input was left out.
-    pub(crate) fn saved(&mut self) -> Option<(TaskId, Option<Record>, bool)> {
+    /// Reads one entry of a snapshot or of the journal.
+    pub(crate) fn saved(&mut self) -> Option<SavedEntry> {
         match self.u8()? {
-            0 => Some((self.id()?, None, false)),
-            kind @ (1 | SAVED_AGAIN) => self.record().map(|(id, record)| (id, Some(record), kind == SAVED_AGAIN)),
+            0 => self.id().map(SavedEntry::Removal),
+            1 => self.record().map(|(id, record)| SavedEntry::Record(id, record)),
+            SAVED_WITHOUT_INPUT => self.record().map(|(id, record)| SavedEntry::RecordWithoutInput(id, record)),
             _ => None,
         }
     }
@@ -150,15 +178,19 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn report(&mut self) -> Option<Report> {
-        let (id, start, worker, hops) = (self.id()?, self.u32()?, self.identity()?, self.u8()?);
-        let (kind, text) = (self.u8()?, self.blob()?);
+        let id = self.id()?;
+        let start = self.u32()?;
+        let worker = self.identity()?;
+        let hops = self.u8()?;
+        let kind = self.u8()?;
+        let text = self.blob()?;
         let what = match kind {
-            0 if text.len() <= MAX_PROGRESS => What::Running(core::str::from_utf8(text).ok()?.into()),
-            1 => What::Done(text.into()),
-            2 => What::Failed(text.into()),
-            3 => What::Gone,
-            4 => What::Declined,
-            5 => What::Cancel,
+            0 if text.len() <= MAX_PROGRESS_LEN => ReportKind::Running(core::str::from_utf8(text).ok()?.into()),
+            1 => ReportKind::Done(text.into()),
+            2 => ReportKind::Failed(text.into()),
+            3 => ReportKind::Gone,
+            4 => ReportKind::Declined,
+            5 => ReportKind::Cancel,
             _ => return None,
         };
         Some(Report { id, start, worker, hops, what })

@@ -7,7 +7,7 @@ use core::time::Duration;
 use gossip_collections::varint;
 use gossip_core::{Identity, Instant};
 
-use super::{BEGIN, Begin, CHOOSE_BEST, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, SAVED_AGAIN, What};
+use super::{BEGIN, Begin, CHOOSE_BEST, FINAL, HAS_EXTRAS, NEEDS_PERMIT, Report, ReportKind, SAVED_WITHOUT_INPUT};
 use crate::store::ends::Mark;
 use crate::store::memory::LARGE;
 use crate::task::{Outcome, Record, State, Task, TaskId};
@@ -16,9 +16,10 @@ use crate::task::{Outcome, Record, State, Task, TaskId};
 pub(crate) struct Writer {
     pub(crate) bytes: Vec<u8>,
     now: Instant,
-    /// Origin of the last id. It is not repeated.
+    /// The origin of the last task id that was written. The next id leaves its origin out if it is the same.
     origin: Option<Identity>,
-    /// The pieces before `bytes`, if large data is shared and not copied.
+    /// The completed buffers that precede `bytes`. If this is `Some`, large inputs and results are shared instead of
+    /// copied.
     pub(crate) pieces: Option<Vec<Arc<[u8]>>>,
 }
 
@@ -36,7 +37,7 @@ impl Writer {
         self.bytes.extend(bytes);
     }
 
-    /// An input or a result.
+    /// Writes a task's input or result, with its length.
     fn body(&mut self, body: &Arc<[u8]>) {
         self.varint(body.len() as u64);
         match &mut self.pieces {
@@ -44,7 +45,7 @@ impl Writer {
                 pieces.extend([core::mem::take(&mut self.bytes).into(), Arc::clone(body)]);
             }
             _ => {
-                // The fields behind it must not double the buffer.
+                // Reserve room for the fields that follow too, or they would make the large buffer double in size.
                 self.bytes.reserve(body.len() + 128);
                 self.bytes.extend_from_slice(body);
             }
@@ -76,7 +77,7 @@ impl Writer {
         }
     }
 
-    fn time(&mut self, time: Option<Duration>) {
+    fn optional_duration(&mut self, time: Option<Duration>) {
         self.varint(time.map_or(0, |time| u64::try_from(time.as_millis() + 1).unwrap_or(u64::MAX)));
     }
 
@@ -84,8 +85,8 @@ impl Writer {
         self.blob(task.skill.as_bytes());
         let flags = if task.choose_best { CHOOSE_BEST } else { 0 } | if task.needs_permit { NEEDS_PERMIT } else { 0 };
         self.bytes.extend([task.priority, task.retries, flags | if extras.is_empty() { 0 } else { HAS_EXTRAS }]);
-        self.time(task.expires);
-        self.time(task.timeout);
+        self.optional_duration(task.expires);
+        self.optional_duration(task.timeout);
         self.body(&task.payload);
         if !extras.is_empty() {
             self.blob(extras);
@@ -95,8 +96,10 @@ impl Writer {
     pub(crate) fn record(&mut self, id: TaskId, record: &Record) {
         self.id(id);
         self.varint(record.starts.into());
-        self.time(Some(self.now.since(record.submitted).saturating_add(record.submitted_before)));
-        self.time(Some(self.now.since(record.since).saturating_add(record.changed().before)));
+        self.optional_duration(Some(self.now.since(record.submitted).saturating_add(record.submitted_before)));
+        self.optional_duration(Some(
+            self.now.since(record.since).saturating_add(record.state_changed_at().before_zero),
+        ));
         // The receiver has another clock, so it gets the time that is left.
         let expires = record.expiry.map(|at| at.since(self.now));
         self.task(&Task { expires, ..record.task.clone() }, record.extras.as_bytes());
@@ -121,7 +124,7 @@ impl Writer {
         }
     }
 
-    /// A record, or the id of a task that is forgotten.
+    /// Writes an entry for the disk: a task's record, or its removal if `record` is `None`.
     pub(crate) fn saved(&mut self, id: TaskId, record: Option<&Record>) {
         self.bytes.push(u8::from(record.is_some()));
         match record {
@@ -134,9 +137,9 @@ impl Writer {
         mark.to_ids().into_iter().for_each(|id| self.saved(id, None));
     }
 
-    /// A record whose input was saved before.
-    pub(crate) fn saved_again(&mut self, id: TaskId, record: &Record) {
-        self.bytes.push(SAVED_AGAIN);
+    /// Writes an entry for the disk with a record but not its input, which an earlier entry has.
+    pub(crate) fn saved_without_input(&mut self, id: TaskId, record: &Record) {
+        self.bytes.push(SAVED_WITHOUT_INPUT);
         self.record(id, &Record { task: Task { payload: Arc::default(), ..record.task.clone() }, ..record.clone() });
     }
 
@@ -146,12 +149,12 @@ impl Writer {
         self.identity(report.worker);
         self.bytes.push(report.hops);
         let (kind, text): (u8, &[u8]) = match &report.what {
-            What::Running(progress) => (0, progress.as_bytes()),
-            What::Done(result) => (1, result),
-            What::Failed(result) => (2, result),
-            What::Gone => (3, &[]),
-            What::Declined => (4, &[]),
-            What::Cancel => (5, &[]),
+            ReportKind::Running(progress) => (0, progress.as_bytes()),
+            ReportKind::Done(result) => (1, result),
+            ReportKind::Failed(result) => (2, result),
+            ReportKind::Gone => (3, &[]),
+            ReportKind::Declined => (4, &[]),
+            ReportKind::Cancel => (5, &[]),
         };
         self.bytes.push(kind);
         self.blob(text);

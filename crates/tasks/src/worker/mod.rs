@@ -1,88 +1,102 @@
-//! The worker's side: it asks owners for tasks, runs them, and reports to their owners.
+//! The worker role: it requests tasks, hands them to the application, and reports the results.
+//!
+//! A task's *owner* is the member that queues it. The exchange between the two is:
+//!
+//! 1. `Offer`: the owner says that tasks for a skill are waiting.
+//! 2. `Take`: the worker requests tasks for its free slots.
+//! 3. `Give`: the owner assigns tasks. Each one begins a *run*, one execution of the task.
+//! 4. `Reports`: the worker sends the progress or the result of a run.
+//!
+//! A *seat* is the id of one worker that the application has registered at this member. An input is *large* if it is
+//! longer than [`LARGE`].
 
 mod parts;
 mod seats;
 pub(crate) mod slots;
 
-use self::parts::Parts;
-use self::slots::Slots;
-use crate::store::memory::charge;
-use crate::task::MAX_PROGRESS;
 use alloc::collections::BTreeMap;
-use gossip_core::{Instant, Node, NodeId, Peer};
-
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use gossip_core::Identity;
+use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
+use self::parts::Parts;
+use self::slots::{NextRequest, Offer, Slots};
 use crate::links::outbox::Sent;
 use crate::news::News;
 use crate::retry::{self, Retry};
-use crate::store::memory::LARGE;
-use crate::task::{Skill, TaskId};
+use crate::store::memory::{LARGE, accounted_bytes};
+use crate::task::{MAX_PROGRESS_LEN, Skill, TaskId};
 use crate::tasks::Tasks;
-use crate::wire::{Given, Message, Report, What};
+use crate::wire::{Given, Message, Report, ReportKind};
 
+/// The state of this member in its role as a worker.
 #[derive(Debug, Default)]
 pub(crate) struct Worker {
+    /// The registered workers, the received offers and the running tasks.
     slots: Slots,
-    /// The large inputs of the runs here.
+    /// The large inputs of the running tasks. They count towards the memory limit, and need not be received twice.
     inputs: BTreeMap<TaskId, Arc<[u8]>>,
+    /// The output that each running task has streamed so far.
     parts: Parts,
 }
 
 impl Worker {
-    /// The tasks that run here.
+    /// Returns the ids of the tasks that run at this member.
     pub(crate) fn runs(&self) -> impl Iterator<Item = TaskId> + '_ {
         self.slots.running.keys().copied()
     }
 
+    /// Returns the input of a running task, if that input is large.
     pub(crate) fn input(&self, id: TaskId) -> Option<&Arc<[u8]>> {
         self.inputs.get(&id)
     }
 
-    /// Drops the inputs of the runs that are over.
-    pub(crate) fn drop_inputs(&mut self) {
+    /// Drops the inputs of the tasks that no longer run.
+    pub(crate) fn drop_unused_inputs(&mut self) {
         self.inputs.retain(|id, _| self.slots.running.contains_key(id));
     }
 
-    /// Takes no further task.
+    /// Sets the slots of all registered workers to zero, so that they take no further task.
     pub(crate) fn close_slots(&mut self) {
-        self.slots.seats.values_mut().for_each(|seat| seat.slots = 0);
+        for seat in self.slots.seats.values_mut() {
+            seat.slots = 0;
+        }
     }
 
+    /// Encodes the skills and slots that this member advertises to the others.
     pub(crate) fn advert(&self) -> Option<String> {
         self.slots.advert()
     }
 
-    /// Notes that tasks wait at an owner, or that none do any more.
-    pub(crate) fn offered(&mut self, owner: NodeId, skill: &Skill, waits: bool) {
-        self.slots.offered(owner, skill, waits);
+    /// Records that `owner` has waiting tasks for `skill`, or that it has none any more.
+    pub(crate) fn handle_offer(&mut self, owner: NodeId, skill: &Skill, offer: Offer) {
+        self.slots.handle_offer(owner, skill, offer);
     }
 
-    /// Whether an owner has not answered a request for tasks yet.
-    pub(crate) fn awaits_tasks(&self) -> bool {
-        self.slots.awaits_tasks()
+    /// Whether any request for tasks still awaits its response.
+    pub(crate) fn has_pending_requests(&self) -> bool {
+        self.slots.has_pending_requests()
     }
 
-    /// Notes that the answer of an owner may be on its way, in pieces.
-    pub(crate) fn extend_patience(&mut self, owner: NodeId, now: Instant) {
-        self.slots.extend_patience(owner, now);
+    /// Restarts the timeout of the request to `owner`, because a long response may be arriving in fragments.
+    pub(crate) fn extend_request_timeout(&mut self, owner: NodeId, now: Instant) {
+        self.slots.extend_request_timeout(owner, now);
     }
 
-    pub(crate) fn part_settled(&mut self, id: TaskId, to: NodeId, has_arrived: bool) {
+    /// Handles the ack or the loss of a message that carries streamed output of a running task.
+    pub(crate) fn on_part_send_result(&mut self, id: TaskId, to: NodeId, has_arrived: bool) {
         self.parts.settled(id, to, has_arrived);
     }
 
-    /// Forgets an owner that is gone, and its offers.
+    /// Drops the offers of an owner that is gone or unreachable, and the request to it.
     pub(crate) fn forget(&mut self, owner: NodeId) {
         self.slots.forget(owner);
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        self.slots.forget_silent(now);
+        self.slots.expire_requests(now);
     }
 
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
@@ -91,73 +105,98 @@ impl Worker {
 }
 
 impl Tasks {
-    /// Fills free slots: from the queues of this member at once, and from other owners by a request.
-    pub(crate) fn ask(&mut self) {
+    /// Fills the free slots. Tasks that this member owns start directly, and remote owners get a `Take` message.
+    pub(crate) fn request_tasks(&mut self) {
         self.rematch();
-        while let Some((owner, skill, slots)) = self.worker.slots.next_request(self.me.id, self.now) {
+        while let Some(NextRequest { owner, skill, slots }) = self.worker.slots.next_request(self.me.id, self.now) {
+            let slots = u8::try_from(slots).unwrap_or(u8::MAX);
             if owner != self.me.id {
-                let slots = u8::try_from(slots).unwrap_or(u8::MAX);
-                self.say(owner, &Message::Take { skill, slots }, Sent::Take);
+                self.queue_message(owner, &Message::Take { skill, slots }, Sent::Take);
             } else if self.wants_best(owner, &skill) {
-                self.worker.slots.offered(owner, &skill, false);
-                self.bid(self.me, &skill, u8::try_from(slots).unwrap_or(u8::MAX));
+                // The next task should go to the best worker, so the local one has to compete with remote ones.
+                self.worker.slots.handle_offer(owner, &skill, Offer::Withdrawn);
+                self.bid(self.me, &skill, slots);
             } else {
-                self.start_own(&skill);
+                self.start_local_task(&skill);
             }
         }
     }
 
-    /// Starts a task of this member here.
-    pub(crate) fn start_own(&mut self, skill: &Skill) {
-        if let Some(given) = self.next_for(self.me, skill) {
+    /// Runs the next task for `skill` that this member owns on one of its own workers.
+    pub(crate) fn start_local_task(&mut self, skill: &Skill) {
+        if let Some(given) = self.assign_next_task(self.me, skill) {
             let id = given.id;
-            self.start(given, self.me);
-            // If this member fails, the next owner knows that the task may be the reason.
-            self.share(id);
+            self.start_run(given, self.me);
+            // The replicas learn of the start. If the task crashes this member, the next owner still counts the try.
+            self.replicate(id);
         } else {
-            self.worker.slots.offered(self.me.id, skill, false);
+            self.worker.slots.handle_offer(self.me.id, skill, Offer::Withdrawn);
         }
     }
 
-    /// Handles the answer to a request.
-    pub(crate) fn handle_tasks(&mut self, from: Identity, skill: &Skill, more: bool, tasks: Vec<Given>) {
-        let is_overtaken = self.worker.slots.answered(from.id);
-        self.worker.slots.offered(from.id, skill, more || is_overtaken);
-        tasks.into_iter().for_each(|given| self.start(given, from));
+    /// Handles an owner's response to a request, and starts the tasks in it. `offer` says whether more are waiting.
+    pub(crate) fn handle_give(&mut self, owner: Identity, skill: &Skill, offer: Offer, tasks: Vec<Given>) {
+        // An offer that arrived during the request may be newer than this response, so it stays valid.
+        let has_newer_offer = self.worker.slots.finish_request(owner.id);
+        let offer = if has_newer_offer { Offer::Available } else { offer };
+        self.worker.slots.handle_offer(owner.id, skill, offer);
+
+        for given in tasks {
+            self.start_run(given, owner);
+        }
     }
 
-    fn start(&mut self, given: Given, owner: Identity) {
+    /// Hands an assigned task to the application, or declines it if no slot is free.
+    fn start_run(&mut self, given: Given, owner: Identity) {
         let Given { id, start, task } = given;
         if let Some(run) = self.worker.slots.running.get_mut(&id) {
-            // Another owner does not know yet that it runs here.
-            (run.start, run.owner) = (start, owner);
+            // A new owner has assigned a task that already runs here. The run continues under that owner's number.
+            run.start = start;
+            run.owner = owner;
             return;
         }
-        if let Some(seat) = self.worker.slots.start(id, start, &task.skill, owner) {
-            self.counters.started += 1;
-            self.worker.slots.running.entry(id).and_modify(|run| run.is_last_try = start > task.retries.into());
-            self.worker.inputs.extend((task.payload.len() > LARGE).then(|| (id, Arc::clone(&task.payload))));
-            self.news.push_back(News::Run { seat, id, start, task });
-        } else {
-            self.deliver(Report { id, start, worker: self.me, hops: 0, what: What::Declined });
+
+        let Some(seat) = self.worker.slots.start(id, start, &task.skill, owner) else {
+            self.report_to_owner(id, start, ReportKind::Declined);
+            return;
+        };
+
+        self.counters.started += 1;
+        if let Some(run) = self.worker.slots.running.get_mut(&id) {
+            run.is_last_try = start > task.retries.into();
         }
+        if task.payload.len() > LARGE {
+            self.worker.inputs.insert(id, Arc::clone(&task.payload));
+        }
+        self.news.push_back(News::Run { seat, id, start, task });
     }
 
-    pub(crate) fn end_run(&mut self, id: TaskId, what: What) {
+    /// Sends a report to a task's owner. `start` is the number of the run that the report is about.
+    fn report_to_owner(&mut self, id: TaskId, start: u32, kind: ReportKind) {
+        self.route_report(Report { id, start, worker: self.me, hops: 0, what: kind });
+    }
+
+    /// Frees the slot of a local run, and reports to the owner how the run has ended.
+    pub(crate) fn end_run(&mut self, id: TaskId, kind: ReportKind) {
         self.worker.parts.take(id);
-        if let Some(run) = self.worker.slots.end(id) {
-            if self.cluster.leaves && run.is_last_try && what == What::Gone {
-                self.replica.note_broken_off(id);
-            }
-            let is_wished = run.retry.is_some() && matches!(what, What::Failed(_));
-            if what != What::Declined && !is_wished {
-                self.worker.slots.learn(self.now, id.origin.id, matches!(what, What::Done(_)));
-            }
-            self.deliver(Report { id, start: run.start, worker: self.me, hops: 0, what });
+        let Some(run) = self.worker.slots.end(id) else { return };
+
+        if self.cluster.leaves && run.is_last_try && kind == ReportKind::Gone {
+            self.replica.record_aborted_last_try(id);
         }
+
+        match kind {
+            ReportKind::Done(_) => self.worker.slots.on_run_succeeded(),
+            // Neither a declined task nor a failure with a retry instruction points to a fault of this worker.
+            ReportKind::Declined => {}
+            ReportKind::Failed(_) if run.retry.is_some() => {}
+            _ => self.worker.slots.on_run_failed(self.now, id.origin.id),
+        }
+
+        self.report_to_owner(id, run.start, kind);
     }
 
-    /// Ends a run whose result nobody needs.
+    /// Tells the application to abort a run whose result is no longer needed, and frees its slot.
     pub(crate) fn stop_run(&mut self, id: TaskId) {
         self.worker.parts.take(id);
         if let Some(run) = self.worker.slots.end(id) {
@@ -165,81 +204,100 @@ impl Tasks {
         }
     }
 
+    /// Stores the progress text of a local run, and sends it to the owner.
     pub(crate) fn report_progress(&mut self, id: TaskId, text: &str) {
         let Some(run) = self.worker.slots.running.get_mut(&id) else { return };
         run.progress = text.into();
-        let what = What::Running(run.progress.clone());
-        let report = Report { id, start: run.start, worker: self.me, hops: 0, what };
-        self.deliver(report);
+        let start = run.start;
+        self.report_to_owner(id, start, ReportKind::Running(text.into()));
     }
 
-    pub(crate) fn remove_seat(&mut self, seat: u64) {
-        let runs = self.worker.slots.running.iter().filter(|(_, run)| run.seat == seat);
-        let runs: Vec<TaskId> = runs.map(|(id, _)| *id).collect();
-        let gives_back = self.worker.slots.only_reserves(seat);
+    /// Removes a registered worker, and reports to the owners that its runs will not finish.
+    pub(crate) fn unregister_worker(&mut self, seat: u64) {
+        let running_ids: Vec<TaskId> =
+            self.worker.slots.running.iter().filter(|(_, run)| run.seat == seat).map(|(id, _)| *id).collect();
+
+        // A task that was only reserved has not begun, so it goes back without using up a try.
+        let kind = if self.worker.slots.is_reserving(seat) { ReportKind::Declined } else { ReportKind::Gone };
         self.worker.slots.seats.remove(&seat);
-        runs.into_iter().for_each(|id| self.end_run(id, if gives_back { What::Declined } else { What::Gone }));
+        for id in running_ids {
+            self.end_run(id, kind.clone());
+        }
     }
 
-    /// An owner asks for tasks that it believes to run here.
-    pub(crate) fn handle_check(&mut self, ids: Vec<(TaskId, u32)>) {
-        for (id, start) in ids {
-            if !self.worker.slots.running.contains_key(&id) && !self.outbox.reports((id, self.me.id)) {
-                self.deliver(Report { id, start, worker: self.me, hops: 0, what: What::Gone });
+    /// Handles an owner's query whether these runs still exist, each given by its task and start number. A run that is
+    /// unknown here is reported as gone, unless a report about it is still in flight.
+    pub(crate) fn handle_check(&mut self, runs: Vec<(TaskId, u32)>) {
+        for (id, start) in runs {
+            if !self.worker.slots.running.contains_key(&id) && !self.outbox.has_report((id, self.me.id)) {
+                self.report_to_owner(id, start, ReportKind::Gone);
             }
         }
     }
 
-    /// Tells new owners about the tasks that run here.
-    pub(crate) fn claim_runs(&mut self) {
-        let mut claims: Vec<(TaskId, Identity, u32, String)> = Vec::new();
+    /// Reports each local run whose task has a new owner, so that this owner does not start the task again.
+    pub(crate) fn report_runs_to_new_owners(&mut self) {
+        let mut reports = Vec::new();
         for (id, run) in &mut self.worker.slots.running {
-            let owner = self.cluster.replica_set(id.origin.id).first().copied();
-            if let Some(owner) = owner.filter(|owner| *owner != run.owner) {
-                run.owner = owner;
-                claims.push((*id, owner, run.start, run.progress.clone()));
+            let current_owner = self.cluster.replica_set(id.origin.id).first().copied();
+            if let Some(new_owner) = current_owner.filter(|owner| *owner != run.owner) {
+                run.owner = new_owner;
+                let kind = ReportKind::Running(run.progress.clone());
+                reports.push(Report { id: *id, start: run.start, worker: self.me, hops: 0, what: kind });
             }
         }
-        for (id, _, start, progress) in claims {
-            self.deliver(Report { id, start, worker: self.me, hops: 0, what: What::Running(progress) });
+
+        for report in reports {
+            self.route_report(report);
         }
     }
 
-    /// Ends a run with its output, or with the reason why it failed. An output that is too long is a failure. A reason is
-    /// cut to 60 000 bytes.
+    /// Ends a run with its output, or with the reason why it failed. An output that is too long is a failure. A reason
+    /// is truncated to 60 000 bytes.
     pub fn end<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, result: Result<&[u8], &[u8]>) {
-        let (max, parts) = (self.max_payload(), self.worker.parts.take(id));
-        let what = match result {
-            Ok(output) if parts.is_empty() && output.len() <= max => What::Done(output.into()),
-            Ok(output) if parts.len() + output.len() <= max => {
-                What::Done(parts.iter().chain(output).copied().collect())
+        let max_len = self.max_payload();
+        let streamed = self.worker.parts.take(id);
+        let kind = match result {
+            Ok(output) if streamed.is_empty() && output.len() <= max_len => ReportKind::Done(output.into()),
+            Ok(output) if streamed.len() + output.len() <= max_len => {
+                ReportKind::Done(streamed.iter().chain(output).copied().collect())
             }
-            Ok(_) => What::Failed(alloc::format!("the result is longer than {max} bytes").into_bytes().into()),
-            Err(reason) => {
-                let wish = self.worker.slots.running.get(&id).and_then(|run| run.retry);
-                let cut = &reason[..reason.len().min(max).min(LARGE)];
-                let has_line = wish.is_some() || retry::split(cut).is_some();
-                let room = if has_line { max.min(LARGE).saturating_sub(retry::MAX_LINE) } else { cut.len() };
-                What::Failed(retry::join(&cut[..cut.len().min(room)], wish))
+            Ok(_) => {
+                let reason = alloc::format!("the result is longer than {max_len} bytes");
+                ReportKind::Failed(reason.into_bytes().into())
             }
+            Err(reason) => ReportKind::Failed(self.encode_failure(id, reason)),
         };
-        self.act(node, now, |tasks| tasks.end_run(id, what));
+        self.run_command(node, now, |tasks| tasks.end_run(id, kind));
     }
 
-    /// Says what follows if this run [ends](Self::end) as failed.
+    /// Truncates the reason of a failure, and appends the run's retry instruction as a last line, if it has one.
+    fn encode_failure(&self, id: TaskId, reason: &[u8]) -> Arc<[u8]> {
+        let instruction = self.worker.slots.running.get(&id).and_then(|run| run.retry);
+        let max_len = self.max_payload().min(LARGE);
+        let mut reason = &reason[..reason.len().min(max_len)];
+
+        // Leave room for the instruction. A reason that only looks as if it ended in one needs room for a line break.
+        if instruction.is_some() || retry::split(reason).is_some() {
+            reason = &reason[..reason.len().min(max_len.saturating_sub(retry::MAX_LINE))];
+        }
+        retry::join(reason, instruction)
+    }
+
+    /// Chooses whether and when the task is retried if this run [ends](Self::end) with a failure.
     pub fn set_retry(&mut self, id: TaskId, retry: Retry) {
         if let Some(run) = self.worker.slots.running.get_mut(&id) {
             run.retry = Some(retry);
         }
     }
 
-    /// Tells the owner something about the progress of a run: up to 200 bytes.
+    /// Sends a text about the progress of a run to the task's owner. It is truncated to 200 bytes.
     pub fn progress<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, text: &str) {
-        let mut end = text.len().min(MAX_PROGRESS);
-        while !text.is_char_boundary(end) {
-            end -= 1;
+        let mut len = text.len().min(MAX_PROGRESS_LEN);
+        while !text.is_char_boundary(len) {
+            len -= 1;
         }
-        self.act(node, now, |tasks| tasks.report_progress(id, &text[..end]));
+        self.run_command(node, now, |tasks| tasks.report_progress(id, &text[..len]));
     }
 
     /// Whether a task runs at this member.
@@ -247,7 +305,7 @@ impl Tasks {
         self.worker.slots.running.contains_key(&id)
     }
 
-    /// The number that [`News::Run`] gave to a run here.
+    /// Returns which start of the task its local run is, from 1, as [`News::Run`] announced it.
     pub fn attempt(&self, id: TaskId) -> Option<u32> {
         self.worker.slots.running.get(&id).map(|run| run.attempt)
     }
@@ -257,10 +315,12 @@ impl Tasks {
         self.worker.slots.running.len()
     }
 
-    /// Memory of the large inputs of runs that no record shares, and of their results so far.
-    pub(crate) fn bytes_of_runs(&self) -> usize {
-        let is_kept = |id, input| self.store.get(id).is_some_and(|record| Arc::ptr_eq(&record.task.payload, input));
-        let inputs = self.worker.inputs.iter().filter(|(id, input)| !is_kept(**id, input));
-        inputs.map(|(_, input)| charge(input.len())).sum::<usize>() + self.worker.parts.bytes()
+    /// Returns the memory of the local runs: their streamed output, and each large input whose buffer is not already
+    /// counted as part of a stored record.
+    pub(crate) fn running_tasks_bytes(&self) -> usize {
+        let is_in_store = |id, input| self.store.get(id).is_some_and(|record| Arc::ptr_eq(&record.task.payload, input));
+        let unshared_inputs = self.worker.inputs.iter().filter(|(id, input)| !is_in_store(**id, input));
+        let input_bytes: usize = unshared_inputs.map(|(_, input)| accounted_bytes(input.len())).sum();
+        input_bytes + self.worker.parts.bytes()
     }
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
 use crate::links::outbox::Sent;
-use crate::store::memory::charge;
+use crate::store::memory::accounted_bytes;
 use crate::task::TaskId;
 use crate::tasks::Tasks;
 use crate::wire::{Message, PART_HEADER};
@@ -31,7 +31,7 @@ struct Output {
 
 impl Parts {
     pub(crate) fn bytes(&self) -> usize {
-        self.outputs.values().map(|output| charge(output.bytes.len())).sum()
+        self.outputs.values().map(|output| accounted_bytes(output.bytes.len())).sum()
     }
 
     /// Takes the result so far of a run that is over.
@@ -58,7 +58,9 @@ impl Tasks {
             self.end(node, now, id, Ok(part));
             return None;
         }
-        self.act(node, now, |tasks| tasks.worker.parts.outputs.entry(id).or_default().bytes.extend_from_slice(part));
+        self.run_command(node, now, |tasks| {
+            tasks.worker.parts.outputs.entry(id).or_default().bytes.extend_from_slice(part);
+        });
         Some(len)
     }
 
@@ -72,7 +74,8 @@ impl Tasks {
             let Some((owner, start)) = self.worker.slots.running.get(&id).map(|run| (run.owner, run.start)) else {
                 continue;
             };
-            let can_read = self.cluster.lives(owner) && self.version(owner.id).is_some_and(|version| version > 1);
+            let can_read =
+                self.cluster.is_live_generation(owner) && self.version(owner.id).is_some_and(|version| version > 1);
             let Some(output) = self.worker.parts.outputs.get_mut(&id).filter(|_| can_read) else { continue };
             if output.reader.replace((owner, start)) != Some((owner, start)) {
                 (output.sent, output.in_flight) = (0, None);
@@ -92,7 +95,7 @@ impl Tasks {
             if data.len() < rest.len() {
                 self.want_frames(owner.id);
             }
-            self.say(owner.id, &Message::Part { id, start, offset, data }, Sent::Part(id));
+            self.queue_message(owner.id, &Message::Part { id, start, offset, data }, Sent::Part(id));
         }
     }
 }

@@ -1,4 +1,7 @@
-//! The seats of the application, and the advert that tells owners of them.
+//! Registers and removes the application's workers, and advertises them to the other members.
+//!
+//! A *seat* is the id of one registered worker. The *advert* is this member's entry in the key-value store, with the
+//! skills and slots of all its workers. A worker is *hot* while it takes no tasks because the CPU load is too high.
 
 use core::time::Duration;
 
@@ -7,16 +10,17 @@ use gossip_core::{Instant, Node, Peer};
 
 use crate::cluster::{Advert, MAX_ADVERTISED};
 use crate::task::{Skill, TaskId};
-use crate::tasks::{ADVERT, Tasks};
+use crate::tasks::{ADVERT_KEY, Tasks};
 
-/// A hot seat takes tasks again below this load, or below three quarters of its limit if that is less.
-const COOL: u8 = 30;
-/// It also does so after this time within its limit. Otherwise a steady load in between would stop it for good.
-const CALM: Duration = Duration::from_secs(30);
+/// A hot worker resumes below this CPU load, or below three quarters of its limit if that is less.
+const RESUME_LOAD_PERCENT: u8 = 30;
+/// A hot worker also resumes once the load has been within its limit for this long. Otherwise a steady load just below
+/// the limit would pause it for ever.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Tasks {
-    /// Runs tasks at this member from now on: as many at a time as there are slots. Returns the number of the new seat, which
-    /// the news name.
+    /// Registers a worker that runs up to `slots` tasks at a time. Returns its id, which
+    /// [`News::Run`](crate::News::Run) names as `seat`.
     ///
     /// # Errors
     /// If the advert cannot be written: see [`KvError`].
@@ -27,8 +31,8 @@ impl Tasks {
         skills: &[Skill],
         slots: u16,
     ) -> Result<u64, KvError> {
-        let seat = self.worker.slots.add_seat(skills.into(), slots);
-        self.open_seat(node, now, skills, seat)
+        let seat = self.worker.slots.register_worker(skills.into(), slots);
+        self.finish_registration(node, now, skills, seat)
     }
 
     /// As [`Tasks::work`], for a single task. Until [`Tasks::accept`], [`Tasks::stop_work`] gives the task back, and it
@@ -38,7 +42,7 @@ impl Tasks {
     /// If the advert cannot be written: see [`KvError`].
     pub fn reserve<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
         let seat = self.worker.slots.reserve(skills.into());
-        self.open_seat(node, now, skills, seat)
+        self.finish_registration(node, now, skills, seat)
     }
 
     /// Advertises skills without taking a task, for a worker that [reserves](Tasks::reserve) tasks now and then. In between,
@@ -48,23 +52,25 @@ impl Tasks {
     /// If the advert cannot be written: see [`KvError`].
     pub fn stand_by<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
         let seat = self.worker.slots.stand_by(skills.into());
-        self.open_seat(node, now, skills, seat)
+        self.finish_registration(node, now, skills, seat)
     }
 
-    /// Maximum number of skills of all seats together, and of different lists of skills.
+    /// Maximum number of skills of all workers at this member together, and of their different lists of skills.
     pub const MAX_SKILLS: usize = MAX_ADVERTISED;
 
-    /// Whether a further seat with these skills stays within [`Self::MAX_SKILLS`]. If not, it is refused.
+    /// Whether a further worker with these skills stays within [`Self::MAX_SKILLS`]. If not, its registration fails.
     pub fn has_room_for(&self, skills: &[Skill]) -> bool {
         Advert::holds(self.worker.slots.seats.values().map(|seat| &seat.skills[..]).chain([skills]))
     }
 
-    /// Notes that the work on a reserved task may have begun.
+    /// Accepts a reserved task. From now on the run counts as one of the task's tries.
     pub fn accept(&mut self, id: TaskId) {
         self.worker.slots.accept(id);
     }
 
-    fn open_seat<P: Peer>(
+    /// Advertises a new worker, and offers it the local tasks. Removes the worker again if the advert cannot be
+    /// written.
+    fn finish_registration<P: Peer>(
         &mut self,
         node: &mut Node<P>,
         now: Instant,
@@ -79,11 +85,11 @@ impl Tasks {
         if advertised.is_err() {
             self.worker.slots.seats.remove(&seat);
         }
-        self.act(node, now, |tasks| tasks.owner.plan_offers(skills));
+        self.run_command(node, now, |tasks| tasks.owner.plan_offers(skills));
         advertised.map(|()| seat)
     }
 
-    /// Changes the slots of a seat. With none, it finishes what it runs and takes nothing new.
+    /// Changes the number of slots of a worker. With zero, it finishes its running tasks and takes no new ones.
     ///
     /// # Errors
     /// If the advert cannot be written: see [`KvError`].
@@ -96,44 +102,46 @@ impl Tasks {
     ) -> Result<(), KvError> {
         let slots = if self.cluster.leaves { 0 } else { slots };
         self.worker.slots.seats.entry(seat).and_modify(|seat| seat.slots = slots);
-        self.act(node, now, |_| ());
+        self.run_command(node, now, |_| ());
         self.advertise(node, now)
     }
 
-    /// The numbers of the seats.
+    /// Returns the ids of the registered workers.
     pub fn seats(&self) -> impl Iterator<Item = u64> {
         self.worker.slots.seats.keys().copied()
     }
 
-    /// Removes a seat. The tasks that it runs are lost with it, and start elsewhere if they may.
+    /// Removes a worker. Its running tasks start elsewhere if they have a retry left.
     ///
     /// # Errors
     /// If the advert cannot be written: see [`KvError`].
     pub fn stop_work<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, seat: u64) -> Result<(), KvError> {
-        self.act(node, now, |tasks| tasks.remove_seat(seat));
+        self.run_command(node, now, |tasks| tasks.unregister_worker(seat));
         self.advertise(node, now)
     }
 
     /// Writes the advert, if it has changed.
     pub(crate) fn advertise<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Result<(), KvError> {
-        let (scope, text) = (Scope::Own(self.me.id), self.worker.slots.advert());
-        let before = node.kv().get(scope, ADVERT).map(|entry| entry.value.to_vec());
-        if before.as_deref() != text.as_ref().map(|text| text.as_bytes()) {
+        let scope = Scope::Own(self.me.id);
+        let text = self.worker.slots.advert();
+        let published = node.kv().get(scope, ADVERT_KEY).map(|entry| entry.value.to_vec());
+        if published.as_deref() != text.as_ref().map(|text| text.as_bytes()) {
             match &text {
-                Some(text) => node.kv_mut(now).set(scope, ADVERT, text.as_bytes())?,
-                None => node.kv_mut(now).delete(scope, ADVERT)?,
+                Some(text) => node.kv_mut(now).set(scope, ADVERT_KEY, text.as_bytes())?,
+                None => node.kv_mut(now).delete(scope, ADVERT_KEY)?,
             };
         }
         self.cluster.advertise(self.me.id, text.as_deref().map(str::as_bytes));
         Ok(())
     }
 
-    /// Tells a seat the processor load and its limit, in percent. Above the limit the seat is hot: it finishes its tasks, and
-    /// takes no new ones until the load is below 30, or has been within the limit for 30 s.
-    /// Returns whether it is hot, or `None` if there is no such seat.
+    /// Passes the CPU load and a worker's limit, both in percent. Above the limit the worker becomes hot: it finishes
+    /// its tasks, and takes no new ones. It resumes once the load is below 30 and below three quarters of the limit, or
+    /// has been within the limit for 30 s.
+    /// Returns whether the worker is hot, or `None` if there is no such worker.
     ///
     /// # Errors
-    /// If the advert cannot be written: see [`KvError`]. The seat pauses all the same.
+    /// If the advert cannot be written: see [`KvError`]. The worker still pauses.
     pub fn handle_load<P: Peer>(
         &mut self,
         node: &mut Node<P>,
@@ -146,11 +154,11 @@ impl Tasks {
         if load > limit {
             seat.overloaded_at = now;
         }
-        let is_cool = load < COOL.min(limit - limit / 4) || now >= seat.overloaded_at + CALM;
+        let is_cool = load < RESUME_LOAD_PERCENT.min(limit - limit / 4) || now >= seat.overloaded_at + RESUME_TIMEOUT;
         let is_hot = load > limit || seat.is_hot && !is_cool;
         if core::mem::replace(&mut seat.is_hot, is_hot) != is_hot {
             let advertised = self.advertise(node, now);
-            self.act(node, now, |_| ());
+            self.run_command(node, now, |_| ());
             advertised?;
         }
         Ok(Some(is_hot))

@@ -1,4 +1,11 @@
-//! Places for tasks, the offers of owners, and the tasks that run here.
+//! The worker's bookkeeping: its free slots, the offers that it has received, and the tasks that it runs.
+//!
+//! - A *seat* is one worker that the application has registered at this member, such as a process. It has a list of
+//!   skills and a number of slots.
+//! - A *slot* runs one task at a time.
+//! - An *owner* is a member that queues tasks. It sends an *offer* to say that tasks for a skill are waiting.
+//! - A *request* asks an owner for tasks. Its slots stay reserved until the response arrives.
+//! - A *run* is one execution of a task.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
@@ -8,188 +15,272 @@ use core::time::Duration;
 use gossip_core::{Identity, Instant, NodeId};
 
 use crate::cluster::Advert;
-use crate::owner::evidence::rest;
+use crate::owner::evidence::failure_backoff;
 use crate::retry::Retry;
 use crate::task::{Skill, TaskId};
 
-/// An owner that was asked for a task and gives no answer for this time is forgotten.
-const PATIENCE: Duration = Duration::from_secs(8);
-/// Maximum number of offers that are kept for a seat to come. Owners repeat the others after some time.
-const MAX_EARLY: usize = 1024;
+/// How long to wait for the response to a request for tasks. After that, the owner's offers are dropped.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+/// Maximum number of stored offers for skills that no local worker has yet. Further ones are dropped, and their owners
+/// repeat them later.
+const MAX_EARLY_OFFERS: usize = 1024;
 
-/// Something that runs tasks at this member, such as a process.
+/// What an owner says about its queue for one skill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Offer {
+    /// Tasks are waiting.
+    Available,
+    /// No more tasks are waiting for this worker.
+    Withdrawn,
+}
+
+impl Offer {
+    /// Converts the flag in a message that says whether tasks are waiting.
+    pub(crate) fn from_flag(has_waiting_tasks: bool) -> Self {
+        if has_waiting_tasks { Self::Available } else { Self::Withdrawn }
+    }
+}
+
+/// A request for tasks that the worker should make next.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct NextRequest {
+    pub(crate) owner: NodeId,
+    pub(crate) skill: Skill,
+    /// The maximum number of tasks to ask for.
+    pub(crate) slots: u16,
+}
+
+/// The free slots of one registered worker.
+struct FreeSlots {
+    seat: u64,
+    count: u16,
+}
+
+/// A worker that the application has registered at this member, such as a process.
 #[derive(Debug)]
 pub(crate) struct Seat {
     pub(crate) skills: Vec<Skill>,
+    /// How many tasks it runs at a time.
     pub(crate) slots: u16,
-    /// Number of slots with a task, or with a request for one in flight.
+    /// The number of slots that run a task, or are reserved for a request in flight.
     busy: u16,
-    purpose: Purpose,
-    /// Whether it takes no tasks, because the processor load is too high.
+    /// Whether it takes tasks continuously, once, or not at all.
+    purpose: SeatMode,
+    /// Whether it has stopped taking tasks because the CPU load is too high.
     pub(crate) is_hot: bool,
-    /// When the load was last above the limit.
+    /// When the CPU load was last above the worker's limit.
     pub(crate) overloaded_at: Instant,
 }
 
 impl Seat {
+    /// Whether this worker has `skill`. For a comma-separated list of skills, it must have all of them.
     pub(crate) fn can(&self, skill: &Skill) -> bool {
-        skill.parts().all(|part| self.skills.iter().any(|own| **own == *part))
+        skill.parts().all(|required| self.skills.iter().any(|offered| **offered == *required))
     }
 
-    pub(crate) fn stands_by(&self) -> bool {
-        self.purpose == Purpose::Standby
+    pub(crate) fn is_standby(&self) -> bool {
+        self.purpose == SeatMode::Standby
     }
 }
 
-/// The tasks that a seat takes.
+/// How many tasks a registered worker takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
-    /// One after the other, in each slot.
+enum SeatMode {
+    /// It takes a new task whenever a slot is free.
     Work,
-    /// A single one, which is given back unless it is accepted.
+    /// It takes a single task. The task goes back to its owner unless the application accepts it.
     Reserve,
-    /// None, since it has accepted its task.
+    /// It has accepted its single task, and takes no other.
     Accepted,
-    /// None. It only advertises its skills.
+    /// It takes no task, and only advertises its skills.
     Standby,
 }
 
+/// A request for tasks that has been sent to an owner and awaits its response.
 #[derive(Debug)]
 struct Request {
+    /// The id of the registered worker whose slots are reserved.
     seat: u64,
+    /// The number of reserved slots.
     slots: u16,
+    /// When the request was sent, or its timeout was last restarted.
     since: Instant,
-    /// Whether the owner has made an offer meanwhile. It may be newer than the answer, which can take the slower lane.
+    /// Whether an offer from the owner has arrived since the request. That offer may be newer than the response,
+    /// because a datagram can overtake a response that is sent over a stream.
     has_offer: bool,
 }
 
-/// A task that runs here.
+/// One execution of a task at this member.
 #[derive(Debug)]
 pub(crate) struct Run {
+    /// The id of the registered worker that runs the task.
     pub(crate) seat: u64,
+    /// Which start of the task this is, from 1, as its current owner counts. Reports carry this number.
     pub(crate) start: u32,
-    /// The number of the start that the application was told. A later owner may count otherwise.
+    /// The start number that the application was given. It stays the same if a new owner counts differently.
     pub(crate) attempt: u32,
-    /// Whether the task may not start again.
+    /// Whether the task has no retry left after this run.
     pub(crate) is_last_try: bool,
-    /// The owner that knows of this run.
+    /// The owner that assigned this run, or was last told about it.
     pub(crate) owner: Identity,
+    /// The latest progress text from the application.
     pub(crate) progress: String,
+    /// The application's choice of whether and when to retry the task if this run fails.
     pub(crate) retry: Option<Retry>,
 }
 
-/// Failures in a row. If tasks of several members fail here, this member is to blame, not the tasks.
+/// The current streak of failed runs. If the failed tasks come from several members, the fault is probably local, and
+/// this member backs off.
 #[derive(Debug, Default)]
 struct Failures {
+    /// The number of consecutive failures.
     count: u32,
+    /// The member that submitted the last failed task.
     last: Option<NodeId>,
+    /// Whether the failed tasks were submitted at more than one member.
     has_several_origins: bool,
+    /// The end of the backoff. Until then this member requests no tasks.
     rests_until: Instant,
 }
 
+/// The slots of all workers at this member, and the offers, requests and runs that fill them.
 #[derive(Debug, Default)]
 pub(crate) struct Slots {
+    /// The registered workers, by id.
     pub(crate) seats: BTreeMap<u64, Seat>,
+    /// The id of the worker that was registered last.
     last_seat: u64,
-    /// Owners with waiting tasks, in the order in which they are asked next.
+    /// The owners that have waiting tasks, each with the skill, in the round-robin order in which they are asked.
     offers: VecDeque<(NodeId, Skill)>,
-    /// Offers for skills that no seat has. Their owners have read an old advert, and the seat may come back.
+    /// Offers for skills that no registered worker has. The owner has seen an outdated list of this member's skills.
+    /// The offers are stored because such a worker may register again.
     early: BTreeSet<(NodeId, Skill)>,
+    /// The request in flight to each owner.
     requests: BTreeMap<NodeId, Request>,
+    /// The tasks that run at this member.
     pub(crate) running: BTreeMap<TaskId, Run>,
     failures: Failures,
 }
 
 impl Slots {
-    pub(crate) fn add_seat(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
+    /// Registers a worker that takes a task whenever one of its slots is free. Returns its id.
+    pub(crate) fn register_worker(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
+        self.register_with_mode(skills, slots, SeatMode::Work)
+    }
+
+    fn register_with_mode(&mut self, skills: Vec<Skill>, slots: u16, mode: SeatMode) -> u64 {
         self.last_seat += 1;
-        self.seats.insert(
-            self.last_seat,
-            Seat { skills, slots, busy: 0, purpose: Purpose::Work, is_hot: false, overloaded_at: Instant::ZERO },
-        );
-        core::mem::take(&mut self.early).into_iter().for_each(|(owner, skill)| self.offered(owner, &skill, true));
+        let seat = Seat { skills, slots, busy: 0, purpose: mode, is_hot: false, overloaded_at: Instant::ZERO };
+        self.seats.insert(self.last_seat, seat);
+
+        // The new worker may have the skills for offers that nobody could serve so far.
+        for (owner, skill) in core::mem::take(&mut self.early) {
+            self.handle_offer(owner, &skill, Offer::Available);
+        }
         self.last_seat
     }
 
-    /// Adds a seat for a single task.
+    /// Registers a worker that takes a single task. Returns its id.
     pub(crate) fn reserve(&mut self, skills: Vec<Skill>) -> u64 {
-        let seat = self.add_seat(skills, 1);
-        self.seats.entry(seat).and_modify(|seat| seat.purpose = Purpose::Reserve);
-        seat
+        self.register_with_mode(skills, 1, SeatMode::Reserve)
     }
 
-    /// Adds a seat that takes no task.
+    /// Registers a worker that advertises its skills but takes no task. Returns its id.
     pub(crate) fn stand_by(&mut self, skills: Vec<Skill>) -> u64 {
-        let seat = self.add_seat(skills, 1);
-        self.seats.entry(seat).and_modify(|seat| seat.purpose = Purpose::Standby);
-        seat
+        self.register_with_mode(skills, 1, SeatMode::Standby)
     }
 
+    /// Records that the application has accepted a reserved task. The run now counts as one of the task's tries.
     pub(crate) fn accept(&mut self, id: TaskId) {
         let seat = self.running.get(&id).and_then(|run| self.seats.get_mut(&run.seat));
-        if let Some(seat) = seat.filter(|seat| seat.purpose == Purpose::Reserve) {
-            seat.purpose = Purpose::Accepted;
+        if let Some(seat) = seat.filter(|seat| seat.purpose == SeatMode::Reserve) {
+            seat.purpose = SeatMode::Accepted;
         }
     }
 
-    /// Whether the seat has not accepted a task yet, and so gives it back.
-    pub(crate) fn only_reserves(&self, seat: u64) -> bool {
-        self.seats.get(&seat).is_some_and(|seat| seat.purpose == Purpose::Reserve)
+    /// Whether the worker is registered for a single task and has not accepted one yet.
+    pub(crate) fn is_reserving(&self, seat: u64) -> bool {
+        self.seats.get(&seat).is_some_and(|seat| seat.purpose == SeatMode::Reserve)
     }
 
-    /// The advert for all seats together.
+    /// Encodes the skills and slots of all registered workers for other members. `None` if no worker has a slot.
     pub(crate) fn advert(&self) -> Option<String> {
         Advert::encode(&self.seats.values().filter(|seat| seat.slots > 0))
     }
 
-    /// A seat with free slots for this skill, and their number.
-    fn free(&self, skill: &Skill) -> Option<(u64, u16)> {
-        let seats = self.seats.iter().filter(|(_, seat)| seat.can(skill) && !seat.is_hot && !seat.stands_by());
-        seats.map(|(id, seat)| (*id, seat.slots.saturating_sub(seat.busy))).find(|(_, free)| *free > 0)
+    /// Finds the first registered worker that can take a task for `skill` now.
+    fn find_free_slots(&self, skill: &Skill) -> Option<FreeSlots> {
+        self.seats
+            .iter()
+            .filter(|(_, seat)| seat.can(skill) && !seat.is_hot && !seat.is_standby())
+            .map(|(id, seat)| FreeSlots { seat: *id, count: seat.slots.saturating_sub(seat.busy) })
+            .find(|free| free.count > 0)
     }
 
-    /// Notes that tasks wait at an owner, or that none do any more.
-    pub(crate) fn offered(&mut self, owner: NodeId, skill: &Skill, waits: bool) {
-        self.requests.entry(owner).and_modify(|request| request.has_offer |= waits);
-        let known = self.offers.iter().position(|(other, what)| *other == owner && what == skill);
-        match known {
-            Some(at) if !waits => _ = self.offers.remove(at),
-            None if waits && self.seats.values().any(|seat| seat.can(skill)) => {
-                self.offers.push_back((owner, skill.clone()));
+    /// Records that `owner` has waiting tasks for `skill`, or that it has none any more.
+    pub(crate) fn handle_offer(&mut self, owner: NodeId, skill: &Skill, offer: Offer) {
+        if let Some(request) = self.requests.get_mut(&owner) {
+            request.has_offer |= offer == Offer::Available;
+        }
+
+        let queued_index =
+            self.offers.iter().position(|(queued_owner, queued_skill)| *queued_owner == owner && queued_skill == skill);
+        match (offer, queued_index) {
+            (Offer::Available, Some(_)) => {}
+            (Offer::Available, None) => {
+                if self.seats.values().any(|seat| seat.can(skill)) {
+                    self.offers.push_back((owner, skill.clone()));
+                } else if self.early.len() < MAX_EARLY_OFFERS {
+                    self.early.insert((owner, skill.clone()));
+                }
             }
-            None if !waits => _ = self.early.remove(&(owner, skill.clone())),
-            None if self.early.len() < MAX_EARLY => _ = self.early.insert((owner, skill.clone())),
-            _ => (),
+            (Offer::Withdrawn, Some(index)) => {
+                self.offers.remove(index);
+            }
+            (Offer::Withdrawn, None) => {
+                self.early.remove(&(owner, skill.clone()));
+            }
         }
     }
 
-    /// The next offer that a free slot can follow, with the number of slots to ask for. The owner goes to the end of the
-    /// queue, so that all owners are asked in turn.
-    pub(crate) fn next_request(&mut self, me: NodeId, now: Instant) -> Option<(NodeId, Skill, u16)> {
-        if self.failures.rests_until > now || self.seats.values().all(|seat| seat.busy >= seat.slots) {
+    /// Chooses the next offer for which a slot is free, and reserves slots for it if its owner is remote. The offer
+    /// moves to the back of the queue, so that all owners are asked in turn.
+    pub(crate) fn next_request(&mut self, local_id: NodeId, now: Instant) -> Option<NextRequest> {
+        let is_backed_off = self.failures.rests_until > now;
+        if is_backed_off || self.seats.values().all(|seat| seat.busy >= seat.slots) {
             return None;
         }
-        let may = |(owner, skill): &(NodeId, Skill)| !self.requests.contains_key(owner) && self.free(skill).is_some();
-        let at = self.offers.iter().position(may)?;
-        let (owner, skill) = self.offers.remove(at)?;
-        let (seat, free) = self.free(&skill)?;
-        // Several owners share the free slots.
-        let slots = free.div_ceil(u16::try_from(1 + self.offers.len()).unwrap_or(u16::MAX)).min(u8::MAX.into());
+
+        // At most one request is in flight to each owner.
+        let index = self
+            .offers
+            .iter()
+            .position(|(owner, skill)| !self.requests.contains_key(owner) && self.find_free_slots(skill).is_some())?;
+        let (owner, skill) = self.offers.remove(index)?;
+        let free = self.find_free_slots(&skill)?;
+
+        // The free slots are divided among all offers. The message has one byte for their number.
+        let offer_count = u16::try_from(1 + self.offers.len()).unwrap_or(u16::MAX);
+        let slots = free.count.div_ceil(offer_count).min(u8::MAX.into());
         self.offers.push_back((owner, skill.clone()));
-        if owner != me {
-            self.seats.entry(seat).and_modify(|seat| seat.busy += slots);
-            self.requests.insert(owner, Request { seat, slots, since: now, has_offer: false });
+
+        if owner != local_id {
+            if let Some(seat) = self.seats.get_mut(&free.seat) {
+                seat.busy += slots;
+            }
+            self.requests.insert(owner, Request { seat: free.seat, slots, since: now, has_offer: false });
         }
-        Some((owner, skill, slots))
+        Some(NextRequest { owner, skill, slots })
     }
 
-    /// Whether an owner has not answered a request for tasks yet.
-    pub(crate) fn awaits_tasks(&self) -> bool {
+    /// Whether any request for tasks still awaits its response.
+    pub(crate) fn has_pending_requests(&self) -> bool {
         !self.requests.is_empty()
     }
 
-    /// An owner has answered, or will not. Returns whether an offer may have overtaken the answer.
-    pub(crate) fn answered(&mut self, owner: NodeId) -> bool {
+    /// Ends the request to `owner`, and releases its reserved slots. Returns whether an offer arrived while it was in
+    /// flight, and so may be newer than the response.
+    pub(crate) fn finish_request(&mut self, owner: NodeId) -> bool {
         let Some(request) = self.requests.remove(&owner) else { return false };
         if let Some(seat) = self.seats.get_mut(&request.seat) {
             seat.busy = seat.busy.saturating_sub(request.slots);
@@ -197,58 +288,69 @@ impl Slots {
         request.has_offer
     }
 
-    /// Notes that the answer of an owner may be on its way, in pieces.
-    pub(crate) fn extend_patience(&mut self, owner: NodeId, now: Instant) {
-        self.requests.entry(owner).and_modify(|request| request.since = now);
+    /// Restarts the timeout of the request to `owner`, because a long response may be arriving in fragments.
+    pub(crate) fn extend_request_timeout(&mut self, owner: NodeId, now: Instant) {
+        if let Some(request) = self.requests.get_mut(&owner) {
+            request.since = now;
+        }
     }
 
-    /// An owner is gone, and its offers with it.
+    /// Drops the offers of an owner that is gone or unreachable, and the request to it.
     pub(crate) fn forget(&mut self, owner: NodeId) {
-        self.answered(owner);
+        self.finish_request(owner);
         self.offers.retain(|(other, _)| *other != owner);
         self.early.retain(|(other, _)| *other != owner);
     }
 
-    /// Forgets owners that do not answer.
-    pub(crate) fn forget_silent(&mut self, now: Instant) {
-        let silent = self.requests.iter().filter(|(_, request)| request.since + PATIENCE <= now);
-        let silent: Vec<NodeId> = silent.map(|(owner, _)| *owner).collect();
-        silent.into_iter().for_each(|owner| self.forget(owner));
-    }
-
-    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        let rest = Some(self.failures.rests_until).filter(|until| *until > now);
-        self.requests.values().map(|request| request.since + PATIENCE).chain(rest).min()
-    }
-
-    /// Learns how a run has ended. After some failures in a row this member takes no tasks for a while.
-    pub(crate) fn learn(&mut self, now: Instant, origin: NodeId, is_done: bool) {
-        if is_done {
-            self.failures = Failures::default();
-            return;
+    /// Forgets each owner whose response to a request has timed out.
+    pub(crate) fn expire_requests(&mut self, now: Instant) {
+        let silent_owners: Vec<NodeId> = self
+            .requests
+            .iter()
+            .filter(|(_, request)| request.since + REQUEST_TIMEOUT <= now)
+            .map(|(owner, _)| *owner)
+            .collect();
+        for owner in silent_owners {
+            self.forget(owner);
         }
+    }
+
+    /// Returns when the next request times out or the backoff ends, whichever is first.
+    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let backoff_end = Some(self.failures.rests_until).filter(|until| *until > now);
+        self.requests.values().map(|request| request.since + REQUEST_TIMEOUT).chain(backoff_end).min()
+    }
+
+    /// Ends the streak of failures, and any backoff.
+    pub(crate) fn on_run_succeeded(&mut self) {
+        self.failures = Failures::default();
+    }
+
+    /// Counts a failed run of a task that was submitted at `origin`. After several failures in a row, with tasks from
+    /// more than one member, this member stops requesting tasks for a while.
+    pub(crate) fn on_run_failed(&mut self, now: Instant, origin: NodeId) {
         let failures = &mut self.failures;
         failures.count = failures.count.saturating_add(1);
-        failures.has_several_origins |= failures.last.is_some_and(|last| last != origin);
+        failures.has_several_origins |= failures.last.is_some_and(|last_origin| last_origin != origin);
         failures.last = Some(origin);
         if failures.has_several_origins {
-            failures.rests_until = now + rest(failures.count);
+            failures.rests_until = now + failure_backoff(failures.count);
         }
     }
 
-    /// Puts a task on a free slot. Returns its seat. `None` if there is no such slot any more.
+    /// Starts a run in a free slot. Returns the id of the registered worker, or `None` if no slot for `skill` is free.
     pub(crate) fn start(&mut self, id: TaskId, start: u32, skill: &Skill, owner: Identity) -> Option<u64> {
-        let (seat, _) = self.free(skill)?;
+        let seat = self.find_free_slots(skill)?.seat;
         self.seats.get_mut(&seat)?.busy += 1;
         let run = Run { seat, start, attempt: start, is_last_try: false, owner, progress: String::new(), retry: None };
         self.running.insert(id, run);
         Some(seat)
     }
 
-    /// Ends a run, and frees its slot unless the seat is for a single task.
+    /// Removes a run, and frees its slot. The slot of a worker that takes only a single task stays occupied.
     pub(crate) fn end(&mut self, id: TaskId) -> Option<Run> {
         let run = self.running.remove(&id)?;
-        if let Some(seat) = self.seats.get_mut(&run.seat).filter(|seat| seat.purpose == Purpose::Work) {
+        if let Some(seat) = self.seats.get_mut(&run.seat).filter(|seat| seat.purpose == SeatMode::Work) {
             seat.busy = seat.busy.saturating_sub(1);
         }
         Some(run)
@@ -263,36 +365,38 @@ mod tests {
 
     #[test]
     fn an_offer_that_overtakes_an_answer_is_noticed() {
-        let (ocr, [me, a]): (Skill, _) = ("ocr".parse().unwrap(), ["me", "a"].map(NodeId::from_name));
+        let ocr: Skill = "ocr".parse().unwrap();
+        let [me, a] = ["me", "a"].map(NodeId::from_name);
         let mut slots = Slots::default();
-        slots.add_seat(vec![ocr.clone()], 1);
-        slots.offered(a, &ocr, true);
+        slots.register_worker(vec![ocr.clone()], 1);
+        slots.handle_offer(a, &ocr, Offer::Available);
         slots.next_request(me, Instant::ZERO).unwrap();
-        slots.offered(a, &ocr, true);
-        assert!(slots.answered(a));
+        slots.handle_offer(a, &ocr, Offer::Available);
+        assert!(slots.finish_request(a));
         slots.next_request(me, Instant::ZERO).unwrap();
-        assert!(!slots.answered(a));
+        assert!(!slots.finish_request(a));
     }
 
     #[test]
     fn owners_are_asked_in_turn_and_only_for_free_slots() {
-        let (ocr, gpu): (Skill, Skill) = ("ocr".parse().unwrap(), "gpu".parse().unwrap());
+        let ocr: Skill = "ocr".parse().unwrap();
+        let gpu: Skill = "gpu".parse().unwrap();
         let [me, a, b] = ["me", "a", "b"].map(NodeId::from_name);
         let mut slots = Slots::default();
-        slots.offered(a, &ocr, true);
+        slots.handle_offer(a, &ocr, Offer::Available);
         assert_eq!(slots.next_request(me, Instant::ZERO), None, "there is no seat");
-        let seat = slots.add_seat(vec![ocr.clone()], 3);
-        slots.offered(a, &ocr, true);
-        slots.offered(b, &ocr, true);
-        slots.offered(b, &gpu, true);
-        assert_eq!(slots.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 2)));
-        assert_eq!(slots.next_request(me, Instant::ZERO), Some((b, ocr.clone(), 1)));
+        let seat = slots.register_worker(vec![ocr.clone()], 3);
+        slots.handle_offer(a, &ocr, Offer::Available);
+        slots.handle_offer(b, &ocr, Offer::Available);
+        slots.handle_offer(b, &gpu, Offer::Available);
+        assert_eq!(slots.next_request(me, Instant::ZERO), Some(NextRequest { owner: a, skill: ocr.clone(), slots: 2 }));
+        assert_eq!(slots.next_request(me, Instant::ZERO), Some(NextRequest { owner: b, skill: ocr.clone(), slots: 1 }));
         assert_eq!(slots.next_request(me, Instant::ZERO), None);
-        slots.answered(a);
+        slots.finish_request(a);
         let id = TaskId { origin: Identity::new(a, 1), number: 1 };
         assert_eq!(slots.start(id, 1, &ocr, id.origin), Some(seat));
-        assert_eq!(slots.next_request(me, Instant::ZERO), Some((a, ocr.clone(), 1)));
-        slots.forget_silent(Instant::ZERO + PATIENCE);
+        assert_eq!(slots.next_request(me, Instant::ZERO), Some(NextRequest { owner: a, skill: ocr.clone(), slots: 1 }));
+        slots.expire_requests(Instant::ZERO + REQUEST_TIMEOUT);
         assert_eq!(slots.next_request(me, Instant::ZERO), None, "nobody who answers has tasks");
     }
 }

@@ -10,7 +10,7 @@ use gossip_core::{Identity, Instant, NodeId};
 
 use super::Transfers;
 use crate::links::outbox::Sent;
-use crate::store::memory::{LARGE, charge};
+use crate::store::memory::{LARGE, accounted_bytes};
 use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Begin, Message, Reply, digest};
@@ -58,7 +58,7 @@ impl Incoming {
 impl Transfers {
     /// Memory of the messages that are not complete.
     pub(crate) fn bytes(&self) -> usize {
-        self.incoming.values().map(|incoming| charge(incoming.len)).sum()
+        self.incoming.values().map(|incoming| accounted_bytes(incoming.len)).sum()
     }
 }
 
@@ -83,7 +83,7 @@ impl Tasks {
             let (head, runs, deadline) = (vec![0; begin.head], BTreeMap::new(), self.now + SILENCE);
             self.transfers.incoming.insert(from.id, Incoming { transfer, head, body, len, runs, deadline });
         }
-        self.worker.extend_patience(from.id, self.now);
+        self.worker.extend_request_timeout(from.id, self.now);
         self.reply(from.id, begin.transfer, reply);
     }
 
@@ -108,7 +108,7 @@ impl Tasks {
             return;
         };
         incoming.deadline = self.now + SILENCE;
-        self.worker.extend_patience(from.id, self.now);
+        self.worker.extend_request_timeout(from.id, self.now);
         let Some(Incoming { head, body, .. }) = is_complete.then(|| self.transfers.incoming.remove(&from.id)).flatten()
         else {
             return;
@@ -124,6 +124,6 @@ impl Tasks {
     }
 
     fn reply(&mut self, to: NodeId, transfer: u64, reply: Reply) {
-        self.say(to, &Message::Reply { transfer, reply }, Sent::Note);
+        self.queue_message(to, &Message::Reply { transfer, reply }, Sent::Note);
     }
 }

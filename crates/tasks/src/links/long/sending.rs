@@ -11,7 +11,7 @@ use gossip_core::{CommandError, Instant, Node, NodeId};
 
 use super::Transfers;
 use super::window::Window;
-use crate::links::outbox::{PAUSE, Sent};
+use crate::links::outbox::{SEND_RETRY_DELAY, Sent};
 use crate::links::send::Failure;
 use crate::task::TaskId;
 use crate::tasks::{PORT, Tasks};
@@ -148,11 +148,11 @@ impl Tasks {
         match fits.then(|| node.send_to(self.now, to, PORT, &queued.message.encode(self.now))) {
             Some(Ok(id)) => _ = self.outbox.sent.insert(id, queued.sent),
             Some(Err(CommandError::TooManyPending { .. })) => {
-                let queued = Queued { not_before: self.now + PAUSE, ..queued };
+                let queued = Queued { not_before: self.now + SEND_RETRY_DELAY, ..queued };
                 self.transfers.outgoing.entry(to).or_default().queue.push_back(queued);
             }
-            None | Some(Err(CommandError::TooLarge { .. })) => self.undelivered(to, queued.sent, Failure::TooLarge),
-            Some(Err(_)) => self.undelivered(to, queued.sent, Failure::Unsent),
+            None | Some(Err(CommandError::TooLarge { .. })) => self.on_undelivered(to, queued.sent, Failure::TooLarge),
+            Some(Err(_)) => self.on_undelivered(to, queued.sent, Failure::Unsent),
         }
     }
 
@@ -166,7 +166,7 @@ impl Tasks {
         let transfer = self.transfers.last;
         let subject = detached.map(|(id, _, body)| (id, (!is_input).then(|| digest(&body))));
         let begin = Begin { transfer, head: head.len(), body: body.len(), subject };
-        self.say(to, &Message::Begin(begin), Sent::Piece(Piece { transfer, bytes: 0..0, sent: self.now }));
+        self.queue_message(to, &Message::Begin(begin), Sent::Piece(Piece { transfer, bytes: 0..0, sent: self.now }));
         self.want_frames(to);
         let (deadline, in_flight) = (self.now + SILENCE, (1, 0));
         let active =
@@ -203,7 +203,7 @@ impl Tasks {
                     if let Some(Err(CommandError::TooLarge { .. })) = refused {
                         self.lanes.forget(to);
                     }
-                    self.transfers.retry = Some(self.now + PAUSE);
+                    self.transfers.retry = Some(self.now + SEND_RETRY_DELAY);
                     return;
                 }
             }
@@ -240,7 +240,7 @@ impl Tasks {
             }
             Reply::Later => {
                 let Some(peer) = self.transfers.outgoing.get_mut(&from) else { return };
-                let again = |Active { queued, .. }| Queued { not_before: now + 2 * PAUSE, ..queued };
+                let again = |Active { queued, .. }| Queued { not_before: now + 2 * SEND_RETRY_DELAY, ..queued };
                 peer.queue.extend(peer.active.take().map(again));
             }
         }
@@ -254,10 +254,10 @@ impl Tasks {
             Some(Failure::Silent | Failure::Gone | Failure::Refused)
                 if !active.is_out && matches!(sent, Sent::Give(..)) =>
             {
-                self.undelivered(to, sent, Failure::Unsent);
+                self.on_undelivered(to, sent, Failure::Unsent);
             }
-            Some(failure) => self.undelivered(to, sent, failure),
-            None => self.delivered(to, sent),
+            Some(failure) => self.on_undelivered(to, sent, failure),
+            None => self.on_delivered(to, sent),
         }
     }
 
@@ -276,6 +276,6 @@ impl Tasks {
         self.transfers.incoming.remove(&member);
         self.end_transfer(member, Some(Failure::Gone));
         let queue = self.transfers.outgoing.remove(&member).into_iter().flat_map(|peer| peer.queue);
-        queue.for_each(|queued| self.undelivered(member, queued.sent, Failure::Unsent));
+        queue.for_each(|queued| self.on_undelivered(member, queued.sent, Failure::Unsent));
     }
 }

@@ -20,6 +20,7 @@ use crate::owner::queue::{Place, place};
 use crate::replica::drain::claims_permit;
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
+use crate::worker::slots::Offer;
 
 /// Head start of the workers with more of a task's skills. It is shorter than a round of offers.
 const HEAD_START: Duration = Duration::from_millis(350);
@@ -96,7 +97,7 @@ impl Tasks {
         let matches = match (self.owner.routing.filed.get(&id), record.extras.needs()) {
             (Some((.., matches)), _) => Arc::clone(matches),
             (None, Some(needs)) => narrow(&self.find_matches(self.now, &record.task.skill, &needs), record),
-            (None, None) => return self.cluster.able(&record.task.skill).into(),
+            (None, None) => return self.cluster.workers_with(&record.task.skill).into(),
         };
         matches.first().map(|(_, audience)| Arc::clone(&audience.pool)).unwrap_or_default()
     }
@@ -106,11 +107,13 @@ impl Tasks {
         self.owner.queues.values().map(|queue| queue.plain_len()).sum::<usize>() + self.owner.routing.filed.len()
     }
 
-    /// Puts a task into its queues, unless it is left to the next owner.
+    /// Puts a task into its queues. A member that is leaving queues only tasks whose permit it has requested, and
+    /// leaves the others to the next owner.
     pub(crate) fn enqueue(&mut self, id: TaskId) {
-        self.unline(id);
+        self.dequeue(id);
         let Some(record) = self.store.get(id).filter(|it| !self.cluster.leaves || claims_permit(it)) else { return };
-        let (skill, filter) = (record.task.skill.clone(), record.extras.get(FILTER));
+        let skill = record.task.skill.clone();
+        let filter = record.extras.get(FILTER);
         if filter.is_none() && record.extras.get(KEY).is_none() {
             return self.push(id, skill, None);
         }
@@ -127,7 +130,7 @@ impl Tasks {
     }
 
     /// Takes a task out of its queues.
-    pub(crate) fn unline(&mut self, id: TaskId) {
+    pub(crate) fn dequeue(&mut self, id: TaskId) {
         self.owner.retries.remove(id);
         if let Some((group_id, _)) = self.unfile(id) {
             if self
@@ -219,7 +222,7 @@ impl Tasks {
     fn push(&mut self, id: TaskId, skill: Skill, audience: Option<Audience>) {
         let Some(record) = self.store.get(id) else { return };
         if audience.as_ref().is_none_or(|audience| audience.workers.contains(&self.me.id)) {
-            self.worker.offered(self.me.id, &skill, true);
+            self.worker.handle_offer(self.me.id, &skill, Offer::Available);
         }
         self.owner.queues.entry(skill.clone()).or_default().push(id, record, audience);
         self.owner.dirty_queues.insert(skill);

@@ -1,4 +1,14 @@
-//! Offers: the workers that hear of waiting tasks, and the task that each of them may take.
+//! The owner's choice of the workers that it tells about waiting tasks, and of the task that each worker may take.
+//!
+//! Workers pull their tasks. The owner has a queue for each skill, and sends an *offer* ("tasks are waiting") to a few
+//! workers with that skill. A worker with a free slot then requests tasks.
+//!
+//! - A task's *audience* is the set of workers that meet its further requirements, such as tags. A task without any has
+//!   no audience.
+//! - A worker is *avoided* if its trust score is low. It gets a task only if no other worker could run it.
+//! - A *trial* is an exception for a worker that is avoided only because of other members' ratings. It gets a task now
+//!   and then, so false ratings cannot take all its work away.
+//! - A worker is *hot* while it takes no tasks because its CPU load is too high.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -11,109 +21,174 @@ use super::Audience;
 use crate::links::outbox::Sent;
 use crate::task::{Record, Skill, TaskId};
 use crate::tasks::Tasks;
+use crate::trust::Score;
 use crate::wire::Message;
+use crate::worker::slots::Offer;
 
-/// Number of workers that compete for each offer.
-const DRAWS_PER_OFFER: usize = 3;
-/// One start in this many may go to a worker that only opinions speak against. So slander cannot take all its work.
+/// How many workers are sampled for each offer that is to be sent.
+const CANDIDATES_PER_OFFER: usize = 3;
+/// After this many task starts, the next task may go to an avoided worker as a trial.
 const STARTS_PER_TRIAL: u32 = 100;
-/// Such a worker also gets a task that has waited this long, if no other one has started meanwhile.
-const STALL: Duration = Duration::from_secs(300);
+/// A task may also go to an avoided worker as a trial once it has waited this long while no other task started.
+const TRIAL_STALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// Scales a trust score from 0 to 1 to the upper bound of a worker's random number in the draw for offers.
+const TICKETS_PER_SCORE: f64 = 1e6;
 
 impl Tasks {
-    /// The next task of a queue that a worker may take, among those that `fits` accepts.
-    pub(crate) fn next_task(&self, worker: NodeId, skill: &Skill, fits: impl Fn(&Record) -> bool) -> Option<TaskId> {
+    /// Returns the first task in the queue for `skill` that passes `filter` and that `worker` may take.
+    pub(crate) fn next_eligible_task(
+        &self,
+        worker: NodeId,
+        skill: &Skill,
+        filter: impl Fn(&Record) -> bool,
+    ) -> Option<TaskId> {
         let score = self.trust.peek(self.now, worker);
-        self.owner.queues.get(skill)?.next_for(worker, |id, audience: Option<&Audience>| {
-            let Some(record) = self.store.get(id).filter(|record| fits(record)) else { return false };
-            let is_too_old = |it: NodeId| !self.fits(it, record) && self.greetings.is_old(it);
-            let pool = audience.map_or_else(|| self.cluster.able(skill), |audience| &audience.pool);
-            let mut others = pool.iter().filter(|other| {
-                let is_usable = !self.is_unreachable(**other) && !is_too_old(**other);
-                **other != worker && is_usable && !self.trust.peek(self.now, **other).is_avoided
-            });
-            let is_stalled = self.owner.routing.last_start.max(record.since) + STALL <= self.now;
-            let is_trial = score.is_hearsay && (self.owner.routing.since_trial >= STARTS_PER_TRIAL || is_stalled);
-            let is_early = audience.is_some_and(|audience| record.since + audience.delay > self.now);
-            let is_shunned = score.is_avoided && !is_trial && others.clone().next().is_some();
-            let has_failed = record.avoid == Some(worker) && others.any(|other| !self.cluster.is_hot(*other, skill));
-            !(is_early || is_shunned || has_failed || is_too_old(worker))
+        self.owner.queues.get(skill)?.next_for(worker, |id, audience| {
+            let Some(record) = self.store.get(id) else { return false };
+            filter(record) && self.may_take(worker, &score, skill, record, audience)
         })
     }
 
-    /// Notes that a task from a queue starts at a worker.
-    pub(crate) fn note_start(&mut self, id: TaskId, worker: NodeId, skill: &Skill) {
+    /// Whether `worker`, whose trust score is `score`, may take a waiting task now.
+    fn may_take(
+        &self,
+        worker: NodeId,
+        score: &Score,
+        skill: &Skill,
+        record: &Record,
+        audience: Option<&Audience>,
+    ) -> bool {
+        if self.is_too_old_for_input(worker, record) {
+            return false;
+        }
+
+        // Workers that have more of the task's skills get a head start.
+        if audience.is_some_and(|audience| record.since + audience.delay > self.now) {
+            return false;
+        }
+
+        let capable_workers = audience.map_or_else(|| self.cluster.workers_with(skill), |audience| &audience.pool);
+        let mut alternatives = capable_workers.iter().copied().filter(|&other| {
+            let is_usable = !self.is_unreachable(other) && !self.is_too_old_for_input(other, record);
+            other != worker && is_usable && !self.trust.peek(self.now, other).is_avoided
+        });
+
+        // Apart from trials, an avoided worker gets the task only if there is no alternative.
+        let is_stalled = self.owner.routing.last_start.max(record.since) + TRIAL_STALL_TIMEOUT <= self.now;
+        let is_trial = score.is_hearsay && (self.owner.routing.since_trial >= STARTS_PER_TRIAL || is_stalled);
+        if score.is_avoided && !is_trial && alternatives.clone().next().is_some() {
+            return false;
+        }
+
+        // The worker at which the task last failed gets it again only if all alternatives are overloaded.
+        let failed_at_this_worker = record.avoid == Some(worker);
+        !failed_at_this_worker || alternatives.all(|other| self.cluster.is_hot(other, skill))
+    }
+
+    /// Whether the task's input has to be sent in fragments, which the protocol version of `worker` does not support.
+    fn is_too_old_for_input(&self, worker: NodeId, record: &Record) -> bool {
+        !self.can_receive_input(worker, record) && self.greetings.is_version_1(worker)
+    }
+
+    /// Updates the trial counter and the statistics when a queued task starts at `worker`.
+    pub(crate) fn record_start(&mut self, id: TaskId, worker: NodeId, skill: &Skill) {
         let is_trial = self.trust.peek(self.now, worker).is_avoided;
         self.owner.routing.since_trial = if is_trial { 0 } else { self.owner.routing.since_trial.saturating_add(1) };
         self.owner.routing.last_start = self.now;
-        let is_hot = |other: &NodeId| *other != worker && self.cluster.is_hot(*other, skill);
-        self.counters.moved += u64::from(self.cluster.has_hot() && self.candidates(id).iter().any(is_hot));
+
+        // The task counts as moved if another worker that could have run it is overloaded.
+        let is_other_hot_worker = |other: &NodeId| *other != worker && self.cluster.is_hot(*other, skill);
+        if self.cluster.has_hot() && self.candidates(id).iter().any(is_other_hot_worker) {
+            self.counters.moved += 1;
+        }
     }
 
-    /// Tells workers about waiting tasks, or that there are none any more.
-    fn offer(&mut self, skill: &Skill) {
+    /// Sends the offers that are due for `skill`. If its queue is empty, removes the queue and withdraws its offers.
+    fn update_offers(&mut self, skill: &Skill) {
         let Some(queue) = self.owner.queues.get_mut(skill) else { return };
-        let count = queue.take_due(self.now);
+        let offer_count = queue.take_due(self.now);
+
         if queue.is_empty() {
-            let offered = queue.take_offered();
+            let offered_workers = queue.take_offered();
             self.owner.queues.remove(skill);
-            self.worker.offered(self.me.id, skill, false);
-            for worker in offered.into_keys() {
-                self.say(worker, &Message::Offer { skill: skill.clone(), waits: false }, Sent::Note);
+            self.worker.handle_offer(self.me.id, skill, Offer::Withdrawn);
+            for worker in offered_workers.into_keys() {
+                self.queue_message(worker, &Message::Offer { skill: skill.clone(), waits: false }, Sent::Note);
             }
             return;
         }
-        if count == 0 {
+        if offer_count == 0 {
             return;
         }
-        if !self.rests(self.me.id) {
-            self.worker.offered(self.me.id, skill, true);
+
+        // The local worker needs no message, and does not count towards the number of offers.
+        if !self.is_backed_off(self.me.id) {
+            self.worker.handle_offer(self.me.id, skill, Offer::Available);
         }
-        for worker in self.choose(skill, count) {
-            self.owner.queues.get_mut(skill).map(|queue| queue.offer(worker, self.now));
-            self.say(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill.clone()));
+        for worker in self.choose_workers(skill, offer_count) {
+            self.send_offer(worker, skill);
         }
     }
 
-    /// Draws workers that do not know yet that tasks wait for them. A higher score gives a better chance.
-    fn choose(&mut self, skill: &Skill, count: usize) -> Vec<NodeId> {
-        let Some(queue) = self.owner.queues.get(skill) else { return Vec::new() };
-        let mut drawn: BTreeSet<NodeId> = queue.audiences().flat_map(|it| it.workers.iter().copied()).collect();
-        let len = if queue.plain_len() > 0 { self.cluster.able(skill).len() } else { 0 };
-        for step in 0..len.min(count * DRAWS_PER_OFFER) {
-            let at = if count * DRAWS_PER_OFFER >= len { step } else { self.draw(len) };
-            drawn.insert(self.cluster.able(skill)[at]);
+    /// Tells a remote worker that tasks for `skill` are waiting, and remembers that it was told.
+    fn send_offer(&mut self, worker: NodeId, skill: &Skill) {
+        if let Some(queue) = self.owner.queues.get_mut(skill) {
+            queue.mark_offered(worker, self.now);
         }
-        drawn.retain(|worker| {
-            let is_offered = self.owner.queues.get(skill).is_some_and(|queue| queue.is_offered(*worker));
-            let is_ready = !self.rests(*worker) && !self.cluster.is_hot(*worker, skill);
-            *worker != self.me.id && !is_offered && is_ready && self.next_task(*worker, skill, |_| true).is_some()
-        });
-        let mut chosen: Vec<NodeId> = drawn.into_iter().collect();
+        self.queue_message(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill.clone()));
+    }
+
+    /// Chooses at random up to `offer_count` remote workers that have no offer for `skill` yet. A higher trust score
+    /// gives a better chance.
+    fn choose_workers(&mut self, skill: &Skill, offer_count: usize) -> Vec<NodeId> {
+        let Some(queue) = self.owner.queues.get(skill) else { return Vec::new() };
+
+        // Each worker in an audience is a candidate. Tasks without an audience add a sample of all workers with the
+        // skill.
+        let mut candidates: BTreeSet<NodeId> =
+            queue.audiences().flat_map(|audience| audience.workers.iter().copied()).collect();
+        let worker_count = if queue.plain_len() > 0 { self.cluster.workers_with(skill).len() } else { 0 };
+        let sample_size = offer_count * CANDIDATES_PER_OFFER;
+        for step in 0..worker_count.min(sample_size) {
+            let index = if sample_size >= worker_count { step } else { self.random_below(worker_count) };
+            candidates.insert(self.cluster.workers_with(skill)[index]);
+        }
+        candidates.retain(|worker| self.needs_offer(*worker, skill));
+
+        // Each candidate draws a number up to its score, and the highest numbers win.
+        let mut chosen: Vec<NodeId> = candidates.into_iter().collect();
         chosen.sort_by_cached_key(|worker| {
             let score = self.trust.peek(self.now, *worker);
-            // By its low score, a worker on trial would lose nearly every draw.
+            // A worker that is due for a trial comes first. With its low score it would lose nearly every draw.
             let is_trial = score.is_avoided && self.owner.routing.since_trial >= STARTS_PER_TRIAL;
-            let tickets = score.value * 1e6;
-            Reverse((is_trial, self.draw(1 + tickets as usize)))
+            let tickets = score.value * TICKETS_PER_SCORE;
+            Reverse((is_trial, self.random_below(1 + tickets as usize)))
         });
-        chosen.truncate(count);
+        chosen.truncate(offer_count);
         chosen
     }
 
-    /// Makes the offers of the queues that have changed.
+    /// Whether `worker` is remote, has no offer for `skill` yet, and could take one of the waiting tasks now.
+    fn needs_offer(&self, worker: NodeId, skill: &Skill) -> bool {
+        let has_offer = self.owner.queues.get(skill).is_some_and(|queue| queue.is_offered(worker));
+        let is_ready = !self.is_backed_off(worker) && !self.cluster.is_hot(worker, skill);
+        worker != self.me.id && !has_offer && is_ready && self.next_eligible_task(worker, skill, |_| true).is_some()
+    }
+
+    /// Sends or withdraws offers for each queue that has changed or is due for another round of offers.
     pub(crate) fn make_offers(&mut self) {
         while let Some(skill) = self.owner.dirty_queues.pop_first() {
-            self.offer(&skill);
+            self.update_offers(&skill);
         }
     }
 
-    /// Tells a worker of the waiting tasks again, since it may take more of them than before.
+    /// Sends `worker` an offer for each queue that has a task for it. Called once its protocol version is known, which
+    /// may make it eligible for more tasks.
     pub(crate) fn offer_again(&mut self, worker: NodeId) {
-        let is_able = |skill: &&Skill| self.next_task(worker, skill, |_| true).is_some();
-        for skill in self.owner.queues.keys().filter(is_able).cloned().collect::<Vec<_>>() {
-            self.owner.queues.get_mut(&skill).map(|queue| queue.offer(worker, self.now));
-            self.say(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill));
+        let has_eligible_task = |skill: &&Skill| self.next_eligible_task(worker, skill, |_| true).is_some();
+        let skills: Vec<Skill> = self.owner.queues.keys().filter(has_eligible_task).cloned().collect();
+        for skill in skills {
+            self.send_offer(worker, &skill);
         }
     }
 }
