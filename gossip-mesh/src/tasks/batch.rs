@@ -1,4 +1,6 @@
-//! Tasks that were submitted together, and their news.
+//! Tasks that are submitted together, and the events that their submitter waits for.
+//!
+//! A task is *safe* once it is on this member's disk and the reachable replicas have responded to their copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,23 +16,24 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::transport::Address;
 
-/// Maximum time until a new task is safe. A failed member is noticed sooner.
+/// How long a submitter waits for a new task to become safe. The failure of a replica is detected sooner than that.
 const SAFE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Interval at which a submitter asks whether it still has to wait for an earlier task with its idempotency key.
-const ORIGINAL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a submitter with an idempotency key checks whether duplicates can be recognised yet.
+const DUPLICATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// News of one task of a [`Batch`]. Without any field set, its worker has reported progress or a part of the result.
+/// What has happened to one task of a [`Batch`]. If no field is set, its worker has reported progress or streamed
+/// output.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Update {
-    /// The task is on disk and has its copies, or this is the reason why not. Each task has it within 20 s.
-    /// After [`ErrorKind::Timeout`] the task runs all the same, and may still become safe.
+    /// `Ok` once the task is on disk and has its copies, or the reason why it is not. This is set for each task within
+    /// 20 s. After [`ErrorKind::Timeout`] the task still runs, and may still become safe.
     pub safe: Option<Result<()>>,
     /// The task has ended.
     pub has_ended: bool,
 }
 
-/// Collects the news for one batch. It has one entry for each task at most.
+/// Collects the events for one batch, merged into at most one update for each task.
 #[derive(Debug, Default)]
 pub(super) struct Follower {
     updates: Mutex<BTreeMap<TaskId, Update>>,
@@ -54,21 +57,24 @@ pub struct Batch<P: Address = SocketAddr> {
     ids: Vec<TaskId>,
     refusal: Option<SubmitError>,
     follower: Arc<Follower>,
-    /// The tasks that have had no [`Update::safe`] yet, and the end of their time.
+    /// The tasks for which [`Update::safe`] has not been reported yet.
     pending: BTreeSet<TaskId>,
+    /// When the pending tasks are reported as timed out.
     deadline: Instant,
 }
 
 impl<P: Address> Queue<P> {
-    /// Waits until a task with an idempotency key can be submitted without the risk of a duplicate. In its first six
-    /// seconds, a member may not have its earlier tasks back from the others. A caller that has just made the key up can do without this.
+    /// Waits until a task with an idempotency key can be submitted without the risk of a duplicate.
+    ///
+    /// In its first six seconds, a member may not have its earlier tasks back from their replicas. A caller that has
+    /// just generated the key need not wait.
     pub async fn await_original(&self, extras: &Extras) {
         if *extras == Extras::default() {
             return;
         }
         let must_wait = || !self.0.services.with(|services, _, now| services.may_submit(now, extras));
         while must_wait() && !self.0.handle.is_closed() {
-            self.0.runtime.sleep(ORIGINAL_INTERVAL).await;
+            self.0.runtime.sleep(DUPLICATE_POLL_INTERVAL).await;
         }
     }
 
@@ -85,7 +91,10 @@ impl<P: Address> Queue<P> {
             all.into_iter()
                 .try_for_each(|(task, extras)| tasks.submit_with(node, now, task, extras).map(|id| ids.push(id)))
         });
-        ids.iter().for_each(|id| clients.followers.entry(*id).or_default().push(Arc::clone(&follower)));
+
+        for id in &ids {
+            clients.followers.entry(*id).or_default().push(Arc::clone(&follower));
+        }
         let pending = ids.iter().copied().collect();
         let deadline = self.now() + SAFE_TIMEOUT;
         Some(Batch { queue: self.clone(), ids, refusal: submitted.err(), follower, pending, deadline })
@@ -102,12 +111,12 @@ impl<P: Address> Batch<P> {
         &self.ids
     }
 
-    /// The reason why the task after those was refused.
+    /// Returns why the first task after the accepted ones was refused, if one was.
     pub fn refusal(&self) -> Option<SubmitError> {
         self.refusal
     }
 
-    /// Waits for news, and returns all since the last call. `None` means that the member has stopped. Cancel safe.
+    /// Waits for updates, and returns all since the last call. `None` means that the member has stopped. Cancel safe.
     pub async fn next(&mut self) -> Option<BTreeMap<TaskId, Update>> {
         loop {
             let is_closed = lock(&self.queue.0.tasks).is_closed;
@@ -118,12 +127,13 @@ impl<P: Address> Batch<P> {
                 }
                 return Some(updates).filter(|updates| !updates.is_empty());
             }
-            let news = self.follower.notify.notified();
+
+            let notified = self.follower.notify.notified();
             if self.pending.is_empty() {
-                news.await;
-            } else if self.queue.0.runtime.timeout(self.deadline.since(self.queue.now()), news).await.is_none() {
+                notified.await;
+            } else if self.queue.0.runtime.timeout(self.deadline.since(self.queue.now()), notified).await.is_none() {
                 for id in &self.pending {
-                    self.follower.update(*id, |update| _ = update.safe.get_or_insert_with(|| Err(late(*id))));
+                    self.follower.update(*id, |update| _ = update.safe.get_or_insert_with(|| Err(timeout_error(*id))));
                 }
             }
         }
@@ -146,7 +156,7 @@ impl<P: Address> Batch<P> {
     }
 }
 
-fn late(id: TaskId) -> Error {
+fn timeout_error(id: TaskId) -> Error {
     Error::new(ErrorKind::Timeout, format!("the task {id} was submitted, but not all copies were made in time"))
         .hint("it runs all the same, so do not submit it again")
 }

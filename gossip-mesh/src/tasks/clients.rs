@@ -1,4 +1,8 @@
-//! The submitters, workers and watchers that wait for news of tasks.
+//! Passes the events of the task state machine to the async callers that wait for them: submitters, workers and
+//! watchers.
+//!
+//! A *seat* is the id of one worker that is registered at this member. An *order* tells such a worker to run or stop a
+//! task.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,12 +21,13 @@ use crate::lock;
 use crate::mesh::Shared;
 use crate::transport::Address;
 
-/// Maximum time for an answer of a task's owner.
-const FETCH: Duration = Duration::from_secs(6);
+/// How long to wait for a task's record from other members.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Large data waits for memory for this time at most, and asks at this interval.
-const ROOM_TIME: Duration = Duration::from_secs(20);
-const ROOM_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a large input or result waits for free memory.
+const MEMORY_WAIT_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often it checks for free memory meanwhile.
+const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An order for a worker of [`Queue::work`].
 #[derive(Debug)]
@@ -36,46 +41,66 @@ pub enum Order {
         /// The task.
         task: Task,
     },
-    /// End a run: nobody needs its result any more.
+    /// Abort the run of this task, because its result is no longer needed.
     Stop(TaskId),
 }
 
-/// Locked before the node, so that news find their client.
+/// The callers that wait for task events. A caller locks this before the node and registers itself before it unlocks,
+/// so no event is delivered before its receiver is known.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
-    /// Workers, by the number of their seat.
+    /// The channel to each registered worker, by its id.
     seats: BTreeMap<u64, mpsc::UnboundedSender<Order>>,
-    /// The batches that have each task.
+    /// For each task, the event collectors of the batches that submitted it.
     pub(super) followers: BTreeMap<TaskId, Vec<Arc<Follower>>>,
-    /// Notified when the task has changed.
+    /// For each watched task, the channel that signals its changes.
     watched: BTreeMap<TaskId, watch::Sender<()>>,
     /// The callers that wait for the outcome of a cancellation.
     pub(super) cancellers: BTreeMap<TaskId, Vec<oneshot::Sender<Result<(), CancelError>>>>,
+    /// Whether the member is shutting down, and accepts no new tasks or workers.
     pub(super) is_closed: bool,
 }
 
 impl Clients {
-    /// Passes news to the client that waits for them. A client that is gone needs none.
+    /// Passes an event to the callers that wait for it. The event is dropped if there are none.
     pub(crate) fn deliver(&mut self, news: News) {
         match news {
-            News::Run { seat, id, start, task } => {
-                _ = self.seats.get(&seat).map(|to| to.send(Order::Run { id, start, task }));
+            News::Run { seat, id, start, task } => self.send_order(seat, Order::Run { id, start, task }),
+            News::Stop { seat, id } => self.send_order(seat, Order::Stop(id)),
+            News::Kept(id) => self.update_batches(id, |update| update.safe = Some(Ok(()))),
+            News::Progress(id) => {
+                // An update without any field set stands for progress.
+                self.update_batches(id, |_| ());
+                self.notify_watchers(id);
             }
-            News::Stop { seat, id } => _ = self.seats.get(&seat).map(|to| to.send(Order::Stop(id))),
-            News::Kept(id) => self.update(id, |update| update.safe = Some(Ok(()))),
-            News::Changed(id) | News::Progress(id) | News::Ended(id) | News::Fetched(id) => {
-                if matches!(news, News::Progress(_) | News::Ended(_)) {
-                    self.update(id, |update| update.has_ended |= matches!(news, News::Ended(_)));
-                }
-                self.watched.get(&id).inspect(|to| to.send_replace(()));
+            News::Ended(id) => {
+                self.update_batches(id, |update| update.has_ended = true);
+                self.notify_watchers(id);
             }
-            // The member obtains permits by itself.
+            News::Changed(id) | News::Fetched(id) => self.notify_watchers(id),
+            // The member's state machine asks the committee for start permits itself.
             News::MayStart { .. } => (),
         }
     }
 
-    fn update(&self, id: TaskId, change: impl Fn(&mut Update)) {
-        self.followers.get(&id).into_iter().flatten().for_each(|follower| follower.update(id, &change));
+    fn send_order(&self, seat: u64, order: Order) {
+        if let Some(sender) = self.seats.get(&seat) {
+            // The worker may have stopped already.
+            _ = sender.send(order);
+        }
+    }
+
+    fn notify_watchers(&self, id: TaskId) {
+        if let Some(sender) = self.watched.get(&id) {
+            sender.send_replace(());
+        }
+    }
+
+    /// Applies `change` to the task's pending update in each batch that contains the task.
+    fn update_batches(&self, id: TaskId, change: impl Fn(&mut Update)) {
+        for follower in self.followers.get(&id).into_iter().flatten() {
+            follower.update(id, &change);
+        }
     }
 
     /// Tells a submitter that its task is not on this member's disk.
@@ -83,9 +108,10 @@ impl Clients {
         let error =
             Error::new(ErrorKind::Disk, format!("the task {id} is in the cluster but not on this disk: {reason}"))
                 .hint("make room or repair the data directory: the member keeps trying to write it");
-        self.update(id, |update| update.safe = Some(Err(error.clone())));
+        self.update_batches(id, |update| update.safe = Some(Err(error.clone())));
     }
 
+    /// Passes the result of a cancellation to the callers that wait for it.
     pub(crate) fn answer_cancel(&mut self, id: TaskId, result: &Result<(), CancelError>) {
         for canceller in self.cancellers.remove(&id).unwrap_or_default() {
             // The caller may have stopped waiting.
@@ -93,88 +119,93 @@ impl Clients {
         }
     }
 
+    /// Closes the channels of all callers that wait for a cancellation.
     pub(crate) fn dismiss_cancellers(&mut self) {
         self.cancellers.clear();
     }
 
+    /// Closes the channels of all registered workers, which ends their streams of orders.
     pub(crate) fn dismiss_workers(&mut self) {
         self.seats.clear();
     }
 
-    /// Takes no more tasks and workers, and answers the submitters that still wait.
+    /// Accepts no more tasks or workers, and wakes the submitters that still wait.
     pub(crate) fn close(&mut self) {
         self.is_closed = true;
-        self.followers.values().flatten().for_each(|follower| follower.wake());
+        for follower in self.followers.values().flatten() {
+            follower.wake();
+        }
     }
 }
 
-/// The steps of tasks one by one, from [`Mesh::task_queue`](crate::Mesh::task_queue). It is for workers outside this
-/// process and for monitors. Cheap to clone.
+/// The low-level interface to the task queue, from [`Mesh::task_queue`](crate::Mesh::task_queue). It is for workers
+/// outside this process and for monitors. Cheap to clone.
 #[derive(Clone)]
 pub struct Queue<P: Address = SocketAddr>(pub(super) Arc<Shared<P>>);
 
 impl<P: Address> Queue<P> {
-    /// Locks the tasks and the node. `f` must not call this member.
+    /// Calls `f` with the task state machine and the node locked. `f` must not call this member, or it deadlocks.
     pub fn with<R>(&self, f: impl FnOnce(&mut Tasks, &mut Node<P>, Instant) -> R) -> R {
         self.0.services.with(|services, node, now| f(services.tasks(), node, now))
     }
 
     /// Waits until there is memory for a large input of this length, for 20 s at most.
     pub async fn room_for_input(&self, len: usize) {
-        self.room(len, |tasks| len > tasks.max_payload() || tasks.make_room_for_input(len)).await;
+        self.wait_for_memory(len, |tasks| len > tasks.max_payload() || tasks.make_room_for_input(len)).await;
     }
 
     /// Waits until there is memory for a large result of this length, for 20 s at most.
     pub async fn room_for_result(&self, len: usize) {
-        self.room(len, |tasks| len > tasks.max_payload() || tasks.make_room_for_result(len)).await;
+        self.wait_for_memory(len, |tasks| len > tasks.max_payload() || tasks.make_room_for_result(len)).await;
     }
 
-    async fn room(&self, len: usize, has_room: impl Fn(&mut Tasks) -> bool) {
+    /// Polls `has_room` until it returns true or the wait times out. Data that is not large does not wait.
+    async fn wait_for_memory(&self, len: usize, has_room: impl Fn(&mut Tasks) -> bool) {
         let room = async {
             while !self.with(|tasks, _, _| has_room(tasks)) {
-                self.0.runtime.sleep(ROOM_INTERVAL).await;
+                self.0.runtime.sleep(MEMORY_POLL_INTERVAL).await;
             }
         };
         if len > LARGE {
-            self.0.runtime.timeout(ROOM_TIME, room).await;
+            self.0.runtime.timeout(MEMORY_WAIT_TIMEOUT, room).await;
         }
     }
 
-    /// Adds a worker that runs as many tasks at a time as it has slots. Returns the number of its seat, and its orders.
-    /// They end when the member leaves. Without `slots` it is a seat of [`Tasks::reserve`].
+    /// Registers a worker that runs as many tasks at a time as it has slots. Returns its id, and its stream of orders,
+    /// which ends when the member leaves. Without `slots` the worker takes a single task, as with [`Tasks::reserve`].
     ///
     /// # Errors
     /// If the key with the member's skills cannot be written.
     pub fn work(&self, skills: &[Skill], slots: Option<u16>) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
-        self.open_seat(|tasks, node, now| match slots {
+        self.register_worker(|tasks, node, now| match slots {
             Some(slots) => tasks.work(node, now, skills, slots),
             None => tasks.reserve(node, now, skills),
         })
     }
 
-    /// As [`Self::work`], for a seat that only advertises its skills. Its orders end with the member.
+    /// As [`Self::work`], for a worker that advertises its skills but takes no task.
     ///
     /// # Errors
     /// As [`Self::work`].
     pub fn stand_by(&self, skills: &[Skill]) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
-        self.open_seat(|tasks, node, now| tasks.stand_by(node, now, skills))
+        self.register_worker(|tasks, node, now| tasks.stand_by(node, now, skills))
     }
 
-    fn open_seat(
+    fn register_worker(
         &self,
-        open: impl FnOnce(&mut Tasks, &mut Node<P>, Instant) -> Result<u64, KvError>,
+        register: impl FnOnce(&mut Tasks, &mut Node<P>, Instant) -> Result<u64, KvError>,
     ) -> Result<(u64, mpsc::UnboundedReceiver<Order>), KvError> {
         let mut clients = lock(&self.0.tasks);
         if clients.is_closed {
             return Err(KvError::Leaving);
         }
-        let seat = self.with(open)?;
-        let (to, orders) = mpsc::unbounded_channel();
-        clients.seats.insert(seat, to);
+        let seat = self.with(register)?;
+        let (sender, orders) = mpsc::unbounded_channel();
+        clients.seats.insert(seat, sender);
         Ok((seat, orders))
     }
 
-    /// Removes a worker. Its running tasks start elsewhere if they may.
+    /// Removes a worker. Its running tasks start elsewhere if they have a retry left.
     pub fn stop_work(&self, seat: u64) {
         lock(&self.0.tasks).seats.remove(&seat);
         if let Err(error) = self.with(|tasks, node, now| tasks.stop_work(node, now, seat)) {
@@ -188,8 +219,8 @@ impl<P: Address> Queue<P> {
         Watch { queue: self.clone(), id, changes }
     }
 
-    /// Gets a task from its owner, unless that is this member. Returns whether it is another one. Without an answer in
-    /// six seconds, this member keeps what it knows itself.
+    /// Fetches a task's record from its owner. Returns false if no other member has to be asked, as when this one is
+    /// the owner. If no response comes within six seconds, the local record stays as it is.
     pub async fn fetch(&self, id: TaskId) -> bool {
         let mut changes = self.watch(id);
         if !self.with(|tasks, node, now| tasks.fetch(node, now, id)) {
@@ -200,7 +231,7 @@ impl<P: Address> Queue<P> {
                 changes.changed().await;
             }
         };
-        self.0.runtime.timeout(FETCH, answered).await;
+        self.0.runtime.timeout(FETCH_TIMEOUT, answered).await;
         true
     }
 }
@@ -215,7 +246,7 @@ pub struct Watch<P: Address = SocketAddr> {
 impl<P: Address> Watch<P> {
     /// Waits for the next change. Cancel safe.
     pub async fn changed(&mut self) {
-        // The sender stays in the list for as long as somebody watches.
+        // This cannot fail: the sender is dropped only with the last watcher.
         _ = self.changes.changed().await;
     }
 }
@@ -223,7 +254,7 @@ impl<P: Address> Watch<P> {
 impl<P: Address> Drop for Watch<P> {
     fn drop(&mut self) {
         let mut clients = lock(&self.queue.0.tasks);
-        if clients.watched.get(&self.id).is_some_and(|to| to.receiver_count() < 2) {
+        if clients.watched.get(&self.id).is_some_and(|sender| sender.receiver_count() < 2) {
             clients.watched.remove(&self.id);
         }
     }

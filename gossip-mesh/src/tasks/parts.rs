@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use gossip_tasks::{Record, TaskId, Tasks};
 
-use super::{REFRESH, Submitted, Watch};
+use super::{STATE_POLL_INTERVAL, Submitted, Watch};
 use crate::transport::Address;
 
 /// Bytes of a result.
@@ -64,7 +64,7 @@ impl<P: Address> Parts<P> {
             if part.is_some() || has_ended || id.origin.id != mesh.id() || mesh.handle().is_closed() {
                 return part;
             }
-            mesh.shared.runtime.timeout(REFRESH, self.changes.changed()).await;
+            mesh.shared.runtime.timeout(STATE_POLL_INTERVAL, self.changes.changed()).await;
         }
     }
 }

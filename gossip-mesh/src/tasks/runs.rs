@@ -1,4 +1,5 @@
-//! The calls of a worker about its runs. Workers in this process and outside it use the same ones.
+//! The calls with which a worker reports on its runs. A *run* is one attempt at a task. Workers in this process and
+//! outside it use the same calls.
 
 use gossip_core::kv::KvError;
 use gossip_core::{Instant, Node};
@@ -13,7 +14,7 @@ use crate::transport::Address;
 pub struct Run {
     /// The id of the task.
     pub id: TaskId,
-    /// The number of the attempt. With it, the call of an earlier attempt cannot touch a later one.
+    /// The number of the attempt. If it is given, a late call from an earlier attempt cannot affect the current one.
     pub attempt: Option<u32>,
 }
 
@@ -21,18 +22,20 @@ pub struct Run {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RunError {
-    /// The task does not run here, or in another attempt.
+    /// The task does not run at this member, or its current attempt has another number.
     NotRunning,
     /// The result is longer than this number of bytes, so the run has failed.
     TooLong(usize),
 }
 
 impl Run {
+    /// Fails unless this run is the current one of its task at this member.
     fn check(self, tasks: &Tasks) -> Result<(), RunError> {
         let is_same_attempt = self.attempt.is_none() || self.attempt == tasks.attempt(self.id);
         if tasks.is_running(self.id) && is_same_attempt { Ok(()) } else { Err(RunError::NotRunning) }
     }
 
+    /// Ends this run. Returns whether it has succeeded, with an output that is not too long.
     fn end<P: Address>(
         self,
         tasks: &mut Tasks,
@@ -48,7 +51,7 @@ impl Run {
 }
 
 impl<P: Address> Queue<P> {
-    /// Notes that the work on a reserved task may have begun.
+    /// Accepts a reserved task. From now on the run counts as one of the task's tries.
     ///
     /// # Errors
     /// If the run is over.
@@ -64,7 +67,7 @@ impl<P: Address> Queue<P> {
         self.with(|tasks, node, now| run.check(tasks).map(|()| tasks.progress(node, now, run.id, text)))
     }
 
-    /// Says what follows if a run ends as failed.
+    /// Chooses whether and when the task is retried if this run fails.
     ///
     /// # Errors
     /// If the run is over.

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use gossip_core::NodeId;
 use gossip_tasks::{Extras, Needs, RateError, Score, Task, TaskId, Verdict, rank_for_key};
 
-use super::{Queue, Submitted, parse_skill, unknown};
+use super::{Queue, Submitted, parse_skill, unknown_task_error};
 use crate::error::{Error, Result};
 use crate::members::Member;
 use crate::mesh::Mesh;
@@ -75,7 +75,7 @@ impl<P: Address> Submitted<P> {
     pub async fn rate(&self, verdict: Verdict) -> Result<NodeId> {
         let id = self.locate().await?;
         self.mesh.task_queue().rate(id, verdict).await.map_err(|error| match error {
-            RateError::Unknown => unknown(&id.to_string()),
+            RateError::Unknown => unknown_task_error(&id.to_string()),
             _ => Error::invalid(format!("{id}: {error}")),
         })
     }

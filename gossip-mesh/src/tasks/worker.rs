@@ -1,4 +1,7 @@
-//! Runs tasks as functions of the application.
+//! Runs tasks by calling a handler function of the application.
+//!
+//! The task state machine sends each registered worker *orders* to run or stop a task. A *run* is one attempt at a
+//! task, and occupies one of the worker's *slots*. A *seat* is the id of a registered worker.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,6 +22,7 @@ use crate::handler::{Failure, Handler};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
+/// Appends streamed output to the result of a run. Returns false if the run is over or the result is too long.
 type PartSink = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 
 /// One run of a task.
@@ -54,7 +58,7 @@ impl<T> Job<T> {
         (self.progress)(text);
     }
 
-    /// Says what follows if this attempt fails: a later retry, or none.
+    /// Chooses what happens if this attempt fails: a retry after a given delay, or no retry.
     ///
     /// ```
     /// # use gossip_mesh::tasks::Retry;
@@ -81,21 +85,22 @@ impl Job {
     /// # Errors
     /// If the run is over. A result that gets too long ends it as failed.
     pub fn part(&self, part: impl AsRef<[u8]>) -> Result<()> {
-        let over =
+        let run_ended_error =
             || Error::invalid(format!("this run of {} is over: it was stopped, or its result is too long", self.id));
-        (self.part)(part.as_ref()).then_some(()).ok_or_else(over)
+        (self.part)(part.as_ref()).then_some(()).ok_or_else(run_ended_error)
     }
 }
 
-/// A worker of [`Mesh::work`]. It goes on working if this is dropped.
+/// A handle to a worker from [`Mesh::work`]. Dropping the handle does not stop the worker.
 pub struct Worker<P: Address = SocketAddr> {
     queue: Queue<P>,
     seat: u64,
 }
 
 impl<P: Address> Worker<P> {
-    /// Lets the worker take no tasks while the processor load is above a limit, in percent. It begins again below 30. The
-    /// first measurement takes a second. Call this once.
+    /// Pauses the worker while the CPU load is above `limit`, in percent. It resumes below 30 %, or below three
+    /// quarters of the limit if that is less, or after 30 s within the limit. The first measurement takes a second.
+    /// Call this only once.
     ///
     /// # Errors
     /// If the limit is not 1 to 100, or the system does not tell its load: only Linux does.
@@ -103,7 +108,7 @@ impl<P: Address> Worker<P> {
         Meter::new(limit).map(|meter| self.queue.follow_load(self.seat, meter, limit))
     }
 
-    /// Removes the worker, and drops the futures of its running tasks. Those start elsewhere if they may.
+    /// Removes the worker, and drops the futures of its running tasks. Those start elsewhere if they have a retry left.
     pub fn stop(self) {
         self.queue.stop_work(self.seat);
     }
@@ -175,16 +180,20 @@ impl<P: Address> Mesh<P> {
         let queue = self.task_queue();
         let skills = [parse_skill(skill)?];
         queue.check_skills(&skills)?;
-        let (seat, orders) = queue.work(&skills, Some(slots)).map_err(refused)?;
-        let offering = queue.clone();
-        // That fails only if the member is leaving, or its store is full. The slots are right then, but not the advert.
-        let slots = Slots::new(slots, move |usable| _ = offering.set_slots(seat, usable));
-        self.shared.runtime.spawn(Box::pin(take_orders(Runner { queue: queue.clone(), seat, slots, handler }, orders)));
+        let (seat, orders) = queue.work(&skills, Some(slots)).map_err(registration_error)?;
+
+        let slots_queue = queue.clone();
+        // `set_slots` fails only if the member is leaving or its key-value store is full. The local number of slots is
+        // still updated then. Only the number that other members see is stale.
+        let slots = Slots::new(slots, move |usable| _ = slots_queue.set_slots(seat, usable));
+        self.shared
+            .runtime
+            .spawn(Box::pin(handle_orders(Runner { queue: queue.clone(), seat, slots, handler }, orders)));
         Ok(Worker { queue, seat })
     }
 }
 
-fn refused(error: KvError) -> Error {
+fn registration_error(error: KvError) -> Error {
     if error == KvError::Leaving { Error::stopped() } else { Error::of_key("work", error) }
 }
 
@@ -197,17 +206,18 @@ struct Runner<P: Address> {
     handler: Handler<Job>,
 }
 
-async fn take_orders<P: Address>(runner: Runner<P>, mut orders: mpsc::UnboundedReceiver<Order>) {
-    // A run ends when its sender is dropped.
+/// Spawns and aborts the runs of one worker as the orders say, until the worker is removed.
+async fn handle_orders<P: Address>(runner: Runner<P>, mut orders: mpsc::UnboundedReceiver<Order>) {
+    // Dropping a sender aborts the run of its task.
     let mut runs: BTreeMap<TaskId, oneshot::Sender<()>> = BTreeMap::new();
     while let Some(order) = orders.recv().await {
         match order {
             Order::Run { id, start, task } => {
-                let (stop, stopped) = oneshot::channel();
-                runs.retain(|_, stop| !stop.is_closed());
-                runs.insert(id, stop);
+                let (stop_tx, stop_rx) = oneshot::channel();
+                runs.retain(|_, stop_tx| !stop_tx.is_closed());
+                runs.insert(id, stop_tx);
                 let run = runner.clone().run(id, start, task);
-                runner.queue.0.runtime.spawn(Box::pin(async { _ = stopped.await }.or(run)));
+                runner.queue.0.runtime.spawn(Box::pin(async { _ = stop_rx.await }.or(run)));
             }
             Order::Stop(id) => _ = runs.remove(&id),
         }
@@ -215,18 +225,19 @@ async fn take_orders<P: Address>(runner: Runner<P>, mut orders: mpsc::UnboundedR
 }
 
 impl<P: Address> Runner<P> {
+    /// Calls the handler for one attempt at a task, enforces the task's timeout, and reports the result.
     async fn run(self, id: TaskId, attempt: u32, task: Task) {
         let Self { queue, seat, slots, handler } = self;
         let runtime = &queue.0.runtime;
         let run = Run { id, attempt: Some(attempt) };
 
-        // The progress of a run that is over matters to nobody.
-        let reporter = queue.clone();
-        let progress = Arc::new(move |text: &str| _ = reporter.progress(run, text));
-        let steering = queue.clone();
-        let retry = Arc::new(move |retry: Retry| _ = steering.set_retry(run, retry));
-        let streamer = queue.clone();
-        let part = Arc::new(move |part: &[u8]| streamer.add_part(run, part).is_ok());
+        // The first two callbacks fail only if the run is already over, so their errors are ignored.
+        let progress_queue = queue.clone();
+        let progress = Arc::new(move |text: &str| _ = progress_queue.progress(run, text));
+        let retry_queue = queue.clone();
+        let retry = Arc::new(move |retry: Retry| _ = retry_queue.set_retry(run, retry));
+        let part_queue = queue.clone();
+        let part = Arc::new(move |part: &[u8]| part_queue.add_part(run, part).is_ok());
         let guard = Lifetime::begin(&slots);
         let input = Bytes::from_owner(task.payload);
         let job = Job { id, attempt, input, progress, retry, part, lifetime: Arc::clone(&guard.0) };
@@ -234,8 +245,8 @@ impl<P: Address> Runner<P> {
         let call = handler.call(runtime, job);
         let output = match task.timeout {
             Some(limit) => {
-                let late = || Err(Failure::Error(format!("it took longer than {limit:?}")));
-                runtime.timeout(limit, call).await.unwrap_or_else(late)
+                let timeout_failure = || Err(Failure::Error(format!("it took longer than {limit:?}")));
+                runtime.timeout(limit, call).await.unwrap_or_else(timeout_failure)
             }
             None => call.await,
         };
