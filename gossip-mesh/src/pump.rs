@@ -1,5 +1,8 @@
-//! The member's two tasks. The rules are in the state machine. One task moves its writes to the disk, its look-ups to the
-//! transport, and its news to those that wait. The other one reads the node's events.
+//! The background tasks that do a member's I/O. The member itself is a state machine, which only asks for I/O.
+//!
+//! The *pump* polls the member's outputs. It starts a *job* for each disk write and each name lookup, and reports the
+//! job's result back to the member. It hands all other outputs to the callers that wait for them. A second task reads the
+//! node's events, and passes them to subscribers and to the log.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -18,90 +21,117 @@ use crate::mesh::{Mesh, Phase, Shared};
 use crate::messages::FIRST_SUBSCRIPTION;
 use crate::transport::{Address, Link};
 
-/// Number of events after which other tasks get their turn.
-const EVENTS_PER_TURN: u32 = 128;
-/// Time for which a member that stops waits for an append.
-const HUNG: Duration = Duration::from_secs(10);
+/// Number of node events after which the event task yields to the runtime, so that other tasks can run.
+const MAX_EVENTS_PER_YIELD: u32 = 128;
+/// How long a stopping member waits for the next disk write to finish. Snapshots may take longer.
+const SHUTDOWN_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The outcome of a job.
-enum Done<P> {
+/// The result of a disk write or a name lookup that ran in the background.
+enum JobResult<P> {
+    /// A write to this file has finished. The number is that of a journal's last batch, or the length of the node's
+    /// snapshot.
     Written(File, Result<u64, String>),
+    /// A write of the unread direct messages has finished.
     InboxWritten(Result<(), String>),
+    /// The lookup of this contact's addresses has finished.
     Resolved(String, Result<Vec<P>>),
 }
 
-/// A file that the member writes.
+/// Why the pump has woken up.
+enum Wakeup<P> {
+    JobFinished(JobResult<P>),
+    /// The member has new outputs to dispatch.
+    OutputReady,
+    /// The node has stopped.
+    Closed,
+}
+
+/// A file that the member writes. Each has at most one write in flight.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Target {
+enum WriteTarget {
+    /// A journal, a snapshot or the committee's log.
     File(File),
+    /// The file of unread direct messages.
     Inbox,
 }
 
-impl Target {
-    /// Whether a sound disk may need a long time for it.
+impl WriteTarget {
+    /// Whether the file is a snapshot. Writing one can take long even on a healthy disk.
     fn is_snapshot(self) -> bool {
         matches!(self, Self::File(File::Node | File::TaskSnapshot))
     }
 }
 
+/// The state of the task that dispatches the member's outputs and runs its jobs.
 struct Pump<P: Address> {
     shared: Arc<Shared<P>>,
-    link: Weak<dyn Link<P>>,
-    done: mpsc::UnboundedSender<Done<P>>,
-    /// The files with a write in flight.
-    writing: BTreeSet<Target>,
-    /// Files whose last write failed.
-    refused: BTreeSet<Target>,
-    /// Contacts whose failed look-up was logged.
-    unresolved: BTreeSet<String>,
+    /// The transport, which resolves names. The reference is weak, so that the pump does not keep the transport open.
+    transport: Weak<dyn Link<P>>,
+    /// Jobs send their results back to the pump through this channel.
+    result_tx: mpsc::UnboundedSender<JobResult<P>>,
+    writes_in_flight: BTreeSet<WriteTarget>,
+    /// The files whose last write failed.
+    failing_files: BTreeSet<WriteTarget>,
+    /// The contacts whose last lookup failed. Only the first failure in a row is logged as a warning.
+    unresolved_contacts: BTreeSet<String>,
 }
 
-/// Ends all waiting when the pump ends, also by a panic or with its runtime.
-struct End<P: Address>(Arc<Shared<P>>);
+/// Closes the member and wakes all waiting callers when it is dropped. So they are also woken if the pump panics, or if
+/// its runtime shuts down.
+struct ShutdownGuard<P: Address> {
+    shared: Arc<Shared<P>>,
+}
 
+/// Starts all background tasks of a member.
 pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
     let shared = &mesh.shared;
     let runtime = &shared.runtime;
 
-    let (listening, listened) = oneshot::channel();
-    runtime.spawn(Box::pin(listen(Arc::clone(shared), events, listening)));
+    let (events_done_tx, events_done_rx) = oneshot::channel();
+    runtime.spawn(Box::pin(forward_events(Arc::clone(shared), events, events_done_tx)));
 
-    let (done, outcomes) = mpsc::unbounded_channel();
+    let (result_tx, result_rx) = mpsc::unbounded_channel();
     let pump = Pump {
         shared: Arc::clone(shared),
-        link: Arc::downgrade(&mesh.link),
-        done,
-        writing: BTreeSet::new(),
-        refused: BTreeSet::new(),
-        unresolved: BTreeSet::new(),
+        transport: Arc::downgrade(&mesh.link),
+        result_tx,
+        writes_in_flight: BTreeSet::new(),
+        failing_files: BTreeSet::new(),
+        unresolved_contacts: BTreeSet::new(),
     };
-    let end = End(Arc::clone(shared));
+    let shutdown_guard = ShutdownGuard { shared: Arc::clone(shared) };
     runtime.spawn(Box::pin(async move {
-        pump.run(outcomes).await;
-        _ = listened.await;
-        drop(end);
+        pump.run(result_rx).await;
+        _ = events_done_rx.await;
+        drop(shutdown_guard);
     }));
 
-    let weak = Arc::downgrade(shared);
-    let first_subscriptions = runtime.sleep(FIRST_SUBSCRIPTION);
+    // Messages that arrive right after the start are kept for a while, until the application has had time to subscribe.
+    let weak_shared = Arc::downgrade(shared);
+    let subscription_grace_period = runtime.sleep(FIRST_SUBSCRIPTION);
     runtime.spawn(Box::pin(async move {
-        first_subscriptions.await;
-        if let Some(shared) = weak.upgrade() {
+        subscription_grace_period.await;
+        if let Some(shared) = weak_shared.upgrade() {
             shared.topics.drop_unclaimed();
         }
     }));
+
     runtime.spawn(Box::pin(log::problems(Arc::clone(shared))));
     #[cfg(feature = "encryption")]
     runtime.spawn(Box::pin(crate::secrets::remind(Arc::clone(shared))));
 }
 
-async fn listen<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P>, _listening: oneshot::Sender<()>) {
-    let (mut log, mut count) = (Log::new(&shared), 0_u32);
+/// Passes each event of the node to its subscribers and to the log, until the node stops. Dropping `_done_tx` then
+/// signals that the last event has been delivered.
+async fn forward_events<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P>, _done_tx: oneshot::Sender<()>) {
+    let mut log = Log::new(&shared);
+    let mut event_count = 0_u32;
     while let Some(event) = events.recv().await {
-        shared.note(&event);
+        shared.on_node_event(&event);
         log.event(&event);
-        count = count.wrapping_add(1);
-        if count.is_multiple_of(EVENTS_PER_TURN) {
+
+        event_count = event_count.wrapping_add(1);
+        if event_count.is_multiple_of(MAX_EVENTS_PER_YIELD) {
             future::yield_now().await;
         }
     }
@@ -109,53 +139,77 @@ async fn listen<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P>, _list
 }
 
 impl<P: Address> Pump<P> {
-    async fn run(mut self, mut outcomes: mpsc::UnboundedReceiver<Done<P>>) {
+    /// Dispatches the member's outputs until the node stops, and then finishes the last disk writes.
+    async fn run(mut self, mut result_rx: mpsc::UnboundedReceiver<JobResult<P>>) {
         loop {
-            self.take_outputs();
-            let news = async { Err(self.shared.services.news().await) };
-            match or(async { outcomes.recv().await.ok_or(false) }, news).await {
-                Ok(done) => self.finish(done),
-                Err(true) => future::yield_now().await,
-                Err(false) => break,
+            self.dispatch_outputs();
+            match self.next_wakeup(&mut result_rx).await {
+                Wakeup::JobFinished(result) => self.handle_job_result(result),
+                // Yield first, so that the outputs of other ready tasks are dispatched together with this one.
+                Wakeup::OutputReady => future::yield_now().await,
+                Wakeup::Closed => break,
             }
         }
+
         self.shared.close();
-        self.take_outputs();
-        while !self.writing.is_empty() {
-            match self.shared.runtime.timeout(HUNG, outcomes.recv()).await {
-                Some(Some(done)) => self.finish(done),
-                None if self.writing.iter().all(|target| target.is_snapshot()) => {}
-                _ => return tracing::error!("the last changes are lost: the disk does not finish a write"),
+        self.finish_last_writes(&mut result_rx).await;
+    }
+
+    /// Waits until a job finishes, the member has an output, or the node stops. A finished job takes precedence.
+    async fn next_wakeup(&self, result_rx: &mut mpsc::UnboundedReceiver<JobResult<P>>) -> Wakeup<P> {
+        let job_finished = async { result_rx.recv().await.map_or(Wakeup::Closed, Wakeup::JobFinished) };
+        let output_ready = async {
+            let has_output = self.shared.services.news().await;
+            if has_output { Wakeup::OutputReady } else { Wakeup::Closed }
+        };
+        or(job_finished, output_ready).await
+    }
+
+    /// Starts the writes of a stopping member, and waits for all writes in flight. Gives up if the disk hangs.
+    async fn finish_last_writes(&mut self, result_rx: &mut mpsc::UnboundedReceiver<JobResult<P>>) {
+        self.dispatch_outputs();
+        while !self.writes_in_flight.is_empty() {
+            match self.shared.runtime.timeout(SHUTDOWN_WRITE_TIMEOUT, result_rx.recv()).await {
+                Some(Some(result)) => self.handle_job_result(result),
+                // The wait has timed out, but a large snapshot may need that long. Keep waiting.
+                None if self.writes_in_flight.iter().all(|target| target.is_snapshot()) => {}
+                _ => {
+                    tracing::error!("the last changes are lost: the disk does not finish a write");
+                    return;
+                }
             }
-            self.take_outputs();
+            self.dispatch_outputs();
         }
-        if self.refused.contains(&Target::Inbox) {
+
+        if self.failing_files.contains(&WriteTarget::Inbox) {
             tracing::error!("the last changes of the inbox are lost: the disk has refused them");
         }
     }
 
-    fn take_outputs(&mut self) {
+    /// Takes all outputs of the member. Starts a job for each write and lookup, and delivers the rest to their callers.
+    fn dispatch_outputs(&mut self) {
         let shared = Arc::clone(&self.shared);
         let outputs: Vec<_> =
             shared.services.with(|services, node, now| std::iter::from_fn(|| services.poll(node, now)).collect());
+
         for output in outputs {
             match output {
-                Output::Write(write) => self.write(write),
-                Output::WriteInbox(unread) => self.write_inbox(unread),
+                Output::Write(write) => self.spawn_file_write(write),
+                Output::WriteInbox(unread) => self.spawn_inbox_write(unread),
                 Output::Letters => shared.letters.send_replace(()),
-                Output::Lookup(name) => self.look_up(name),
+                Output::Lookup(name) => self.spawn_lookup(name),
                 Output::Saved { through, result } => shared.disk.answer(through, &result),
-                Output::Query(news) => shared.deliver_query(news),
+                Output::Query(event) => shared.deliver_query(event),
                 Output::Reach(round, findings) => shared.queries.deliver_findings(round, findings),
                 Output::Ready => _ = shared.enter(Phase::Running),
                 Output::HandedOver => _ = shared.enter(Phase::HandedOver),
                 #[cfg(feature = "committee")]
-                Output::Committee(news) => {
-                    shared.agreed_watchers.note(&news);
-                    shared.committee.deliver(news);
+                Output::Committee(event) => {
+                    shared.agreed_watchers.note(&event);
+                    shared.committee.deliver(event);
                 }
                 #[cfg(feature = "tasks")]
-                Output::Task(news) => lock(&shared.tasks).deliver(news),
+                Output::Task(event) => lock(&shared.tasks).deliver(event),
                 #[cfg(feature = "tasks")]
                 Output::TaskNotSaved { id, reason } => lock(&shared.tasks).refuse(id, &reason),
                 #[cfg(feature = "tasks")]
@@ -167,97 +221,122 @@ impl<P: Address> Pump<P> {
         }
     }
 
-    fn look_up(&self, name: String) {
-        let Some(found) = self.link.upgrade().map(|link| link.resolve(&name)) else { return };
-        let done = self.done.clone();
-        self.shared.runtime.spawn(Box::pin(async move { _ = done.send(Done::Resolved(name, found.await)) }));
-    }
-
-    fn write(&mut self, write: Write) {
-        let node = self.shared.handle.clone();
-        let file = write.file();
-        self.spawn_write(
-            Target::File(file),
-            move |files| files.write(write, &node),
-            move |result| Done::Written(file, result),
-        );
-    }
-
-    fn write_inbox(&mut self, unread: Vec<Letter>) {
-        self.spawn_write(Target::Inbox, move |files| files.write_inbox(&unread), Done::InboxWritten);
-    }
-
-    fn spawn_write<T>(
-        &mut self,
-        target: Target,
-        write: impl FnOnce(&Files) -> Result<T, String> + Send + 'static,
-        outcome: impl FnOnce(Result<T, String>) -> Done<P> + Send + 'static,
-    ) {
-        let Some(files) = self.shared.disk.files() else { return };
-        let done = self.done.clone();
-        self.writing.insert(target);
-        self.shared.runtime.spawn_blocking(Box::new(move || {
-            // The member waits for an outcome, so a panic has to be one. The files must be free before the last outcome.
-            let written = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || write(&files)));
-            _ = done.send(outcome(written.unwrap_or_else(|_| Err("an internal check failed".into()))));
+    /// Resolves a contact's name to addresses in the background.
+    fn spawn_lookup(&self, name: String) {
+        let Some(lookup) = self.transport.upgrade().map(|transport| transport.resolve(&name)) else { return };
+        let result_tx = self.result_tx.clone();
+        self.shared.runtime.spawn(Box::pin(async move {
+            let addresses = lookup.await;
+            _ = result_tx.send(JobResult::Resolved(name, addresses));
         }));
     }
 
-    /// Counts the end of a write, and logs when the disk begins or ceases to refuse.
-    fn note_written(&mut self, target: Target, refusal: Option<&String>) {
-        self.writing.remove(&target);
-        match refusal {
-            Some(reason) if self.refused.insert(target) => tracing::error!("{reason}; the member keeps trying"),
-            None if self.refused.remove(&target) && self.refused.is_empty() => {
+    fn spawn_file_write(&mut self, write: Write) {
+        let node = self.shared.handle.clone();
+        let file = write.file();
+        self.spawn_write(
+            WriteTarget::File(file),
+            move |files| files.write(write, &node),
+            move |result| JobResult::Written(file, result),
+        );
+    }
+
+    fn spawn_inbox_write(&mut self, unread: Vec<Letter>) {
+        self.spawn_write(WriteTarget::Inbox, move |files| files.write_inbox(&unread), JobResult::InboxWritten);
+    }
+
+    /// Runs `write` on a thread that may block, and sends its result to the pump. Does nothing if the member has no disk.
+    fn spawn_write<T>(
+        &mut self,
+        target: WriteTarget,
+        write: impl FnOnce(&Files) -> Result<T, String> + Send + 'static,
+        to_job_result: impl FnOnce(Result<T, String>) -> JobResult<P> + Send + 'static,
+    ) {
+        let Some(files) = self.shared.disk.files() else { return };
+        let result_tx = self.result_tx.clone();
+        self.writes_in_flight.insert(target);
+
+        self.shared.runtime.spawn_blocking(Box::new(move || {
+            // The member waits for the result, so a panic must become an error. The closure takes `files` and drops it
+            // before the result is sent: the data directory must be unlocked when the member reports that it has ended.
+            let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || write(&files)))
+                .unwrap_or_else(|_panic| Err("an internal check failed".into()));
+            _ = result_tx.send(to_job_result(result));
+        }));
+    }
+
+    /// Records that a write is no longer in flight. Logs when a file begins to fail, and when all files work again.
+    fn on_write_finished(&mut self, target: WriteTarget, error: Option<&String>) {
+        self.writes_in_flight.remove(&target);
+        if let Some(reason) = error {
+            let is_first_failure = self.failing_files.insert(target);
+            if is_first_failure {
+                tracing::error!("{reason}; the member keeps trying");
+            }
+        } else {
+            let was_failing = self.failing_files.remove(&target);
+            if was_failing && self.failing_files.is_empty() {
                 tracing::info!("the disk accepts writes again");
             }
-            _ => {}
         }
     }
 
-    fn finish(&mut self, done: Done<P>) {
-        match done {
-            Done::Written(file, result) => {
-                self.note_written(Target::File(file), result.as_ref().err());
+    /// Logs when the lookups of a contact begin to fail, and when one succeeds again.
+    fn log_lookup(&mut self, name: &str, error: Option<&String>) {
+        if let Some(reason) = error {
+            let is_first_failure = self.unresolved_contacts.insert(name.to_owned());
+            if is_first_failure {
+                tracing::warn!("{reason}; the member keeps trying");
+            } else {
+                tracing::debug!("{reason}");
+            }
+        } else if self.unresolved_contacts.remove(name) {
+            tracing::info!("the contact {name} was found");
+        }
+    }
+
+    /// Reports the result of a disk write or a name lookup to the member.
+    fn handle_job_result(&mut self, job_result: JobResult<P>) {
+        match job_result {
+            JobResult::Written(file, result) => {
+                self.on_write_finished(WriteTarget::File(file), result.as_ref().err());
                 self.shared.services.with(|services, node, now| services.handle_written(node, now, file, result));
             }
-            Done::InboxWritten(result) => {
-                self.note_written(Target::Inbox, result.as_ref().err());
+            JobResult::InboxWritten(result) => {
+                self.on_write_finished(WriteTarget::Inbox, result.as_ref().err());
                 self.shared.with_room(|services, _, now| services.handle_inbox_written(now, result));
             }
-            Done::Resolved(name, found) => {
-                let found = found.map_err(|error| error.message);
-                match &found {
-                    Err(reason) if self.unresolved.insert(name.clone()) => {
-                        tracing::warn!("{reason}; the member keeps trying");
-                    }
-                    Err(reason) => tracing::debug!("{reason}"),
-                    Ok(_) if self.unresolved.remove(&name) => tracing::info!("the contact {name} was found"),
-                    Ok(_) => {}
-                }
-                self.shared.services.with(|services, node, now| services.handle_resolved(node, now, &name, found));
+            JobResult::Resolved(name, result) => {
+                let result = result.map_err(|error| error.message);
+                self.log_lookup(&name, result.as_ref().err());
+                self.shared.services.with(|services, node, now| services.handle_resolved(node, now, &name, result));
             }
         }
     }
 }
 
 impl<P: Address> Shared<P> {
-    /// A node that has ended runs no timers and reaches nobody, so no caller must wait for it.
+    /// Closes the member after its node has stopped, and releases the callers that wait for queries, tasks or the
+    /// committee. A stopped node sends nothing and runs no timers, so they would wait forever. A second call is harmless.
     fn close(&self) {
         if *self.phase.borrow() < Phase::Leaving {
             lock(&self.fault).get_or_insert_with(|| Error::new(ErrorKind::Stopped, "the node stopped unexpectedly"));
         }
-        if self.enter(Phase::Closed) {
-            let owed = self.services.with(|services, node, now| {
-                // After a sudden end, this counts the writes and messages that nobody has confirmed.
+
+        let is_first_close = self.enter(Phase::Closed);
+        if is_first_close {
+            let unconfirmed = self.services.with(|services, node, now| {
+                // If the node stopped without leaving, no hand-over has begun. Begin one now, only to count the writes
+                // and messages that no other member has confirmed.
                 node.hand_over(now);
-                let owed = services.owed(node);
+                let unconfirmed = services.owed(node);
                 services.close();
-                owed
+                unconfirmed
             });
-            owed.iter().for_each(log::not_handed_over);
-            *lock(&self.owed) = owed;
+            unconfirmed.iter().for_each(log::not_handed_over);
+            *lock(&self.owed) = unconfirmed;
         }
+
         self.queries.close();
         #[cfg(feature = "tasks")]
         lock(&self.tasks).close();
@@ -265,17 +344,18 @@ impl<P: Address> Shared<P> {
         lock(&self.tasks).dismiss_workers();
         #[cfg(feature = "tasks")]
         lock(&self.tasks).dismiss_cancellers();
-        // Locks are not released, so that their holders get the time of the lease to stop.
+        // The cluster's locks that this member holds are not released. The code that they protect thus has the rest of
+        // the lease to stop before another member gets the lock.
         #[cfg(feature = "committee")]
         self.committee.close();
     }
 }
 
-impl<P: Address> Drop for End<P> {
+impl<P: Address> Drop for ShutdownGuard<P> {
     fn drop(&mut self) {
-        self.0.close();
-        self.0.topics.close();
-        self.0.disk.close();
-        self.0.enter(Phase::Ended);
+        self.shared.close();
+        self.shared.topics.close();
+        self.shared.disk.close();
+        self.shared.enter(Phase::Ended);
     }
 }

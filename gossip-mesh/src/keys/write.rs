@@ -1,4 +1,7 @@
-//! Local writes. They are refused before anything changes if they could not be kept, and answered when on disk.
+//! Local writes to the key-value store.
+//!
+//! A write is refused before anything changes if the member has stopped, or if its disk is full or failing. Otherwise it
+//! is applied in memory under the node's lock, and queued for the disk. [`Written::saved`] waits until it is on disk.
 
 use gossip_core::kv::{KvMut, Version};
 use gossip_core::{Instant, Node};
@@ -9,15 +12,17 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
-/// Maximum number of writes under one lock of the node. A long import must not keep it from its packets.
-const WRITES_PER_LOCK: usize = 256;
+/// Maximum number of writes while the node is locked once. The node cannot handle packets while it is locked, so a long
+/// import must release the lock in between.
+const MAX_WRITES_PER_LOCK: usize = 256;
 
-/// A write that is in the store, and on its way to the disk if there is one.
+/// A write that has been applied in memory. If the member has a disk, the write is queued for it.
 #[derive(Debug)]
 #[must_use = "only `saved` tells whether the write is on disk"]
 pub struct Written {
     /// The version of the write.
     pub version: Version,
+    /// Receives the result of saving the write to disk. `None` if the member has no disk.
     saved: Option<oneshot::Receiver<Result<(), String>>>,
 }
 
@@ -26,42 +31,55 @@ impl<P: Address> Mesh<P> {
     /// under the node's lock, and returns the version that it has written.
     ///
     /// # Errors
-    /// Those of `change`, and if the disk is full or has refused the last write.
+    /// If `change` fails, if the member has stopped, or if the disk is full or has refused the last write.
     pub fn write<E: From<Error>>(
         &self,
         change: impl FnOnce(&mut Node<P>, Instant) -> Result<Version, E>,
     ) -> Result<Written, E> {
-        self.writing(|services, node, now| {
+        self.with_writable_node(|services, node, now| {
             let version = change(node, now)?;
-            Ok(Written { version, saved: services.save().map(|ticket| self.shared.disk.wait(ticket)) })
+
+            // Request an append to the journal, and subscribe to its result.
+            let ticket = services.save();
+            let saved = ticket.map(|ticket| self.shared.disk.wait(ticket));
+            Ok(Written { version, saved })
         })
     }
 
-    /// Makes a write for each item, in their order, and queues them for the disk together. They share one sync and few
-    /// broadcast messages. Returns the last write, if there are items.
+    /// Makes a write for each item, in their order, and queues them for the disk together. The writes share disk syncs
+    /// and broadcast messages. Returns the last write, or `None` if there are no items.
     ///
     /// # Errors
-    /// As [`Mesh::write`], with the number of writes before the error. These stay.
+    /// As [`Mesh::write`], together with the number of writes that succeeded before the error. Those are not undone.
     pub fn write_many<T, E: From<Error>>(
         &self,
         items: &[T],
         mut change: impl FnMut(&mut Node<P>, Instant, &T) -> Result<Version, E>,
     ) -> Result<Option<Written>, (usize, E)> {
-        let Some((last, others)) = items.split_last() else { return Ok(None) };
-        let mut done = 0;
-        let mut write_all = || {
-            for items in others.chunks(WRITES_PER_LOCK) {
-                self.writing(|_, node, now| {
-                    items.iter().try_for_each(|item| change(node, now, item).map(|_| done += 1))
-                })?;
-            }
-            self.write(|node, now| change(node, now, last))
-        };
-        write_all().map(Some).map_err(|error| (done, error))
+        let Some((last_item, earlier_items)) = items.split_last() else { return Ok(None) };
+
+        let mut written_count = 0;
+        for chunk in earlier_items.chunks(MAX_WRITES_PER_LOCK) {
+            let result = self.with_writable_node(|_, node, now| {
+                for item in chunk {
+                    change(node, now, item)?;
+                    written_count += 1;
+                }
+                Ok(())
+            });
+            result.map_err(|error| (written_count, error))?;
+        }
+
+        // Only the last write requests an append to the journal. That append also saves all earlier writes.
+        match self.write(|node, now| change(node, now, last_item)) {
+            Ok(written) => Ok(Some(written)),
+            Err(error) => Err((written_count, error)),
+        }
     }
 
-    /// Locks the member, unless it has stopped or its disk refuses writes.
-    fn writing<R, E: From<Error>>(
+    /// Calls `write` under the node's lock. Fails without calling it if the member has stopped, or if its disk is full
+    /// or failing.
+    fn with_writable_node<R, E: From<Error>>(
         &self,
         write: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> Result<R, E>,
     ) -> Result<R, E> {
@@ -69,13 +87,13 @@ impl<P: Address> Mesh<P> {
             return Err(Error::stopped().into());
         }
         self.shared.with_room(|services, node, now| {
-            check_disk(services)?;
+            check_disk_accepts_writes(services)?;
             write(services, node, now)
         })
     }
 
-    /// Calls `check` with the store under the node's lock, for its methods `check` and `check_update`. A write here would
-    /// not wait for the disk: make it by [`Mesh::write`].
+    /// Calls `check` under the node's lock, so that it can validate writes with [`KvMut::check`] and
+    /// [`KvMut::check_update`]. It must not write: only [`Mesh::write`] checks the disk and waits for it.
     #[doc(hidden)]
     pub fn check_writes<R>(&self, check: impl FnOnce(&mut KvMut<'_, P>) -> R) -> R {
         self.handle().with(|node, now| check(&mut node.kv_mut(now)))
@@ -84,14 +102,14 @@ impl<P: Address> Mesh<P> {
     /// Checks that the disk accepts writes.
     ///
     /// # Errors
-    /// If it is full, or has refused the last write.
+    /// If the disk is full, or has refused the last write.
     #[doc(hidden)]
     pub fn check_writable(&self) -> Result<()> {
-        self.shared.with_room(|services, _, _| check_disk(services))
+        self.shared.with_room(|services, _, _| check_disk_accepts_writes(services))
     }
 }
 
-fn check_disk<P: Address>(services: &Services<P>) -> Result<()> {
+fn check_disk_accepts_writes<P: Address>(services: &Services<P>) -> Result<()> {
     let Some(reason) = services.disk_refusal() else { return Ok(()) };
     Err(Error::new(ErrorKind::Disk, format!("nothing was written, because the disk cannot store it: {reason}"))
         .hint("make room or repair the data directory, then write again; reads go on meanwhile"))
@@ -101,14 +119,21 @@ impl Written {
     /// Waits until this write, and every one before it, is on disk.
     ///
     /// # Errors
-    /// If the disk refuses it. The write is in the cluster all the same.
+    /// If the disk refuses the write, or if the member stops first. The write is not undone in either case.
     pub async fn saved(self) -> Result<Version> {
-        let Some(saved) = self.saved else { return Ok(self.version) };
-        saved.await.map_err(|_| Error::interrupted())?.map(|()| self.version).map_err(|reason| {
-            Error::new(ErrorKind::Disk, format!("the write is in the cluster but not on this disk: {reason}")).hint(
-                "make room or repair the data directory: the member keeps trying to write it, and refuses further writes \
-                 until it succeeds",
-            )
-        })
+        let Some(receiver) = self.saved else { return Ok(self.version) };
+        match receiver.await {
+            Ok(Ok(())) => Ok(self.version),
+            Ok(Err(reason)) => Err(not_saved_error(&reason)),
+            Err(_sender_dropped) => Err(Error::interrupted()),
+        }
     }
+}
+
+/// Returns the error for a write that was applied in memory, but that the disk has refused.
+fn not_saved_error(reason: &str) -> Error {
+    Error::new(ErrorKind::Disk, format!("the write is in the cluster but not on this disk: {reason}")).hint(
+        "make room or repair the data directory: the member keeps trying to write it, and refuses further writes \
+         until it succeeds",
+    )
 }

@@ -1,4 +1,8 @@
-//! The content of a member's disk, and the writes that change it.
+//! The interface between a member and its disk: what the member reads at startup, and the writes that it requests.
+//!
+//! The *driver* is the code that runs the member and does its I/O. Keys and tasks are each stored as a *snapshot* of the
+//! whole state, and a *journal* of the later changes. A journal consists of numbered *batches*. A snapshot *covers* a
+//! batch if it already holds that batch's changes.
 
 /// Everything that a member has on its disk. The default is a new, empty disk.
 #[derive(Clone, Debug, Default)]
@@ -15,20 +19,23 @@ pub struct Stored {
     pub tasks: Vec<Batch>,
     /// The committee's log.
     pub committee: Option<Vec<u8>>,
-    /// The length up to which that log is known to be synced, or 0. A bad record below it is damage, not a torn write.
+    /// The length in bytes up to which the committee's log is known to be synced, or 0. An invalid record within
+    /// that length means corruption. One after it may be an append that a crash interrupted.
     pub committee_synced: usize,
 }
 
-/// [`Stored::node`] and [`Stored::keys`], read while they are restored. A large store is then in memory only once.
+/// The node's snapshot and journal as iterators, in place of [`Stored::node`] and [`Stored::keys`].
+///
+/// The driver can read the files while they are restored, so that a large store is not in memory twice.
 pub struct Pieces<'a> {
     /// The node's snapshot in pieces of any size, if there is one.
     pub snapshot: Option<Box<dyn Iterator<Item = Vec<u8>> + 'a>>,
-    /// The bytes of each batch.
+    /// The bytes of each batch of the node's journal, oldest first.
     pub batches: Box<dyn Iterator<Item = Vec<u8>> + 'a>,
 }
 
 impl Pieces<'_> {
-    /// Takes the node's snapshot and journal out of a disk in memory.
+    /// Moves the node's snapshot and journal out of `stored`.
     pub(crate) fn take(stored: &mut Stored) -> Self {
         let batches = Box::new(std::mem::take(&mut stored.keys).into_iter().map(|batch| batch.bytes));
         Self { snapshot: stored.node.take().map(|bytes| Box::new(std::iter::once(bytes)) as _), batches }
@@ -46,45 +53,46 @@ impl std::fmt::Debug for Pieces<'_> {
 pub struct Batch {
     /// For keys, the member's generation. For tasks, the Unix time in milliseconds.
     pub stamp: u64,
-    /// The changes.
+    /// The encoded changes.
     pub bytes: Vec<u8>,
 }
 
-/// A write for the disk. The driver syncs it, and then calls [`Services::handle_written`](crate::Services::handle_written).
+/// A write that the member requests. The driver performs and syncs it, and then calls
+/// [`Services::handle_written`](crate::Services::handle_written).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Append to the journal of keys. After a failure the same batches come again.
+    /// Append to the journal of keys. After a failure, the next append repeats the same batches.
     Keys {
-        /// The new entries.
+        /// The batches to append, in this order.
         batches: Vec<Batch>,
         /// The snapshot holds the batches up to this number, so the journal may forget them.
         covered: u64,
     },
-    /// Replace the node's snapshot atomically, by one that is taken from now on: see [`gossip_core::Node::snapshot`].
-    /// The outcome is its length in bytes.
+    /// Replace the node's snapshot atomically, by one that the driver takes after this request, with
+    /// [`gossip_core::Node::snapshot`]. The driver reports the snapshot's length in bytes as the result.
     Node {
         /// The member's generation. The next start needs a higher one.
         generation: u64,
         /// The identity of the cluster.
         cluster: Option<u64>,
     },
-    /// Append to the journal of tasks. After a failure the same batches may come again.
+    /// Append to the journal of tasks. After a failure, the next append may repeat the same batches.
     Tasks {
-        /// The new entries.
+        /// The batches to append, in this order.
         batches: Vec<Batch>,
     },
     /// Replace the snapshot of the tasks atomically.
     TaskSnapshot {
-        /// The new content, in pieces.
+        /// The new snapshot, as pieces to write one after the other.
         pieces: Vec<std::sync::Arc<[u8]>>,
         /// The number of the last batch that the snapshot holds.
         covered: u64,
     },
     /// Append to the committee's log, or replace it atomically. A write that fails must leave the log as it was.
     Committee {
-        /// The records.
+        /// The encoded log records.
         bytes: Vec<u8>,
-        /// Whether they replace the log.
+        /// Whether the records replace the whole log. Otherwise they are appended.
         replace: bool,
     },
 }
@@ -117,15 +125,15 @@ impl Write {
     }
 }
 
-/// Counters of the writes of keys since the start.
+/// Statistics on saving the key-value store to disk, since the member's start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DiskStats {
-    /// Local writes that wait for the journal.
+    /// Number of local writes that wait for the next append to the journal.
     pub waiting: usize,
-    /// Appends to the journal. Each takes all changes, those of other members too.
+    /// Number of successful appends to the journal. Each saves all changes so far, including other members' writes.
     pub commits: u64,
-    /// Snapshots of the node.
+    /// Number of snapshots of the node that were written.
     pub snapshots: u64,
     /// The reason of the journal's last failure. It stays when the disk works again.
     pub last_error: Option<String>,

@@ -1,83 +1,96 @@
-//! The inbox on disk. Each write replaces all of it, so a pause follows each write.
+//! Decides when the *inbox*, the direct messages that the application has not consumed yet, is written to disk.
+//!
+//! Each write replaces the whole file. So a pause follows each write, which limits the load on the disk.
 
 use std::time::Duration;
 
 use gossip_core::Instant;
 
 use super::Refusal;
-use super::journal::{HUNG, RETRY_PAUSE};
+use super::journal::{WRITE_RETRY_DELAY, WRITE_TIMEOUT};
 use crate::inbox::{Inbox, Letter};
 
-/// Minimum pause between two writes.
-const MIN_PAUSE: Duration = Duration::from_millis(20);
-/// The pause after a write, as a multiple of its duration. A long inbox then takes a fifth of the disk's time at most.
-const PAUSE_FACTOR: u32 = 4;
+/// Minimum pause between two writes of the inbox.
+const MIN_PAUSE_BETWEEN_WRITES: Duration = Duration::from_millis(20);
+/// The pause after a write, as a multiple of its duration. The inbox thus takes at most a fifth of the disk's time.
+const PAUSE_PER_WRITE_TIME: u32 = 4;
 
-/// A write in flight.
+/// A write of the inbox that the driver has not finished.
 #[derive(Debug)]
-struct Writing {
+struct WriteInFlight {
+    /// The revision of the inbox that is being written. Each change of the inbox makes a new revision.
     revision: u64,
-    began: Instant,
-    /// Whether it began after the member was closed.
-    is_last: bool,
+    started_at: Instant,
+    /// Whether the write began while the member was stopping. No further write follows it.
+    is_final: bool,
 }
 
+/// Schedules the writes of the inbox file, and tracks their results.
 #[derive(Debug, Default)]
 pub(crate) struct InboxFile {
     /// The revision of the inbox that the disk has.
-    saved: u64,
-    writing: Option<Writing>,
-    pause_end: Option<Instant>,
+    saved_revision: u64,
+    in_flight: Option<WriteInFlight>,
+    paused_until: Option<Instant>,
+    /// Why the last write failed or timed out. `None` if it succeeded.
     refusal: Option<Refusal>,
+    /// Whether the member is stopping.
     is_closing: bool,
-    is_closed: bool,
+    is_final_write_done: bool,
 }
 
 impl InboxFile {
-    /// While the inbox refuses messages, it is written again and again. The outcome tells when the disk works again.
+    /// Whether the inbox should be written now.
+    ///
+    /// While the inbox refuses new messages, it is rewritten even without a change, to find out when the disk
+    /// works again.
     pub(crate) fn is_due(&self, inbox: &Inbox) -> bool {
-        let is_needed = inbox.revision() != self.saved || inbox.is_refusing() && !self.is_closing;
-        let is_rested = self.pause_end.is_none() || self.is_closing;
-        is_needed && is_rested && self.writing.is_none() && !self.is_closed
+        let is_needed = inbox.revision() != self.saved_revision || (inbox.is_refusing() && !self.is_closing);
+        let is_pause_over = self.paused_until.is_none() || self.is_closing;
+        is_needed && is_pause_over && self.in_flight.is_none() && !self.is_final_write_done
     }
 
+    /// Starts a write if one is due, and returns the messages to store.
     pub(crate) fn poll_write(&mut self, now: Instant, inbox: &Inbox) -> Option<Vec<Letter>> {
         if !self.is_due(inbox) {
             return None;
         }
-        self.writing = Some(Writing { revision: inbox.revision(), began: now, is_last: self.is_closing });
+        self.in_flight = Some(WriteInFlight { revision: inbox.revision(), started_at: now, is_final: self.is_closing });
         Some(inbox.letters())
     }
 
-    pub(crate) fn handle_written(&mut self, now: Instant, result: Result<(), String>, is_disk_full: bool) {
-        let Some(writing) = self.writing.take() else { return };
+    /// Handles the result of the write in flight, and starts the pause. The pause is longer while the disk has trouble.
+    pub(crate) fn handle_written(&mut self, now: Instant, result: Result<(), String>, out_of_space: Option<&Refusal>) {
+        let Some(write) = self.in_flight.take() else { return };
         if result.is_ok() {
-            self.saved = writing.revision;
+            self.saved_revision = write.revision;
         }
-        let shortest = if result.is_err() || is_disk_full { RETRY_PAUSE } else { MIN_PAUSE };
-        self.pause_end = Some(now + now.since(writing.began).saturating_mul(PAUSE_FACTOR).max(shortest));
-        self.refusal = Refusal::after(self.refusal.take(), now, &result.map(|()| 0));
-        self.is_closed = writing.is_last;
+        let min_pause =
+            if result.is_err() || out_of_space.is_some() { WRITE_RETRY_DELAY } else { MIN_PAUSE_BETWEEN_WRITES };
+        self.paused_until = Some(now + now.since(write.started_at).saturating_mul(PAUSE_PER_WRITE_TIME).max(min_pause));
+        self.refusal = Refusal::after_write(self.refusal.take(), now, result);
+        self.is_final_write_done = write.is_final;
     }
 
-    /// Ends all pauses. One more write follows, if the disk lacks a change.
+    /// Cancels the pause because the member is stopping. One more write follows if the inbox has unsaved changes.
     pub(crate) fn close(&mut self) {
         self.is_closing = true;
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
-        self.pause_end = self.pause_end.filter(|end| *end > now);
-        if self.hung_at().is_some_and(|at| at <= now) {
-            self.refusal = self.writing.as_ref().map(|writing| Refusal::hung(writing.began));
+        self.paused_until = self.paused_until.filter(|end| *end > now);
+        if self.write_deadline().is_some_and(|at| at <= now) {
+            self.refusal = self.in_flight.as_ref().map(|write| Refusal::timed_out(write.started_at));
         }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.pause_end.into_iter().chain(self.hung_at()).min()
+        self.paused_until.into_iter().chain(self.write_deadline()).min()
     }
 
-    fn hung_at(&self) -> Option<Instant> {
-        self.writing.as_ref().filter(|_| self.refusal.is_none()).map(|writing| writing.began + HUNG)
+    /// Returns when the write in flight times out. `None` if there is none, or if a failure is already recorded.
+    fn write_deadline(&self) -> Option<Instant> {
+        self.in_flight.as_ref().filter(|_| self.refusal.is_none()).map(|write| write.started_at + WRITE_TIMEOUT)
     }
 
     pub(crate) fn refusal(&self) -> Option<&Refusal> {

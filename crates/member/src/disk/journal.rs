@@ -1,4 +1,7 @@
-//! Group commit: batches that come while the disk is busy are appended together.
+//! Tracks the appends to one journal, a file of numbered *batches* of changes. The keys and the tasks each have one.
+//!
+//! At most one append is in flight. Changes that happen meanwhile share the next one (group commit). The batches of a
+//! failed append stay in memory, and are appended again.
 
 use std::time::Duration;
 
@@ -6,24 +9,28 @@ use gossip_core::Instant;
 
 use super::{Batch, Refusal};
 
-/// Length of a journal from which on a start replaces it. A quiet member would otherwise keep old values for weeks.
-pub(super) const MIN_JOURNAL_AT_START: usize = 32 << 10;
-/// Pause before a write that the disk refused is tried again.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Time after which a write that has not ended counts as refused.
-pub(super) const HUNG: Duration = Duration::from_secs(10);
+/// Minimum length of a journal in bytes for a snapshot to replace it at startup. Without such a snapshot, a member with
+/// few writes would keep overwritten values on disk for weeks.
+pub(super) const MIN_SNAPSHOT_TRIGGER_AT_START: usize = 32 << 10;
+/// Delay before a failed write to the disk is retried.
+pub(super) const WRITE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Time after which a write to the disk that has not finished is reported as failed. It stays in flight.
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The batches of one journal that are not on disk yet.
+/// The batches of one journal that are not on disk yet, and the state of the append that writes them.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
-    pending: Vec<Batch>,
-    /// When the write in flight began.
+    /// The batches that are in flight, or wait for a retry.
+    unsaved_batches: Vec<Batch>,
+    /// When the append in flight began. `None` if there is none.
     writing_since: Option<Instant>,
+    /// Whether the append in flight has exceeded [`WRITE_TIMEOUT`].
     is_hung: bool,
-    /// The end of the pause after a failure.
-    pub(super) retry: Option<Instant>,
-    /// The number of the last batch on disk. It is 0 until this generation has written one.
-    pub(super) last: u64,
+    /// When a failed append may be retried. `None` if nothing delays the next append.
+    pub(super) retry_at: Option<Instant>,
+    /// The number of the last batch on disk. It is 0 until the first append after the member's start has succeeded.
+    pub(super) last_batch_number: u64,
+    /// Why the last append failed or timed out. `None` if it succeeded.
     pub(super) refusal: Option<Refusal>,
 }
 
@@ -32,57 +39,71 @@ impl Journal {
         self.writing_since.is_some()
     }
 
-    /// Whether the write in flight has taken so long that nobody waits for it any more.
+    /// Whether the append in flight has exceeded [`WRITE_TIMEOUT`], so that callers no longer wait for it.
     pub(super) fn is_hung(&self) -> bool {
         self.is_hung
     }
 
-    /// Whether [`Self::take`] has batches to repeat.
-    pub(super) fn is_due(&self) -> bool {
-        !self.is_writing() && !self.pending.is_empty() && self.retry.is_none()
+    /// Whether the batches of a failed append should be appended again now.
+    pub(super) fn is_retry_due(&self) -> bool {
+        !self.is_writing() && !self.unsaved_batches.is_empty() && self.retry_at.is_none()
     }
 
-    /// Begins a write of the pending batches and a new one. Somebody waits for a new batch, so it ends a pause.
-    pub(super) fn take(&mut self, now: Instant, new: Option<Batch>) -> Option<Vec<Batch>> {
+    /// Starts an append of all unsaved batches, followed by `new_batch`. Returns them, or `None` if no append is due.
+    pub(super) fn start_append(&mut self, now: Instant, new_batch: Option<Batch>) -> Option<Vec<Batch>> {
         debug_assert!(!self.is_writing());
-        self.retry = self.retry.filter(|_| new.is_none());
-        self.pending.extend(new);
-        self.writing_since = self.is_due().then_some(now);
-        self.writing_since.map(|_| self.pending.clone())
+        if let Some(batch) = new_batch {
+            self.unsaved_batches.push(batch);
+            // A caller may be waiting for the new batch, so it does not wait for the retry delay.
+            self.retry_at = None;
+        }
+        if self.unsaved_batches.is_empty() || self.retry_at.is_some() {
+            return None;
+        }
+
+        self.writing_since = Some(now);
+        Some(self.unsaved_batches.clone())
     }
 
+    /// Handles the result of the append in flight: the number of its last batch, or why it failed.
     pub(super) fn handle_written(&mut self, now: Instant, result: &Result<u64, String>) {
         self.writing_since = None;
         self.is_hung = false;
-        self.refusal = Refusal::after(self.refusal.take(), now, result);
+        self.refusal = Refusal::after_write(self.refusal.take(), now, result.as_ref());
         match result {
-            Ok(last) => (self.last, self.pending) = (*last, Vec::new()),
-            Err(_) => self.retry = Some(now + RETRY_PAUSE),
+            Ok(last_batch_number) => {
+                self.last_batch_number = *last_batch_number;
+                self.unsaved_batches = Vec::new();
+            }
+            Err(_) => self.retry_at = Some(now + WRITE_RETRY_DELAY),
         }
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant) {
-        self.retry = self.retry.filter(|at| *at > now);
-        if let Some(since) = self.writing_since.filter(|since| !self.is_hung && *since + HUNG <= now) {
+        self.retry_at = self.retry_at.filter(|at| *at > now);
+
+        let Some(started_at) = self.writing_since else { return };
+        if !self.is_hung && started_at + WRITE_TIMEOUT <= now {
             self.is_hung = true;
-            self.refusal = Some(Refusal::hung(since));
+            self.refusal = Some(Refusal::timed_out(started_at));
         }
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let hung_at = self.writing_since.filter(|_| !self.is_hung).map(|since| since + HUNG);
-        self.retry.into_iter().chain(hung_at).min()
+        let write_deadline = self.writing_since.filter(|_| !self.is_hung).map(|since| since + WRITE_TIMEOUT);
+        self.retry_at.into_iter().chain(write_deadline).min()
     }
 
-    /// Empties the pending batches if they take more than `max` bytes, and returns whether it did. One empty batch stays,
-    /// so that the disk is still tried.
+    /// Discards the unsaved batches if they take more than `max_bytes` of memory, and returns whether it did. One empty
+    /// batch stays, so that the retries go on and show when the disk works again.
     #[cfg(feature = "tasks")]
-    pub(super) fn shed(&mut self, max: usize) -> bool {
-        let is_full = self.pending.iter().map(|batch| size_of::<Batch>() + batch.bytes.len()).sum::<usize>() > max;
-        if is_full {
-            self.pending.truncate(1);
-            self.pending[0].bytes = Vec::new();
+    pub(super) fn discard_if_larger_than(&mut self, max_bytes: usize) -> bool {
+        let bytes: usize = self.unsaved_batches.iter().map(|batch| size_of::<Batch>() + batch.bytes.len()).sum();
+        if bytes <= max_bytes {
+            return false;
         }
-        is_full
+        self.unsaved_batches.truncate(1);
+        self.unsaved_batches[0].bytes = Vec::new();
+        true
     }
 }

@@ -1,217 +1,305 @@
-//! The node on disk. Changes go to a journal: local writes at once, and all others within a second. A snapshot follows
-//! when the journal is as long as the last one, so the cost of a write does not grow with the number of keys.
+//! Decides when the node's keys and member list are written to disk. The driver does the I/O and reports the result.
+//!
+//! There are two files. The *snapshot* holds the whole state. The *journal* holds the changes since then, in numbered
+//! *batches*. A local write is appended at once if its caller waits for it. All other changes are appended within a
+//! second. A new snapshot is taken when the journal has grown as long as the last snapshot, so the average cost of a
+//! write does not grow with the number of keys.
+//!
+//! A caller that waits for its write gets a *ticket*, which is a sequence number. The result of an append applies to all
+//! tickets that were issued before the append began.
 
 use std::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 
-use super::journal::{Journal, MIN_JOURNAL_AT_START};
+use super::journal::{Journal, MIN_SNAPSHOT_TRIGGER_AT_START};
 use super::{Batch, DiskStats, Pieces, Refusal, Write};
 use crate::OpenError;
 
-/// Time between two checks for changes. Those of other members, and of the member list, may be missing on disk that long.
-const PAUSE: Duration = Duration::from_secs(1);
-/// The pause after a batch of more than `LARGE_BATCH` bytes. The node is locked while it builds a batch.
-const SHORT_PAUSE: Duration = Duration::from_millis(100);
-const LARGE_BATCH: usize = 256 << 10;
-/// Length of the journal in bytes below which no snapshot replaces it.
-const MIN_JOURNAL: u64 = 1 << 20;
-/// The pause after a snapshot that failed, as a multiple of its duration.
-const REST_FACTOR: u32 = 20;
+/// Time between two checks for unsaved changes. Changes that no caller waits for may be missing on disk that long.
+const CHANGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time until the next check after a large batch. The node is locked while it builds a batch, so under heavy load
+/// several small batches are better than one large one.
+const BUSY_CHANGE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Length in bytes above which a batch counts as large.
+const LARGE_BATCH_BYTES: usize = 256 << 10;
+/// Minimum length of the journal in bytes before its growth triggers a snapshot.
+const MIN_SNAPSHOT_TRIGGER: u64 = 1 << 20;
+/// The delay before a failed snapshot is retried, as a multiple of the time that the attempt took.
+const SNAPSHOT_RETRY_FACTOR: u32 = 20;
 
-/// The node's generation and the cluster's identity. They go to the disk with a snapshot.
-type Identities = (u64, Option<u64>);
-
-fn identities<P: Peer>(node: &Node<P>) -> Identities {
-    (node.identity().generation, node.cluster_id())
+/// The identifiers that are saved with a snapshot. If one of them changes, a new snapshot is needed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct SnapshotIds {
+    generation: u64,
+    cluster_id: Option<u64>,
 }
 
-/// A snapshot in flight.
+impl SnapshotIds {
+    fn from_node<P: Peer>(node: &Node<P>) -> Self {
+        Self { generation: node.identity().generation, cluster_id: node.cluster_id() }
+    }
+}
+
+/// A snapshot that the driver is writing.
 #[derive(Debug)]
-struct Saving {
-    identities: Identities,
-    /// The number of the last batch before it, and the bytes of the journal that it replaces.
-    covered: u64,
-    appended: u64,
-    began: Instant,
+struct SnapshotInFlight {
+    ids: SnapshotIds,
+    /// The number of the last journal batch that was on disk when the snapshot began.
+    last_covered_batch: u64,
+    /// Bytes of the journal that this snapshot makes obsolete.
+    covered_journal_bytes: u64,
+    started_at: Instant,
 }
 
-/// The journal of changes, and the node's snapshot.
+/// Schedules the writes to the node's journal and snapshot, and tracks their results.
 #[derive(Debug, Default)]
 pub(crate) struct KeyFiles {
-    /// The last ticket that was given out, and the last one whose write was handed to the disk.
-    tickets: (u64, u64),
-    /// The last ticket that was refused, because a write hangs.
-    refused: u64,
+    /// The last ticket that was given to a caller.
+    last_issued_ticket: u64,
+    /// The last ticket whose changes were handed to the driver in a batch.
+    last_submitted_ticket: u64,
+    /// The last ticket that was failed because an append had timed out.
+    last_timed_out_ticket: u64,
+
     journal: Journal,
-    /// Whether a batch is due that no writer waits for.
-    is_batch_due: bool,
-    next_check: Option<Instant>,
-    /// Bytes in the journal that the snapshot does not hold.
-    appended: u64,
-    /// Whether the journal was long enough at the start to be replaced.
-    is_journal_old: bool,
-    /// The number of the last batch in the snapshot on disk.
-    covered: u64,
-    snapshot_len: u64,
-    /// `None` if a snapshot is needed in any case.
-    saved: Option<Identities>,
-    saving: Option<Saving>,
-    /// Whether to look if a snapshot is needed, as soon as none is in flight.
-    may_save: bool,
-    /// The end of the pause after a snapshot that failed.
-    rest: Instant,
+    /// Whether a batch should be appended even if no caller waits for one.
+    is_background_batch_due: bool,
+    /// When to check the node for unsaved changes again.
+    next_check_at: Option<Instant>,
+    /// Bytes of the journal's batches that the snapshot on disk does not cover.
+    journal_bytes: u64,
+    /// Whether the journal was so long at startup that a snapshot should replace it.
+    needs_startup_snapshot: bool,
+
+    /// The number of the last journal batch that the snapshot on disk covers.
+    last_covered_batch: u64,
+    /// Length in bytes of the snapshot on disk.
+    snapshot_bytes: u64,
+    /// The identifiers in the snapshot on disk. `None` forces a new snapshot.
+    saved_ids: Option<SnapshotIds>,
+    snapshot_in_flight: Option<SnapshotInFlight>,
+    /// Whether to check the need for a snapshot as soon as none is in flight.
+    is_snapshot_check_due: bool,
+    /// The earliest time at which a failed snapshot is retried.
+    snapshot_retry_at: Instant,
+    /// Why the last snapshot failed. `None` if it succeeded.
     snapshot_refusal: Option<Refusal>,
+
     stats: DiskStats,
 }
 
 impl KeyFiles {
-    /// Restores a new node.
+    /// Restores the stored snapshot and journal into a node that has just been created.
     pub(crate) fn open<P: Peer>(
         node: &mut Node<P>,
         now: Instant,
-        cluster: Option<u64>,
+        cluster_id: Option<u64>,
         pieces: Pieces<'_>,
     ) -> Result<Self, OpenError> {
-        let stored = (node.identity().generation, cluster);
-        if let Some(cluster) = cluster {
-            node.resume_cluster(cluster);
+        let ids = SnapshotIds { generation: node.identity().generation, cluster_id };
+        if let Some(cluster_id) = cluster_id {
+            node.resume_cluster(cluster_id);
         }
-        let (mut recovery, mut snapshot_len, mut appended) = (node.recover(now), 0, 0);
+        let mut recovery = node.recover(now);
+
+        let mut snapshot_bytes = 0;
         if let Some(snapshot) = pieces.snapshot {
-            let counted = &mut snapshot.inspect(|piece| snapshot_len += piece.len() as u64);
-            recovery.snapshot(counted).map_err(OpenError::Snapshot)?;
+            let mut counted_pieces = snapshot.inspect(|piece| snapshot_bytes += piece.len() as u64);
+            recovery.snapshot(&mut counted_pieces).map_err(OpenError::Snapshot)?;
         }
+
+        let mut journal_bytes = 0;
         for batch in pieces.batches {
-            if recovery.record(&batch).map_err(OpenError::Journal)? {
-                appended += batch.len() as u64;
+            let is_newer_than_snapshot = recovery.record(&batch).map_err(OpenError::Journal)?;
+            if is_newer_than_snapshot {
+                journal_bytes += batch.len() as u64;
             }
         }
+
+        let needs_new_snapshot = recovery.finish();
         Ok(Self {
-            next_check: Some(now + PAUSE),
-            appended,
-            snapshot_len,
-            saved: (!recovery.finish()).then_some(stored),
-            is_journal_old: appended >= snapshot_len.max(MIN_JOURNAL_AT_START as u64),
-            may_save: true,
+            next_check_at: Some(now + CHANGE_CHECK_INTERVAL),
+            journal_bytes,
+            snapshot_bytes,
+            saved_ids: if needs_new_snapshot { None } else { Some(ids) },
+            needs_startup_snapshot: journal_bytes >= snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER_AT_START as u64),
+            is_snapshot_check_due: true,
             ..Self::default()
         })
     }
 
-    /// Asks for an append of all changes so far, and returns its ticket.
+    /// Requests that all changes so far be appended to the journal. Returns the ticket that the caller can wait for.
     pub(crate) fn save(&mut self) -> u64 {
-        self.tickets.0 += 1;
-        self.tickets.0
+        self.last_issued_ticket += 1;
+        self.last_issued_ticket
     }
 
+    /// Whether [`Self::poll_write`] may have a write for the driver.
     pub(crate) fn has_write(&self) -> bool {
-        self.has_batch() || self.journal.is_due() || self.may_save && self.saving.is_none()
+        let may_start_snapshot = self.is_snapshot_check_due && self.snapshot_in_flight.is_none();
+        self.is_new_batch_due() || self.journal.is_retry_due() || may_start_snapshot
     }
 
-    fn has_batch(&self) -> bool {
-        (self.is_batch_due || self.tickets.0 > self.tickets.1) && !self.journal.is_writing()
+    /// Returns the number of tickets whose changes have not been handed to the driver yet.
+    fn unsubmitted_tickets(&self) -> u64 {
+        self.last_issued_ticket - self.last_submitted_ticket
+    }
+
+    fn is_new_batch_due(&self) -> bool {
+        (self.is_background_batch_due || self.unsubmitted_tickets() > 0) && !self.journal.is_writing()
     }
 
     fn needs_snapshot<P: Peer>(&self, node: &Node<P>) -> bool {
-        // A snapshot can only replace batches whose numbers are known, and the first append tells them.
-        let replaces_old = self.is_journal_old && self.journal.last > 0;
-        self.saved != Some(identities(node)) || self.appended >= self.snapshot_len.max(MIN_JOURNAL) || replaces_old
+        let is_snapshot_outdated = self.saved_ids != Some(SnapshotIds::from_node(node));
+        let is_journal_long = self.journal_bytes >= self.snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER);
+        // A snapshot names the batches that it replaces by number. After a start, the first append reveals that number.
+        let is_startup_snapshot_due = self.needs_startup_snapshot && self.journal.last_batch_number > 0;
+        is_snapshot_outdated || is_journal_long || is_startup_snapshot_due
     }
 
+    /// Returns the next write for the driver. Appends come before snapshots, because callers may wait for them.
     pub(crate) fn poll_write<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Option<Write> {
         self.poll_append(node, now).or_else(|| self.poll_snapshot(node, now))
     }
 
+    /// Starts an append if a new batch is due, or if batches of a failed append must be retried.
     fn poll_append<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Option<Write> {
         if self.journal.is_writing() {
             return None;
         }
-        let new = self.has_batch().then(|| Batch { stamp: node.identity().generation, bytes: node.take_changes(now) });
-        if let Some(Batch { bytes, .. }) = &new {
-            (self.tickets.1, self.is_batch_due) = (self.tickets.0, false);
-            self.appended += bytes.len() as u64;
-            if bytes.len() > LARGE_BATCH {
-                self.next_check = self.next_check.min(Some(now + SHORT_PAUSE));
-            }
-        }
-        Some(Write::Keys { batches: self.journal.take(now, new)?, covered: self.covered })
+        let new_batch = if self.is_new_batch_due() { Some(self.build_batch(node, now)) } else { None };
+        let batches = self.journal.start_append(now, new_batch)?;
+        Some(Write::Keys { batches, covered: self.last_covered_batch })
     }
 
+    /// Moves all unsaved changes of the node into a batch. The batch serves all tickets issued so far.
+    fn build_batch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Batch {
+        let batch = Batch { stamp: node.identity().generation, bytes: node.take_changes(now) };
+        self.last_submitted_ticket = self.last_issued_ticket;
+        self.is_background_batch_due = false;
+        self.journal_bytes += batch.bytes.len() as u64;
+
+        if batch.bytes.len() > LARGE_BATCH_BYTES {
+            self.next_check_at = self.next_check_at.min(Some(now + BUSY_CHANGE_CHECK_INTERVAL));
+        }
+        batch
+    }
+
+    /// Starts a snapshot if one is needed and none is in flight.
     fn poll_snapshot<P: Peer>(&mut self, node: &Node<P>, now: Instant) -> Option<Write> {
-        if self.saving.is_some() || !std::mem::take(&mut self.may_save) || !self.needs_snapshot(node) {
+        if self.snapshot_in_flight.is_some() || !self.is_snapshot_check_due {
             return None;
         }
-        let identities @ (generation, cluster) = identities(node);
-        self.is_journal_old &= self.journal.last == 0;
-        // All batches in the journal were taken before this snapshot, so the snapshot holds them.
-        self.saving = Some(Saving { identities, covered: self.journal.last, appended: self.appended, began: now });
-        Some(Write::Node { generation, cluster })
+        self.is_snapshot_check_due = false;
+        if !self.needs_snapshot(node) {
+            return None;
+        }
+
+        // This snapshot replaces the journal that was found at startup, provided that its batch numbers are known.
+        if self.journal.last_batch_number > 0 {
+            self.needs_startup_snapshot = false;
+        }
+
+        // All batches in the journal were built before this snapshot, so the snapshot holds their changes.
+        let ids = SnapshotIds::from_node(node);
+        self.snapshot_in_flight = Some(SnapshotInFlight {
+            ids,
+            last_covered_batch: self.journal.last_batch_number,
+            covered_journal_bytes: self.journal_bytes,
+            started_at: now,
+        });
+        Some(Write::Node { generation: ids.generation, cluster: ids.cluster_id })
     }
 
-    /// Handles the outcome of an append, and returns the last ticket that it applies to.
+    /// Handles the result of an append: the number of its last batch, or why it failed. Returns the last ticket that
+    /// the result applies to.
     pub(crate) fn handle_appended(&mut self, now: Instant, result: &Result<u64, String>) -> u64 {
         self.journal.handle_written(now, result);
         match result {
             Ok(_) => self.stats.commits += 1,
             Err(reason) => self.stats.last_error = Some(reason.clone()),
         }
-        self.tickets.1
+        self.last_submitted_ticket
     }
 
-    /// Returns the last ticket and the reason, if tickets wait behind a write that hangs.
+    /// Fails all waiting tickets if the append in flight has timed out. Returns the last of them, and the reason.
     pub(crate) fn refuse_waiting(&mut self) -> Option<(u64, String)> {
-        let refusal =
-            self.journal.refusal.as_ref().filter(|_| self.journal.is_hung() && self.tickets.0 > self.refused)?;
-        self.refused = self.tickets.0;
-        Some((self.refused, refusal.reason.clone()))
+        if !self.journal.is_hung() || self.last_issued_ticket <= self.last_timed_out_ticket {
+            return None;
+        }
+        let refusal = self.journal.refusal.as_ref()?;
+        self.last_timed_out_ticket = self.last_issued_ticket;
+        Some((self.last_timed_out_ticket, refusal.reason.clone()))
     }
 
+    /// Handles the result of writing a snapshot: its length in bytes, or why it failed.
     pub(crate) fn handle_snapshot(&mut self, now: Instant, result: &Result<u64, String>) {
-        let Some(Saving { identities, covered, appended, began }) = self.saving.take() else { return };
-        self.snapshot_refusal = Refusal::after(self.snapshot_refusal.take(), now, result);
-        let Ok(len) = result else {
-            self.rest = now + now.since(began).saturating_mul(REST_FACTOR);
+        let Some(snapshot) = self.snapshot_in_flight.take() else { return };
+        self.snapshot_refusal = Refusal::after_write(self.snapshot_refusal.take(), now, result.as_ref());
+        let Ok(snapshot_bytes) = result else {
+            self.snapshot_retry_at = now + now.since(snapshot.started_at).saturating_mul(SNAPSHOT_RETRY_FACTOR);
             return;
         };
-        // The next append shortens the journal.
-        self.is_batch_due |= appended >= MIN_JOURNAL;
-        (self.saved, self.covered, self.snapshot_len) = (Some(identities), covered, *len);
-        self.appended -= appended;
+
+        // The driver drops obsolete batches only during an append. Request one if that frees much space.
+        if snapshot.covered_journal_bytes >= MIN_SNAPSHOT_TRIGGER {
+            self.is_background_batch_due = true;
+        }
+
+        self.saved_ids = Some(snapshot.ids);
+        self.last_covered_batch = snapshot.last_covered_batch;
+        self.snapshot_bytes = *snapshot_bytes;
+        self.journal_bytes -= snapshot.covered_journal_bytes;
         self.stats.snapshots += 1;
     }
 
-    /// Ends all pauses, so that the last changes are written.
+    /// Makes the last changes due at once, without any retry delay, because the member is stopping.
     pub(crate) fn close(&mut self) {
-        (self.is_batch_due, self.may_save, self.journal.retry) = (true, true, None);
+        self.is_background_batch_due = true;
+        self.is_snapshot_check_due = true;
+        self.journal.retry_at = None;
     }
 
+    /// Runs the journal's timers, and the periodic check whether a batch or a snapshot is needed.
     pub(crate) fn handle_timeout<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.journal.handle_timeout(now);
-        if self.next_check.is_some_and(|at| at > now) {
+        if self.next_check_at.is_some_and(|at| at > now) {
             return;
         }
-        self.next_check = Some(now + PAUSE);
+        self.next_check_at = Some(now + CHANGE_CHECK_INTERVAL);
+
         if self.journal.refusal.is_none() {
-            self.is_batch_due |= node.has_changes();
-        } else if self.tickets.0 == self.tickets.1 && self.saving.is_none() && node.shed_changes() {
-            self.saved = None;
+            self.is_background_batch_due |= node.has_changes();
+        } else if self.unsubmitted_tickets() == 0 && self.snapshot_in_flight.is_none() {
+            // While appends fail, the node's list of unsaved changes must not grow without limit. If the node discards
+            // the list, only a new snapshot can save those changes.
+            let has_discarded_changes = node.shed_changes();
+            if has_discarded_changes {
+                self.saved_ids = None;
+            }
         }
-        self.may_save |= self.saving.is_none() && self.rest <= now && self.needs_snapshot(node);
+
+        if self.snapshot_in_flight.is_none() && self.snapshot_retry_at <= now && self.needs_snapshot(node) {
+            self.is_snapshot_check_due = true;
+        }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.journal.poll_timeout().into_iter().chain(self.next_check).min()
+        self.journal.poll_timeout().into_iter().chain(self.next_check_at).min()
     }
 
+    /// Returns why the last append to the journal failed or timed out. `None` if it succeeded.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         self.journal.refusal.as_ref()
     }
 
+    /// Returns why the last snapshot failed. `None` if it succeeded.
     pub(crate) fn snapshot_refusal(&self) -> Option<&Refusal> {
         self.snapshot_refusal.as_ref()
     }
 
     pub(crate) fn stats(&self) -> DiskStats {
-        DiskStats { waiting: (self.tickets.0 - self.tickets.1) as usize, ..self.stats.clone() }
+        DiskStats { waiting: self.unsubmitted_tickets() as usize, ..self.stats.clone() }
     }
 }

@@ -1,5 +1,8 @@
-//! The contract with the disk. The member hands out writes and learns their outcome. Whatever depends on a write waits
-//! for it, the changes of one turn share a write, and a write that failed is repeated.
+//! Decides what a member writes to its disk, and when. This module does no I/O: it hands each [`Write`] to the
+//! *driver*, the code that runs the member, and the driver reports the result.
+//!
+//! Whatever depends on a write waits for that result. Changes that happen together share a write. A failed write is
+//! retried, and a [`Refusal`] records the failure until a write succeeds.
 
 mod contract;
 mod inbox;
@@ -16,14 +19,15 @@ pub(crate) use keys::KeyFiles;
 #[cfg(feature = "tasks")]
 pub(crate) use tasks::TaskFiles;
 
-/// The state of the files of keys, tasks and the inbox. The committee keeps that of its log.
+/// The write state of the files for keys, tasks and the inbox. The committee tracks the writes to its log by itself.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     pub(crate) keys: KeyFiles,
     #[cfg(feature = "tasks")]
     pub(crate) tasks: TaskFiles,
     pub(crate) inbox: InboxFile,
-    full: Option<Refusal>,
+    /// Set while the driver reports that the disk has too little free space.
+    out_of_space: Option<Refusal>,
 }
 
 impl Disk {
@@ -31,6 +35,7 @@ impl Disk {
         Self { keys, ..Self::default() }
     }
 
+    /// Whether the files of keys or tasks may have a write for the driver.
     pub(crate) fn has_write(&self) -> bool {
         #[cfg(feature = "tasks")]
         if self.tasks.has_write() {
@@ -39,25 +44,26 @@ impl Disk {
         self.keys.has_write()
     }
 
+    /// Records the result of the driver's check for free disk space.
     pub(crate) fn handle_room(&mut self, now: Instant, room: Result<(), String>) {
-        self.full = Refusal::after(self.full.take(), now, &room.map(|()| 0));
+        self.out_of_space = Refusal::after_write(self.out_of_space.take(), now, room);
     }
 
-    /// The reason why writes of keys are refused.
+    /// Returns why new writes of keys must be refused: their journal fails, or the disk is out of space.
     pub(crate) fn key_refusal(&self) -> Option<&Refusal> {
-        self.keys.refusal().or(self.full.as_ref())
+        self.keys.refusal().or(self.out_of_space.as_ref())
     }
 
     pub(crate) fn handle_inbox_written(&mut self, now: Instant, result: Result<(), String>) {
-        self.inbox.handle_written(now, result, self.full.is_some());
+        self.inbox.handle_written(now, result, self.out_of_space.as_ref());
     }
 
-    /// Whether a further direct message might not get onto the disk.
+    /// Whether new direct messages must be refused, because the inbox file fails or the disk is out of space.
     pub(crate) fn refuses_letters(&self) -> bool {
-        self.inbox.refusal().is_some() || self.full.is_some()
+        self.inbox.refusal().is_some() || self.out_of_space.is_some()
     }
 
-    /// The reason why keys, tasks or direct messages are refused.
+    /// Returns why keys, tasks or direct messages cannot be saved, if any of them cannot.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         let refusals = [
             self.key_refusal(),
@@ -68,6 +74,7 @@ impl Disk {
         refusals.into_iter().flatten().next()
     }
 
+    /// Returns why the last snapshot of the keys or of the tasks failed, if one did.
     pub(crate) fn snapshot_refusal(&self) -> Option<&Refusal> {
         let refusals = [
             self.keys.snapshot_refusal(),
@@ -77,7 +84,7 @@ impl Disk {
         refusals.into_iter().flatten().next()
     }
 
-    /// Ends all pauses, so that every file with changes is written once more.
+    /// Cancels all delays because the member is stopping, so that every file with changes is written once more.
     pub(crate) fn close(&mut self) {
         self.keys.close();
         self.inbox.close();
@@ -103,22 +110,30 @@ impl Disk {
     }
 }
 
-/// The failures of a file since its last good write.
+/// Why the disk does not accept writes to a file, and since when.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
+    /// The error message of the latest failure.
     pub(crate) reason: String,
+    /// When the failures began.
     pub(crate) since: Instant,
 }
 
 impl Refusal {
-    /// The state of a file whose write does not end.
-    fn hung(since: Instant) -> Self {
-        Self { reason: format!("a write has not ended for {} s", journal::HUNG.as_secs()), since }
+    /// Returns the refusal for a write that began at `started_at` and has not finished in time.
+    fn timed_out(started_at: Instant) -> Self {
+        let reason = format!("a write has not ended for {} s", journal::WRITE_TIMEOUT.as_secs());
+        Self { reason, since: started_at }
     }
 
-    /// Returns the state of a file after one more write.
-    pub(crate) fn after(before: Option<Self>, now: Instant, result: &Result<u64, String>) -> Option<Self> {
-        let reason = result.as_ref().err()?.clone();
-        Some(Self { reason, since: before.map_or(now, |before| before.since) })
+    /// Returns a file's refusal after a write with this result. A success clears it. A repeated failure updates the
+    /// reason, and keeps the time of the first failure.
+    pub(crate) fn after_write<T>(
+        previous: Option<Self>,
+        now: Instant,
+        result: Result<T, impl Into<String>>,
+    ) -> Option<Self> {
+        let reason = result.err()?.into();
+        Some(Self { reason, since: previous.map_or(now, |previous| previous.since) })
     }
 }

@@ -1,30 +1,36 @@
-//! Tasks on disk. Each change is there before the application is told about it.
+//! Decides when the tasks are written to disk, as a *journal* of changes and an occasional *snapshot* of all tasks.
+//!
+//! The application hears of a change only after the append that saves it has finished or timed out. Until then the
+//! task events ([`News`]) are held back here.
 
 use std::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Age, Damaged, News, Tasks};
 
-use super::journal::{Journal, MIN_JOURNAL_AT_START, RETRY_PAUSE};
+use super::journal::{Journal, MIN_SNAPSHOT_TRIGGER_AT_START, WRITE_RETRY_DELAY};
 use super::{Batch, Refusal, Stored, Write};
 
-/// A new snapshot follows after this number of bytes in the journal, or after as many as the last snapshot had.
-const SNAPSHOT_BYTES: usize = 1 << 20;
+/// Minimum length of the journal in bytes before its growth triggers a snapshot. It must also be as long as the last
+/// snapshot. The same number limits the memory for batches that the disk has refused.
+const MIN_SNAPSHOT_TRIGGER: usize = 1 << 20;
 
-/// The journal and the snapshot of the tasks. The snapshot begins with its Unix time in milliseconds, in 8 bytes.
+/// Schedules the writes to the tasks' journal and snapshot. The snapshot begins with the Unix time in milliseconds at
+/// which it was taken, in 8 bytes.
 #[derive(Debug, Default)]
 pub(crate) struct TaskFiles {
     journal: Journal,
-    /// News that wait for the append in flight.
-    held: Vec<News>,
+    /// The task events that the application gets when the append in flight has finished.
+    held_events: Vec<News>,
     /// Bytes that were appended since the last snapshot.
-    appended: usize,
-    snapshot_len: usize,
-    /// The refusal during which changes were dropped from the journal, until a snapshot has them.
-    lacks_changes: Option<Refusal>,
+    journal_bytes: usize,
+    snapshot_bytes: usize,
+    /// The disk failure because of which unsaved changes were discarded. It is cleared when a snapshot has saved them.
+    unsaved_changes_cause: Option<Refusal>,
+    /// Whether a snapshot is needed whatever the length of the journal.
     needs_snapshot: bool,
-    is_saving: bool,
-    snapshot_retry: Option<Instant>,
+    is_snapshot_in_flight: bool,
+    snapshot_retry_at: Option<Instant>,
     snapshot_refusal: Option<Refusal>,
 }
 
@@ -36,105 +42,125 @@ impl TaskFiles {
         now: Instant,
         stored: &Stored,
     ) -> Result<Self, Damaged> {
-        let snapshot = stored.task_snapshot.as_ref().map(|bytes| bytes.split_first_chunk().ok_or(Damaged));
-        let snapshot = snapshot.transpose()?.map(|(stamp, bytes)| (u64::from_be_bytes(*stamp), bytes));
+        let snapshot = match &stored.task_snapshot {
+            Some(file) => {
+                let (unix_ms, bytes) = file.split_first_chunk().ok_or(Damaged)?;
+                Some((u64::from_be_bytes(*unix_ms), bytes))
+            }
+            None => None,
+        };
         let batches = stored.tasks.iter().map(|batch| (batch.stamp, batch.bytes.as_slice()));
-        let writes = snapshot.into_iter().chain(batches);
-        let today = node.wall_clock(now);
-        let last = writes.clone().map(|(stamp, _)| stamp).max().map_or(today, |last| last.min(today));
-        for (stamp, bytes) in writes {
-            let served = Duration::from_millis(last.saturating_sub(stamp));
-            tasks.restore_aged(node, now, Age { served, absent: Duration::from_millis(today - last) }, bytes)?;
+        let records = snapshot.into_iter().chain(batches);
+
+        // The time of the last record is the best estimate of when the member stopped.
+        let now_ms = node.wall_clock(now);
+        let last_record_ms = records.clone().map(|(written_ms, _)| written_ms).max();
+        let stopped_ms = last_record_ms.map_or(now_ms, |written_ms| written_ms.min(now_ms));
+        for (written_ms, bytes) in records {
+            let age = Age {
+                served: Duration::from_millis(stopped_ms.saturating_sub(written_ms)),
+                absent: Duration::from_millis(now_ms - stopped_ms),
+            };
+            tasks.restore_aged(node, now, age, bytes)?;
         }
         tasks.track_changes();
-        let appended = stored.tasks.iter().map(|batch| batch.bytes.len()).sum();
-        let snapshot_len = snapshot.map_or(0, |(_, bytes)| bytes.len());
-        let needs_snapshot = appended >= snapshot_len.max(MIN_JOURNAL_AT_START);
-        Ok(Self { appended, snapshot_len, needs_snapshot, ..Self::default() })
+
+        let journal_bytes = stored.tasks.iter().map(|batch| batch.bytes.len()).sum();
+        let snapshot_bytes = snapshot.map_or(0, |(_, bytes)| bytes.len());
+        let needs_snapshot = journal_bytes >= snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER_AT_START);
+        Ok(Self { journal_bytes, snapshot_bytes, needs_snapshot, ..Self::default() })
     }
 
-    /// Whether an append is in flight that is worth waiting for. News and changes stay with the tasks meanwhile.
+    /// Whether an append is in flight and has not timed out. New task events and changes wait until it has finished.
     pub(crate) fn is_writing(&self) -> bool {
         self.journal.is_writing() && !self.journal.is_hung()
     }
 
     pub(crate) fn has_write(&self) -> bool {
-        self.journal.is_due() || self.is_snapshot_due()
+        self.journal.is_retry_due() || self.is_snapshot_due()
     }
 
-    /// A snapshot needs the number of the journal's last batch, which only a good append tells.
+    /// Whether a snapshot should start now. It must name the journal's last batch, whose number is known only after a
+    /// successful append.
     fn is_snapshot_due(&self) -> bool {
-        let is_wanted = self.needs_snapshot || self.appended >= self.snapshot_len.max(SNAPSHOT_BYTES);
-        let is_numbered = self.journal.last > 0 && self.journal.refusal.is_none() && !self.journal.is_writing();
-        is_wanted && is_numbered && !self.is_saving && self.snapshot_retry.is_none()
+        let is_wanted = self.needs_snapshot || self.journal_bytes >= self.snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER);
+        let is_last_batch_known =
+            self.journal.last_batch_number > 0 && self.journal.refusal.is_none() && !self.journal.is_writing();
+        is_wanted && is_last_batch_known && !self.is_snapshot_in_flight && self.snapshot_retry_at.is_none()
     }
 
-    /// Returns the next write. An append takes all news of the tasks with it.
+    /// Returns the next write for the driver. An append holds back all pending task events until it has finished.
     pub(crate) fn poll_write(&mut self, tasks: &mut Tasks, now: Instant, unix_ms: u64) -> Option<Write> {
         if self.is_snapshot_due() {
             let pieces = [vec![unix_ms.to_be_bytes().into()], tasks.save_in_pieces(now)].concat();
-            let len = pieces.iter().map(|piece| piece.len()).sum();
-            (self.is_saving, self.needs_snapshot, self.appended, self.snapshot_len) = (true, false, 0, len);
-            return Some(Write::TaskSnapshot { pieces, covered: self.journal.last });
+            self.is_snapshot_in_flight = true;
+            self.needs_snapshot = false;
+            self.journal_bytes = 0;
+            self.snapshot_bytes = pieces.iter().map(|piece| piece.len()).sum();
+            return Some(Write::TaskSnapshot { pieces, covered: self.journal.last_batch_number });
         }
+
         if self.journal.is_hung() && tasks.save_changes(now).is_some() {
-            // Memory must not grow behind the write. The snapshot after it has all changes.
+            // Discard the changes, so that they do not pile up behind a hung append. The next snapshot saves them.
             self.needs_snapshot = true;
-            self.lacks_changes.clone_from(&self.journal.refusal);
+            self.unsaved_changes_cause.clone_from(&self.journal.refusal);
         }
         if self.journal.is_writing() {
             return None;
         }
-        let new = tasks.save_changes(now).map(|bytes| Batch { stamp: unix_ms, bytes });
-        self.appended += new.as_ref().map_or(0, |batch| batch.bytes.len());
-        let batches = self.journal.take(now, new)?;
-        self.held.extend(std::iter::from_fn(|| tasks.poll_news()));
+
+        let new_batch = tasks.save_changes(now).map(|bytes| Batch { stamp: unix_ms, bytes });
+        self.journal_bytes += new_batch.as_ref().map_or(0, |batch| batch.bytes.len());
+        let batches = self.journal.start_append(now, new_batch)?;
+        self.held_events.extend(std::iter::from_fn(|| tasks.poll_news()));
         Some(Write::Tasks { batches })
     }
 
-    /// Handles the outcome of an append, and returns the news that waited for it.
+    /// Handles the result of an append, and returns the task events that waited for it.
     pub(crate) fn handle_appended(&mut self, now: Instant, result: &Result<u64, String>) -> Vec<News> {
         self.journal.handle_written(now, result);
-        // Memory must not grow while the disk refuses. The snapshot after the next good append has all changes.
-        if self.journal.shed(SNAPSHOT_BYTES) {
-            (self.needs_snapshot, self.lacks_changes) = (true, self.journal.refusal.clone());
+        // Batches must not pile up while appends fail. A snapshot saves the discarded changes once an append succeeds.
+        if self.journal.discard_if_larger_than(MIN_SNAPSHOT_TRIGGER) {
+            self.needs_snapshot = true;
+            self.unsaved_changes_cause.clone_from(&self.journal.refusal);
         }
-        std::mem::take(&mut self.held)
+        std::mem::take(&mut self.held_events)
     }
 
-    /// Returns the news that wait for an append that hangs.
+    /// Returns the held task events if the append that they wait for has timed out.
     pub(crate) fn release_if_hung(&mut self) -> Vec<News> {
-        if self.journal.is_hung() { std::mem::take(&mut self.held) } else { Vec::new() }
+        if self.journal.is_hung() { std::mem::take(&mut self.held_events) } else { Vec::new() }
     }
 
-    /// Ends all pauses.
+    /// Cancels the retry delays, because the member is stopping.
     pub(crate) fn close(&mut self) {
-        self.journal.retry = None;
-        self.snapshot_retry = None;
+        self.journal.retry_at = None;
+        self.snapshot_retry_at = None;
     }
 
     pub(crate) fn handle_snapshot(&mut self, now: Instant, result: &Result<u64, String>) {
-        self.is_saving = false;
-        self.snapshot_refusal = Refusal::after(self.snapshot_refusal.take(), now, result);
+        self.is_snapshot_in_flight = false;
+        self.snapshot_refusal = Refusal::after_write(self.snapshot_refusal.take(), now, result.as_ref());
         if result.is_err() {
-            (self.needs_snapshot, self.snapshot_retry) = (true, Some(now + RETRY_PAUSE));
+            self.needs_snapshot = true;
+            self.snapshot_retry_at = Some(now + WRITE_RETRY_DELAY);
         } else if !self.needs_snapshot {
-            self.lacks_changes = None;
+            self.unsaved_changes_cause = None;
         }
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         self.journal.handle_timeout(now);
-        self.snapshot_retry = self.snapshot_retry.filter(|at| *at > now);
+        self.snapshot_retry_at = self.snapshot_retry_at.filter(|at| *at > now);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.journal.poll_timeout().into_iter().chain(self.snapshot_retry).min()
+        self.journal.poll_timeout().into_iter().chain(self.snapshot_retry_at).min()
     }
 
-    /// The reason why some changes are not on disk.
+    /// Returns the disk failure because of which some changes of tasks are not saved.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
-        self.journal.refusal.as_ref().or(self.lacks_changes.as_ref())
+        self.journal.refusal.as_ref().or(self.unsaved_changes_cause.as_ref())
     }
 
     pub(crate) fn snapshot_refusal(&self) -> Option<&Refusal> {

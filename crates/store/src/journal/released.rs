@@ -8,7 +8,7 @@ use redb::{Builder, Database, ReadableTable as _, TableDefinition};
 
 use super::Batch;
 use super::memory::Memory;
-use super::record::NUMBERS;
+use super::record::VALID_FIRST_NUMBERS;
 
 /// The batches by number, without gaps. A value is the generation, 8 bytes, and then the writes.
 pub(super) const BATCHES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("batches");
@@ -48,8 +48,8 @@ fn batches(db: &Database) -> Result<(u64, Vec<Batch>), Refused> {
     for entry in table.iter()? {
         let (number, value) = entry?;
         let number = number.value();
-        let follows =
-            NUMBERS.contains(&number) && number.checked_sub(*first.get_or_insert(number)) == Some(batches.len() as u64);
+        let follows = VALID_FIRST_NUMBERS.contains(&number)
+            && number.checked_sub(*first.get_or_insert(number)) == Some(batches.len() as u64);
         let Some((generation, writes)) = value.value().split_first_chunk::<8>().filter(|_| follows) else {
             let reason = format!("batch {number} is incomplete or out of order");
             return Err(redb::Error::Corrupted(reason).into());

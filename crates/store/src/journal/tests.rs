@@ -62,7 +62,7 @@ fn a_journal_that_cannot_be_shortened_takes_batches() {
 #[test]
 fn a_torn_append_is_dropped() {
     let (folder, mut journal) = folder_with(2);
-    let (file, end) = (folder.path().join(FILE), journal.layout.end as usize);
+    let (file, end) = (folder.path().join(JOURNAL_FILE), journal.layout.end_offset as usize);
     journal.append(&[batch(3), batch(4)], 0).unwrap();
     let whole = fs::read(&file).unwrap();
     // The second batch of the append may reach the disk without the first.
@@ -79,12 +79,12 @@ fn a_torn_append_is_dropped() {
 #[test]
 fn every_flipped_byte_and_every_cut_is_refused() {
     let (folder, _) = folder_with(3);
-    let good = fs::read(folder.path().join(FILE)).unwrap();
+    let good = fs::read(folder.path().join(JOURNAL_FILE)).unwrap();
     for at in 0..good.len() {
         let mut bad = good.clone();
         bad[at] ^= 0x10;
-        assert_refused(folder.path(), FILE, &bad);
-        assert_refused(folder.path(), FILE, &good[..at]);
+        assert_refused(folder.path(), JOURNAL_FILE, &bad);
+        assert_refused(folder.path(), JOURNAL_FILE, &good[..at]);
     }
 }
 
@@ -92,39 +92,39 @@ fn every_flipped_byte_and_every_cut_is_refused() {
 fn damage_before_a_later_append_is_refused_even_if_the_mark_is_old() {
     let (folder, journal) = folder_with(3);
     journal.mark.set(&0_u64.to_be_bytes()).unwrap();
-    let mut bad = fs::read(folder.path().join(FILE)).unwrap();
-    bad[journal.layout.start(2) as usize + 20] ^= 1;
-    assert_refused(folder.path(), FILE, &bad);
+    let mut bad = fs::read(folder.path().join(JOURNAL_FILE)).unwrap();
+    bad[journal.layout.offset_of(2) as usize + 20] ^= 1;
+    assert_refused(folder.path(), JOURNAL_FILE, &bad);
 }
 
 #[test]
 fn a_journal_that_begins_near_the_highest_number_is_refused() {
     let (folder, _) = folder_with(0);
-    let mut bytes = record::head(u64::MAX);
-    record::put(&mut bytes, u64::MAX, &batch(1), true);
-    assert_refused(folder.path(), FILE, &bytes);
+    let mut bytes = record::encode_header(u64::MAX);
+    record::encode(&mut bytes, u64::MAX, &batch(1), PlaceInAppend::First);
+    assert_refused(folder.path(), JOURNAL_FILE, &bytes);
 }
 
 #[test]
 fn a_missing_journal_and_a_damaged_mark_are_named() {
     let (folder, _) = folder_with(1);
-    fs::remove_file(folder.path().join(FILE)).unwrap();
+    fs::remove_file(folder.path().join(JOURNAL_FILE)).unwrap();
     assert!(Journal::open(folder.path()).unwrap_err().message.contains("journal.log is missing"));
-    assert_refused(folder.path(), MARK, b"x");
-    fs::remove_file(folder.path().join(MARK)).unwrap();
+    assert_refused(folder.path(), MARK_FILE, b"x");
+    fs::remove_file(folder.path().join(MARK_FILE)).unwrap();
     assert_eq!(Journal::open(folder.path()).unwrap().0.numbers(), (1, 0));
 }
 
 #[test]
 fn a_failed_write_is_repeated_in_its_place() {
     let (folder, mut journal) = folder_with(2);
-    let path = folder.path().join(FILE);
+    let path = folder.path().join(JOURNAL_FILE);
     let file = std::mem::replace(&mut journal.file, File::open(&path).unwrap());
-    file.write_all_at(&[7; 500], journal.layout.end).unwrap();
+    file.write_all_at(&[7; 500], journal.layout.end_offset).unwrap();
     assert_eq!(journal.append(&[batch(3)], 0).unwrap_err().path, path);
     journal.file = file;
     assert_eq!(journal.append(&[batch(3)], 0), Ok(3));
-    assert_eq!(path.metadata().unwrap().len(), journal.layout.end);
+    assert_eq!(path.metadata().unwrap().len(), journal.layout.end_offset);
     assert_holds(folder.path(), 1..=3);
 }
 
@@ -144,7 +144,7 @@ fn after_a_failed_sync_a_new_file_takes_the_batches() {
 #[test]
 fn a_released_journal_is_migrated_even_after_a_crash_in_between() {
     let (folder, journal) = folder_with(1);
-    let old = folder.path().join(RELEASED);
+    let old = folder.path().join(LEGACY_FILE);
     fs::remove_file(&old).unwrap();
     let db = redb::Builder::new().create_with_file_format_v3(true).create(&old).unwrap();
     let transaction = db.begin_write().unwrap();
@@ -156,7 +156,7 @@ fn a_released_journal_is_migrated_even_after_a_crash_in_between() {
     drop(db);
     let good = fs::read(&old).unwrap();
     journal.mark.set(&7_u64.to_be_bytes()).unwrap();
-    assert_refused(folder.path(), RELEASED, &good);
+    assert_refused(folder.path(), LEGACY_FILE, &good);
     journal.mark.set(&6_u64.to_be_bytes()).unwrap();
     assert_holds(folder.path(), 4..=6);
     assert!(released::read(fs::read(&old).unwrap()).is_err(), "a released version must refuse the folder");
