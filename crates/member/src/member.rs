@@ -1,4 +1,7 @@
-//! The one way in which a member comes to life.
+//! Creates a [`Member`] from its [`Settings`] and from what it has on disk.
+//!
+//! A member is a *node*, which runs the gossip protocols, and the *services* above it, such as tasks and the committee.
+//! It does no I/O. A *driver* moves its packets, runs its timers and performs its writes.
 
 use std::fmt;
 
@@ -64,7 +67,8 @@ pub struct Settings<P> {
     /// Divides the times for which tasks and their permits are remembered. Only a simulation should change it.
     #[cfg(feature = "tasks")]
     pub horizons: std::num::NonZeroU32,
-    /// A short text that is equal for the members on one machine. Copies and seats prefer other machines.
+    /// A short text that is equal for the members on one machine. Replicas of tasks and seats of the committee
+    /// are spread over different machines if possible.
     pub host: Option<String>,
     /// The committee to found, unless the cluster has one. Give all members the same.
     #[cfg(feature = "committee")]
@@ -137,13 +141,14 @@ impl std::error::Error for OpenError {}
 
 /// A whole member: a node and the services above it.
 ///
-/// Packets go to and from the node. A driver that runs a node with a [`Layer`](gossip_core::Layer) already takes the two
-/// apart. Any other one calls the methods here, and opens no inbox at the [reserved ports](gossip_core::reserved::port).
+/// Packets go to and from the node. A driver that supports a [`Layer`](gossip_core::Layer) can run the two fields
+/// separately, with the services as the layer. Any other driver calls the methods of this type, and must not open an
+/// inbox at the [reserved ports](gossip_core::reserved::port).
 #[derive(Debug)]
 pub struct Member<P: Peer> {
     /// Membership, broadcasts, direct messages and the key-value store.
     pub node: Node<P>,
-    /// Everything above them.
+    /// The services that are built on the node, such as tasks, the committee and queries.
     pub services: Services<P>,
 }
 
@@ -163,7 +168,7 @@ impl<P: Peer> Member<P> {
         Self::open_in_pieces(settings, stored.zip(pieces), seed, now)
     }
 
-    /// As [`Self::open`], but takes the node's snapshot and journal from the pieces.
+    /// As [`Self::open`], but reads the node's snapshot and journal from iterators, so that they need not be in memory.
     ///
     /// # Errors
     /// See [`OpenError`].
@@ -174,70 +179,46 @@ impl<P: Peer> Member<P> {
         now: Instant,
     ) -> Result<Self, OpenError> {
         let (stored, pieces) = disk.unzip();
-        let Settings { profile, id, generation, addr, mut config, unix_ms, contacts, inbox, .. } = settings;
         #[cfg(feature = "identities")]
-        let key = settings.signing.as_ref().map(|(key, _)| key.clone());
-        #[cfg(feature = "identities")]
-        if key.as_ref().and_then(|key| key.is_admitted(&config.cluster)) == Some(false) {
-            return Err(OpenError::Certificate);
-        }
-        #[cfg(feature = "identities")]
-        let id = id.or(key.as_ref().map(KeyPair::id));
-        let placement = Placement {
-            has_disk: Some(stored.is_some()),
-            host: settings.host,
-            version: Some(env!("CARGO_PKG_VERSION").into()),
-            ..Placement::default()
-        };
-        let metadata = profile.encode_with(&placement, config.membership.max_metadata).map_err(OpenError::Profile)?;
-        let id = id.unwrap_or_else(|| NodeId::from_name(&profile.name));
-        add_reserved(&mut config.broadcast.topics);
-        let mut node = Node::new(Identity::new(id, generation), addr, config, seed, now).map_err(OpenError::Config)?;
-        node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
-        node.handle_wall_clock(now, unix_ms);
+        check_certificate(&settings)?;
+        let placement = local_placement(&settings, stored.as_ref());
+        let max_metadata = settings.config.membership.max_metadata;
+        let metadata = settings.profile.encode_with(&placement, max_metadata).map_err(OpenError::Profile)?;
+
+        // Create the node, and restore its keys and member list.
+        let identity = Identity::new(member_id(&settings), settings.generation);
+        let mut node = new_node(identity, settings.addr, settings.config, seed, now)?;
+        node.handle_wall_clock(now, settings.unix_ms);
         #[cfg(feature = "identities")]
         if let Some(keyring) = settings.keyring {
             node.set_keyring(now, keyring);
         }
-        let cluster = stored.as_ref().and_then(|stored| stored.cluster);
-        let keys = pieces.map(|pieces| KeyFiles::open(&mut node, now, cluster, pieces)).transpose()?;
+        #[allow(unused_mut, reason = "only tasks change it")]
+        let mut disk = restore_node(&mut node, now, stored.as_ref(), pieces)?;
+
+        // Give the node its key pair, name and tags.
+        #[cfg(feature = "committee")]
+        let committee_key = settings.signing.as_ref().map(|(key_pair, _)| key_pair.clone());
         #[cfg(feature = "identities")]
-        if let Some((key, roster)) = settings.signing {
-            node.set_key_pair(now, key, roster).map_err(|_| OpenError::OtherId)?;
+        if let Some((key_pair, roster)) = settings.signing {
+            node.set_key_pair(now, key_pair, roster).map_err(|_| OpenError::OtherId)?;
         }
         node.set_metadata(now, &metadata).expect("the length is checked");
 
+        // Restore and start the services.
         #[cfg(feature = "committee")]
-        let committee = {
-            let log = stored.as_ref().and_then(|stored| stored.committee.as_deref());
-            Client::open(&node, now, log, stored.as_ref().map_or(0, |it| it.committee_synced), key)
-        };
-        #[allow(unused_mut, reason = "only tasks change it")]
-        let mut disk = keys.map(Disk::new);
+        let committee = open_committee(&node, now, stored.as_ref(), committee_key);
         #[cfg(feature = "tasks")]
-        let mut tasks = Tasks::new(&node, settings.tasks);
+        let mut tasks = open_tasks(&mut node, now, settings.tasks, settings.horizons, disk.as_mut().zip(stored))?;
         #[cfg(feature = "tasks")]
-        tasks.shorten_horizons(settings.horizons);
-        #[cfg(feature = "tasks")]
-        if let Some((disk, stored)) = disk.as_mut().zip(stored) {
-            disk.tasks = TaskFiles::open(&mut tasks, &mut node, now, &stored).map_err(|_| OpenError::Tasks)?;
-        }
-        #[cfg(feature = "tasks")]
-        tasks.flush_once_a_turn();
-        #[cfg(feature = "tasks")]
-        let mut reputation = Reputation::default();
-        #[cfg(feature = "tasks")]
-        reputation.read_all(&mut tasks, &node, now);
-        let mut inbox = inbox.map(Inbox::new);
-        if let Some(inbox) = &mut inbox {
-            inbox.set_refusing(&mut node, false);
-        }
+        let reputation = load_reputation(&mut tasks, &node, now);
+        let inbox = settings.inbox.map(|unread| open_inbox(&mut node, unread));
         let mut services = Services::new(
             &node,
             now,
             placement,
             Arrival::new(&node, settings.has_fixed_address, now),
-            Contacts::new(contacts, now),
+            Contacts::new(settings.contacts, now),
             inbox,
             #[cfg(feature = "committee")]
             committee,
@@ -256,10 +237,15 @@ impl<P: Peer> Member<P> {
         Ok(Self { node, services })
     }
 
-    /// Returns the next thing for the driver or the application. Call it until `None` after every other call.
+    /// Returns the next request for the driver or event for the application. After any other call to the member, call
+    /// this until it returns `None`.
     pub fn poll(&mut self, now: Instant) -> Option<Output<P>> {
         let Self { node, services } = self;
-        (0..PORTS).filter(|port| services.uses_port(*port)).for_each(|port| node.set_inbox_room(port, usize::MAX));
+        // The loop below consumes all direct messages for the services, so their ports need no flow control.
+        for port in (0..PORTS).filter(|port| services.uses_port(*port)) {
+            node.set_inbox_room(port, usize::MAX);
+        }
+
         loop {
             while let Some(event) = node.poll_event() {
                 if !services.handle_event(node, now, &event) {
@@ -287,6 +273,107 @@ impl<P: Peer> Member<P> {
     }
 }
 
+/// Fails if the member's key pair has a certificate that was issued for another member or cluster.
+#[cfg(feature = "identities")]
+fn check_certificate<P>(settings: &Settings<P>) -> Result<(), OpenError> {
+    let Some((key_pair, _)) = &settings.signing else { return Ok(()) };
+    match key_pair.is_admitted(&settings.config.cluster) {
+        Some(false) => Err(OpenError::Certificate),
+        Some(true) | None => Ok(()),
+    }
+}
+
+/// Returns the id that the settings give. Without one, derives it from the key pair, or else from the member's name.
+fn member_id<P>(settings: &Settings<P>) -> NodeId {
+    if let Some(id) = settings.id {
+        return id;
+    }
+    #[cfg(feature = "identities")]
+    if let Some((key_pair, _)) = &settings.signing {
+        return key_pair.id();
+    }
+    NodeId::from_name(&settings.profile.name)
+}
+
+/// Returns what this member advertises besides its name and tags: whether it has a disk, its host and its version.
+fn local_placement<P>(settings: &Settings<P>, stored: Option<&Stored>) -> Placement {
+    Placement {
+        has_disk: Some(stored.is_some()),
+        host: settings.host.clone(),
+        version: Some(env!("CARGO_PKG_VERSION").into()),
+        ..Placement::default()
+    }
+}
+
+/// Creates a node that accepts the services' broadcast topics, and has the default limit for relaying.
+fn new_node<P: Peer>(
+    identity: Identity,
+    addr: P,
+    mut config: Config,
+    seed: [u8; 32],
+    now: Instant,
+) -> Result<Node<P>, OpenError> {
+    add_reserved_topics(&mut config.broadcast.topics);
+    let mut node = Node::new(identity, addr, config, seed, now).map_err(OpenError::Config)?;
+    node.set_relay_limit(gossip_core::DEFAULT_RELAY_LIMIT);
+    Ok(node)
+}
+
+/// Loads the snapshot and the journal into the node. Returns the state that schedules further writes to the disk, or
+/// `None` if the member has no disk.
+fn restore_node<P: Peer>(
+    node: &mut Node<P>,
+    now: Instant,
+    stored: Option<&Stored>,
+    pieces: Option<Pieces<'_>>,
+) -> Result<Option<Disk>, OpenError> {
+    let Some(pieces) = pieces else { return Ok(None) };
+    let cluster_id = stored.and_then(|stored| stored.cluster);
+    let key_files = KeyFiles::open(node, now, cluster_id, pieces)?;
+    Ok(Some(Disk::new(key_files)))
+}
+
+/// Creates the member's client of the committee, from the committee's log if the disk has one.
+#[cfg(feature = "committee")]
+fn open_committee<P: Peer>(node: &Node<P>, now: Instant, stored: Option<&Stored>, key_pair: Option<KeyPair>) -> Client {
+    let log = stored.and_then(|stored| stored.committee.as_deref());
+    let synced_len = stored.map_or(0, |stored| stored.committee_synced);
+    Client::open(node, now, log, synced_len, key_pair)
+}
+
+/// Creates the task service, and restores the stored tasks if the member has a disk.
+#[cfg(feature = "tasks")]
+fn open_tasks<P: Peer>(
+    node: &mut Node<P>,
+    now: Instant,
+    config: TasksConfig,
+    horizon_divisor: std::num::NonZeroU32,
+    disk: Option<(&mut Disk, Stored)>,
+) -> Result<Tasks, OpenError> {
+    let mut tasks = Tasks::new(node, config);
+    tasks.shorten_horizons(horizon_divisor);
+    if let Some((disk, stored)) = disk {
+        disk.tasks = TaskFiles::open(&mut tasks, node, now, &stored).map_err(|_| OpenError::Tasks)?;
+    }
+    tasks.flush_once_a_turn();
+    Ok(tasks)
+}
+
+/// Reads the ratings of workers from the restored key-value store.
+#[cfg(feature = "tasks")]
+fn load_reputation<P: Peer>(tasks: &mut Tasks, node: &Node<P>, now: Instant) -> Reputation {
+    let mut reputation = Reputation::default();
+    reputation.read_all(tasks, node, now);
+    reputation
+}
+
+/// Creates the inbox with its stored messages, and lets the node accept new direct messages for it.
+fn open_inbox<P: Peer>(node: &mut Node<P>, unread: Vec<Letter>) -> Inbox {
+    let mut inbox = Inbox::new(unread);
+    inbox.set_refusing(node, false);
+    inbox
+}
+
 /// Derives the seed of query ids, which other members see. It must not give the node's seed away.
 fn query_seed(seed: [u8; 32]) -> u64 {
     let (key, rest) = seed.split_first_chunk().expect("32 bytes begin with 16");
@@ -294,7 +381,7 @@ fn query_seed(seed: [u8; 32]) -> u64 {
 }
 
 /// Adds the member's own topics to a restricted list, so that queries and reachability tests still reach it.
-fn add_reserved(topics: &mut Vec<String>) {
+fn add_reserved_topics(topics: &mut Vec<String>) {
     if !topics.is_empty() {
         let reserved = [topic::QUERY, topic::REACH, topic::REACH_REPORT];
         topics.extend(reserved.map(|topic| String::from_utf8_lossy(topic).into_owned()));

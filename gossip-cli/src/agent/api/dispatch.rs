@@ -1,4 +1,4 @@
-//! The handler of each operation.
+//! Reads the body of an HTTP request, decodes it, and calls the handler of the route's operation.
 
 use gossip_api::{self as api, LaterOperation, Object, Operation, Request, Route};
 use hyper::body::Bytes;
@@ -15,7 +15,36 @@ use super::state::State;
 use super::status::{card, health, info, keyring, metrics, openapi, page};
 use super::{lifecycle, runs, task_batches, task_list, tasks, trust};
 
-/// Reads the request, and passes it to its handler.
+/// Decodes the query string and the body as the request type of an operation. A second name gives a newer request type,
+/// which has more fields than the released one.
+macro_rules! decode_request {
+    ($query:ident, $body:ident, $operation:ident) => {
+        api::$operation::decode($query, &$body)?
+    };
+    ($query:ident, $body:ident, $operation:ident, $newer_request:ident) => {
+        api::$newer_request::decode($query, &$body)?
+    };
+}
+
+/// A `match` on the operation, in which each arm gets the decoded request. It compiles only if every operation has an
+/// arm, and every arm returns the response type that its route declares.
+macro_rules! match_operation {
+    (
+        $operation:ident, $query:ident, $body:ident;
+        $($name:ident $(as $newer_request:ident)? ($request:pat) => $handler:expr,)*
+    ) => {
+        match $operation {
+            $(Operation::$name => {
+                let $request = decode_request!($query, $body, $name $(, $newer_request)?);
+                // Free the body now, because the handler may run for a long time.
+                drop($body);
+                Reply::<<api::$name as Request>::Answer>::into_answer($handler)
+            })*
+        }
+    };
+}
+
+/// Reads the request, passes it to its handler, and returns the response.
 pub(super) async fn answer(
     state: &State,
     guard: Guard,
@@ -23,31 +52,33 @@ pub(super) async fn answer(
     query: &str,
     body: Body,
 ) -> Result<Answer, ApiError> {
-    let (_turn, body) = state.uploads.admit(route.operation, body).await?;
-    let body = if route.has_body { body.read(|max| too_long(state, route, max)).await? } else { Bytes::new() };
-    check_values(&body, max_values(route.operation))?;
+    // Large uploads take turns, to limit the agent's memory. This one keeps its turn until the handler returns.
+    let (_upload_turn, body) = state.uploads.admit(route.operation, body).await?;
+    let body = read_body(state, route, body).await?;
     lifecycle::await_start(state, route.operation).await;
-    // Each arm gets the decoded request. It compiles only if its result is the answer that the route declares.
-    macro_rules! decode {
-        ($name:ident) => {
-            api::$name::decode(query, &body)?
-        };
-        ($name:ident $grown:ident) => {
-            api::$grown::decode(query, &body)?
-        };
-    }
-    macro_rules! handlers {
-        ($($name:ident $(as $grown:ident)? ($request:pat) => $handler:expr,)*) => {
-            match route.operation {
-                $(Operation::$name => {
-                    let $request = decode!($name $($grown)?);
-                    drop(body);
-                    Reply::<<api::$name as Request>::Answer>::into_answer($handler)
-                })*
-            }
-        };
-    }
-    Ok(handlers! {
+    call_handler(state, guard, route.operation, query, body).await
+}
+
+/// Reads the whole body, if the route has one. Fails if it has too many bytes or too many JSON values.
+async fn read_body(state: &State, route: &Route, body: Body) -> Result<Bytes, ApiError> {
+    let bytes =
+        if route.has_body { body.read(|max| body_too_long_error(state, route, max)).await? } else { Bytes::new() };
+    check_values(&bytes, max_json_values(route.operation))?;
+    Ok(bytes)
+}
+
+/// Decodes the request, and calls the handler of its operation.
+async fn call_handler(
+    state: &State,
+    guard: Guard,
+    operation: Operation,
+    query: &str,
+    body: Bytes,
+) -> Result<Answer, ApiError> {
+    Ok(match_operation! {
+        operation, query, body;
+
+        // The agent and its status
         GetPage(_) => page::show()?,
         GetOpenApi(_) => Object(openapi::show()),
         GetMetrics(_) => metrics::show(state),
@@ -58,15 +89,21 @@ pub(super) async fn answer(
         GetConfig(_) => state.config(),
         GetKeyring(_) => keyring::show(state)?,
         GetInvite(request) => keyring::invite(state, request.contact)?,
+
+        // Members
         ListMembers(request) => list::members(state, &request)?,
         GetRtt(request) => rtt::show(state, &request)?,
         Join(request) => join::join(state, request).await?,
         Leave(_) => api::Left { left: lifecycle::drain(state).await.left },
         ForceLeave(request) => list::force_leave(state, &request.member)?,
         TestReachability(request) => reachability::test(state, request).await?,
+
+        // Aggregates
         GetAggregates(request) => aggregates::show(state, &request)?,
         Contribute(request) => aggregates::contribute(state, request)?,
         Withdraw(request) => aggregates::withdraw(state, request.name)?,
+
+        // The key-value store
         GetKey(request) => plain::get(state, &request)?,
         SetKey(request) => {
             guard.check_key(state, &request.key, request.own)?;
@@ -83,8 +120,10 @@ pub(super) async fn answer(
         ListKeys(request) => listing::list(state, request)?,
         ImportKeys(request) => import::import(state, request).await?,
         WatchKeys(request) => watch::watch(state, request)?,
-        ShowDiff(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
-        Compare(it) => diff::compare(state, &it.member, it.limit, it.timeout_ms).await?,
+        ShowDiff(request) => diff::compare(state, &request.member, request.limit, request.timeout_ms).await?,
+        Compare(request) => diff::compare(state, &request.member, request.limit, request.timeout_ms).await?,
+
+        // Messages, queries and events
         Publish(request) => broadcast::publish(state, request).await?,
         PublishMany(request) => broadcast::publish_many(state, request).await?,
         CancelMessage(request) => broadcast::cancel(state, request.version)?,
@@ -96,6 +135,8 @@ pub(super) async fn answer(
         ReserveMessages(request) => inbox::reserve(state, request).await?,
         AcknowledgeMessages(request) => inbox::acknowledge(state, &request.receipt)?,
         WatchEvents(request) => events::watch(state, request),
+
+        // The committee: locks, votes and agreed keys
         GetCommittee(_) => seats::show(state),
         SetCommittee(request) => seats::set(state, request).await?,
         ListLocks(_) => locks::locks(state).await?,
@@ -113,6 +154,8 @@ pub(super) async fn answer(
             agreed::delete(state, request).await?
         },
         ListAgreed(request) => agreed::list(state, request).await?,
+
+        // Tasks, workers and their ratings
         ListTasks(request) => task_list::list(state, &request)?,
         SubmitTask as NewTask(request) => tasks::submit(state, request).await?,
         SubmitTasks as NewTasks(request) => task_batches::submit(state, request).await?,
@@ -156,7 +199,7 @@ pub(super) async fn answer_later(
         }
         LaterOperation::StandBy => {
             let body = body.read(|_| None).await?;
-            check_values(&body, max_values(Operation::ReserveTask))?;
+            check_values(&body, max_json_values(Operation::ReserveTask))?;
             tasks::stand_by(state, &api::StandBy::decode(query, &body)?.can)?.into_answer()
         }
         _ => return Err(ApiError::not_found(format!("this agent has no handler for {operation:?}"))),
@@ -164,7 +207,7 @@ pub(super) async fn answer_later(
 }
 
 /// Maximum number of values in the JSON of a request. A decoded value takes far more memory than its text.
-fn max_values(operation: Operation) -> usize {
+fn max_json_values(operation: Operation) -> usize {
     match operation {
         // An import that fills the whole store has four values for each key.
         Operation::ImportKeys | Operation::PublishMany => 4 << 20,
@@ -172,8 +215,9 @@ fn max_values(operation: Operation) -> usize {
     }
 }
 
-/// The error for a body of more than `max` bytes, if a limit that users know is the reason.
-fn too_long(state: &State, route: &Route, max: usize) -> Option<ApiError> {
+/// Returns the error for a body of more than `max` bytes, if the limit follows from one that users know, such as the
+/// maximum size of a value. `None` selects the general error.
+fn body_too_long_error(state: &State, route: &Route, max: usize) -> Option<ApiError> {
     match route.operation {
         Operation::SetKey | Operation::ChangeKey => of_long_value(&state.handle, max),
         Operation::Publish => broadcast::too_long(state, max),
