@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use gossip_committee::registry::{Command, Condition, Reply};
 
-use super::{AgreedMap, PATIENCE};
+use super::{AgreedMap, COMMITTEE_TIMEOUT};
 use crate::codec::Codec;
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
@@ -72,7 +72,7 @@ impl<P: Address> AgreedKeys<P> {
     pub async fn get(&self, key: &str) -> Result<Option<Agreed>> {
         let committee = self.0.committee();
         committee.exists().await?;
-        let found = committee.get_within(key, PATIENCE).await?;
+        let found = committee.get_within(key, COMMITTEE_TIMEOUT).await?;
         Ok(found.map(|agreed| Agreed { value: agreed.value.into(), version: agreed.version }))
     }
 
@@ -114,7 +114,7 @@ impl<P: Address> AgreedKeys<P> {
     async fn decide(&self, command: Command) -> Result<Reply> {
         let committee = self.0.committee();
         committee.exists().await?;
-        committee.decide(&command, PATIENCE).await
+        committee.decide(&command, COMMITTEE_TIMEOUT).await
     }
 }
 

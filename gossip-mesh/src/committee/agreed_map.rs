@@ -9,7 +9,7 @@ use bytes::Bytes;
 use gossip_committee::registry::{self, Registry};
 
 use super::agreed_watch::Watch;
-use super::{Agreed, AgreedKeys, PATIENCE, is_internal_agreed};
+use super::{Agreed, AgreedKeys, COMMITTEE_TIMEOUT, is_internal_agreed};
 use crate::codec::Codec;
 use crate::error::{Error, ErrorKind, Result};
 use crate::keys::Change;
@@ -83,7 +83,7 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
     /// committee can always be faster. Writers that take one [lock](crate::Mesh::lock) around their updates get equal turns.
     pub async fn update(&self, key: &str, mut change: impl FnMut(Option<T>) -> T) -> Result<Agreed<T>> {
         let shared = &self.keys.0.shared;
-        let deadline = shared.now() + PATIENCE;
+        let deadline = shared.now() + COMMITTEE_TIMEOUT;
         loop {
             let old = self.get(key).await?;
             let old_version = old.as_ref().map_or(0, |old| old.version);
@@ -95,7 +95,8 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
                 Err(error) if error.kind != ErrorKind::Conflict => return Err(error),
                 Err(_) if shared.now() < deadline => {}
                 Err(_) => {
-                    let message = format!("others have kept changing {} for {PATIENCE:?}", self.view.subject(key));
+                    let message =
+                        format!("others have kept changing {} for {COMMITTEE_TIMEOUT:?}", self.view.subject(key));
                     return Err(Error::new(ErrorKind::Conflict, message).hint("let its writers take one lock"));
                 }
             }
@@ -127,7 +128,7 @@ impl<T: 'static, P: Address> AgreedMap<T, P> {
         let committee = self.keys.0.committee();
         committee.follow();
         committee.await_current().await?;
-        let copies = committee.read(PATIENCE, |registry, _| {
+        let copies = committee.read(COMMITTEE_TIMEOUT, |registry, _| {
             self.view.entries(registry).map(|(key, agreed)| (key.to_owned(), copy_of(agreed))).collect::<Vec<_>>()
         });
         let decode = |(key, found): (String, Agreed)| {

@@ -85,7 +85,7 @@ pub(super) struct Watch<T, P: Address> {
 
 impl<T, P: Address> Watch<T, P> {
     pub(super) fn new(committee: Committee<P>, view: View<T>) -> Self {
-        let watcher = committee.0.agreed_watchers.add(&view.prefix);
+        let watcher = committee.shared.agreed_watchers.add(&view.prefix);
         committee.follow();
         Self { committee, view, watcher, known: BTreeMap::new(), unsure: BTreeSet::new() }
     }
@@ -109,7 +109,7 @@ impl<T, P: Address> Watch<T, P> {
     /// Waits until keys may have changed. `None` if the member has stopped.
     async fn changed(&self) -> Option<()> {
         let closed = async {
-            self.committee.0.reached(Phase::Closed).await;
+            self.committee.shared.reached(Phase::Closed).await;
             None
         };
         let changed = async {

@@ -1,28 +1,34 @@
-//! Locks and elections.
+//! Distributed locks and leader elections.
+//!
+//! Both work alike: a *role* is a lock whose holder is called the leader. A call makes a *claim*, which the *committee*
+//! (the members that vote) appends to the lock's queue. The first claim in the queue holds the lock.
+//!
+//! A member keeps its claims only while it renews its *lease* with a majority of the committee. Each new holder gets a
+//! higher *fencing token*, with which a storage system can reject the writes of a former holder.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_lite::future::or;
-use gossip_committee::registry::{Kind, Name};
+use gossip_committee::registry::{Kind, Name, Registry};
 use gossip_committee_handle::{Changes, Claim};
 use gossip_core::NodeId;
 use gossip_member::Profile;
 
-use super::{Committee, PATIENCE, failure};
+use super::{COMMITTEE_TIMEOUT, Committee, to_mesh_error};
 use crate::error::Result;
 use crate::mesh::Mesh;
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
-/// A lock or a role that this member holds. Dropping it gives it to the next one that waits. Drop it before
+/// A lock or a role that this member holds. Dropping it hands it to the next member in the queue. Drop it before
 /// [`Mesh::leave`]: a lock that is still held then passes on only when its lease is over.
 ///
-/// It is a lease: a holder that reaches no majority of the committee loses it. So race the work against [`Lock::ending`], or
-/// let the storage check [`Lock::token`].
+/// The lock is a lease: a holder that cannot reach a majority of the committee loses it. So race the work against
+/// [`Lock::ending`], or let the storage check [`Lock::token`].
 ///
-/// **A lock does not protect a [`Map`](crate::keys::Map).** It can pass on before the holder's write has reached the next
-/// holder. Keep such state in [agreed keys](super::AgreedMap), whose `update` needs no lock.
+/// **A lock does not protect a [`Map`](crate::keys::Map).** It can pass on before the holder's write has reached the
+/// next holder. Keep such state in [agreed keys](super::AgreedMap), whose `update` needs no lock.
 #[derive(Debug)]
 #[must_use = "the lock is released when this is dropped"]
 pub struct Lock<P: Address = SocketAddr> {
@@ -31,7 +37,7 @@ pub struct Lock<P: Address = SocketAddr> {
     mesh: Mesh<P>,
 }
 
-/// The member that has a role, from [`Mesh::watch_leader`].
+/// The member that holds a role, from [`Mesh::watch_leader`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Leader {
@@ -39,12 +45,13 @@ pub struct Leader {
     pub name: String,
     /// The id of the member.
     pub id: NodeId,
-    /// The fencing token of its term.
+    /// The fencing token of its term as leader. It is higher for each later leader.
     pub token: u64,
 }
 
 impl<P: Address> Mesh<P> {
-    /// Takes a lock, after all that came earlier. It waits without a time limit. Dropping the future gives up the place.
+    /// Acquires a lock. Callers get it in the order of their claims, and wait without a time limit. Dropping the future
+    /// leaves the queue.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -61,10 +68,10 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// If this member hears of no committee in ten seconds, or the name is longer than 256 bytes. `Busy` if 256 of its
-    /// commands wait for the committee.
+    /// If this member learns of no committee within ten seconds, or the name is longer than 256 bytes. `Busy` if 256
+    /// commands of this member already wait for a decision.
     pub async fn lock(&self, name: &str) -> Result<Lock<P>> {
-        self.obtain(Kind::Lock, name).await
+        self.acquire(Kind::Lock, name).await
     }
 
     /// Stands for election to a role, and returns once this member leads. Dropping the result resigns.
@@ -85,27 +92,31 @@ impl<P: Address> Mesh<P> {
     /// ```
     ///
     /// # Errors
-    /// As [`Mesh::lock`].
+    /// The same as for [`Mesh::lock`]: no committee, a name that is too long, or too many waiting commands.
     pub async fn elect(&self, role: &str) -> Result<Lock<P>> {
-        self.obtain(Kind::Role, role).await
+        self.acquire(Kind::Role, role).await
     }
 
-    /// The name of the member that leads a role, as far as this one knows. That is never this member after its lease has ended.
+    /// The name of the member that leads a role, as far as this member knows.
+    ///
+    /// A member never reports itself as the leader after its own lease has ended.
     ///
     /// # Errors
     /// If no member of the committee sends its state in ten seconds.
     pub async fn leader(&self, role: &str) -> Result<Option<String>> {
         let name = Name { kind: Kind::Role, text: role.into() };
-        let leader = self
-            .committee()
-            .read(PATIENCE, |registry, _| Some(registry.locks.get(&name)?.claims.front()?.id.member))
-            .await?;
-        let leader = leader.flatten().filter(|id| *id != self.id() || self.committee().lease_left().is_some());
-        Ok(leader.map(|id| self.shared.name_of(id)))
+        let holder_in = |registry: &Registry| Some(registry.locks.get(&name)?.claims.front()?.id.member);
+        let holder = self.committee().read(COMMITTEE_TIMEOUT, |registry, _| holder_in(registry)).await?;
+        let Some(leader) = holder.flatten() else { return Ok(None) };
+
+        if leader == self.id() && self.committee().remaining_lease().is_none() {
+            return Ok(None);
+        }
+        Ok(Some(self.shared.name_of(leader)))
     }
 
     /// Reports the leader of a role, and then each change. `None` means that nobody leads. A slow reader skips leaders.
-    /// A member that is cut off hears of no change, but for the end of its own lease.
+    /// A member that is cut off from the committee sees only one change: the end of its own lease.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -120,14 +131,17 @@ impl<P: Address> Mesh<P> {
     pub fn watch_leader(&self, role: &str) -> Subscription<Option<Leader>> {
         let committee = self.committee();
         let role = Name { kind: Kind::Role, text: role.into() };
-        Subscription::new(LeaderWatch { changes: committee.changes(), committee, role, reported: None })
+        Subscription::new(LeaderWatch { changes: committee.changes(), committee, role, last_reported: None })
     }
 
-    async fn obtain(&self, kind: Kind, name: &str) -> Result<Lock<P>> {
+    /// Claims a lock or role, and waits until it is granted. If the claim ends first, as when the lease runs out, it
+    /// claims again.
+    async fn acquire(&self, kind: Kind, name: &str) -> Result<Lock<P>> {
         let committee = self.committee();
         committee.exists().await?;
         loop {
-            let mut claim = committee.claim(Name { kind, text: name.into() }, String::new()).await.map_err(failure)?;
+            let mut claim =
+                committee.claim(Name { kind, text: name.into() }, String::new()).await.map_err(to_mesh_error)?;
             if let Some(token) = claim.granted().await {
                 return Ok(Lock { claim, token, mesh: self.clone() });
             }
@@ -141,13 +155,13 @@ impl<P: Address> Lock<P> {
         self.token
     }
 
-    /// Whether the lease still runs.
+    /// Whether this member still holds the lock. It turns false when the lease ends.
     pub fn is_held(&self) -> bool {
         self.claim.token().is_some()
     }
 
     /// Waits until the holder has to stop its work: the lease was not renewed, and only
-    /// [`TIME_TO_STOP`](super::TIME_TO_STOP) of it is left. The command of `gossip lock` is stopped at the same time.
+    /// [`TIME_TO_STOP`](super::TIME_TO_STOP) of it is left. `gossip lock` stops its child process at the same point.
     /// Cancel safe.
     pub async fn ending(&mut self) {
         loop {
@@ -159,56 +173,72 @@ impl<P: Address> Lock<P> {
         }
     }
 
-    /// Waits until the lease is over. That is before anybody else gets the lock, also if the member's runtime is blocked.
-    /// Cancel safe.
+    /// Waits until the lease is over. That happens before any other member gets the lock, even if the runtime that
+    /// drives this member is blocked. Cancel safe.
     pub async fn lost(&mut self) {
         self.claim.ended().await;
     }
 }
 
 impl<P: Address> Committee<P> {
-    /// The rest of this member's lease, if it has not ended.
-    fn lease_left(&self) -> Option<Duration> {
-        self.with_client(|client, _, now| client.valid_until().map(|end| end.since(now))).filter(|time| !time.is_zero())
+    /// The time until this member's lease ends. `None` if it has no lease, or if that has ended.
+    fn remaining_lease(&self) -> Option<Duration> {
+        let remaining = self.with_client(|client, _, now| client.valid_until().map(|end| end.since(now)));
+        remaining.filter(|remaining| !remaining.is_zero())
     }
 }
 
+/// Produces the items of [`Mesh::watch_leader`].
 struct LeaderWatch<P: Address> {
     committee: Committee<P>,
+    /// Wakes the watch when the committee's state or this member's lease changes.
     changes: Changes,
     role: Name,
-    /// The last item, if there was one.
-    reported: Option<Option<Leader>>,
+    /// The last item that the subscriber got. `None` before the first one, and `Some(None)` if nobody was leading.
+    last_reported: Option<Option<Leader>>,
+}
+
+/// Why a [`LeaderWatch`] stopped waiting.
+enum Wakeup {
+    StateChanged,
+    OwnLeaseEnded,
+    MemberStopped,
 }
 
 impl<P: Address> Source for LeaderWatch<P> {
     type Item = Option<Leader>;
 
     async fn next(&mut self) -> Option<Option<Leader>> {
-        self.committee.await_cluster().await.ok()?;
+        self.committee.await_discovery().await.ok()?;
         loop {
-            let known = self.committee.known(|registry, members| {
+            let read_holder = self.committee.known(|registry, members| {
                 let lock = registry.locks.get(&self.role)?;
                 let id = lock.claims.front()?.id.member;
                 Some(Leader { name: Profile::of(members, id).name, id, token: lock.token })
             });
-            let leader = known.await.ok()?.flatten();
-            let is_me = leader.as_ref().is_some_and(|leader| leader.id == self.committee.0.id);
-            let own_lease = self.committee.lease_left().filter(|_| is_me);
-            let leader = leader.filter(|_| !is_me || own_lease.is_some());
-            if self.reported.as_ref() != Some(&leader) {
-                self.reported = Some(leader.clone());
+            let holder = read_holder.await.ok()?.flatten();
+
+            // A member that is cut off still finds itself in its copy of the state, so it checks its own lease too.
+            let is_holder_local = holder.as_ref().is_some_and(|holder| holder.id == self.committee.shared.id);
+            let own_lease_left = self.committee.remaining_lease().filter(|_| is_holder_local);
+            let leader = holder.filter(|_| !is_holder_local || own_lease_left.is_some());
+            if self.last_reported.as_ref() != Some(&leader) {
+                self.last_reported = Some(leader.clone());
                 return Some(leader);
             }
-            let lease_over = async {
-                match own_lease {
-                    Some(time) => self.committee.0.runtime.sleep(time).await,
+
+            let state_change =
+                async { if self.changes.next().await { Wakeup::StateChanged } else { Wakeup::MemberStopped } };
+            let own_lease_end = async {
+                match own_lease_left {
+                    Some(duration) => self.committee.shared.runtime.sleep(duration).await,
                     None => std::future::pending().await,
                 }
-                true
+                Wakeup::OwnLeaseEnded
             };
-            if !or(self.changes.next(), lease_over).await {
-                return None;
+            match or(state_change, own_lease_end).await {
+                Wakeup::StateChanged | Wakeup::OwnLeaseEnded => {}
+                Wakeup::MemberStopped => return None,
             }
         }
     }

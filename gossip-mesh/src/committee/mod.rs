@@ -35,30 +35,32 @@ pub use gossip_member::snapshot::{SavedCommittee, Snapshot};
 pub use lock::{Leader, Lock};
 pub use snapshot::Restored;
 
-/// Time for a decision, and for the news that a committee exists.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// Time for which a call waits at a member that is still joining.
-const JOIN_WAIT: Duration = Duration::from_secs(2);
-/// Interval at which a member without a committee looks for one.
-const SEARCH_PAUSE: Duration = Duration::from_millis(50);
+/// Maximum time for which a call waits for a decision, or to learn that a committee exists.
+const COMMITTEE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time for which a call waits for this member to join its cluster and learn whether it has a committee.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// Pause between two attempts to find the committee, or to catch up with it.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The commands of the committee one by one, from [`Mesh::committee`]. It also has those of [`CommitteeHandle`], such as
-/// proposals and votes, which have no time limit. Cheap to clone.
+/// The low-level interface to the committee, from [`Mesh::committee`]. It also has the calls of [`CommitteeHandle`],
+/// such as proposals and votes, which have no time limit. Cheap to clone.
 #[derive(Clone)]
-pub struct Committee<P: Address = SocketAddr>(Arc<Shared<P>>);
+pub struct Committee<P: Address = SocketAddr> {
+    shared: Arc<Shared<P>>,
+}
 
 impl<P: Address> std::ops::Deref for Committee<P> {
     type Target = CommitteeHandle<P>;
 
     fn deref(&self) -> &Self::Target {
-        &self.0.committee
+        &self.shared.committee
     }
 }
 
 impl<P: Address> Mesh<P> {
-    /// The commands of the committee one by one.
+    /// The low-level interface to the committee, with one call for each command.
     pub fn committee(&self) -> Committee<P> {
-        Committee(Arc::clone(&self.shared))
+        Committee { shared: Arc::clone(&self.shared) }
     }
 }
 
@@ -68,27 +70,27 @@ impl<P: Address> Committee<P> {
     /// # Errors
     /// If no member of the committee sends its state in time.
     pub async fn read<R>(&self, timeout: Duration, f: impl Fn(&Registry, &Members<'_, P>) -> R) -> Result<Option<R>> {
-        self.await_news(timeout).await;
+        self.await_discovery_briefly(timeout).await;
         let hint = "`gossip committee` shows who is missing";
-        let late =
+        let timeout_error =
             || Error::new(ErrorKind::Timeout, "no member of the committee has sent its state in time").hint(hint);
-        self.0.runtime.timeout(timeout, self.known(f)).await.ok_or_else(late)?.map_err(failure)
+        self.shared.runtime.timeout(timeout, self.known(f)).await.ok_or_else(timeout_error)?.map_err(to_mesh_error)
     }
 
     /// Brings this member's state up to date for [`Committee::read`]. Returns false if the state may be old: no majority
     /// has confirmed it within about two seconds, or this member has not joined its cluster.
     pub async fn refresh(&self) -> bool {
-        let has_news = self.await_news(JOIN_WAIT).await;
-        if self.is_known() { self.catch_up().await } else { has_news }
+        let is_discovery_done = self.await_discovery_briefly(JOIN_TIMEOUT).await;
+        if self.knows_committee() { self.catch_up().await } else { is_discovery_done }
     }
 
-    /// Gives a joining member a moment to hear of the committee. Returns whether it knows if there is one.
-    async fn await_news(&self, timeout: Duration) -> bool {
-        matches!(self.0.runtime.timeout(timeout.min(JOIN_WAIT), self.await_cluster()).await, Some(Ok(())))
+    /// Waits at most [`JOIN_TIMEOUT`] for this member to learn whether there is a committee. Returns whether it knows.
+    async fn await_discovery_briefly(&self, timeout: Duration) -> bool {
+        matches!(self.shared.runtime.timeout(timeout.min(JOIN_TIMEOUT), self.await_discovery()).await, Some(Ok(())))
     }
 
     /// Waits until this member knows whether there is a committee.
-    async fn await_cluster(&self) -> Result<()> {
+    async fn await_discovery(&self) -> Result<()> {
         self.until(|services, _| services.committee().committee().exists() || !services.awaits_committee()).await
     }
 
@@ -96,27 +98,27 @@ impl<P: Address> Committee<P> {
     async fn await_current(&self) -> Result<()> {
         self.exists().await?;
         let confirmed = async {
-            while !self.0.handle.is_closed() {
+            while !self.shared.handle.is_closed() {
                 if self.catch_up().await {
                     return Ok(());
                 }
-                self.0.runtime.sleep(SEARCH_PAUSE).await;
+                self.shared.runtime.sleep(POLL_INTERVAL).await;
             }
             Err(Error::stopped())
         };
-        self.0
+        self.shared
             .runtime
-            .timeout(PATIENCE, confirmed)
+            .timeout(COMMITTEE_TIMEOUT, confirmed)
             .await
-            .ok_or_else(|| self.late().hint("read again once a majority is back"))?
+            .ok_or_else(|| self.timeout_error().hint("read again once a majority is back"))?
     }
 
-    /// Asks for a decision, and waits for it.
+    /// Submits a command, and waits for its result.
     ///
     /// # Errors
     /// If there is no committee, or no decision in time. The command may still be decided then.
     pub async fn decide(&self, command: &Command, timeout: Duration) -> Result<Reply> {
-        self.within(timeout, self.ask(command)).await
+        self.call_with_timeout(timeout, self.ask(command)).await
     }
 
     /// Reads an agreed key, with every write that was answered before this call.
@@ -125,16 +127,16 @@ impl<P: Address> Committee<P> {
     /// If there is no committee, or no majority answers in time.
     #[doc(hidden)]
     pub async fn get_within(&self, key: &str, timeout: Duration) -> Result<Option<registry::Agreed>> {
-        self.within(timeout, self.get(key)).await
+        self.call_with_timeout(timeout, self.get(key)).await
     }
 
-    /// Claims a lock or a role, and returns once the claim has its place among those that wait.
+    /// Claims a lock or a role, and returns once the claim is in the lock's queue.
     ///
     /// # Errors
     /// As [`Committee::decide`].
     #[doc(hidden)]
     pub async fn claim_for(&self, name: Name, note: String, timeout: Duration) -> Result<Claim<P>> {
-        self.within(timeout, self.claim(name, note)).await
+        self.call_with_timeout(timeout, self.claim(name, note)).await
     }
 
     /// Calls `look` with this member's part in the committee, while the member is locked. It must be quick, and must not
@@ -144,18 +146,18 @@ impl<P: Address> Committee<P> {
         self.with(|layer, node, _| look(layer, node))
     }
 
-    fn is_known(&self) -> bool {
+    fn knows_committee(&self) -> bool {
         self.with(|layer, _, _| !layer.seats().is_empty())
     }
 
-    /// Waits for the news of a committee. A member that has just started or joined does not have them yet.
+    /// Waits until this member knows of a committee. One that has just started or joined does not know of it yet.
     pub(crate) async fn exists(&self) -> Result<()> {
         let search = async {
-            while !self.is_known() && !self.0.handle.is_closed() {
-                self.0.runtime.sleep(SEARCH_PAUSE).await;
+            while !self.knows_committee() && !self.shared.handle.is_closed() {
+                self.shared.runtime.sleep(POLL_INTERVAL).await;
             }
         };
-        self.0.runtime.timeout(PATIENCE, search).await.ok_or_else(|| {
+        self.shared.runtime.timeout(COMMITTEE_TIMEOUT, search).await.ok_or_else(|| {
             Error::new(ErrorKind::NotFound, Refused::NoCommittee).hint(
                 "create one with `Mesh::found_committee` or `gossip committee`, best with three or five members; \
                  if one is declared, `gossip status` tells why it waits",
@@ -163,22 +165,28 @@ impl<P: Address> Committee<P> {
         })
     }
 
-    async fn within<T>(&self, timeout: Duration, call: impl Future<Output = Result<T, Refusal>>) -> Result<T> {
-        let has_news = self.is_known() || self.await_news(timeout).await;
-        if self.0.handle.is_closed() {
+    /// Runs a call to the committee with a time limit. A member that is still joining first gets a moment to find the
+    /// committee.
+    async fn call_with_timeout<T>(
+        &self,
+        timeout: Duration,
+        call: impl Future<Output = Result<T, Refusal>>,
+    ) -> Result<T> {
+        let is_discovery_done = self.knows_committee() || self.await_discovery_briefly(timeout).await;
+        if self.shared.handle.is_closed() {
             return Err(Error::stopped());
         }
-        match self.0.runtime.timeout(timeout, call).await.ok_or_else(|| self.late())? {
-            Err(Refusal::Refused(Refused::NoCommittee)) if !has_news => {
+        match self.shared.runtime.timeout(timeout, call).await.ok_or_else(|| self.timeout_error())? {
+            Err(Refusal::Refused(Refused::NoCommittee)) if !is_discovery_done => {
                 Err(Error::new(ErrorKind::NotFound, "this member is still joining, and knows no committee yet")
                     .hint("`gossip status` shows what it waits for"))
             }
-            result => result.map_err(failure),
+            result => result.map_err(to_mesh_error),
         }
     }
 
-    /// The error of a call whose time is over.
-    fn late(&self) -> Error {
+    /// The error for a call that has timed out. Its text depends on whether a majority is reachable.
+    fn timeout_error(&self) -> Error {
         let (message, hint) = match self.mode() {
             Mode::None => (
                 "not all named members have consented to the founding in time",
@@ -194,8 +202,9 @@ impl<P: Address> Committee<P> {
     }
 }
 
+/// Converts an error of the committee's handle into this crate's error, with a hint for the user.
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn failure(error: Refusal) -> Error {
+fn to_mesh_error(error: Refusal) -> Error {
     let of = |kind| Error::of(kind, error.clone());
     match error {
         Refusal::Refused(Refused::NoCommittee) => of(ErrorKind::NotFound).hint(

@@ -7,7 +7,7 @@ use gossip_committee_handle::Error as Refusal;
 use gossip_core::{Node, NodeId};
 use gossip_member::Services;
 
-use super::{Committee, Faults, Growth, Mode, PATIENCE, failure};
+use super::{COMMITTEE_TIMEOUT, Committee, Faults, Growth, Mode, to_mesh_error};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
@@ -45,7 +45,7 @@ impl<P: Address> Mesh<P> {
             if committee.inspect(|layer, _| layer.exists()) {
                 return Ok(());
             }
-            match committee.set_members(&ids, Faults::Crashes).await.map_err(failure) {
+            match committee.set_members(&ids, Faults::Crashes).await.map_err(to_mesh_error) {
                 Err(error) if error.kind == ErrorKind::Conflict => Ok(()),
                 founded => founded,
             }
@@ -57,7 +57,7 @@ impl<P: Address> Mesh<P> {
             let is_coming = |id: &NodeId| !layer.seats().contains(id) && layer.reaches(node, *id);
             layer.mode(node) != Mode::Normal || !layer.wanted().iter().any(is_coming)
         });
-        self.shared.runtime.timeout(PATIENCE, seated).await.transpose()?;
+        self.shared.runtime.timeout(COMMITTEE_TIMEOUT, seated).await.transpose()?;
         self.with(|services, _, now| services.await_committee(now));
         committee.until(|services, _| !services.awaits_committee()).await
     }
@@ -77,11 +77,11 @@ impl<P: Address> Committee<P> {
     ) -> Result<()> {
         self.joined(timeout).await?;
         self.check_faults(faults)?;
-        self.0.services.with(Services::cancel_resize);
-        self.within(timeout, self.set_members(members, faults)).await?;
+        self.shared.services.with(Services::cancel_resize);
+        self.call_with_timeout(timeout, self.set_members(members, faults)).await?;
         // Without a wish there is nothing to delete in most cases, which is no error.
         self.decide(&Growth::command(growth), timeout).await?;
-        self.0.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(unseated)?.map_err(failure)
+        self.shared.runtime.timeout(timeout, self.seated(members)).await.ok_or_else(unseated)?.map_err(to_mesh_error)
     }
 
     /// Founds a committee of this size, or lets the committee grow or shrink to it. It keeps that size by itself from
@@ -92,15 +92,16 @@ impl<P: Address> Committee<P> {
     /// than `timeout`: the member goes on with it then.
     pub async fn resize(&self, wish: Growth, faults: Faults, timeout: Duration) -> Result<()> {
         self.check_faults(faults)?;
-        let asked = self.0.services.with(|services, _, now| services.resize_committee(now, wish.clone(), faults));
-        asked.map_err(|why| failure(why.into()))?;
+        let asked = self.shared.services.with(|services, _, now| services.resize_committee(now, wish.clone(), faults));
+        asked.map_err(|why| to_mesh_error(why.into()))?;
         self.joined(timeout).await?;
         if self.inspect(|layer, node| !layer.exists() && wish.fill(&[], &node.members()).is_empty()) {
-            self.0.services.with(Services::cancel_resize);
-            return Err(failure(gossip_committee::Refused::Members.into()).hint("no live member has these tags"));
+            self.shared.services.with(Services::cancel_resize);
+            return Err(to_mesh_error(gossip_committee::Refused::Members.into()).hint("no live member has these tags"));
         }
 
-        let done = self.0.runtime.timeout(timeout, self.until(|services, _| !services.is_resizing_committee())).await;
+        let done =
+            self.shared.runtime.timeout(timeout, self.until(|services, _| !services.is_resizing_committee())).await;
         self.check_faults(faults)?;
         let is_stored = self.inspect(|layer, _| Growth::of(layer)) == Some(wish);
         match done.transpose()? {
@@ -110,7 +111,7 @@ impl<P: Address> Committee<P> {
             None if self.mode() == Mode::None => Err(Error::new(ErrorKind::Timeout, "no committee is founded yet")
                 .hint("the founding goes on: it waits for more members, or for their consent")),
             None if is_stored && self.mode() == Mode::Normal => Err(unseated()),
-            None => Err(self.late()),
+            None => Err(self.timeout_error()),
         }
     }
 
@@ -120,7 +121,7 @@ impl<P: Address> Committee<P> {
     /// If that takes longer than `timeout`, or this member stops.
     pub async fn joined(&self, timeout: Duration) -> Result<()> {
         let joined = self.until(|services, _| services.knows_cluster() || services.committee().committee().has_vote());
-        self.0.runtime.timeout(timeout, joined).await.ok_or_else(|| {
+        self.shared.runtime.timeout(timeout, joined).await.ok_or_else(|| {
             Error::new(ErrorKind::Timeout, "this member has not joined its cluster yet, which may have a committee")
                 .hint("`gossip status` shows what it waits for")
         })?
@@ -135,11 +136,11 @@ impl<P: Address> Committee<P> {
     }
 
     pub(super) async fn until(&self, holds: impl Fn(&mut Services<P>, &Node<P>) -> bool) -> Result<()> {
-        while !self.0.services.with(|services, node, _| holds(services, node)) {
-            if self.0.handle.is_closed() {
-                return Err(failure(Refusal::Stopped));
+        while !self.shared.services.with(|services, node, _| holds(services, node)) {
+            if self.shared.handle.is_closed() {
+                return Err(to_mesh_error(Refusal::Stopped));
             }
-            self.0.runtime.sleep(POLL_PAUSE).await;
+            self.shared.runtime.sleep(POLL_PAUSE).await;
         }
         Ok(())
     }

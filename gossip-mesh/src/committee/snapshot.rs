@@ -10,7 +10,7 @@ use gossip_core::kv::Scope;
 use gossip_member::Placement;
 use gossip_member::snapshot::{RestoreError, SavedCommittee, SharedKey, Snapshot};
 
-use super::{PATIENCE, failure};
+use super::{COMMITTEE_TIMEOUT, to_mesh_error};
 use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
@@ -70,7 +70,7 @@ impl<P: Address> Mesh<P> {
         let mut is_confirmed = has_joined && committee.refresh().await;
         if has_joined && !is_confirmed && committee.mode() == Mode::Normal {
             // A large state may be on its way, or the committee is busy.
-            is_confirmed = committee.get_within("", PATIENCE / 2).await.is_ok();
+            is_confirmed = committee.get_within("", COMMITTEE_TIMEOUT / 2).await.is_ok();
         }
 
         let begun = self.with(|services, node, now| Snapshot::begin(services, node, now, is_confirmed));
@@ -169,7 +169,7 @@ impl<P: Address> Mesh<P> {
                 Err(Error::new(ErrorKind::Invalid, "nothing was restored: a committee against liars needs key pairs")
                     .hint("give the members key pairs, or found a plain committee before the restore"))
             }
-            Err(RestoreError::Refused(refused)) => Err(failure(refused.into())),
+            Err(RestoreError::Refused(refused)) => Err(to_mesh_error(refused.into())),
             Err(RestoreError::NotReady) => Err(Error::stopped()),
             Err(error) => Err(Error::new(ErrorKind::Invalid, format!("nothing was restored: {error}"))),
         }

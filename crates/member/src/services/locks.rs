@@ -1,4 +1,7 @@
-//! The time that the holder of a lock gets to stop.
+//! Tells the holder of a lock how long it may go on working.
+//!
+//! All locks of a member share one *lease*, which the member renews with the committee. Once the lease ends, another
+//! member may get those locks. So a holder is told to stop a little earlier.
 
 use std::time::Duration;
 
@@ -10,9 +13,12 @@ use super::Services;
 pub const TIME_TO_STOP: Duration = Duration::from_secs(3);
 
 impl<P: Peer> Services<P> {
-    /// The time for which the holders of locks at this member may go on working. It grows with each renewal of the
-    /// lease. After it they have [`TIME_TO_STOP`], and then another member may get their locks.
+    /// The time for which the holders of locks at this member may go on working. It is zero without a lease.
+    ///
+    /// Each renewal of the lease extends it. When it is over, the holders have [`TIME_TO_STOP`] to stop. After that
+    /// another member may get their locks.
     pub fn time_to_work(&self, now: Instant) -> Duration {
-        self.committee.valid_until().map_or(Duration::ZERO, |end| end.since(now).saturating_sub(TIME_TO_STOP))
+        let Some(lease_end) = self.committee.valid_until() else { return Duration::ZERO };
+        lease_end.since(now).saturating_sub(TIME_TO_STOP)
     }
 }
