@@ -174,6 +174,11 @@ impl<L: Layer<u64>> Lab<L> {
         }
         let layer = layer(&node);
         node.set_inbox_room(layer.port(), usize::MAX);
+        self.launch(member, node, layer);
+    }
+
+    /// Runs a node that the caller has made, in place of the member's running one.
+    pub(crate) fn launch(&mut self, member: usize, node: Node<u64>, layer: L) {
         self.crash(member);
         self.hosts.entry(member).or_insert_with(|| Host::new(member, &self.spec));
         self.drive(member, |host, stage| host.run(stage, node, layer));
@@ -278,6 +283,16 @@ impl<L: Layer<u64>> Lab<L> {
     /// A random number below `bound`, from the seed of the run.
     pub fn below(&mut self, bound: usize) -> usize {
         self.random.below(bound)
+    }
+
+    /// Draws the seed of a node.
+    pub(crate) fn node_seed(&mut self) -> [u8; 32] {
+        self.random.seed()
+    }
+
+    /// The Unix time in milliseconds.
+    pub(crate) fn wall_clock(&self) -> u64 {
+        self.stage.wall_clock()
     }
 
     /// Lets a member's machine act under the present conditions of the network. Returns whether its layer has news.

@@ -40,6 +40,8 @@ mod report;
 mod scenario;
 mod trace;
 pub mod weather;
+#[doc(hidden)]
+pub mod world;
 
 pub use builtin::builtin;
 pub use engine::{Progress, RunError, run};

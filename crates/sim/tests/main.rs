@@ -23,6 +23,7 @@ mod slow_uplinks_keep_members_alive;
 mod time_goes_in_rounds;
 mod trust;
 mod whole_members_keep_their_promises;
+mod world;
 
 /// Returns the size of a simulation: the short one, or the long one if `GOSSIP_LONG` is set.
 fn size<T>(short: T, long: T) -> T {

@@ -36,7 +36,7 @@ use gossip_core::Instant;
 use host::{Host, Start};
 use ledger::Ledger;
 use members::Members;
-pub(crate) use members::{PARTS, PATIENCE, PAUSE, PROBE, REACHED};
+pub(crate) use members::{Disk, PARTS, PATIENCE, PAUSE, PROBE, REACHED};
 use stage::{Due, Input, Stage, Step, Trace};
 
 use crate::random::{Random, Stream, mix};

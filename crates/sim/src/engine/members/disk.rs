@@ -9,10 +9,10 @@ use gossip_member::{Batch, File, Stored, Write};
 use crate::random::Random;
 
 #[derive(Debug, Default)]
-pub(super) struct Disk {
-    pub(super) stored: Stored,
+pub(crate) struct Disk {
+    pub(crate) stored: Stored,
     /// The end of the time in which the disk is full.
-    pub(super) full_until: Instant,
+    pub(crate) full_until: Instant,
     /// The time of each write, and the end of the time in which the disk is that slow.
     pub(super) slow: Option<(Duration, Instant)>,
     /// When the writes in flight began.
@@ -24,7 +24,12 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    pub(super) fn begin(&mut self, now: Instant, write: Write, snapshot: Option<Vec<u8>>) -> Result<(), String> {
+    pub(crate) fn with_content(stored: Stored) -> Self {
+        let last = (stored.keys.len() as u64, stored.tasks.len() as u64);
+        Self { stored, last, ..Self::default() }
+    }
+
+    pub(crate) fn begin(&mut self, now: Instant, write: Write, snapshot: Option<Vec<u8>>) -> Result<(), String> {
         let file = write.file();
         self.began.insert(file, now);
         let other = self.flying.insert(file, (write, snapshot));
@@ -55,7 +60,7 @@ impl Disk {
     }
 
     /// Syncs the write in flight, and returns the outcome that the member is told.
-    pub(super) fn finish(&mut self, now: Instant, file: File, random: &mut Random) -> Result<u64, String> {
+    pub(crate) fn finish(&mut self, now: Instant, file: File, random: &mut Random) -> Result<u64, String> {
         let flying = self.flying.remove(&file).filter(|_| now >= self.full_until);
         let (write, snapshot) = flying.ok_or("no space left on the device")?;
         let last = self.store(write, snapshot, random);

@@ -15,7 +15,7 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use disk::Disk;
+pub(crate) use disk::Disk;
 use gossip_core::wire::direct::PORTS;
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId};
 use gossip_member::{File, Member, Output, Services};
