@@ -2,54 +2,65 @@
 
 use std::time::Duration;
 
-use gossip_core::Config;
 use gossip_core::reserved::topic;
-use gossip_member::Profile;
+use gossip_core::{Instant, Node};
+use gossip_member::Output;
 use gossip_member::query::{AskError, Counts, Dropped, Limits, News, Queries, Query, Question, Reply};
-use gossip_sim::lab::{Lab, Step};
+use gossip_sim::world::{Application, World};
 
 const S: Duration = Duration::from_secs(1);
 
 /// A cluster in which the handler `echo` answers at once, and `hang` never does.
-struct World {
-    lab: Lab<Queries>,
+struct Cluster {
+    world: World,
     replies: Vec<Reply>,
     ends: Vec<Counts>,
     /// Questions whose handler runs, and their member.
     hanging: Vec<(usize, Question)>,
 }
 
-impl World {
+impl Cluster {
     fn new(members: usize) -> Self {
-        let mut world = Self { lab: Lab::new(1), replies: Vec::new(), ends: Vec::new(), hanging: Vec::new() };
+        let mut cluster = Self { world: World::new(1), replies: Vec::new(), ends: Vec::new(), hanging: Vec::new() };
         for member in 0..members {
-            world.lab.start(member, 1, Config::lan(), (member > 0).then_some(0), |_| Queries::new(u64::MAX));
-            let tags = [("half".to_owned(), (member % 2).to_string())].into();
-            let metadata = Profile::new("n", tags).unwrap().encode(512).unwrap();
-            world.lab.with(member, |_, node, now| node.set_metadata(now, &metadata)).unwrap().unwrap();
+            let mut settings = cluster.world.settings(member);
+            settings.profile.tags = [("half".to_owned(), (member % 2).to_string())].into();
+            cluster.world.start(member, settings, (member > 0).then_some(0));
+            // The second query's id wraps around.
+            cluster.with(member, |queries, _, _| *queries = Queries::new(u64::MAX));
         }
-        world.run(10 * S);
-        world
+        cluster.run(10 * S);
+        cluster
+    }
+
+    fn with<R>(&mut self, member: usize, f: impl FnOnce(&mut Queries, &mut Node<u64>, Instant) -> R) -> R {
+        self.world.with_member(member, |services, node, now| f(services.queries(), node, now))
     }
 
     fn ask(&mut self, query: Query) -> Result<(u64, usize), AskError> {
-        self.lab.with(0, |queries, node, now| queries.ask(node, now, query)).unwrap()
+        self.with(0, |queries, node, now| queries.ask(node, now, query))
     }
 
     fn dropped(&mut self, member: usize, why: Dropped) -> u64 {
-        self.lab.with(member, |queries, _, _| queries.dropped(why)).unwrap()
+        self.with(member, |queries, _, _| queries.dropped(why))
+    }
+}
+
+impl Application for Cluster {
+    fn world(&mut self) -> &mut World {
+        &mut self.world
     }
 
-    fn run(&mut self, time: Duration) {
-        let end = self.lab.now() + time;
-        while let Some(Step::News(member)) = self.lab.run_until(end) {
-            self.lab.with(member, |queries, node, now| match queries.poll_news().unwrap() {
-                News::Question(question) if question.name == "other" => queries.decline(node, now, question),
-                News::Question(question) => _ = queries.accept(node, now, question),
+    fn handle_news(&mut self, member: usize) {
+        while let Some(output) = self.world.poll(member) {
+            let Output::Query(news) = output else { continue };
+            self.world.with_member(member, |services, node, now| match news {
+                News::Question(question) if question.name == "other" => services.queries().decline(node, now, question),
+                News::Question(question) => _ = services.queries().accept(node, now, question),
                 News::Run(question) if question.name == "hang" => self.hanging.push((member, question)),
                 News::Run(question) => {
                     let output = question.data.repeat(2);
-                    queries.answer(node, now, question, Ok(output));
+                    services.queries().answer(node, now, question, Ok(output));
                 }
                 News::Reply { reply, .. } => self.replies.push(reply),
                 News::Ended { counts, .. } => self.ends.push(counts),
@@ -69,95 +80,95 @@ fn counts(asked: usize, acknowledged: usize) -> Counts {
 
 #[test]
 fn each_member_answers_once_although_packets_are_lost_and_repeated() {
-    let mut world = World::new(6);
-    (world.lab.network.loss, world.lab.network.repeated) = (0.1, 0.3);
-    assert_eq!(world.ask(query("echo")), Ok((u64::MAX, 6)));
-    world.run(10 * S);
-    assert_eq!(world.ask(query("other")), Ok((0, 6)));
-    world.run(10 * S);
-    assert_eq!(world.ends, [Counts { answered: 6, ..counts(6, 6) }, Counts { no_handler: 6, ..counts(6, 6) }]);
-    assert_eq!(world.replies.iter().filter(|reply| **reply == Reply::Answer(b"xx".to_vec())).count(), 6);
+    let mut cluster = Cluster::new(6);
+    (cluster.world.network.loss, cluster.world.network.repeated) = (0.1, 0.3);
+    assert_eq!(cluster.ask(query("echo")), Ok((u64::MAX, 6)));
+    cluster.run(10 * S);
+    assert_eq!(cluster.ask(query("other")), Ok((0, 6)));
+    cluster.run(10 * S);
+    assert_eq!(cluster.ends, [Counts { answered: 6, ..counts(6, 6) }, Counts { no_handler: 6, ..counts(6, 6) }]);
+    assert_eq!(cluster.replies.iter().filter(|reply| **reply == Reply::Answer(b"xx".to_vec())).count(), 6);
 }
 
 #[test]
 fn only_members_with_the_tags_are_asked() {
-    let mut world = World::new(5);
+    let mut cluster = Cluster::new(5);
     for half in ["1", "none"] {
-        world.ask(Query { tags: [("half".into(), half.into())].into(), ..query("echo") }).unwrap();
-        world.run(S);
+        cluster.ask(Query { tags: [("half".into(), half.into())].into(), ..query("echo") }).unwrap();
+        cluster.run(S);
     }
-    assert_eq!(world.ends, [Counts { answered: 2, ..counts(2, 2) }, counts(0, 0)]);
+    assert_eq!(cluster.ends, [Counts { answered: 2, ..counts(2, 2) }, counts(0, 0)]);
 }
 
 #[test]
 fn a_query_ends_at_its_deadline_and_later_replies_are_dropped() {
-    let mut world = World::new(2);
-    world.ask(query("hang")).unwrap();
-    world.run(19 * S);
-    assert_eq!(world.ends, []);
-    world.run(S);
-    assert_eq!(world.ends, [counts(2, 2)]);
-    let (member, question) = world.hanging.pop().unwrap();
-    world.lab.with(member, |queries, node, now| queries.answer(node, now, question, Ok(Vec::new())));
-    world.run(S);
-    assert_eq!((world.replies.len(), world.dropped(0, Dropped::Unasked)), (2, 1));
+    let mut cluster = Cluster::new(2);
+    cluster.ask(query("hang")).unwrap();
+    cluster.run(19 * S);
+    assert_eq!(cluster.ends, []);
+    cluster.run(S);
+    assert_eq!(cluster.ends, [counts(2, 2)]);
+    let (member, question) = cluster.hanging.pop().unwrap();
+    cluster.with(member, |queries, node, now| queries.answer(node, now, question, Ok(Vec::new())));
+    cluster.run(S);
+    assert_eq!((cluster.replies.len(), cluster.dropped(0, Dropped::Unasked)), (2, 1));
 }
 
 #[test]
 fn questions_wait_for_a_free_handler_and_are_refused_beyond_the_limit() {
-    let mut world = World::new(1);
-    world.lab.with(0, |queries, _, _| queries.set_limits(Limits { at_once: 1, waiting: 1 }));
+    let mut cluster = Cluster::new(1);
+    cluster.with(0, |queries, _, _| queries.set_limits(Limits { at_once: 1, waiting: 1 }));
     for name in ["hang", "echo", "echo"] {
-        world.ask(query(name)).unwrap();
-        world.run(S);
+        cluster.ask(query(name)).unwrap();
+        cluster.run(S);
     }
-    assert_eq!(world.ends, [Counts { failed: 1, ..counts(1, 1) }]);
-    let (_, question) = world.hanging.pop().unwrap();
-    world.lab.with(0, |queries, node, now| queries.answer(node, now, question, Ok(vec![0; 5000])));
-    world.run(S);
-    assert_eq!(world.ends[1..], [Counts { failed: 1, ..counts(1, 1) }, Counts { answered: 1, ..counts(1, 1) }]);
-    assert_eq!(world.lab.with(0, |queries, _, _| queries.load()), Some((0, 0)));
+    assert_eq!(cluster.ends, [Counts { failed: 1, ..counts(1, 1) }]);
+    let (_, question) = cluster.hanging.pop().unwrap();
+    cluster.with(0, |queries, node, now| queries.answer(node, now, question, Ok(vec![0; 5000])));
+    cluster.run(S);
+    assert_eq!(cluster.ends[1..], [Counts { failed: 1, ..counts(1, 1) }, Counts { answered: 1, ..counts(1, 1) }]);
+    assert_eq!(cluster.with(0, |queries, _, _| queries.load()), (0, 0));
 }
 
 #[test]
 fn no_handler_runs_for_a_member_that_is_gone() {
-    let mut world = World::new(2);
-    world.ask(query("hang")).unwrap();
-    world.lab.crash(0);
-    world.run(10 * S);
-    assert_eq!((world.hanging.len(), world.dropped(1, Dropped::Late)), (0, 1));
-    assert_eq!(world.lab.with(1, |queries, _, _| queries.load()), Some((0, 0)));
+    let mut cluster = Cluster::new(2);
+    cluster.ask(query("hang")).unwrap();
+    cluster.world.crash(0);
+    cluster.run(10 * S);
+    assert_eq!((cluster.hanging.len(), cluster.dropped(1, Dropped::Late)), (0, 1));
+    assert_eq!(cluster.with(1, |queries, _, _| queries.load()), (0, 0));
 }
 
 #[test]
 fn bad_queries_are_refused_and_bad_questions_are_counted() {
-    let mut world = World::new(2);
-    assert_eq!(world.ask(Query { timeout: Duration::ZERO, ..query("echo") }), Err(AskError::Timeout));
-    assert!(matches!(world.ask(Query { data: vec![0; 2000], ..query("echo") }), Err(AskError::Broadcast(_))));
+    let mut cluster = Cluster::new(2);
+    assert_eq!(cluster.ask(Query { timeout: Duration::ZERO, ..query("echo") }), Err(AskError::Timeout));
+    assert!(matches!(cluster.ask(Query { data: vec![0; 2000], ..query("echo") }), Err(AskError::Broadcast(_))));
     for question in [&b"no json\n"[..], b"{\"id\":1,\"name\":\"hang\",\"ms\":5,\"until\":9}\n"] {
-        world.lab.with(0, |_, node, now| node.broadcasts_mut(now).send(topic::QUERY, question)).unwrap().unwrap();
+        cluster.with(0, |_, node, now| node.broadcasts_mut(now).send(topic::QUERY, question)).unwrap();
     }
-    world.run(S);
-    assert_eq!([Dropped::Malformed, Dropped::Late].map(|why| world.dropped(1, why)), [1, 1]);
-    let ids: Vec<u64> = (0..64).map(|_| world.ask(query("hang")).unwrap().0).collect();
-    assert_eq!(world.ask(query("hang")), Err(AskError::TooMany));
-    world.lab.with(0, |queries, _, _| queries.cancel(ids[0]));
-    assert!(world.ask(query("hang")).is_ok());
+    cluster.run(S);
+    assert_eq!([Dropped::Malformed, Dropped::Late].map(|why| cluster.dropped(1, why)), [1, 1]);
+    let ids: Vec<u64> = (0..64).map(|_| cluster.ask(query("hang")).unwrap().0).collect();
+    assert_eq!(cluster.ask(query("hang")), Err(AskError::TooMany));
+    cluster.with(0, |queries, _, _| queries.cancel(ids[0]));
+    assert!(cluster.ask(query("hang")).is_ok());
 }
 
 #[test]
 fn a_request_goes_to_one_member_and_ends_when_it_cannot_arrive() {
-    let mut world = World::new(3);
-    let to = world.lab.with(1, |_, node, _| node.identity().id).unwrap();
-    let request = |world: &mut World, name: &str| {
+    let mut cluster = Cluster::new(3);
+    let to = cluster.with(1, |_, node, _| node.identity().id);
+    let request = |cluster: &mut Cluster, name: &str| {
         let query = Query { name: name.into(), data: b"ab".into(), tags: [].into(), timeout: 60 * S };
-        world.lab.with(0, |queries, node, now| queries.request(node, now, to, query)).unwrap().unwrap();
-        world.run(10 * S);
-        std::mem::take(&mut world.replies)
+        cluster.with(0, |queries, node, now| queries.request(node, now, to, query)).unwrap();
+        cluster.run(10 * S);
+        std::mem::take(&mut cluster.replies)
     };
-    assert_eq!(request(&mut world, "echo"), [Reply::Answer(b"abab".into())]);
-    assert_eq!(request(&mut world, "other"), [Reply::NoHandler]);
-    world.lab.crash(1);
-    assert!(matches!(&request(&mut world, "echo")[..], [Reply::Failed(why)] if why.contains("not delivered")));
-    assert!(world.ends.len() == 3 && world.ends.iter().all(|counts| counts.asked == 1));
+    assert_eq!(request(&mut cluster, "echo"), [Reply::Answer(b"abab".into())]);
+    assert_eq!(request(&mut cluster, "other"), [Reply::NoHandler]);
+    cluster.world.crash(1);
+    assert!(matches!(&request(&mut cluster, "echo")[..], [Reply::Failed(why)] if why.contains("not delivered")));
+    assert!(cluster.ends.len() == 3 && cluster.ends.iter().all(|counts| counts.asked == 1));
 }

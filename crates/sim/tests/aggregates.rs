@@ -1,15 +1,18 @@
 //! Aggregates in clusters that lose packets and whose members are replaced: soon after the last change, every member
 //! computes what a plain computation over the live members' values gives.
+//!
+//! The members are plain nodes. Aggregates need no service, and 250 whole members take more than twice as long.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gossip_core::Config;
 use gossip_core::aggregate::{Contribution, Numbers, Values};
-use gossip_core::{Config, Identity};
-use gossip_sim::lab::{Lab, NoLayer, Step};
+use gossip_sim::lab::NoLayer;
+use gossip_sim::world::{Application, World};
 
 struct Cluster {
-    lab: Lab<NoLayer>,
+    world: World<(), NoLayer>,
     /// The value that each live member contributes.
     loads: BTreeMap<usize, f64>,
 }
@@ -17,33 +20,29 @@ struct Cluster {
 impl Cluster {
     /// Starts members that know each other.
     fn new(members: usize, loss: f64, seed: u64) -> Self {
-        let mut cluster = Self { lab: Lab::new(seed), loads: BTreeMap::new() };
-        cluster.lab.network.loss = loss;
+        let mut cluster = Self { world: World::new(seed), loads: BTreeMap::new() };
+        cluster.world.network.loss = loss;
         for member in 0..members {
-            cluster.lab.start(member, 1, Config::lan(), None, |_| NoLayer);
+            cluster.world.start_layer(member, Config::lan(), None, |_| NoLayer);
         }
-        let all: Vec<_> = (0..members).map(|at| (Identity::new(cluster.lab.id(at), 1), at as u64)).collect();
+        let all: Vec<_> = (0..members).map(|at| (cluster.world.identity(at), at as u64)).collect();
         for member in 0..members {
-            cluster.lab.with(member, |_, node, now| node.assume(now, all.iter().copied()));
+            cluster.world.with(member, |_, node, now| node.assume(now, all.iter().copied()));
         }
         cluster.run(Duration::from_secs(2));
         cluster
     }
 
-    fn run(&mut self, time: Duration) {
-        assert_eq!(self.lab.run(time), None::<Step>);
-    }
-
     /// Contributes a skewed load: most are small, a few are a thousand times as high.
     fn contribute(&mut self, member: usize) {
-        let load = 1000.0 / (1.0 + self.lab.below(1000) as f64);
+        let load = 1000.0 / (1.0 + self.world.below(1000) as f64);
         let value = Contribution::Number(load);
-        self.lab.with(member, |_, node, now| node.aggregates_mut(now).contribute("load", &value).unwrap());
+        self.world.with(member, |_, node, now| node.aggregates_mut(now).contribute("load", &value).unwrap());
         self.loads.insert(member, load);
     }
 
     fn numbers(&mut self, member: usize) -> Option<(Numbers, usize)> {
-        let aggregate = self.lab.with(member, |_, node, _| node.aggregates().get("load").ok()).flatten()?;
+        let aggregate = self.world.with(member, |_, node, _| node.aggregates().get("load").ok()).flatten()?;
         match aggregate.values {
             Values::Numbers(numbers) => Some((numbers, aggregate.quality.known)),
             Values::Texts(_) => None,
@@ -52,12 +51,12 @@ impl Cluster {
 
     /// Runs until all members compute the same as a plain computation, and returns the time that it took.
     fn until_exact(&mut self) -> Duration {
-        let start = self.lab.now();
+        let start = self.world.now();
         let mut loads: Vec<f64> = self.loads.values().copied().collect();
         loads.sort_by(f64::total_cmp);
         let (count, sum) = (loads.len(), loads.iter().sum::<f64>());
         let rank = |share: f64| loads[((share * count as f64).ceil() as usize).max(1) - 1];
-        for member in self.lab.running() {
+        for member in self.world.running() {
             loop {
                 let found = self.numbers(member);
                 let short = found.as_ref().map(|(numbers, known)| (numbers.count(), *known, numbers.sum()));
@@ -69,12 +68,22 @@ impl Cluster {
                 if is_exact {
                     break;
                 }
-                let time = self.lab.now().since(start);
+                let time = self.world.now().since(start);
                 assert!(time < Duration::from_secs(60), "n{member} has {short:?}, not {count} members and {sum}");
                 self.run(Duration::from_millis(50));
             }
         }
-        self.lab.now().since(start)
+        self.world.now().since(start)
+    }
+}
+
+impl Application<(), NoLayer> for Cluster {
+    fn world(&mut self) -> &mut World<(), NoLayer> {
+        &mut self.world
+    }
+
+    fn handle_news(&mut self, member: usize) {
+        unreachable!("n{member} has no layer");
     }
 }
 
@@ -91,15 +100,15 @@ fn replaced(members: usize, replaced: usize, pause: Duration, leaves: bool, seed
     (0..members).for_each(|member| cluster.contribute(member));
     for new in members..members + replaced {
         cluster.run(pause);
-        let running = cluster.lab.running();
-        let gone = running[1 + cluster.lab.below(running.len() - 1)];
+        let running = cluster.world.running();
+        let gone = running[1 + cluster.world.below(running.len() - 1)];
         if leaves {
-            cluster.lab.with(gone, |_, node, now| node.leave(now));
+            cluster.world.with(gone, |_, node, now| node.leave(now));
             cluster.run(Duration::from_secs(1));
         }
-        cluster.lab.crash(gone);
+        cluster.world.crash(gone);
         cluster.loads.remove(&gone);
-        cluster.lab.start(new, 1, Config::lan(), Some(0), |_| NoLayer);
+        cluster.world.start_layer(new, Config::lan(), Some(0), |_| NoLayer);
         cluster.contribute(new);
     }
     cluster.until_exact()

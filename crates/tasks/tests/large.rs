@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use gossip_core::{Config, Instant};
-use gossip_sim::lab::{Lab, Step};
-use gossip_tasks::{News, Outcome, State, SubmitError, Task, TaskId, Tasks, TasksConfig};
+use gossip_core::{Instant, Node};
+use gossip_member::Output;
+use gossip_sim::world::{Application, World};
+use gossip_tasks::{News, Outcome, State, SubmitError, Task, TaskId, Tasks};
 
-use crate::world::{MS, S, skill};
+use crate::cluster::{MS, S, skill};
 
 const LEN: usize = 100_000;
 
 /// Members whose workers return their input twice.
 struct Cluster {
-    lab: Lab<Tasks>,
+    world: World,
     /// The results that the origins had when they were told of the end.
     ends: BTreeMap<TaskId, State>,
     most_bytes: usize,
@@ -20,46 +21,54 @@ struct Cluster {
 
 impl Cluster {
     fn new(seed: u64, stream: Option<usize>, max_bytes: &[usize]) -> Self {
-        let mut cluster = Self { lab: Lab::new(seed), ends: BTreeMap::new(), most_bytes: 0 };
-        let mut config = Config::lan();
-        config.transport.stream = stream;
+        let mut cluster = Self { world: World::new(seed), ends: BTreeMap::new(), most_bytes: 0 };
         for (member, &max_bytes) in max_bytes.iter().enumerate() {
-            let limits = TasksConfig { max_bytes, ..TasksConfig::default() };
-            cluster.lab.start(member, 1, config.clone(), (member > 0).then_some(0), |node| Tasks::new(node, limits));
+            let mut settings = cluster.world.settings(member);
+            settings.config.transport.stream = stream;
+            settings.tasks.max_bytes = max_bytes;
+            cluster.world.start(member, settings, (member > 0).then_some(0));
         }
-        cluster.run(10);
+        cluster.run(10 * S);
         cluster
     }
 
+    fn with<R>(&mut self, member: usize, f: impl FnOnce(&mut Tasks, &mut Node<u64>, Instant) -> R) -> R {
+        self.world.with_member(member, |services, node, now| f(services.tasks(), node, now))
+    }
+
     fn work(&mut self, member: usize) {
-        self.lab.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 2)).unwrap().unwrap();
+        self.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 2)).unwrap();
     }
 
     fn submit(&mut self, member: usize, number: u8) -> Result<TaskId, SubmitError> {
-        self.lab.with(member, |tasks, node, now| tasks.submit(node, now, Task::new(skill(), &input(number)))).unwrap()
-    }
-
-    fn run(&mut self, seconds: u32) {
-        self.run_until(self.lab.now() + seconds * S);
-    }
-
-    fn run_until(&mut self, end: Instant) {
-        while let Some(Step::News(member)) = self.lab.run_until(end) {
-            self.lab.with(member, |tasks, node, now| {
-                while let Some(news) = tasks.poll_news() {
-                    match news {
-                        News::Run { id, task, .. } => tasks.end(node, now, id, Ok(&task.payload.repeat(2))),
-                        News::Ended(id) => _ = self.ends.insert(id, tasks.get(id).unwrap().state.clone()),
-                        _ => {}
-                    }
-                }
-                self.most_bytes = self.most_bytes.max(tasks.bytes());
-            });
-        }
+        self.with(member, |tasks, node, now| tasks.submit(node, now, Task::new(skill(), &input(number))))
     }
 
     fn state(&mut self, member: usize, id: TaskId) -> Option<State> {
-        self.lab.with(member, |tasks, _, _| tasks.get(id).map(|record| record.state.clone()))?
+        self.with(member, |tasks, _, _| tasks.get(id).map(|record| record.state.clone()))
+    }
+}
+
+impl Application for Cluster {
+    fn world(&mut self) -> &mut World {
+        &mut self.world
+    }
+
+    fn handle_news(&mut self, member: usize) {
+        while let Some(output) = self.world.poll(member) {
+            match output {
+                Output::Task(News::Run { id, task, .. }) => {
+                    self.with(member, |tasks, node, now| tasks.end(node, now, id, Ok(&task.payload.repeat(2))));
+                }
+                Output::Task(News::Ended(id)) => {
+                    let state = self.state(member, id).unwrap();
+                    self.ends.insert(id, state);
+                }
+                _ => {}
+            }
+        }
+        let bytes = self.with(member, |tasks, _, _| tasks.bytes());
+        self.most_bytes = self.most_bytes.max(bytes);
     }
 }
 
@@ -75,13 +84,13 @@ fn is_right(state: Option<&State>, number: u8) -> bool {
 fn a_large_task_outlives_its_origin_with_and_without_a_stream_lane() {
     for (seed, stream) in [(1, None), (2, Some(1 << 16))] {
         let mut cluster = Cluster::new(seed, stream, &[256 << 20; 4]);
-        (cluster.lab.network.loss, cluster.lab.network.repeated) = (0.03, 0.03);
+        (cluster.world.network.loss, cluster.world.network.repeated) = (0.03, 0.03);
         let id = cluster.submit(0, 1).unwrap();
-        cluster.run(15);
-        assert_eq!(cluster.lab.with(0, |tasks, node, _| tasks.copies(node, id).unwrap().held), Some(2));
-        cluster.lab.crash(0);
+        cluster.run(15 * S);
+        assert_eq!(cluster.with(0, |tasks, node, _| tasks.copies(node, id).unwrap().held), 2);
+        cluster.world.crash(0);
         (1..4).for_each(|member| cluster.work(member));
-        cluster.run(90);
+        cluster.run(90 * S);
         assert!((1..4).all(|member| is_right(cluster.state(member, id).as_ref(), 1)), "with {stream:?}");
     }
 }
@@ -91,17 +100,17 @@ fn a_worker_that_keeps_a_copy_gets_the_input_once() {
     let mut cluster = Cluster::new(1, Some(1 << 16), &[256 << 20; 2]);
     cluster.work(1);
     let id = cluster.submit(0, 1).unwrap();
-    cluster.run(10);
+    cluster.run(10 * S);
     assert!(is_right(cluster.ends.get(&id), 1));
     // The input, the copy of the result, and a probe.
-    assert!(cluster.lab.bytes(0) < 3 * LEN as u64 + 70_000, "{}", cluster.lab.bytes(0));
+    assert!(cluster.world.bytes(0) < 3 * LEN as u64 + 70_000, "{}", cluster.world.bytes(0));
 }
 
 #[test]
 fn full_members_slow_their_submitters_and_all_tasks_end() {
     let max_bytes = 30 * LEN;
     let mut cluster = Cluster::new(1, Some(1 << 16), &[max_bytes; 3]);
-    cluster.lab.network.latency = (MS, 2 * MS);
+    cluster.world.network.latency = (MS, 2 * MS);
     (0..3).for_each(|member| cluster.work(member));
     let (mut ids, mut refusals) = (Vec::new(), 0);
     while ids.len() < 40 {
@@ -110,17 +119,17 @@ fn full_members_slow_their_submitters_and_all_tasks_end() {
             Err(error) => {
                 refusals += 1;
                 assert!(error == SubmitError::Full { max: max_bytes } && refusals < 2000, "{error} after {ids:?}");
-                cluster.run_until(cluster.lab.now() + 50 * MS);
+                cluster.run(50 * MS);
             }
         }
-        cluster.run_until(cluster.lab.now() + MS);
+        cluster.run(MS);
     }
-    cluster.run(60);
+    cluster.run(60 * S);
     assert!(refusals > 0 && (0..).zip(&ids).all(|(number, id)| is_right(cluster.ends.get(id), number)));
     // These workers do not wait for room, so the results of their two slots come on top.
     assert!(cluster.most_bytes <= max_bytes + 12 * LEN, "{}", cluster.most_bytes);
     for member in 0..3 {
-        assert_eq!(cluster.lab.with(member, |tasks, _, _| tasks.iter().all(|(_, it)| it.has_ended())), Some(true));
+        assert!(cluster.with(member, |tasks, _, _| tasks.iter().all(|(_, it)| it.has_ended())));
     }
 }
 
@@ -129,8 +138,8 @@ fn a_member_with_too_little_memory_is_named_as_the_reason() {
     let mut cluster = Cluster::new(1, None, &[256 << 20, 200_000]);
     cluster.work(1);
     let id = cluster.submit(0, 1).unwrap();
-    cluster.run(20);
-    assert_eq!(cluster.lab.with(0, |tasks, node, _| tasks.copies(node, id).unwrap().held), Some(0));
+    cluster.run(20 * S);
+    assert_eq!(cluster.with(0, |tasks, node, _| tasks.copies(node, id).unwrap().held), 0);
     let Some(State::Ended { outcome: Outcome::Failed, result, .. }) = cluster.ends.get(&id) else {
         panic!("it is open")
     };
@@ -140,17 +149,17 @@ fn a_member_with_too_little_memory_is_named_as_the_reason() {
 #[test]
 fn a_large_input_is_saved_once() {
     let mut cluster = Cluster::new(1, None, &[256 << 20]);
-    cluster.lab.with(0, |tasks, _, _| tasks.track_changes());
+    cluster.with(0, |tasks, _, _| tasks.track_changes());
     let id = cluster.submit(0, 1).unwrap();
-    let saved = cluster.lab.with(0, |tasks, node, now| {
+    let saved = cluster.with(0, |tasks, node, now| {
         let first = tasks.save_changes(now).unwrap();
         tasks.cancel(node, now, id);
         [first, tasks.save_changes(now).unwrap()]
     });
-    assert!(saved.as_ref().unwrap()[1].len() < 100);
-    let record = Cluster::new(1, None, &[256 << 20]).lab.with(0, |tasks, node, now| {
-        saved.iter().flatten().for_each(|bytes| tasks.restore(node, now, S, bytes).unwrap());
+    assert!(saved[1].len() < 100);
+    let record = Cluster::new(1, None, &[256 << 20]).with(0, |tasks, node, now| {
+        saved.iter().for_each(|bytes| tasks.restore(node, now, S, bytes).unwrap());
         tasks.get(id).cloned().unwrap()
     });
-    assert!(record.is_some_and(|it| it.outcome() == Some(Outcome::Cancelled) && *it.task.payload == input(1)));
+    assert!(record.outcome() == Some(Outcome::Cancelled) && *record.task.payload == input(1));
 }

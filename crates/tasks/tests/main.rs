@@ -1,6 +1,6 @@
 //! The integration tests of this crate. They share one program, which builds faster than one for each file.
 
-mod world;
+mod cluster;
 
 mod delays;
 mod draining;

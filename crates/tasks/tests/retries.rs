@@ -1,16 +1,17 @@
 //! A task that fails starts again after a pause, which doubles each time.
 
-use crate::world::{S, World, skill};
+use crate::cluster::{Cluster, S, skill};
+use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, Task};
 
 #[test]
 fn retries_wait_longer_each_time_up_to_a_minute() {
-    let mut world = World::new(1, 1, 1);
-    world.broken.insert(0);
-    let job = world.submit_task(0, S / 100, Task { retries: 9, ..Task::new(skill(), b"x") });
-    world.run(400 * S);
-    let Some((_, Outcome::Failed)) = world.jobs[job].ended else { panic!("{}", world.explain(job)) };
-    let starts = &world.jobs[job].starts;
+    let mut cluster = Cluster::new(1, 1, 1);
+    cluster.broken.insert(0);
+    let job = cluster.submit_task(0, S / 100, Task { retries: 9, ..Task::new(skill(), b"x") });
+    cluster.run(400 * S);
+    let Some((_, Outcome::Failed)) = cluster.jobs[job].ended else { panic!("{}", cluster.explain(job)) };
+    let starts = &cluster.jobs[job].starts;
     assert_eq!(starts.len(), 10);
     for (pair, least) in starts.windows(2).zip([0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 60.0, 60.0]) {
         let pause = pair[1].1.since(pair[0].1).as_secs_f64();
@@ -20,18 +21,18 @@ fn retries_wait_longer_each_time_up_to_a_minute() {
 
 #[test]
 fn a_pause_holds_up_no_other_task_and_ends_with_a_cancellation() {
-    let mut world = World::new(1, 1, 1);
-    world.broken.insert(0);
-    let paused = world.submit(0, S / 100);
-    world.run(S / 5);
-    let id = world.id(paused);
-    assert!(world.with(0, |tasks, _, now| tasks.retry_at(id).is_some_and(|at| at > now) && tasks.why(id).is_none()));
-    world.broken.clear();
-    let other = world.submit(0, S / 100);
-    world.run(S / 10);
-    assert!(matches!(world.jobs[other].ended, Some((_, Outcome::Done))));
-    world.with(0, |tasks, node, now| tasks.cancel(node, now, id));
-    assert_eq!(world.with(0, |tasks, _, _| tasks.retry_at(id)), None);
-    world.run(5 * S);
-    assert_eq!(world.jobs[paused].starts.len(), 1);
+    let mut cluster = Cluster::new(1, 1, 1);
+    cluster.broken.insert(0);
+    let paused = cluster.submit(0, S / 100);
+    cluster.run(S / 5);
+    let id = cluster.id(paused);
+    assert!(cluster.with(0, |tasks, _, now| tasks.retry_at(id).is_some_and(|at| at > now) && tasks.why(id).is_none()));
+    cluster.broken.clear();
+    let other = cluster.submit(0, S / 100);
+    cluster.run(S / 10);
+    assert!(matches!(cluster.jobs[other].ended, Some((_, Outcome::Done))));
+    cluster.with(0, |tasks, node, now| tasks.cancel(node, now, id));
+    assert_eq!(cluster.with(0, |tasks, _, _| tasks.retry_at(id)), None);
+    cluster.run(5 * S);
+    assert_eq!(cluster.jobs[paused].starts.len(), 1);
 }

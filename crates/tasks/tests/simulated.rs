@@ -1,6 +1,7 @@
 //! Simulated clusters that lose members, packets and links while tasks run.
 
-use crate::world::{MS, S, World, skill};
+use crate::cluster::{Cluster, MS, S, skill};
+use gossip_sim::world::Application;
 use gossip_tasks::{News, Outcome, State, Task};
 
 /// The environment variable `SEEDS` asks for more of them.
@@ -9,88 +10,88 @@ fn number_of_seeds(otherwise: u64) -> u64 {
 }
 
 /// Submits tasks at random members for this many steps of 100 ms. `disturb` is called before each step.
-fn load(world: &mut World, steps: usize, each: usize, mut disturb: impl FnMut(&mut World, usize)) {
+fn load(cluster: &mut Cluster, steps: usize, each: usize, mut disturb: impl FnMut(&mut Cluster, usize)) {
     for step in 0..steps {
-        disturb(world, step);
+        disturb(cluster, step);
         for _ in 0..each {
-            let running = world.lab.running();
-            let member = running[world.lab.below(running.len())];
-            let takes = world.random(S);
-            world.submit(member, takes);
+            let running = cluster.world.running();
+            let member = running[cluster.world.below(running.len())];
+            let takes = cluster.random(S);
+            cluster.submit(member, takes);
         }
-        world.run(100 * MS);
+        cluster.run(100 * MS);
     }
 }
 
 /// Checks that each task has one end that all who keep it agree on, and that it was done.
-fn check(world: &mut World, seed: u64) {
+fn check(cluster: &mut Cluster, seed: u64) {
     // Until then, members that kept the task before others replaced them may have old copies.
-    world.run(90 * S);
-    let lost = world.lost();
-    let explained = lost.first().map(|job| world.explain(*job));
+    cluster.run(90 * S);
+    let lost = cluster.lost();
+    let explained = lost.first().map(|job| cluster.explain(*job));
     assert!(lost.is_empty(), "seed {seed}: {} tasks are lost, such as {}", lost.len(), explained.unwrap_or_default());
-    for (id, job) in world.ids.clone() {
+    for (id, job) in cluster.ids.clone() {
         let mut ends = Vec::new();
-        for member in world.lab.running() {
-            ends.extend(world.with(member, |tasks, _, _| tasks.get(id).map(|record| record.state.clone())));
+        for member in cluster.world.running() {
+            ends.extend(cluster.with(member, |tasks, _, _| tasks.get(id).map(|record| record.state.clone())));
         }
         ends.dedup();
-        assert!(ends.len() <= 1, "seed {seed}: keepers disagree: {}", world.explain(job));
+        assert!(ends.len() <= 1, "seed {seed}: keepers disagree: {}", cluster.explain(job));
     }
 }
 
 #[test]
 fn all_tasks_are_done_once_in_a_healthy_cluster() {
     for seed in 1..=number_of_seeds(3) {
-        let mut world = World::new(seed, 12, 2);
-        load(&mut world, 50, 1, |_, _| ());
-        assert!(world.finish(60 * S), "seed {seed}");
-        for job in &world.jobs {
+        let mut cluster = Cluster::new(seed, 12, 2);
+        load(&mut cluster, 50, 1, |_, _| ());
+        assert!(cluster.finish(60 * S), "seed {seed}");
+        for job in &cluster.jobs {
             assert_eq!((job.starts.len(), job.results), (1, 1), "seed {seed}: {job:?}");
             assert!(matches!(job.ended, Some((_, Outcome::Done))), "seed {seed}: {job:?}");
         }
-        check(&mut world, seed);
+        check(&mut cluster, seed);
     }
 }
 
 #[test]
 fn no_kept_task_is_lost_when_members_fail_and_come_back() {
     for seed in 1..=number_of_seeds(6) {
-        let mut world = World::new(seed, 12, 1);
-        world.lab.network.loss = 0.1;
-        load(&mut world, 200, 1, |world, step| {
+        let mut cluster = Cluster::new(seed, 12, 1);
+        cluster.world.network.loss = 0.1;
+        load(&mut cluster, 200, 1, |cluster, step| {
             // Never more than two of the keepers at a time.
             if step % 50 == 20 {
-                let running = world.lab.running();
+                let running = cluster.world.running();
                 for _ in 0..2 {
-                    let member = running[world.lab.below(running.len())];
-                    world.crash(member);
+                    let member = running[cluster.world.below(running.len())];
+                    cluster.crash(member);
                 }
             }
             if step % 50 == 45 {
-                let missing: Vec<usize> = (0..12).filter(|member| !world.lab.running().contains(member)).collect();
-                missing.into_iter().for_each(|member| world.start(member, 1));
+                let missing: Vec<usize> = (0..12).filter(|member| !cluster.world.running().contains(member)).collect();
+                missing.into_iter().for_each(|member| cluster.start(member, 1));
             }
         });
-        check(&mut world, seed);
+        check(&mut cluster, seed);
     }
 }
 
 #[test]
 fn both_sides_of_a_partition_go_on_and_agree_afterwards() {
     for seed in 1..=number_of_seeds(3) {
-        let mut world = World::new(seed, 20, 1);
-        load(&mut world, 400, 1, |world, step| {
+        let mut cluster = Cluster::new(seed, 20, 1);
+        load(&mut cluster, 400, 1, |cluster, step| {
             if step == 50 {
-                world.lab.network.reaches = Box::new(|from, to| (from < 10) == (to < 10));
+                cluster.world.split_off(0..10);
             }
             if step == 250 {
-                world.lab.network.reaches = Box::new(|_, _| true);
+                cluster.world.heal();
             }
         });
-        assert!(world.finish(120 * S), "seed {seed}");
-        check(&mut world, seed);
-        let twice = world.jobs.iter().filter(|job| job.starts.len() > 1).count();
+        assert!(cluster.finish(120 * S), "seed {seed}");
+        check(&mut cluster, seed);
+        let twice = cluster.jobs.iter().filter(|job| job.starts.len() > 1).count();
         assert!(twice <= 20, "seed {seed}: {twice} tasks began twice");
     }
 }
@@ -98,196 +99,197 @@ fn both_sides_of_a_partition_go_on_and_agree_afterwards() {
 #[test]
 fn a_task_that_kills_its_workers_ends_after_its_retries() {
     for seed in 1..=number_of_seeds(5) {
-        let mut world = World::new(seed, 12, 1);
-        let job = world.submit(3, S);
-        world.jobs[job].is_poison = true;
-        load(&mut world, 600, 0, |_, _| ());
-        let workers = world.jobs[job].starts.len();
-        assert_eq!((workers, world.lab.running().len()), (3, 9), "seed {seed}: {}", world.explain(job));
+        let mut cluster = Cluster::new(seed, 12, 1);
+        let job = cluster.submit(3, S);
+        cluster.jobs[job].is_poison = true;
+        load(&mut cluster, 600, 0, |_, _| ());
+        let workers = cluster.jobs[job].starts.len();
+        assert_eq!((workers, cluster.world.running().len()), (3, 9), "seed {seed}: {}", cluster.explain(job));
     }
 }
 
 #[test]
 fn a_task_without_retries_never_starts_twice() {
     for seed in 1..=number_of_seeds(5) {
-        let mut world = World::new(seed, 12, 1);
+        let mut cluster = Cluster::new(seed, 12, 1);
         for member in 0..12 {
             for _ in 0..3 {
-                world.submit_task(member, 3 * S, Task { retries: 0, ..Task::new(skill(), b"once") });
+                cluster.submit_task(member, 3 * S, Task { retries: 0, ..Task::new(skill(), b"once") });
             }
         }
-        world.run(2 * S);
-        let members = [world.lab.below(12), world.lab.below(12)];
-        members.into_iter().for_each(|member| world.crash(member));
-        world.run(60 * S);
-        assert!(world.jobs.iter().all(|job| job.starts.len() <= 1), "seed {seed}");
-        check(&mut world, seed);
+        cluster.run(2 * S);
+        let members = [cluster.world.below(12), cluster.world.below(12)];
+        members.into_iter().for_each(|member| cluster.crash(member));
+        cluster.run(60 * S);
+        assert!(cluster.jobs.iter().all(|job| job.starts.len() <= 1), "seed {seed}");
+        check(&mut cluster, seed);
     }
 }
 
 #[test]
 fn a_task_that_needs_a_permit_starts_once_even_in_a_partition() {
     for seed in 1..=number_of_seeds(5) {
-        let mut world = World::new(seed, 15, 1);
+        let mut cluster = Cluster::new(seed, 15, 1);
+        cluster.mocks_committee = true;
         // All members are busy when the partition begins, so that both sides have the same tasks waiting.
-        (0..15).for_each(|member| _ = world.submit(member, 4 * S));
-        world.run(S);
+        (0..15).for_each(|member| _ = cluster.submit(member, 4 * S));
+        cluster.run(S);
         let once = Task { retries: 0, needs_permit: true, ..Task::new(skill(), b"once") };
-        let jobs: Vec<usize> = (0..45).map(|job| world.submit_task(job % 15, S, once.clone())).collect();
-        world.run(S);
-        world.lab.network.reaches = Box::new(|from, to| (from < 6) == (to < 6));
-        world.run(10 * S);
+        let jobs: Vec<usize> = (0..45).map(|job| cluster.submit_task(job % 15, S, once.clone())).collect();
+        cluster.run(S);
+        cluster.world.split_off(0..6);
+        cluster.run(10 * S);
         // Owners fail, too, at any moment between the permission and the start.
-        [7, 11].into_iter().for_each(|member| world.crash(member));
-        world.run(20 * S);
-        world.lab.network.reaches = Box::new(|_, _| true);
-        world.run(60 * S);
-        let starts: Vec<usize> = jobs.iter().map(|job| world.jobs[*job].starts.len()).collect();
+        [7, 11].into_iter().for_each(|member| cluster.crash(member));
+        cluster.run(20 * S);
+        cluster.world.heal();
+        cluster.run(60 * S);
+        let starts: Vec<usize> = jobs.iter().map(|job| cluster.jobs[*job].starts.len()).collect();
         assert!(starts.iter().all(|starts| *starts <= 1), "seed {seed}: {starts:?}");
         let dead = [7, 11];
-        let without: Vec<usize> = jobs.into_iter().filter(|job| world.jobs[*job].results == 0).collect();
+        let without: Vec<usize> = jobs.into_iter().filter(|job| cluster.jobs[*job].results == 0).collect();
         for job in without {
-            let (id, (owner, _)) = (world.id(job), world.permits[&(world.id(job), 1)]);
-            if dead.contains(&owner) || world.jobs[job].starts.iter().any(|(worker, _)| dead.contains(worker)) {
+            let (id, (owner, _)) = (cluster.id(job), cluster.permits[&(cluster.id(job), 1)]);
+            if dead.contains(&owner) || cluster.jobs[job].starts.iter().any(|(worker, _)| dead.contains(worker)) {
                 continue;
             }
             // It was on its way to a worker that had just failed.
-            let by = dead.map(|member| world.lab.id(member));
-            let state = world.with(owner, |tasks, _, _| tasks.get(id).map(|record| record.state.clone()));
+            let by = dead.map(|member| cluster.world.id(member));
+            let state = cluster.with(owner, |tasks, _, _| tasks.get(id).map(|record| record.state.clone()));
             let is_lost = matches!(state, Some(State::Ended { by: last, .. }) if by.contains(&last));
-            assert!(is_lost, "seed {seed}: {owner} lost it: {}", world.explain(job));
+            assert!(is_lost, "seed {seed}: {owner} lost it: {}", cluster.explain(job));
         }
-        check(&mut world, seed);
+        check(&mut cluster, seed);
     }
 }
 
 #[test]
 fn tasks_outlive_all_members_on_their_disks() {
     for seed in 1..=number_of_seeds(3) {
-        let mut world = World::new(seed, 5, 1);
-        load(&mut world, 20, 3, |_, _| ());
-        let disks: Vec<Vec<u8>> = (0..5).map(|member| world.with(member, |tasks, _, now| tasks.save(now))).collect();
-        (0..5).for_each(|member| world.crash(member));
+        let mut cluster = Cluster::new(seed, 5, 1);
+        load(&mut cluster, 20, 3, |_, _| ());
+        let disks: Vec<Vec<u8>> = (0..5).map(|member| cluster.with(member, |tasks, _, now| tasks.save(now))).collect();
+        (0..5).for_each(|member| cluster.crash(member));
         for (member, disk) in disks.iter().enumerate() {
-            world.restart_with_disk(member, disk, 100 * S);
+            cluster.restart_with_disk(member, disk, 100 * S);
         }
-        assert!(world.finish(300 * S), "seed {seed}");
-        assert!(world.jobs.iter().all(|job| matches!(job.ended, Some((_, Outcome::Done)))), "seed {seed}");
-        check(&mut world, seed);
+        assert!(cluster.finish(300 * S), "seed {seed}");
+        assert!(cluster.jobs.iter().all(|job| matches!(job.ended, Some((_, Outcome::Done)))), "seed {seed}");
+        check(&mut cluster, seed);
     }
 }
 
 #[test]
 fn members_that_do_not_know_the_protocol_keep_no_tasks() {
     for seed in 1..=number_of_seeds(3) {
-        let mut world = World::empty(seed);
-        world.strangers.extend(0..6);
+        let mut cluster = Cluster::empty(seed);
+        (0..6).for_each(|member| cluster.world.drop_events(member, |_| true));
         for member in 0..12 {
-            world.start(member, u16::from(member >= 6));
-            world.run(10 * MS);
+            cluster.start(member, u16::from(member >= 6));
+            cluster.run(10 * MS);
         }
-        world.run(20 * S);
+        cluster.run(20 * S);
         // All workers are busy when the submitters fail, so the next owners have to take over.
-        (6..12).for_each(|member| _ = world.submit(member, 60 * S));
-        world.run(S);
-        let late: Vec<usize> = (6..12).map(|member| world.submit(member, S)).collect();
-        world.run(20 * S);
-        assert!(late.iter().all(|job| world.jobs[*job].kept.is_some()), "seed {seed}");
-        [6, 7].into_iter().for_each(|member| world.crash(member));
-        world.run(90 * S);
-        let lost = late.iter().filter(|job| world.jobs[**job].results == 0).count();
+        (6..12).for_each(|member| _ = cluster.submit(member, 60 * S));
+        cluster.run(S);
+        let late: Vec<usize> = (6..12).map(|member| cluster.submit(member, S)).collect();
+        cluster.run(20 * S);
+        assert!(late.iter().all(|job| cluster.jobs[*job].kept.is_some()), "seed {seed}");
+        [6, 7].into_iter().for_each(|member| cluster.crash(member));
+        cluster.run(90 * S);
+        let lost = late.iter().filter(|job| cluster.jobs[**job].results == 0).count();
         assert_eq!(lost, 0, "seed {seed}");
-        check(&mut world, seed);
+        check(&mut cluster, seed);
     }
 }
 
 #[test]
 fn a_member_that_leaves_hands_its_tasks_over() {
     for seed in 1..=number_of_seeds(3) {
-        let mut world = World::new(seed, 6, 1);
-        (0..6).for_each(|member| _ = world.submit(member, 5 * S));
-        world.run(S);
-        let waiting = world.submit_task(0, S, Task { retries: 0, ..Task::new(skill(), b"once") });
-        world.run(S / 10);
-        world.with(0, |tasks, node, now| tasks.leave(node, now));
-        while !world.with(0, |tasks, _, _| tasks.is_settled()) {
-            world.run(S / 10);
+        let mut cluster = Cluster::new(seed, 6, 1);
+        (0..6).for_each(|member| _ = cluster.submit(member, 5 * S));
+        cluster.run(S);
+        let waiting = cluster.submit_task(0, S, Task { retries: 0, ..Task::new(skill(), b"once") });
+        cluster.run(S / 10);
+        cluster.with(0, |tasks, node, now| tasks.leave(node, now));
+        while !cluster.with(0, |tasks, _, _| tasks.is_settled()) {
+            cluster.run(S / 10);
         }
-        world.with(0, |_, node, now| node.leave(now));
-        world.run(S);
-        world.crash(0);
-        world.run(30 * S);
-        assert!(world.jobs.iter().all(|job| (job.starts.len(), job.results) == (1, 1)), "seed {seed}");
-        assert_eq!(world.jobs[waiting].results, 1, "seed {seed}");
-        check(&mut world, seed);
+        cluster.with(0, |_, node, now| node.leave(now));
+        cluster.run(S);
+        cluster.crash(0);
+        cluster.run(30 * S);
+        assert!(cluster.jobs.iter().all(|job| (job.starts.len(), job.results) == (1, 1)), "seed {seed}");
+        assert_eq!(cluster.jobs[waiting].results, 1, "seed {seed}");
+        check(&mut cluster, seed);
     }
 }
 
 #[test]
 fn an_idle_cluster_pays_nothing_for_its_workers() {
     let members = if std::env::var_os("GOSSIP_LONG").is_some() { 256 } else { 48 };
-    let mut world = World::empty(1);
+    let mut cluster = Cluster::empty(1);
     for member in 0..members {
-        world.start(member, 0);
-        world.run(10 * MS);
+        cluster.start(member, 0);
+        cluster.run(10 * MS);
     }
     // Members compare new keys for 150 s.
-    world.run(180 * S);
-    let bytes_per_second = |world: &mut World| {
-        let sent = |world: &World| (0..members).map(|member| world.lab.bytes(member)).sum::<u64>() as f64;
-        let before = sent(world);
-        world.run(60 * S);
-        (sent(world) - before) / 60.0 / members as f64
+    cluster.run(180 * S);
+    let bytes_per_second = |cluster: &mut Cluster| {
+        let sent = |cluster: &Cluster| (0..members).map(|member| cluster.world.bytes(member)).sum::<u64>() as f64;
+        let before = sent(cluster);
+        cluster.run(60 * S);
+        (sent(cluster) - before) / 60.0 / members as f64
     };
-    let without = bytes_per_second(&mut world);
+    let without = bytes_per_second(&mut cluster);
     for member in 0..members {
-        world.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 1)).expect("the map has room");
+        cluster.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 1)).expect("the map has room");
     }
-    world.run(180 * S);
-    let with = bytes_per_second(&mut world);
+    cluster.run(180 * S);
+    let with = bytes_per_second(&mut cluster);
     println!("{without:.1} B/s a member without workers, {with:.1} B/s with them");
     assert!(with < without + 2.0, "{without:.1} B/s became {with:.1}");
-    let mut messages = |member| world.with(member, |_, node, _| node.stats().direct_sent);
+    let mut messages = |member| cluster.with(member, |_, node, _| node.stats().direct_sent);
     assert_eq!((0..members).map(&mut messages).sum::<u64>(), 0);
 }
 
 #[test]
 fn any_member_can_look_up_and_cancel_a_task() {
-    let mut world = World::new(1, 12, 1);
-    let job = world.submit(0, 60 * S);
-    world.run(S);
-    let id = world.id(job);
-    let keepers = world.with(0, |tasks, _, _| tasks.keepers(id.origin.id));
-    let stranger = (0..12).find(|member| keepers.iter().all(|keeper| keeper.id != world.lab.id(*member))).unwrap();
-    assert!(world.with(stranger, |tasks, _, _| tasks.get(id).is_none()));
-    let found = world.with(stranger, |tasks, node, _| tasks.find(node, &id.to_string()));
+    let mut cluster = Cluster::new(1, 12, 1);
+    let job = cluster.submit(0, 60 * S);
+    cluster.run(S);
+    let id = cluster.id(job);
+    let keepers = cluster.with(0, |tasks, _, _| tasks.keepers(id.origin.id));
+    let stranger = (0..12).find(|member| keepers.iter().all(|keeper| keeper.id != cluster.world.id(*member))).unwrap();
+    assert!(cluster.with(stranger, |tasks, _, _| tasks.get(id).is_none()));
+    let found = cluster.with(stranger, |tasks, node, _| tasks.find(node, &id.to_string()));
     assert_eq!(found, Some(id));
-    assert!(world.with(stranger, |tasks, node, now| tasks.fetch(node, now, id)));
+    assert!(cluster.with(stranger, |tasks, node, now| tasks.fetch(node, now, id)));
     let mut fetched = false;
     while !fetched {
-        assert!(matches!(world.lab.run(S), Some(gossip_sim::lab::Step::News(member)) if member == stranger));
-        fetched = world.with(stranger, |tasks, _, _| tasks.poll_news()) == Some(News::Fetched(id));
+        assert!(matches!(cluster.world.run(S), Some(gossip_sim::lab::Step::News(member)) if member == stranger));
+        fetched = cluster.with(stranger, |tasks, _, _| tasks.poll_news()) == Some(News::Fetched(id));
     }
-    assert!(world.with(stranger, |tasks, _, _| tasks.get(id).is_some_and(|record| record.worker().is_some())));
-    world.with(stranger, |tasks, node, now| tasks.cancel(node, now, id));
-    world.run(S);
-    assert!(matches!(world.jobs[job].ended, Some((_, Outcome::Cancelled))), "{}", world.explain(job));
-    assert_eq!(world.running_at(0).len() + world.running_at(1).len(), 0, "the run was stopped");
+    assert!(cluster.with(stranger, |tasks, _, _| tasks.get(id).is_some_and(|record| record.worker().is_some())));
+    cluster.with(stranger, |tasks, node, now| tasks.cancel(node, now, id));
+    cluster.run(S);
+    assert!(matches!(cluster.jobs[job].ended, Some((_, Outcome::Cancelled))), "{}", cluster.explain(job));
+    assert_eq!(cluster.running_at(0).len() + cluster.running_at(1).len(), 0, "the run was stopped");
 }
 
 #[test]
 fn the_best_worker_gets_a_task_that_asks_for_it() {
     for seed in 1..=number_of_seeds(5) {
-        let mut world = World::new(seed, 8, 1);
-        world.choose_best = true;
-        (1..4).for_each(|member| _ = world.slow.insert(member, 20));
+        let mut cluster = Cluster::new(seed, 8, 1);
+        cluster.choose_best = true;
+        (1..4).for_each(|member| _ = cluster.slow.insert(member, 20));
         // Member 0 learns how long the others take.
         for _ in 0..60 {
-            world.submit(0, S / 5);
-            world.run(S);
+            cluster.submit(0, S / 5);
+            cluster.run(S);
         }
-        world.finish(60 * S);
-        let late: Vec<usize> = world.jobs[30..].iter().map(|job| job.starts[0].0).collect();
+        cluster.finish(60 * S);
+        let late: Vec<usize> = cluster.jobs[30..].iter().map(|job| job.starts[0].0).collect();
         let slow = late.iter().filter(|member| (1..4).contains(*member)).count();
         assert!(slow <= 3, "seed {seed}: {slow} of 30 tasks went to slow workers: {late:?}");
     }

@@ -1,11 +1,12 @@
-//! Prints the figures in `docs/tasks.md`:
+//! Prints the figures in `docs/benchmarks.md`:
 //! `cargo test --release -p gossip-tasks --test tasks table -- --ignored --nocapture`.
 //! `SEEDS=3` and `MEMBERS=16` make it faster, `ONLY=partition` prints the lines that contain this word.
 
 use std::time::Duration;
 
-use crate::world::{Job, MS, S, World, skill};
+use crate::cluster::{Cluster, Job, MS, S, skill};
 use gossip_core::Instant;
+use gossip_sim::world::Application;
 use gossip_tasks::{Outcome, Task};
 
 /// A figure in a row: its name and its value.
@@ -28,22 +29,22 @@ impl Default for Load {
 
 impl Load {
     /// Submits tasks of one second on average, at random members and times. `disturb` is called once, after 20 s.
-    fn run(&self, world: &mut World, members: usize, disturb: impl FnOnce(&mut World)) {
-        let (start, mut disturb) = (world.lab.now(), Some(disturb));
-        world.lab.network.loss = self.loss;
+    fn run(&self, cluster: &mut Cluster, members: usize, disturb: impl FnOnce(&mut Cluster)) {
+        let (start, mut disturb) = (cluster.world.now(), Some(disturb));
+        cluster.world.network.loss = self.loss;
         let mut at = start;
         while at < start + self.time {
             if at >= start + 20 * S {
-                disturb.take().into_iter().for_each(|disturb| disturb(world));
+                disturb.take().into_iter().for_each(|disturb| disturb(cluster));
             }
-            world.run_until(at);
-            let drawn = world.lab.below(members);
-            let member = if self.in_turn { world.jobs.len() % members } else { drawn };
-            let takes = world.random(S);
-            if world.lab.running().contains(&member) {
-                world.submit(member, takes);
+            cluster.run_until(at);
+            let drawn = cluster.world.below(members);
+            let member = if self.in_turn { cluster.jobs.len() % members } else { drawn };
+            let takes = cluster.random(S);
+            if cluster.world.running().contains(&member) {
+                cluster.submit(member, takes);
             }
-            at = at + world.random(S.div_f64(self.busy * members as f64));
+            at = at + cluster.random(S.div_f64(self.busy * members as f64));
         }
     }
 }
@@ -60,14 +61,14 @@ fn since(job: &Job, at: Instant) -> f64 {
 }
 
 /// Seconds until tasks started, for those that did.
-fn starts(world: &World) -> impl Iterator<Item = f64> + '_ {
-    world.jobs.iter().filter_map(|job| Some(since(job, job.starts.first()?.1)))
+fn starts(cluster: &Cluster) -> impl Iterator<Item = f64> + '_ {
+    cluster.jobs.iter().filter_map(|job| Some(since(job, job.starts.first()?.1)))
 }
 
 /// The same for a queue in front of all workers that needs no time.
-fn ideal_starts(world: &World, workers: usize) -> impl Iterator<Item = f64> + '_ {
+fn ideal_starts(cluster: &Cluster, workers: usize) -> impl Iterator<Item = f64> + '_ {
     let mut free = vec![0.0_f64; workers];
-    world.jobs.iter().map(move |job| {
+    cluster.jobs.iter().map(move |job| {
         let at = job.at.as_micros() as f64 / 1e6;
         let next = free.iter_mut().min_by(|a, b| a.total_cmp(b)).expect("there are workers");
         let start = next.max(at);
@@ -76,217 +77,217 @@ fn ideal_starts(world: &World, workers: usize) -> impl Iterator<Item = f64> + '_
     })
 }
 
-fn kept(world: &World) -> impl Iterator<Item = f64> + '_ {
-    world.jobs.iter().filter_map(|job| Some(since(job, job.kept?)))
+fn kept(cluster: &Cluster) -> impl Iterator<Item = f64> + '_ {
+    cluster.jobs.iter().filter_map(|job| Some(since(job, job.kept?)))
 }
 
-fn twice(world: &World) -> f64 {
-    world.jobs.iter().filter(|job| job.starts.len() > 1).count() as f64
+fn twice(cluster: &Cluster) -> f64 {
+    cluster.jobs.iter().filter(|job| job.starts.len() > 1).count() as f64
 }
 
-fn lost(world: &mut World) -> (&'static str, f64) {
-    ("lost", world.lost().len() as f64)
+fn lost(cluster: &mut Cluster) -> (&'static str, f64) {
+    ("lost", cluster.lost().len() as f64)
 }
 
 fn idle(seed: u64, members: usize) -> Figures {
-    let mut world = World::empty(seed);
+    let mut cluster = Cluster::empty(seed);
     for member in 0..members {
         // The submitters do not work.
-        world.start(member, u16::from(member >= members / 4));
-        world.run(10 * MS);
+        cluster.start(member, u16::from(member >= members / 4));
+        cluster.run(10 * MS);
     }
-    world.run(20 * S);
+    cluster.run(20 * S);
     for _ in 0..200 {
-        let member = world.lab.below(members / 4);
-        world.submit(member, S / 10);
-        world.run(S / 2);
+        let member = cluster.world.below(members / 4);
+        cluster.submit(member, S / 10);
+        cluster.run(S / 2);
     }
-    vec![("start p99 s", quantile(starts(&world), 0.99)), lost(&mut world)]
+    vec![("start p99 s", quantile(starts(&cluster), 0.99)), lost(&mut cluster)]
 }
 
 fn loaded(seed: u64, members: usize, load: &Load) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    let sent = |world: &World| (0..members).map(|member| world.lab.bytes(member) as f64).collect::<Vec<_>>();
-    let (before, began) = (sent(&world), world.lab.now());
-    world.run(20 * S);
-    let idle: Vec<f64> = sent(&world).iter().zip(&before).map(|(after, before)| (after - before) / 20.0).collect();
-    let (before, began) = (sent(&world), world.lab.now().max(began));
-    load.run(&mut world, members, |_| ());
-    world.finish(60 * S);
-    let seconds = world.lab.now().since(began).as_secs_f64();
-    let after = sent(&world);
+    let mut cluster = Cluster::new(seed, members, 1);
+    let sent = |cluster: &Cluster| (0..members).map(|member| cluster.world.bytes(member) as f64).collect::<Vec<_>>();
+    let (before, began) = (sent(&cluster), cluster.world.now());
+    cluster.run(20 * S);
+    let idle: Vec<f64> = sent(&cluster).iter().zip(&before).map(|(after, before)| (after - before) / 20.0).collect();
+    let (before, began) = (sent(&cluster), cluster.world.now().max(began));
+    load.run(&mut cluster, members, |_| ());
+    cluster.finish(60 * S);
+    let seconds = cluster.world.now().since(began).as_secs_f64();
+    let after = sent(&cluster);
     let cost = |member: usize| after[member] - before[member] - idle[member] * seconds;
     let total: f64 = (0..members).map(cost).sum();
     let busiest = (0..members).map(|member| after[member] - before[member]).fold(0.0, f64::max);
     let mean = after.iter().zip(&before).map(|(after, before)| after - before).sum::<f64>() / members as f64;
     vec![
-        ("start p50 s", quantile(starts(&world), 0.5)),
-        ("start p99 s", quantile(starts(&world), 0.99)),
-        ("ideal p99 s", quantile(ideal_starts(&world, members), 0.99)),
-        ("kept p99 s", quantile(kept(&world), 0.99)),
-        ("bytes/task", total / world.jobs.len() as f64),
+        ("start p50 s", quantile(starts(&cluster), 0.5)),
+        ("start p99 s", quantile(starts(&cluster), 0.99)),
+        ("ideal p99 s", quantile(ideal_starts(&cluster, members), 0.99)),
+        ("kept p99 s", quantile(kept(&cluster), 0.99)),
+        ("bytes/task", total / cluster.jobs.len() as f64),
         ("busiest/mean", busiest / mean),
-        ("twice", twice(&world)),
-        lost(&mut world),
+        ("twice", twice(&cluster)),
+        lost(&mut cluster),
     ]
 }
 
 fn crash(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
+    let mut cluster = Cluster::new(seed, members, 1);
     let mut ran = Vec::new();
-    Load::default().run(&mut world, members, |world| {
+    Load::default().run(&mut cluster, members, |cluster| {
         for _ in 0..members / 10 {
-            let running = world.lab.running();
-            let member = running[world.lab.below(running.len())];
-            ran.extend(world.running_at(member));
-            world.crash(member);
+            let running = cluster.world.running();
+            let member = running[cluster.world.below(running.len())];
+            ran.extend(cluster.running_at(member));
+            cluster.crash(member);
         }
     });
-    world.run(90 * S);
-    let ended = world.jobs.iter().filter_map(|job| Some((job, job.ended?.0)));
+    cluster.run(90 * S);
+    let ended = cluster.jobs.iter().filter_map(|job| Some((job, job.ended?.0)));
     let late = ended.map(|(job, at)| since(job, at) - job.takes.as_secs_f64()).fold(0.0, f64::max);
-    let needless = world.jobs.iter().enumerate().filter(|(job, what)| what.starts.len() > 1 && !ran.contains(job));
+    let needless = cluster.jobs.iter().enumerate().filter(|(job, what)| what.starts.len() > 1 && !ran.contains(job));
     vec![
-        ("tasks", world.jobs.len() as f64),
-        ("twice", twice(&world)),
+        ("tasks", cluster.jobs.len() as f64),
+        ("twice", twice(&cluster)),
         ("not on the dead", needless.count() as f64),
         ("longest delay s", late),
-        lost(&mut world),
+        lost(&mut cluster),
     ]
 }
 
 fn partition(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
+    let mut cluster = Cluster::new(seed, members, 1);
     let middle = members / 2;
-    Load { time: 50 * S, ..Load::default() }.run(&mut world, members, |world| {
-        world.lab.network.reaches = Box::new(move |from, to| (from < middle) == (to < middle));
+    Load { time: 50 * S, ..Load::default() }.run(&mut cluster, members, |cluster| {
+        cluster.world.split_off(0..middle);
     });
-    world.lab.network.reaches = Box::new(|_, _| true);
-    world.run(90 * S);
-    vec![("tasks", world.jobs.len() as f64), ("twice", twice(&world)), lost(&mut world)]
+    cluster.world.heal();
+    cluster.run(90 * S);
+    vec![("tasks", cluster.jobs.len() as f64), ("twice", twice(&cluster)), lost(&mut cluster)]
 }
 
 fn slow(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    world.slow.insert(0, 10);
-    Load::default().run(&mut world, members, |_| ());
-    world.finish(90 * S);
-    vec![("start p99 s", quantile(starts(&world), 0.99)), lost(&mut world)]
+    let mut cluster = Cluster::new(seed, members, 1);
+    cluster.slow.insert(0, 10);
+    Load::default().run(&mut cluster, members, |_| ());
+    cluster.finish(90 * S);
+    vec![("start p99 s", quantile(starts(&cluster), 0.99)), lost(&mut cluster)]
 }
 
 /// A tenth of the members is ten times slower. Their owners learn that.
 fn choose(seed: u64, members: usize, choose_best: bool) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    (0..members / 10).for_each(|member| _ = world.slow.insert(member, 10));
-    world.choose_best = choose_best;
-    Load { time: 300 * S, ..Load::default() }.run(&mut world, members, |_| ());
-    world.finish(90 * S);
-    let done = world.jobs.iter().filter_map(|job| Some(since(job, job.ended?.0)));
-    vec![("done p50 s", quantile(done.clone(), 0.5)), ("done p99 s", quantile(done, 0.99)), lost(&mut world)]
+    let mut cluster = Cluster::new(seed, members, 1);
+    (0..members / 10).for_each(|member| _ = cluster.slow.insert(member, 10));
+    cluster.choose_best = choose_best;
+    Load { time: 300 * S, ..Load::default() }.run(&mut cluster, members, |_| ());
+    cluster.finish(90 * S);
+    let done = cluster.jobs.iter().filter_map(|job| Some(since(job, job.ended?.0)));
+    vec![("done p50 s", quantile(done.clone(), 0.5)), ("done p99 s", quantile(done, 0.99)), lost(&mut cluster)]
 }
 
 /// All tasks from one member at once, against a central queue that needs no time.
 fn burst(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    let start = world.lab.now();
+    let mut cluster = Cluster::new(seed, members, 1);
+    let start = cluster.world.now();
     for _ in 0..members * 156 {
-        let takes = world.random(S);
-        world.submit(0, takes);
+        let takes = cluster.random(S);
+        cluster.submit(0, takes);
     }
-    world.finish(1000 * S);
-    let ideal = central(&world, members, &[]);
+    cluster.finish(1000 * S);
+    let ideal = central(&cluster, members, &[]);
     vec![
-        ("seconds", world.lab.now().since(start).as_secs_f64()),
-        ("times ideal", ratio(&world, start, ideal)),
-        lost(&mut world),
+        ("seconds", cluster.world.now().since(start).as_secs_f64()),
+        ("times ideal", ratio(&cluster, start, ideal)),
+        lost(&mut cluster),
     ]
 }
 
 /// Seconds until a first-come queue in front of all workers is done. Workers may join later.
-fn central(world: &World, members: usize, later: &[f64]) -> f64 {
+fn central(cluster: &Cluster, members: usize, later: &[f64]) -> f64 {
     let mut free: Vec<f64> = vec![0.0; members];
     free.extend(later);
-    for job in &world.jobs {
+    for job in &cluster.jobs {
         let next = free.iter_mut().min_by(|a, b| a.total_cmp(b)).expect("there are workers");
         *next += job.takes.as_secs_f64();
     }
     free.into_iter().fold(0.0, f64::max)
 }
 
-fn ratio(world: &World, start: Instant, ideal: f64) -> f64 {
-    let last = world.jobs.iter().filter_map(|job| job.ended).map(|(at, _)| at).max();
+fn ratio(cluster: &Cluster, start: Instant, ideal: f64) -> f64 {
+    let last = cluster.jobs.iter().filter_map(|job| job.ended).map(|(at, _)| at).max();
     last.map_or(f64::NAN, |last| last.since(start).as_secs_f64() / ideal)
 }
 
 fn join(seed: u64, _: usize) -> Figures {
-    let mut world = World::new(seed, 16, 1);
-    let start = world.lab.now();
+    let mut cluster = Cluster::new(seed, 16, 1);
+    let start = cluster.world.now();
     for job in 0..1000 {
-        let takes = world.random(S);
-        world.submit(job % 16, takes);
+        let takes = cluster.random(S);
+        cluster.submit(job % 16, takes);
     }
-    world.run(20 * S);
-    let joined = world.lab.now();
+    cluster.run(20 * S);
+    let joined = cluster.world.now();
     for member in 16..32 {
-        world.start(member, 1);
+        cluster.start(member, 1);
     }
-    world.finish(1000 * S);
-    let ideal = central(&world, 16, &[joined.since(start).as_secs_f64(); 16]);
-    vec![("seconds", ratio(&world, start, ideal) * ideal), ("ideal", ideal), lost(&mut world)]
+    cluster.finish(1000 * S);
+    let ideal = central(&cluster, 16, &[joined.since(start).as_secs_f64(); 16]);
+    vec![("seconds", ratio(&cluster, start, ideal) * ideal), ("ideal", ideal), lost(&mut cluster)]
 }
 
 fn poison(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    let job = world.submit(0, S);
-    world.jobs[job].is_poison = true;
-    world.run(90 * S);
-    vec![("workers", world.jobs[job].starts.len() as f64)]
+    let mut cluster = Cluster::new(seed, members, 1);
+    let job = cluster.submit(0, S);
+    cluster.jobs[job].is_poison = true;
+    cluster.run(90 * S);
+    vec![("workers", cluster.jobs[job].starts.len() as f64)]
 }
 
 /// All are busy for long, and all have a task waiting. One idle member joins.
 fn herd(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    (0..members).for_each(|member| _ = world.submit(member, 1000 * S));
-    world.run(5 * S);
-    (0..100).for_each(|job| _ = world.submit(job % members, S / 10));
-    world.start(members, 1);
-    world.run(60 * S);
-    let done = world.jobs.iter().filter(|job| matches!(job.ended, Some((_, Outcome::Done)))).count();
-    vec![("at once", world.most_at_once[&members] as f64), ("done", done as f64), ("twice", twice(&world))]
+    let mut cluster = Cluster::new(seed, members, 1);
+    (0..members).for_each(|member| _ = cluster.submit(member, 1000 * S));
+    cluster.run(5 * S);
+    (0..100).for_each(|job| _ = cluster.submit(job % members, S / 10));
+    cluster.start(members, 1);
+    cluster.run(60 * S);
+    let done = cluster.jobs.iter().filter(|job| matches!(job.ended, Some((_, Outcome::Done)))).count();
+    vec![("at once", cluster.most_at_once[&members] as f64), ("done", done as f64), ("twice", twice(&cluster))]
 }
 
 /// A member that fails all tasks at once, and so is always free.
 fn broken(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    world.broken.insert(1);
-    Load { busy: 0.9, ..Load::default() }.run(&mut world, members, |_| ());
-    world.finish(90 * S);
-    let wasted = world.jobs.iter().flat_map(|job| &job.starts).filter(|(member, _)| *member == 1).count();
-    vec![("wasted starts", wasted as f64), lost(&mut world)]
+    let mut cluster = Cluster::new(seed, members, 1);
+    cluster.broken.insert(1);
+    Load { busy: 0.9, ..Load::default() }.run(&mut cluster, members, |_| ());
+    cluster.finish(90 * S);
+    let wasted = cluster.jobs.iter().flat_map(|job| &job.starts).filter(|(member, _)| *member == 1).count();
+    vec![("wasted starts", wasted as f64), lost(&mut cluster)]
 }
 
 /// Costs while no task waits or runs, with and without adverts.
 fn quiet(seed: u64, members: usize, slots: u16) -> Figures {
-    let mut world = World::new(seed, members, slots);
+    let mut cluster = Cluster::new(seed, members, slots);
     // New keys are in the history of broadcast messages for 150 s, which members compare.
-    world.run(300 * S);
-    let sent = |world: &World| (0..members).map(|member| world.lab.bytes(member)).sum::<u64>() as f64;
-    let before = sent(&world);
-    world.run(120 * S);
-    let bytes = (sent(&world) - before) / 120.0 / members as f64;
+    cluster.run(300 * S);
+    let sent = |cluster: &Cluster| (0..members).map(|member| cluster.world.bytes(member)).sum::<u64>() as f64;
+    let before = sent(&cluster);
+    cluster.run(120 * S);
+    let bytes = (sent(&cluster) - before) / 120.0 / members as f64;
     let mut messages = 0;
     for member in 0..members {
-        messages += world.with(member, |_, node, _| node.stats().direct_sent);
+        messages += cluster.with(member, |_, node, _| node.stats().direct_sent);
     }
     vec![("B/s a member", bytes), ("messages", messages as f64)]
 }
 
 /// Tasks larger than a datagram need a stream lane, which simulated members do not have.
 fn large(seed: u64, members: usize) -> Figures {
-    let mut world = World::new(seed, members, 1);
-    let job = world.submit_task(0, S, Task::new(skill(), &[0; 5000]));
-    world.run(10 * S);
-    vec![("local starts", world.jobs[job].starts.len() as f64)]
+    let mut cluster = Cluster::new(seed, members, 1);
+    let job = cluster.submit_task(0, S, Task::new(skill(), &[0; 5000]));
+    cluster.run(10 * S);
+    vec![("local starts", cluster.jobs[job].starts.len() as f64)]
 }
 
 #[test]

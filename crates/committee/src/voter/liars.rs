@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arc_malachitebft_core_types::{NilOrVal, SignedMessage};
 use gossip_core::NodeId;
+use gossip_sim::world::Application;
 
 use crate::cluster::{Cluster, seeds};
 use crate::committee::Committee;
@@ -49,7 +50,7 @@ fn twins(value: &Value) -> Option<[Value; 2]> {
 
 /// A message as a liar tells it to this member, if it lies about it.
 pub(crate) fn lie<M: Machine>(committee: &mut Committee<M>, to: NodeId, message: &Message) -> Option<Arc<[u8]>> {
-    let (signing, place) = (committee.signing(), committee.place());
+    let (signing, place) = (committee.signing(), committee.own_place());
     let lies = committee.voter.lies.as_mut()?;
     let half = usize::from(to.as_bytes()[0] % 2);
     let lie = match message {
@@ -89,30 +90,30 @@ fn trial(seed: u64, seats: usize, liars: usize) -> usize {
     let mut cluster = Cluster::with_faults(seed, seats, seats, Faults::Lies);
     cluster.liars = liars;
     for liar in 0..liars {
-        cluster.lab.with(liar, |committee, _, _| committee.voter.lies = Some(Lies::default()));
+        cluster.world.with(liar, |committee, _, _| committee.voter.lies = Some(Lies::default()));
     }
     for step in 0..200 {
-        let honest = liars + cluster.lab.below(seats - liars);
+        let honest = liars + cluster.world.below(seats - liars);
         cluster.ask(honest);
-        let reader = liars + cluster.lab.below(seats - liars);
+        let reader = liars + cluster.world.below(seats - liars);
         cluster.read(reader);
         if step % 20 == 0 {
-            cluster.cut.borrow_mut().clear();
-            let link = (cluster.lab.below(seats), cluster.lab.below(seats));
-            cluster.cut.borrow_mut().insert(link);
-            cluster.lab.network.loss = cluster.lab.below(11) as f64 / 100.0;
+            cluster.world.heal();
+            let link = (cluster.world.below(seats), cluster.world.below(seats));
+            cluster.world.cut([link]);
+            cluster.world.network.loss = cluster.world.below(11) as f64 / 100.0;
         }
-        cluster.lab.after(Duration::from_millis(50), ASK);
+        cluster.world.after(Duration::from_millis(50), ASK);
         cluster.run(Duration::from_secs(1));
     }
-    cluster.cut.borrow_mut().clear();
-    cluster.lab.network.loss = 0.0;
+    cluster.world.heal();
+    cluster.world.network.loss = 0.0;
     let last = cluster.ask(seats - 1).expect("there is a committee");
-    cluster.run_until(Duration::from_secs(60), |cluster| {
+    cluster.wait(Duration::from_secs(60), |cluster| {
         let all = cluster.decided();
         cluster.answered.contains_key(&last) && (liars..seats).all(|it| cluster.applied.get(&it) == Some(&all))
     });
-    cluster.lab.with(seats - 1, |committee, _, _| committee.proofs().len()).expect("it runs")
+    cluster.world.with(seats - 1, |committee, _, _| committee.proofs().len()).expect("it runs")
 }
 
 #[test]

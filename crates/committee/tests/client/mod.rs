@@ -1,5 +1,6 @@
 //! Clients in simulated clusters.
 
+mod cluster;
 mod following;
 mod founding;
 mod leases;
@@ -10,4 +11,3 @@ mod reads;
 mod restart;
 mod size;
 mod storm;
-mod world;

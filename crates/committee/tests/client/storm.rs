@@ -1,8 +1,9 @@
 //! Locks under random restarts, splits, and full or damaged disks. `COMMITTEE_SEEDS` chooses the seeds.
 
 use gossip_committee::registry::Held;
+use gossip_sim::world::Application;
 
-use super::world::{SECOND, World};
+use super::cluster::{Cluster, SECOND};
 use crate::faults::cluster::seeds;
 
 const MEMBERS: usize = 5;
@@ -11,58 +12,59 @@ const MEMBERS: usize = 5;
 fn locks_have_one_holder_and_no_waiter_is_forgotten() {
     for seed in seeds(3) {
         println!("seed {seed}");
-        let mut world = World::seated(seed, MEMBERS, 3);
+        let mut cluster = Cluster::seated(seed, MEMBERS, 3);
         for _ in 0..400 {
-            let member = world.lab.below(MEMBERS);
-            match world.lab.below(30) {
-                0..=7 if world.claims.len() < 12 => {
-                    let lock = ["door", "gate"][world.lab.below(2)];
+            let member = cluster.world.below(MEMBERS);
+            match cluster.world.below(30) {
+                0..=7 if cluster.claims.len() < 12 => {
+                    let lock = ["door", "gate"][cluster.world.below(2)];
                     // A member that has just started may not know the committee yet.
-                    _ = world.ask_for_lock(member, lock);
+                    _ = cluster.ask_for_lock(member, lock);
                 }
-                8..=17 => release(&mut world, |holder| holder == member),
-                18 | 19 => fault(&mut world, member),
+                8..=17 => release(&mut cluster, |holder| holder == member),
+                18 | 19 => fault(&mut cluster, member),
                 _ => {}
             }
-            world.run(SECOND / 10);
+            cluster.run(SECOND / 10);
         }
-        heal(&mut world);
-        world.wait(90 * SECOND, |world| {
-            release(world, |_| true);
-            world.claims.is_empty()
+        heal(&mut cluster);
+        cluster.wait(90 * SECOND, |cluster| {
+            release(cluster, |_| true);
+            cluster.claims.is_empty()
         });
-        world.wait_for_health(30 * SECOND);
+        cluster.wait_for_health(30 * SECOND);
     }
 }
 
 /// Releases the claims of some members that do not wait any more.
-fn release(world: &mut World, is_chosen: impl Fn(usize) -> bool) {
-    for (member, number) in world.claims.keys().copied().collect::<Vec<_>>() {
-        if is_chosen(member) && world.held(member, number) != Held::Waiting {
-            world.release(member, number);
+fn release(cluster: &mut Cluster, is_chosen: impl Fn(usize) -> bool) {
+    for (member, number) in cluster.claims.keys().copied().collect::<Vec<_>>() {
+        if is_chosen(member) && cluster.held(member, number) != Held::Waiting {
+            cluster.release(member, number);
         }
     }
 }
 
-fn fault(world: &mut World, member: usize) {
-    match world.lab.below(8) {
-        0 | 1 => world.start(member),
-        2 => _ = world.apart.borrow_mut().insert(member),
-        3 => _ = world.full.insert(member),
-        4 => world.lab.network.loss = 0.1,
+fn fault(cluster: &mut Cluster, member: usize) {
+    match cluster.world.below(8) {
+        0 | 1 => cluster.start(member),
+        2 => cluster.world.split_off([member]),
+        3 => cluster.world.fill_disk(member),
+        4 => cluster.world.network.loss = 0.1,
         // Only member 0 ever loses its log, so a majority keeps theirs.
         5 => {
-            world.crash(0);
-            let bit = world.lab.below(8 * world.logs[&0].len());
-            world.logs.get_mut(&0).expect("it has a log")[bit / 8] ^= 1 << (bit % 8);
-            world.start(0);
+            cluster.crash(0);
+            let len = cluster.log(0).len();
+            let bit = cluster.world.below(8 * len);
+            cluster.log(0)[bit / 8] ^= 1 << (bit % 8);
+            cluster.start(0);
         }
-        _ => heal(world),
+        _ => heal(cluster),
     }
 }
 
-fn heal(world: &mut World) {
-    world.apart.borrow_mut().clear();
-    world.full.clear();
-    world.lab.network.loss = 0.0;
+fn heal(cluster: &mut Cluster) {
+    cluster.world.heal();
+    cluster.world.free_disks();
+    cluster.world.network.loss = 0.0;
 }

@@ -1,13 +1,14 @@
 //! A simulated committee with disks that forget what was not synced, and the checks that hold at all times.
+//!
+//! Its members are plain nodes with a [`Committee`]. A whole member's committee always runs the registry, while these
+//! checks need [`Chain`], whose state shows each command and their order.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::time::Duration;
 
 use gossip_committee::{Answer, Committee, Faults, Machine, Moment, News, Put, Reader, Ticket, Write};
 use gossip_core::{Config, Instant, KeyPair, NodeId};
-use gossip_sim::lab::{Lab, Step};
+use gossip_sim::world::{Application, World};
 
 /// The seeds to run: a few, or those of `COMMITTEE_SEEDS`: their number, a range such as `5..9`, or one such as `=17`.
 pub(crate) fn seeds(few: u64) -> std::ops::RangeInclusive<u64> {
@@ -93,15 +94,12 @@ impl Disk {
     }
 }
 
-/// Alarms with these bits are for the cluster, all others for the test.
-const SYNC: u64 = 1 << 63;
+/// The alarm at which the writes up to this number are synced.
+pub(crate) struct Synced(u64);
 
 pub(crate) struct Cluster {
-    pub(crate) lab: Lab<Committee<Chain>>,
-    /// Links that are cut, in one direction.
-    pub(crate) cut: Rc<RefCell<BTreeSet<(usize, usize)>>>,
+    pub(crate) world: World<Synced, Committee<Chain>>,
     disks: BTreeMap<usize, Disk>,
-    lives: BTreeMap<usize, u64>,
     /// The one truth: the commands by their place. One is missing while only members that have crashed had reported it.
     ledger: BTreeMap<u64, Link>,
     commands: BTreeSet<u64>,
@@ -112,7 +110,7 @@ pub(crate) struct Cluster {
     /// When each command was answered where it was asked for.
     pub(crate) answered: BTreeMap<u64, Instant>,
     asked: u64,
-    /// The commands without an answer, by the member, its life, and the ticket.
+    /// The commands without an answer, by the member, its generation, and the ticket.
     tickets: BTreeMap<(usize, u64, Ticket), u64>,
     /// The reads without an answer, likewise, and the number of commands that any member knew when they began.
     reads: BTreeMap<(usize, u64, Ticket), u64>,
@@ -132,18 +130,13 @@ impl Cluster {
 
     /// As [`Self::new`], for a committee that tolerates these faults.
     pub(crate) fn with_faults(seed: u64, members: usize, seats: usize, faults: Faults) -> Self {
-        let cut = Rc::new(RefCell::new(BTreeSet::new()));
-        let mut lab = Lab::new(seed);
+        let mut world = World::new(seed);
         if faults == Faults::Lies {
-            lab.ids = |member| key_pair(member).id();
+            world.ids = |member| key_pair(member).id();
         }
-        let links = Rc::clone(&cut);
-        lab.network.reaches = Box::new(move |from, to| !links.borrow().contains(&(from, to)));
         let mut cluster = Self {
-            lab,
-            cut,
+            world,
             disks: BTreeMap::new(),
-            lives: BTreeMap::new(),
             ledger: BTreeMap::new(),
             commands: BTreeSet::new(),
             applied: BTreeMap::new(),
@@ -159,24 +152,22 @@ impl Cluster {
         };
         (0..members).for_each(|member| cluster.start(member));
         cluster.run(Duration::from_secs(3));
-        let ids: Vec<NodeId> = (0..seats).map(|member| cluster.lab.id(member)).collect();
-        let founded = cluster.lab.with(0, |committee, node, now| committee.found(node, now, &ids, faults));
+        let ids: Vec<NodeId> = (0..seats).map(|member| cluster.world.id(member)).collect();
+        let founded = cluster.world.with(0, |committee, node, now| committee.found(node, now, &ids, faults));
         founded.expect("the first member runs").expect("there is no committee");
-        cluster.run_until(Duration::from_secs(20), |cluster| (0..seats).all(|member| cluster.has_vote(member)));
+        cluster.wait(Duration::from_secs(20), |cluster| (0..seats).all(|member| cluster.has_vote(member)));
         cluster
     }
 
     pub(crate) fn start(&mut self, member: usize) {
-        let life = self.lives.entry(member).or_default();
-        *life += 1;
-        let contact = self.lab.running().into_iter().next();
+        let contact = self.world.running().into_iter().next();
         let log = self.disks.entry(member).or_default().synced.clone();
-        self.lab.start(member, *life, Config::lan(), contact, |node| match &log[..] {
+        self.world.start_layer(member, Config::lan(), contact, |node| match &log[..] {
             [] => Committee::new(node),
             log => Committee::open(node, log).expect("the log is whole"),
         });
         let key = (self.faults == Faults::Lies).then(|| key_pair(member));
-        self.lab.with(member, |committee, _, now| {
+        self.world.with(member, |committee, _, now| {
             if let Some(key) = key {
                 committee.set_key_pair(key);
             }
@@ -188,13 +179,13 @@ impl Cluster {
 
     /// Ends a member. After a loss of power a random part of the last writes is missing.
     pub(crate) fn crash(&mut self, member: usize, power: bool) {
-        if self.lab.crash(member).is_none() {
+        if !self.world.crash(member) {
             return;
         }
         let disk = self.disks.entry(member).or_default();
-        let kept = if power { self.lab.below(disk.cached.len() + 1) } else { disk.cached.len() };
+        let kept = if power { self.world.below(disk.cached.len() + 1) } else { disk.cached.len() };
         if let Some(torn) = disk.cached.get(kept).filter(|write| !write.replace).cloned() {
-            let len = self.lab.below(torn.bytes.len() + 1);
+            let len = self.world.below(torn.bytes.len() + 1);
             disk.cached[kept].bytes.truncate(len);
             disk.cached.truncate(kept + 1);
         } else {
@@ -208,21 +199,18 @@ impl Cluster {
         self.disks.remove(&member);
     }
 
-    pub(crate) fn is_up(&self, member: usize) -> bool {
-        self.lab.running().contains(&member)
-    }
-
     pub(crate) fn has_vote(&mut self, member: usize) -> bool {
-        self.lab.with(member, |committee, _, _| committee.has_vote()).unwrap_or(false)
+        self.world.with(member, |committee, _, _| committee.has_vote()).unwrap_or(false)
     }
 
     /// Has a member ask for the next command. Returns the command if the member took it.
     pub(crate) fn ask(&mut self, member: usize) -> Option<u64> {
         self.asked += 1;
         let command = self.asked;
-        let asked = self.lab.with(member, |committee, node, now| committee.ask_for(node, now, &command.to_le_bytes()));
+        let asked =
+            self.world.with(member, |committee, node, now| committee.ask_for(node, now, &command.to_le_bytes()));
         let ticket = asked?.ok()?;
-        self.tickets.insert((member, self.lives[&member], ticket), command);
+        self.tickets.insert((member, self.world.generation(member), ticket), command);
         Some(command)
     }
 
@@ -231,8 +219,8 @@ impl Cluster {
         self.asked += 1;
         let command = self.asked.to_le_bytes();
         let floor = self.decided().max(self.shown.last_key_value().map_or(0, |(count, _)| *count));
-        if let Some(Ok(ticket)) = self.lab.with(member, |committee, node, now| committee.read(node, now, &command)) {
-            self.reads.insert((member, self.lives[&member], ticket), floor);
+        if let Some(Ok(ticket)) = self.world.with(member, |committee, node, now| committee.read(node, now, &command)) {
+            self.reads.insert((member, self.world.generation(member), ticket), floor);
         }
     }
 
@@ -240,89 +228,6 @@ impl Cluster {
         assert!(state.count >= floor, "{member} has read {state:?} after command {floor}");
         let truth = self.ledger.get(&state.count).map_or(state, |link| link.after);
         assert_eq!(*self.shown.entry(state.count).or_insert(truth), state, "{member} has another decision");
-    }
-
-    /// Runs for some time, and returns the first alarm that is due.
-    pub(crate) fn run(&mut self, time: Duration) -> Option<u64> {
-        let end = self.lab.now() + time;
-        while let Some(step) = self.lab.run_until(end) {
-            match step {
-                Step::News(member) => self.news(member),
-                Step::Alarm(alarm) if alarm & SYNC != 0 => self.sync(alarm),
-                Step::Alarm(alarm) => return Some(alarm),
-            }
-        }
-        None
-    }
-
-    /// Runs until a condition holds, and returns the time that it took.
-    pub(crate) fn run_until(&mut self, limit: Duration, mut holds: impl FnMut(&mut Self) -> bool) -> Duration {
-        let start = self.lab.now();
-        while !holds(self) {
-            assert!(self.lab.now().since(start) < limit, "still not so after {limit:?}: {}", self.describe());
-            self.run(Duration::from_millis(5));
-        }
-        self.lab.now().since(start)
-    }
-
-    pub(crate) fn describe(&mut self) -> String {
-        let members = self.lab.running();
-        let all = members.into_iter().map(|member| {
-            let committee = self.lab.with(member, |committee, node, _| {
-                format!("{committee:?} {:?} live {}", committee.mode(node), node.members().live())
-            });
-            format!("{member}: applied {:?} {committee:?}", self.applied.get(&member))
-        });
-        all.collect::<Vec<_>>().join("\n")
-    }
-
-    fn news(&mut self, member: usize) {
-        let now = self.lab.now();
-        let (write, news, machine) = self
-            .lab
-            .with(member, |committee, _, _| {
-                let news: Vec<News<Chain>> = std::iter::from_fn(|| committee.take_news()).collect();
-                (committee.take_write(), news, committee.machine().copied())
-            })
-            .expect("it has news");
-        if let Some(write) = write {
-            let alarm = SYNC | (member as u64) << 48 | self.lives[&member] << 32 | write.number;
-            self.disks.entry(member).or_default().cached.push(write);
-            let took = 100 + self.lab.below(2900) as u64;
-            self.lab.after(Duration::from_micros(took), alarm);
-        }
-        for news in news {
-            if member < self.liars {
-                continue;
-            }
-            match news {
-                News::Events(_, links) => links.into_iter().for_each(|link| self.apply(member, link)),
-                News::Answer { ticket, answer } => {
-                    if let Some(floor) = self.reads.remove(&(member, self.lives[&member], ticket))
-                        && let Some(Answer::Machine(link)) = answer
-                    {
-                        self.check_read(member, floor, link.after);
-                    }
-                    let Some(command) = self.tickets.remove(&(member, self.lives[&member], ticket)) else { continue };
-                    assert!(
-                        answer.is_none_or(|answer| matches!(answer, Answer::Machine(link) if link.command == command))
-                    );
-                    self.answered.insert(command, now);
-                }
-                News::Restored => {
-                    let state = machine.expect("it has a state");
-                    let truth = self.ledger.get(&state.count).map(|link| link.after);
-                    // The decisions after the state may have been applied already.
-                    assert!(
-                        state.count == 0 || truth.is_none_or(|truth| truth == state),
-                        "{member} restored {state:?}"
-                    );
-                    self.applied.insert(member, state.count);
-                    self.restored.insert(member, state.count);
-                }
-                _ => {}
-            }
-        }
     }
 
     fn apply(&mut self, member: usize, link: Link) {
@@ -348,13 +253,80 @@ impl Cluster {
     pub(crate) fn decided(&self) -> u64 {
         self.ledger.last_key_value().map_or(0, |(count, _)| *count)
     }
+}
 
-    fn sync(&mut self, alarm: u64) {
-        let (member, life, number) = ((alarm >> 48 & 0x7fff) as usize, alarm >> 32 & 0xffff, alarm & 0xffff_ffff);
-        if self.lives[&member] == life && self.is_up(member) {
-            self.syncs += 1;
-            self.disks.entry(member).or_default().sync(number);
-            self.lab.with(member, |committee, node, now| committee.written(node, now, number));
+impl Application<Synced, Committee<Chain>> for Cluster {
+    const WAIT_STEP: Duration = Duration::from_millis(5);
+
+    fn world(&mut self) -> &mut World<Synced, Committee<Chain>> {
+        &mut self.world
+    }
+
+    fn describe(&mut self) -> String {
+        let members = self.world.running();
+        let all = members.into_iter().map(|member| {
+            let committee = self.world.with(member, |committee, node, _| {
+                format!("{committee:?} {:?} live {}", committee.mode(node), node.members().live())
+            });
+            format!("{member}: applied {:?} {committee:?}", self.applied.get(&member))
+        });
+        all.collect::<Vec<_>>().join("\n")
+    }
+
+    fn handle_news(&mut self, member: usize) {
+        let now = self.world.now();
+        let (write, news, machine) = self
+            .world
+            .with(member, |committee, _, _| {
+                let news: Vec<News<Chain>> = std::iter::from_fn(|| committee.take_news()).collect();
+                (committee.take_write(), news, committee.machine().copied())
+            })
+            .expect("it has news");
+        if let Some(write) = write {
+            let alarm = Synced(write.number);
+            self.disks.entry(member).or_default().cached.push(write);
+            let took = 100 + self.world.below(2900) as u64;
+            self.world.set_alarm(member, Duration::from_micros(took), alarm);
         }
+        for news in news {
+            if member < self.liars {
+                continue;
+            }
+            match news {
+                News::Events(_, links) => links.into_iter().for_each(|link| self.apply(member, link)),
+                News::Answer { ticket, answer } => {
+                    if let Some(floor) = self.reads.remove(&(member, self.world.generation(member), ticket))
+                        && let Some(Answer::Machine(link)) = answer
+                    {
+                        self.check_read(member, floor, link.after);
+                    }
+                    let Some(command) = self.tickets.remove(&(member, self.world.generation(member), ticket)) else {
+                        continue;
+                    };
+                    assert!(
+                        answer.is_none_or(|answer| matches!(answer, Answer::Machine(link) if link.command == command))
+                    );
+                    self.answered.insert(command, now);
+                }
+                News::Restored => {
+                    let state = machine.expect("it has a state");
+                    let truth = self.ledger.get(&state.count).map(|link| link.after);
+                    // The decisions after the state may have been applied already.
+                    assert!(
+                        state.count == 0 || truth.is_none_or(|truth| truth == state),
+                        "{member} restored {state:?}"
+                    );
+                    self.applied.insert(member, state.count);
+                    self.restored.insert(member, state.count);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn handle_alarm(&mut self, member: usize, Synced(number): Synced) {
+        self.syncs += 1;
+        self.disks.entry(member).or_default().sync(number);
+        self.world.with(member, |committee, node, now| committee.written(node, now, number));
     }
 }

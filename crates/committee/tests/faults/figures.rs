@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use gossip_sim::world::Application;
+
 use super::cluster::Cluster;
 
 /// Returns the number of decisions of each figure.
@@ -27,26 +29,26 @@ fn percentile(sorted: &[Duration], percent: usize) -> u128 {
 /// Lets random members ask for one decision after the other.
 fn measure(cluster: &mut Cluster, members: &[usize]) -> Figures {
     const PAUSE: Duration = Duration::from_secs(1);
-    let idle = cluster.lab.packets();
+    let idle = cluster.world.packets();
     cluster.run(decisions() as u32 * PAUSE);
     let (mut asker, mut all) = (Vec::new(), Vec::new());
-    let start = cluster.lab.packets();
+    let start = cluster.world.packets();
     let idle = start - idle;
     for _ in 0..decisions() {
-        let member = members[cluster.lab.below(members.len())];
-        let asked = cluster.lab.now();
+        let member = members[cluster.world.below(members.len())];
+        let asked = cluster.world.now();
         let command = cluster.ask(member).expect("there is a committee");
-        cluster.run_until(Duration::from_secs(30), |cluster| cluster.answered.contains_key(&command));
+        cluster.wait(Duration::from_secs(30), |cluster| cluster.answered.contains_key(&command));
         asker.push(cluster.answered[&command].since(asked));
-        cluster.run_until(Duration::from_secs(30), |cluster| {
+        cluster.wait(Duration::from_secs(30), |cluster| {
             let last = cluster.decided();
             members.iter().all(|member| cluster.applied.get(member) == Some(&last))
         });
-        let took = cluster.lab.now().since(asked);
+        let took = cluster.world.now().since(asked);
         all.push(took);
         cluster.run(PAUSE.saturating_sub(took));
     }
-    let packets = (cluster.lab.packets() - start) as f64 - idle as f64;
+    let packets = (cluster.world.packets() - start) as f64 - idle as f64;
     asker.sort_unstable();
     all.sort_unstable();
     Figures { asker, all, packets: packets / decisions() as f64 }
@@ -69,7 +71,7 @@ fn figures() {
         report(&format!("{seats} seats"), &figures);
     }
     let mut cluster = Cluster::new(1, 5, 5);
-    cluster.lab.network.loss = 0.1;
+    cluster.world.network.loss = 0.1;
     let figures = measure(&mut cluster, &[0, 1, 2, 3, 4]);
     report("5 seats, 10 % loss", &figures);
     report("5 seats, proposer dies", &without_proposer());
@@ -102,26 +104,26 @@ const LINKS: [(&str, u128, IsCut); 4] = [
 
 fn many_at_once() -> Duration {
     let mut cluster = Cluster::new(1, 5, 5);
-    let asked = cluster.lab.now();
+    let asked = cluster.world.now();
     (0..100).for_each(|_| _ = cluster.ask(3).expect("there is a committee"));
-    cluster.run_until(Duration::from_secs(5), |cluster| cluster.answered.len() == 100);
-    cluster.lab.now().since(asked)
+    cluster.wait(Duration::from_secs(5), |cluster| cluster.answered.len() == 100);
+    cluster.world.now().since(asked)
 }
 
 /// Asks for decisions all the time, and returns the longest time without one. Nobody has noticed the broken links at first.
 fn broken_links(seed: u64, is_cut: IsCut) -> Duration {
     let mut cluster = Cluster::new(seed, 5, 5);
     let links = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
-    cluster.cut.borrow_mut().extend(links.filter(|(from, to)| from != to && is_cut(*from, *to)));
-    let (mut last, mut longest) = (cluster.lab.now(), Duration::ZERO);
+    cluster.world.cut(links.filter(|(from, to)| from != to && is_cut(*from, *to)));
+    let (mut last, mut longest) = (cluster.world.now(), Duration::ZERO);
     for _ in 0..400 {
         let decided = cluster.decided();
         (1..5).for_each(|member| _ = cluster.ask(member));
         cluster.run(Duration::from_millis(50));
         if cluster.decided() > decided {
-            last = cluster.lab.now();
+            last = cluster.world.now();
         }
-        longest = longest.max(cluster.lab.now().since(last));
+        longest = longest.max(cluster.world.now().since(last));
     }
     longest
 }
@@ -131,21 +133,21 @@ fn without_proposer() -> Figures {
     let (mut asker, mut all) = (Vec::new(), Vec::new());
     let mut cluster = Cluster::new(1, 5, 5);
     for _ in 0..decisions() {
-        let leader = cluster.lab.with(0, |committee, _, _| committee.leader()).flatten();
-        let proposer = (0..5).find(|member| Some(cluster.lab.id(*member)) == leader).expect("it has a seat");
+        let leader = cluster.world.with(0, |committee, _, _| committee.leader()).flatten();
+        let proposer = (0..5).find(|member| Some(cluster.world.id(*member)) == leader).expect("it has a seat");
         cluster.crash(proposer, true);
         let rest: Vec<usize> = (0..5).filter(|member| *member != proposer).collect();
-        let asked = cluster.lab.now();
-        let member = rest[cluster.lab.below(4)];
+        let asked = cluster.world.now();
+        let member = rest[cluster.world.below(4)];
         let command = cluster.ask(member).expect("there is a committee");
-        cluster.run_until(Duration::from_secs(30), |cluster| cluster.answered.contains_key(&command));
+        cluster.wait(Duration::from_secs(30), |cluster| cluster.answered.contains_key(&command));
         asker.push(cluster.answered[&command].since(asked));
         let is_known = |cluster: &mut Cluster, members: &[usize]| {
             let last = cluster.decided();
             members.iter().all(|member| cluster.applied.get(member) == Some(&last))
         };
-        cluster.run_until(Duration::from_secs(30), |cluster| is_known(cluster, &rest));
-        all.push(cluster.lab.now().since(asked));
+        cluster.wait(Duration::from_secs(30), |cluster| is_known(cluster, &rest));
+        all.push(cluster.world.now().since(asked));
         cluster.start(proposer);
         cluster.run(Duration::from_secs(10));
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use gossip_committee::Faults;
 use gossip_committee::registry::Command;
 use gossip_core::Instant;
+use gossip_sim::world::Application;
 
 use super::cluster::Cluster;
 use crate::solo::{Solo, key};
@@ -12,23 +13,23 @@ use crate::solo::{Solo, key};
 #[test]
 fn a_late_key_pair_keeps_the_votes_of_the_log() {
     let mut cluster = Cluster::new(1, 3, 3);
-    cluster.lab.network.latency = (Duration::from_millis(10), Duration::from_millis(10));
+    cluster.world.network.latency = (Duration::from_millis(10), Duration::from_millis(10));
     cluster.run(Duration::from_secs(1));
     cluster.crash(2, false);
     // Member 1 gets the proposal and votes, but never hears that member 0 has decided.
     let first = cluster.ask(0).unwrap();
     cluster.run(Duration::from_millis(15));
-    cluster.cut.borrow_mut().insert((0, 1));
-    cluster.run_until(Duration::from_secs(1), |cluster| cluster.answered.contains_key(&first));
+    cluster.world.cut([(0, 1)]);
+    cluster.wait(Duration::from_secs(1), |cluster| cluster.answered.contains_key(&first));
     assert_eq!(cluster.applied.get(&1).copied().unwrap_or(0), 0);
     cluster.crash(0, false);
     cluster.crash(1, false);
     cluster.start(1);
     cluster.run(Duration::from_millis(100));
-    cluster.lab.with(1, |committee, _, _| committee.set_key_pair(key()));
+    cluster.world.with(1, |committee, _, _| committee.set_key_pair(key()));
     cluster.start(2);
     let second = cluster.ask(2).unwrap();
-    cluster.run_until(Duration::from_secs(10), |cluster| cluster.answered.contains_key(&second));
+    cluster.wait(Duration::from_secs(10), |cluster| cluster.answered.contains_key(&second));
     assert_eq!(cluster.decided(), 2);
 }
 

@@ -13,6 +13,7 @@ use gossip_committee::registry::Registry;
 use gossip_committee::{Committee, Mode};
 use gossip_core::{Config, Layer, Node};
 use gossip_sim::lab::{Lab, NoLayer};
+use gossip_sim::world::Application;
 use storm::{Faults, storm};
 
 #[test]
@@ -20,11 +21,11 @@ fn a_command_is_decided_once_and_known_to_all() {
     for seats in [1, 3, 5] {
         let mut cluster = Cluster::new(1, seats, seats);
         for _ in 0..20 {
-            let member = cluster.lab.below(seats);
+            let member = cluster.world.below(seats);
             let command = cluster.ask(member).unwrap();
-            cluster.run_until(Duration::from_secs(5), |cluster| cluster.answered.contains_key(&command));
+            cluster.wait(Duration::from_secs(5), |cluster| cluster.answered.contains_key(&command));
         }
-        cluster.run_until(Duration::from_secs(5), |cluster| (0..seats).all(|member| cluster.applied[&member] == 20));
+        cluster.wait(Duration::from_secs(5), |cluster| (0..seats).all(|member| cluster.applied[&member] == 20));
     }
 }
 
@@ -62,18 +63,17 @@ fn an_even_split_decides_nothing_until_it_heals() {
     cluster.ask(0).unwrap();
     cluster.run(Duration::from_secs(2));
     let links = (0..4).flat_map(|from| (0..4).map(move |to| (from, to)));
-    cluster.cut.borrow_mut().extend(links.filter(|(from, to)| from / 2 != to / 2));
+    cluster.world.cut(links.filter(|(from, to)| from / 2 != to / 2));
     let asked = [0, 3].map(|member| cluster.ask(member).unwrap());
     cluster.run(Duration::from_secs(60));
     assert_eq!(cluster.decided(), 1);
     for member in 0..4 {
-        let mode = cluster.lab.with(member, |committee, node, _| committee.mode(node));
+        let mode = cluster.world.with(member, |committee, node, _| committee.mode(node));
         assert_eq!(mode, Some(Mode::ReadOnly), "{member}");
     }
-    cluster.cut.borrow_mut().clear();
-    let took = cluster.run_until(Duration::from_secs(60), |cluster| {
-        asked.iter().all(|command| cluster.answered.contains_key(command))
-    });
+    cluster.world.heal();
+    let took = cluster
+        .wait(Duration::from_secs(60), |cluster| asked.iter().all(|command| cluster.answered.contains_key(command)));
     println!("decided {} ms after the split", took.as_millis());
 }
 

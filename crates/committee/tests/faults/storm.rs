@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gossip_core::NodeId;
+use gossip_sim::world::Application;
 
 use super::cluster::Cluster;
 
@@ -26,41 +27,43 @@ pub(crate) fn storm(seed: u64, members: usize, faults: Faults) -> Duration {
     println!("seed {seed}");
     let tolerated = if faults.signed { gossip_committee::Faults::Lies } else { gossip_committee::Faults::Crashes };
     let mut cluster = Cluster::with_faults(seed, members, if faults.roster { 3 } else { members }, tolerated);
-    cluster.lab.after(Duration::from_secs(20), HEAL);
-    cluster.lab.after(Duration::from_millis(50), ASK);
-    cluster.lab.after(Duration::from_millis(500), FAULT);
+    cluster.world.after(Duration::from_secs(20), HEAL);
+    cluster.world.after(Duration::from_millis(50), ASK);
+    cluster.world.after(Duration::from_millis(500), FAULT);
     loop {
         match cluster.run(Duration::from_secs(60)).expect("an alarm is due") {
             ASK => {
-                let member = cluster.lab.below(members);
+                let member = cluster.world.below(members);
                 cluster.ask(member);
-                let reader = cluster.lab.below(3 * members);
+                let reader = cluster.world.below(3 * members);
                 if reader < members {
                     cluster.read(reader);
                 }
-                cluster.lab.after(Duration::from_millis(50), ASK);
+                cluster.world.after(Duration::from_millis(50), ASK);
             }
             FAULT => {
                 fault(&mut cluster, members, faults);
-                let pause = 100 + cluster.lab.below(1000) as u64;
-                cluster.lab.after(Duration::from_millis(pause), FAULT);
+                let pause = 100 + cluster.world.below(1000) as u64;
+                cluster.world.after(Duration::from_millis(pause), FAULT);
             }
             _ => break,
         }
     }
     heal(&mut cluster);
-    (0..members).filter(|member| !cluster.is_up(*member)).collect::<Vec<_>>().into_iter().for_each(|member| {
-        cluster.start(member);
-    });
+    (0..members).filter(|member| !cluster.world.is_running(*member)).collect::<Vec<_>>().into_iter().for_each(
+        |member| {
+            cluster.start(member);
+        },
+    );
     let decided = cluster.decided();
     // A member that has just started does not know the committee yet.
     let mut last = None;
-    cluster.run_until(Duration::from_secs(60), |cluster| {
+    cluster.wait(Duration::from_secs(60), |cluster| {
         last = cluster.ask(members - 1);
         last.is_some()
     });
     let last = last.expect("it was asked for");
-    let took = cluster.run_until(Duration::from_secs(60), |cluster| {
+    let took = cluster.wait(Duration::from_secs(60), |cluster| {
         let all = cluster.decided();
         cluster.answered.contains_key(&last) && (0..members).all(|member| cluster.applied.get(&member) == Some(&all))
     });
@@ -69,48 +72,48 @@ pub(crate) fn storm(seed: u64, members: usize, faults: Faults) -> Duration {
 }
 
 fn heal(cluster: &mut Cluster) {
-    cluster.cut.borrow_mut().clear();
-    cluster.lab.network.loss = 0.0;
-    cluster.lab.network.repeated = 0.0;
+    cluster.world.heal();
+    cluster.world.network.loss = 0.0;
+    cluster.world.network.repeated = 0.0;
 }
 
 fn fault(cluster: &mut Cluster, members: usize, faults: Faults) {
-    let member = cluster.lab.below(members);
-    match cluster.lab.below(10) {
-        0..=2 if cluster.is_up(member) => {
-            let power = cluster.lab.below(2) == 0;
+    let member = cluster.world.below(members);
+    match cluster.world.below(10) {
+        0..=2 if cluster.world.is_running(member) => {
+            let power = cluster.world.below(2) == 0;
             cluster.crash(member, power);
         }
         0..=3 => {
-            let down: Vec<usize> = (0..members).filter(|member| !cluster.is_up(*member)).collect();
+            let down: Vec<usize> = (0..members).filter(|member| !cluster.world.is_running(*member)).collect();
             down.into_iter().for_each(|member| cluster.start(member));
         }
         4 => {
-            let side: Vec<bool> = (0..members).map(|_| cluster.lab.below(2) == 0).collect();
+            let side: Vec<bool> = (0..members).map(|_| cluster.world.below(2) == 0).collect();
             let links = (0..members).flat_map(|from| (0..members).map(move |to| (from, to)));
-            cluster.cut.borrow_mut().extend(links.filter(|(from, to)| side[*from] != side[*to]));
+            cluster.world.cut(links.filter(|(from, to)| side[*from] != side[*to]));
         }
         5 => {
-            let other = cluster.lab.below(members);
-            cluster.cut.borrow_mut().insert((member, other));
+            let other = cluster.world.below(members);
+            cluster.world.cut([(member, other)]);
         }
         6 => {
-            cluster.lab.network.loss = cluster.lab.below(26) as f64 / 100.0;
-            cluster.lab.network.repeated = cluster.lab.below(21) as f64 / 100.0;
+            cluster.world.network.loss = cluster.world.below(26) as f64 / 100.0;
+            cluster.world.network.repeated = cluster.world.below(21) as f64 / 100.0;
         }
         7 if faults.disks => {
             // Only once all others vote: so a majority keeps its logs.
             let is_safe = (0..members).filter(|other| *other != member).all(|other| cluster.has_vote(other));
-            if is_safe && (cluster.has_vote(member) || !cluster.is_up(member)) {
+            if is_safe && (cluster.has_vote(member) || !cluster.world.is_running(member)) {
                 cluster.crash(member, true);
                 cluster.wipe(member);
                 cluster.start(member);
             }
         }
         8 if faults.roster => {
-            let seats = 3 + cluster.lab.below(3);
-            let ids: Vec<NodeId> = (0..seats).map(|seat| cluster.lab.id((member + seat) % members)).collect();
-            cluster.lab.with(member, |committee, node, now| committee.set_members(node, now, &ids).map(drop));
+            let seats = 3 + cluster.world.below(3);
+            let ids: Vec<NodeId> = (0..seats).map(|seat| cluster.world.id((member + seat) % members)).collect();
+            cluster.world.with(member, |committee, node, now| committee.set_members(node, now, &ids).map(drop));
         }
         _ => heal(cluster),
     }

@@ -1,26 +1,20 @@
-//! Simulated members that run a [`Client`], with a check that no lock has two holders.
+//! Whole members with disks that use their [`Client`], with a check that no lock has two holders.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_committee::registry::{Client, ClientNews, Command, Condition, Held, Kind, Name, Reply};
 use gossip_committee::{Answer, Faults, Refused, Ticket, Trouble};
 use gossip_core::{Config, Instant, Node, NodeId};
-use gossip_sim::lab::{Lab, Step};
+use gossip_member::{Output, Stored};
+use gossip_sim::world::{Application, World};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 
 pub(crate) type Outcome = Result<Option<Answer<Reply>>, Refused>;
 
-pub(crate) struct World {
-    pub(crate) lab: Lab<Client>,
-    /// The members on the far side of a split.
-    pub(crate) apart: Rc<RefCell<BTreeSet<usize>>>,
-    pub(crate) logs: BTreeMap<usize, Vec<u8>>,
-    /// The members whose disk refuses writes.
-    pub(crate) full: BTreeSet<usize>,
+pub(crate) struct Cluster {
+    pub(crate) world: World,
     pub(crate) outcomes: BTreeMap<(usize, Ticket), Outcome>,
     /// The locks of the claims that are not released.
     pub(crate) claims: BTreeMap<(usize, u64), &'static str>,
@@ -28,39 +22,30 @@ pub(crate) struct World {
     orphans: BTreeMap<&'static str, Instant>,
     /// The last token of each lock.
     tokens: BTreeMap<&'static str, u64>,
-    /// Number of writes of all members, and their length.
-    pub(crate) written: (usize, usize),
     config: Config,
-    starts: u64,
 }
 
-impl World {
+impl Cluster {
     /// Starts members that know each other.
     pub(crate) fn new(seed: u64, members: usize) -> Self {
         Self::with_config(seed, members, Config::lan())
     }
 
     fn with_config(seed: u64, members: usize, config: Config) -> Self {
-        let (mut lab, apart) = (Lab::new(seed), Rc::new(RefCell::new(BTreeSet::new())));
-        let sides = Rc::clone(&apart);
-        lab.network.reaches = Box::new(move |from, to| sides.borrow().contains(&from) == sides.borrow().contains(&to));
-        let (logs, outcomes, claims, orphans, tokens, written) = Default::default();
-        let mut world = Self {
-            lab,
-            apart,
-            logs,
-            full: BTreeSet::new(),
-            outcomes,
-            claims,
-            orphans,
-            tokens,
-            written,
+        let mut cluster = Self {
+            world: World::new(seed),
+            outcomes: BTreeMap::new(),
+            claims: BTreeMap::new(),
+            orphans: BTreeMap::new(),
+            tokens: BTreeMap::new(),
             config,
-            starts: 0,
         };
-        (0..members).for_each(|member| world.start(member));
-        world.run(3 * SECOND);
-        world
+        for member in 0..members {
+            cluster.world.replace_disk(member, Some(Stored::default()));
+            cluster.start(member);
+        }
+        cluster.run(3 * SECOND);
+        cluster
     }
 
     /// As [`Self::new`], with a committee of the first members.
@@ -76,27 +61,30 @@ impl World {
     }
 
     fn found(self, seats: usize) -> Self {
-        let mut world = self;
+        let mut cluster = self;
         let seats: Vec<usize> = (0..seats).collect();
-        world.set_members(0, &seats);
-        world.wait_for_votes(&seats);
-        world.run(2 * SECOND);
-        world
+        cluster.set_members(0, &seats);
+        cluster.wait_for_votes(&seats);
+        cluster.run(2 * SECOND);
+        cluster
     }
 
     /// Starts a member, or kills it and starts it again.
     pub(crate) fn start(&mut self, member: usize) {
         self.crash(member);
-        self.starts += 1;
-        let (running, now, log) = (self.lab.running(), self.lab.now(), self.logs.get(&member));
-        let contact = running.first().copied();
-        self.lab.start(member, self.starts, self.config.clone(), contact, |node| {
-            Client::open(node, now, log.map(Vec::as_slice), log.map_or(0, Vec::len), None)
-        });
-        // The first contact may be beyond a split.
-        for other in running.into_iter().skip(1).filter(|_| !self.apart.borrow().is_empty()) {
-            self.lab.with(member, |_, node, now| node.join(now, other as u64).unwrap());
+        let mut settings = self.world.settings(member);
+        settings.config = self.config.clone();
+        let mut contacts = self.world.running();
+        // The first contact is enough, unless it may be beyond a split.
+        if !self.world.is_split() {
+            contacts.truncate(1);
         }
+        self.world.start(member, settings, contacts);
+    }
+
+    /// The committee's log on a member's disk.
+    pub(crate) fn log(&mut self, member: usize) -> &mut Vec<u8> {
+        self.world.stored(member).committee.as_mut().expect("it has a log")
     }
 
     pub(crate) fn crash(&mut self, member: usize) {
@@ -106,17 +94,17 @@ impl World {
                 self.orphans.extend(until.map(|until| (lock, until)));
             }
         }
-        self.lab.crash(member);
+        self.world.crash(member);
         self.outcomes.retain(|(other, _), _| *other != member);
         self.claims.retain(|(other, _), _| *other != member);
     }
 
     pub(crate) fn with<R>(&mut self, member: usize, f: impl FnOnce(&mut Client, &mut Node<u64>, Instant) -> R) -> R {
-        self.lab.with(member, f).expect("the member runs")
+        self.world.with_member(member, |services, node, now| f(services.committee(), node, now))
     }
 
     pub(crate) fn ids(&self, members: &[usize]) -> Vec<NodeId> {
-        members.iter().map(|member| self.lab.id(*member)).collect()
+        members.iter().map(|member| self.world.id(*member)).collect()
     }
 
     pub(crate) fn set_members(&mut self, member: usize, members: &[usize]) -> Ticket {
@@ -137,7 +125,7 @@ impl World {
     }
 
     pub(crate) fn outcome(&mut self, member: usize, ticket: Ticket, limit: Duration) -> Outcome {
-        self.wait(limit, |world| world.outcomes.contains_key(&(member, ticket)));
+        self.wait(limit, |cluster| cluster.outcomes.contains_key(&(member, ticket)));
         self.outcomes[&(member, ticket)].clone()
     }
 
@@ -182,50 +170,14 @@ impl World {
     }
 
     pub(crate) fn wait_for_votes(&mut self, members: &[usize]) {
-        self.wait(20 * SECOND, |world| members.iter().all(|member| world.has_vote(*member)));
+        self.wait(20 * SECOND, |cluster| members.iter().all(|member| cluster.has_vote(*member)));
     }
 
     /// Waits until no running member has a trouble.
     pub(crate) fn wait_for_health(&mut self, limit: Duration) {
-        self.wait(limit, |world| world.lab.running().into_iter().all(|member| world.troubles(member).is_empty()));
-    }
-
-    #[track_caller]
-    pub(crate) fn wait(&mut self, limit: Duration, mut holds: impl FnMut(&mut Self) -> bool) {
-        let end = self.lab.now() + limit;
-        while !holds(self) {
-            if self.lab.now() >= end {
-                let troubles: Vec<_> = self.lab.running().into_iter().map(|it| (it, self.troubles(it))).collect();
-                panic!("still not so after {limit:?}: {troubles:?}");
-            }
-            self.run(Duration::from_millis(10));
-        }
-    }
-
-    pub(crate) fn run(&mut self, time: Duration) {
-        let end = self.lab.now() + time;
-        while let Some(Step::News(member)) = self.lab.run_until(end) {
-            while let Some(news) = self.with(member, |client, _, _| client.poll_news()) {
-                match news {
-                    ClientNews::Answer { ticket, answer } => _ = self.outcomes.insert((member, ticket), Ok(answer)),
-                    ClientNews::Refused { ticket, why } => _ = self.outcomes.insert((member, ticket), Err(why)),
-                    ClientNews::Claim { number, held: Held::Granted(token) } => self.granted(member, number, token),
-                    _ => {}
-                }
-            }
-            let Some(write) = self.with(member, |client, _, _| client.take_write()) else { continue };
-            if self.full.contains(&member) {
-                self.with(member, |client, _, now| client.write_failed(now, write.number));
-                continue;
-            }
-            let log = self.logs.entry(member).or_default();
-            if write.replace {
-                log.clear();
-            }
-            self.written = (self.written.0 + 1, self.written.1 + write.bytes.len());
-            log.extend(write.bytes);
-            self.with(member, |client, node, now| client.written(node, now, write.number));
-        }
+        self.wait(limit, |cluster| {
+            cluster.world.running().into_iter().all(|member| cluster.troubles(member).is_empty())
+        });
     }
 
     fn granted(&mut self, member: usize, number: u64, token: u64) {
@@ -233,7 +185,30 @@ impl World {
         for ((other, claim), _) in self.claims.clone().into_iter().filter(|(_, other)| *other == lock) {
             assert!((other, claim) == (member, number) || !self.holds(other, claim), "{lock} has two holders");
         }
-        assert!(self.orphans.get(lock).is_none_or(|until| *until <= self.lab.now()), "{lock} has passed on early");
+        assert!(self.orphans.get(lock).is_none_or(|until| *until <= self.world.now()), "{lock} has passed on early");
         assert!(self.tokens.insert(lock, token) < Some(token), "the token of {lock} has not risen");
+    }
+}
+
+impl Application for Cluster {
+    fn world(&mut self) -> &mut World {
+        &mut self.world
+    }
+
+    fn handle_news(&mut self, member: usize) {
+        while let Some(output) = self.world.poll(member) {
+            let Output::Committee(news) = output else { continue };
+            match news {
+                ClientNews::Answer { ticket, answer } => _ = self.outcomes.insert((member, ticket), Ok(answer)),
+                ClientNews::Refused { ticket, why } => _ = self.outcomes.insert((member, ticket), Err(why)),
+                ClientNews::Claim { number, held: Held::Granted(token) } => self.granted(member, number, token),
+                _ => {}
+            }
+        }
+    }
+
+    fn describe(&mut self) -> String {
+        let troubles: Vec<_> = self.world.running().into_iter().map(|it| (it, self.troubles(it))).collect();
+        format!("{troubles:?}")
     }
 }

@@ -3,42 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gossip_core::reserved::port;
-use gossip_core::{Config, Event, Instant, Layer, Node};
-use gossip_member::{Member, Output, Profile, Services, Settings, Stored};
-use gossip_sim::lab::{Lab, Step};
+use gossip_core::{Event, Instant, Node};
+use gossip_member::{Output, Stored};
+use gossip_sim::world::{Application, World};
 use gossip_tasks::{Extras, Needs, News, Score, Skill, State, Task, TaskId, Tasks, Verdict};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const S: Duration = Duration::from_secs(1);
-
-/// The services of a member, and the number of changes of keys that its application saw.
-#[derive(Default)]
-pub(super) struct Above(Option<Services<u64>>, pub(super) usize);
-
-impl Layer<u64> for Above {
-    fn port(&self) -> u8 {
-        port::TASKS
-    }
-
-    fn handle_event(&mut self, node: &mut Node<u64>, now: Instant, event: &Event<u64>) -> bool {
-        let is_taken = self.0.as_mut().is_some_and(|services| services.handle_event(node, now, event));
-        self.1 += usize::from(!is_taken && matches!(event, Event::Kv(_)));
-        is_taken
-    }
-
-    fn handle_timeout(&mut self, node: &mut Node<u64>, now: Instant) {
-        self.0.iter_mut().for_each(|services| services.handle_timeout(node, now));
-    }
-
-    fn poll_timeout(&self) -> Option<Instant> {
-        self.0.as_ref()?.poll_timeout()
-    }
-
-    fn has_news(&self) -> bool {
-        self.0.as_ref().is_some_and(Layer::has_news)
-    }
-}
 
 /// A start of a task.
 pub(super) struct Run {
@@ -48,8 +19,9 @@ pub(super) struct Run {
     pub(super) skill: String,
 }
 
-pub(super) struct World {
-    pub(super) lab: Lab<Above>,
+pub(super) struct Cluster {
+    /// Its alarms end the run of a task. Its members record the changes of keys that their application sees.
+    pub(super) world: World<TaskId>,
     /// Workers whose results are wrong. They are ten times as fast as the others.
     pub(super) wrong: BTreeSet<usize>,
     /// Workers whose runs fail.
@@ -76,37 +48,38 @@ pub(super) fn only(member: usize) -> Needs {
     needs(|needs| _ = needs.tags.insert("number".into(), member.to_string()))
 }
 
-impl World {
+impl Cluster {
     /// A cluster in which the members from `first_worker` on have one slot for the skill `a`.
     pub(super) fn new(seed: u64, members: usize, first_worker: usize) -> Self {
-        let (wrong, failing, raters, runs, open) = Default::default();
-        let mut world = Self { lab: Lab::new(seed), wrong, failing, raters, runs, open, starts: seed << 20 };
-        (0..members).for_each(|member| world.start(member, None));
-        (first_worker..members).for_each(|member| _ = world.work(member, "a"));
-        world.run(10 * S);
-        world
+        let mut cluster = Self {
+            world: World::new(seed),
+            wrong: BTreeSet::new(),
+            failing: BTreeSet::new(),
+            raters: BTreeSet::new(),
+            runs: Vec::new(),
+            open: BTreeSet::new(),
+            starts: seed << 20,
+        };
+        cluster.world.record_events(|event| matches!(event, Event::Kv(_)));
+        (0..members).for_each(|member| cluster.start(member, None));
+        (first_worker..members).for_each(|member| _ = cluster.work(member, "a"));
+        cluster.run(10 * S);
+        cluster
     }
 
     /// Starts a member, with the snapshot of its node if it has one. It joins through the first other member.
     pub(super) fn start(&mut self, member: usize, snapshot: Option<Vec<u8>>) {
         self.starts += 1;
-        let (generation, contact) = (self.starts, self.lab.running().into_iter().find(|other| *other != member));
-        let seed = std::array::from_fn(|_| self.lab.below(256) as u8);
-        self.lab.start(member, generation, Config::lan(), None, |_| Above::default());
-        self.lab.with(member, |above, node, now| {
-            let profile = Profile::new(&format!("n{member}"), only(member).tags).unwrap();
-            let settings = Settings::new(profile, generation, member as u64, Config::lan(), node.wall_clock(now));
-            let stored = snapshot.map(|snapshot| Stored { node: Some(snapshot), ..Stored::default() });
-            let opened = Member::open(settings, stored, seed, now).unwrap();
-            (*node, above.0) = (opened.node, Some(opened.services));
-            node.set_inbox_room(port::TASKS, usize::MAX);
-            contact.into_iter().for_each(|contact| node.join(now, contact as u64).unwrap());
-        });
+        let mut settings = self.world.settings(member);
+        settings.generation = self.starts;
+        settings.profile.tags = only(member).tags;
+        self.world.replace_disk(member, snapshot.map(|snapshot| Stored { node: Some(snapshot), ..Stored::default() }));
+        self.world.start(member, settings, self.world.first_other(member));
         self.run(10 * MS);
     }
 
     pub(super) fn with<R>(&mut self, member: usize, f: impl FnOnce(&mut Tasks, &mut Node<u64>, Instant) -> R) -> R {
-        self.lab.with(member, |above, node, now| f(above.0.as_mut().unwrap().tasks(), node, now)).unwrap()
+        self.world.with_member(member, |services, node, now| f(services.tasks(), node, now))
     }
 
     pub(super) fn work(&mut self, member: usize, can: &str) -> u64 {
@@ -147,11 +120,7 @@ impl World {
     }
 
     pub(super) fn finish(&mut self) {
-        let end = self.lab.now() + 280 * S;
-        while !self.open.is_empty() {
-            assert!(self.lab.now() < end, "{} tasks have not ended", self.open.len());
-            self.run(100 * MS);
-        }
+        self.wait(280 * S, |cluster| cluster.open.is_empty());
     }
 
     /// Has a member judge some results of a worker, whatever they are.
@@ -165,7 +134,7 @@ impl World {
     }
 
     pub(super) fn score(&mut self, at: usize, of: usize) -> Score {
-        let id = self.lab.id(of);
+        let id = self.world.id(of);
         self.with(at, |tasks, _, now| tasks.trust_mut().score(now, id))
     }
 
@@ -173,29 +142,21 @@ impl World {
     pub(super) fn run_of(&self, id: TaskId) -> Option<&Run> {
         self.runs.iter().rfind(|run| run.id == id)
     }
+}
 
-    pub(super) fn run(&mut self, time: Duration) {
-        let end = self.lab.now() + time;
-        while let Some(step) = self.lab.run_until(end) {
-            match step {
-                Step::News(member) => self.serve(member),
-                Step::Alarm(run) => {
-                    let Run { id, worker, .. } = self.runs[run as usize];
-                    let output: &[u8] = if self.wrong.contains(&worker) { b"wrong" } else { b"right" };
-                    let result = if self.failing.contains(&worker) { Err(output) } else { Ok(output) };
-                    self.lab
-                        .with(worker, |above, node, now| above.0.as_mut().unwrap().tasks().end(node, now, id, result));
-                }
-            }
-        }
+impl Application<TaskId> for Cluster {
+    const WAIT_STEP: Duration = Duration::from_millis(100);
+
+    fn world(&mut self) -> &mut World<TaskId> {
+        &mut self.world
     }
 
-    fn serve(&mut self, member: usize) {
-        while let Some(output) = self.lab.with(member, |above, node, now| above.0.as_mut()?.poll(node, now)).flatten() {
+    fn handle_news(&mut self, member: usize) {
+        while let Some(output) = self.world.poll(member) {
             match output {
                 Output::Task(News::Run { id, seat, task, .. }) => {
-                    self.lab
-                        .after(if self.wrong.contains(&member) { 10 * MS } else { 100 * MS }, self.runs.len() as u64);
+                    let takes = if self.wrong.contains(&member) { 10 * MS } else { 100 * MS };
+                    self.world.set_alarm(member, takes, id);
                     self.runs.push(Run { id, worker: member, seat, skill: task.skill.to_string() });
                 }
                 Output::Task(News::Ended(id)) if self.open.remove(&id) && self.raters.contains(&member) => {
@@ -207,5 +168,15 @@ impl World {
                 _ => {}
             }
         }
+    }
+
+    fn handle_alarm(&mut self, worker: usize, id: TaskId) {
+        let output: &[u8] = if self.wrong.contains(&worker) { b"wrong" } else { b"right" };
+        let result = if self.failing.contains(&worker) { Err(output) } else { Ok(output) };
+        self.with(worker, |tasks, node, now| tasks.end(node, now, id, result));
+    }
+
+    fn describe(&mut self) -> String {
+        format!("{} tasks have not ended", self.open.len())
     }
 }
