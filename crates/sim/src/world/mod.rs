@@ -16,6 +16,7 @@
 //! A test that needs a layer which no member has runs it above plain nodes, by [`World::start_layer`].
 
 mod application;
+mod driver;
 mod member;
 
 use std::collections::{BTreeMap, BTreeSet};
