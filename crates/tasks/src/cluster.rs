@@ -39,7 +39,7 @@ impl Advert {
         let can = Some(list(skills.clone())).filter(|can| !can.is_empty())?;
         let sets = seats.clone().filter(|seat| seat.skills.len() > 1).map(|seat| list(seat.skills.iter()));
         let sets = sets.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(";");
-        let hot = list(skills.filter(|skill| seats.clone().all(|seat| seat.is_hot || !seat.can(skill))));
+        let hot = list(skills.filter(|skill| seats.clone().all(|seat| seat.is_hot || !seat.has_skill(skill))));
         let words = [("sets", sets), ("hot", hot)].into_iter().filter(|(_, value)| !value.is_empty());
         Some(words.fold(format!("slots={slots} can={can}"), |text, (name, value)| format!("{text} {name}={value}")))
     }
@@ -99,7 +99,7 @@ pub(crate) struct Cluster {
     /// Grows when the workers or their tags change.
     pub(crate) revision: u64,
     /// The live workers with each skill, ascending.
-    able: BTreeMap<Skill, Vec<NodeId>>,
+    workers_by_skill: BTreeMap<Skill, Vec<NodeId>>,
     /// The keepers of each origin, as far as anybody has asked.
     replica_sets: BTreeMap<NodeId, Choice>,
     /// Whether keepers may have changed since the records were last moved.
@@ -112,7 +112,7 @@ pub(crate) struct Cluster {
     /// Members that do not take part in this protocol.
     passed_over: BTreeSet<NodeId>,
     /// Whether this member is about to leave.
-    pub(crate) leaves: bool,
+    pub(crate) is_draining: bool,
 }
 
 impl Cluster {
@@ -124,14 +124,14 @@ impl Cluster {
             sets: BTreeMap::new(),
             hot: BTreeMap::new(),
             revision: 0,
-            able: BTreeMap::new(),
+            workers_by_skill: BTreeMap::new(),
             replica_sets: BTreeMap::new(),
             has_changed: false,
             sites: BTreeMap::new(),
             draining: BTreeSet::new(),
             silent: BTreeSet::new(),
             passed_over: BTreeSet::new(),
-            leaves: false,
+            is_draining: false,
         }
     }
 
@@ -183,7 +183,7 @@ impl Cluster {
 
     /// Notes that a member does not answer. A drain cannot wait for the failure detector, and goes on with other keepers.
     pub(crate) fn note_silence(&mut self, id: NodeId) {
-        if self.leaves && self.silent.insert(id) {
+        if self.is_draining && self.silent.insert(id) {
             self.reconsider(id);
         }
     }
@@ -226,21 +226,21 @@ impl Cluster {
     fn list(&mut self, id: NodeId, is_able: bool) {
         self.revision += 1;
         for skill in self.adverts.get(&id).into_iter().flat_map(|advert| &advert.skills) {
-            let able = self.able.entry(skill.clone()).or_default();
+            let able = self.workers_by_skill.entry(skill.clone()).or_default();
             match able.binary_search(&id) {
                 Err(at) if is_able => able.insert(at, id),
                 Ok(at) if !is_able => _ = able.remove(at),
                 _ => (),
             }
             if able.is_empty() {
-                self.able.remove(skill);
+                self.workers_by_skill.remove(skill);
             }
         }
     }
 
     /// The live workers with this skill, ascending.
     pub(crate) fn workers_with(&self, skill: &Skill) -> &[NodeId] {
-        self.able.get(skill).map_or(&[], Vec::as_slice)
+        self.workers_by_skill.get(skill).map_or(&[], Vec::as_slice)
     }
 
     /// The wanted skills of the worker's seat that has most of them.
@@ -255,7 +255,7 @@ impl Cluster {
         self.hot.get(&worker).is_some_and(|hot| hot.iter().any(|hot| skill.parts().any(|part| part == &**hot)))
     }
 
-    pub(crate) fn has_hot(&self) -> bool {
+    pub(crate) fn has_hot_workers(&self) -> bool {
         !self.hot.is_empty()
     }
 
@@ -294,7 +294,7 @@ impl Cluster {
     /// Whether nothing says that a member is about to go.
     pub(crate) fn stays(&self, member: NodeId) -> bool {
         if member == self.me {
-            return !self.leaves;
+            return !self.is_draining;
         }
         !self.draining.contains(&member)
             && !self.silent.contains(&member)

@@ -10,7 +10,7 @@ use gossip_collections::varint;
 use siphasher::sip128::SipHasher24;
 
 /// Maximum length of all tags and values, in bytes.
-pub(crate) const MAX_EXTRAS: usize = 4096;
+pub(crate) const MAX_EXTRAS_LEN: usize = 4096;
 
 /// Tag of the hash of an idempotency key.
 const IDEMPOTENCY_KEY: u8 = 2;
@@ -55,7 +55,7 @@ impl Extras {
     pub(crate) fn lengthen_delay(&mut self, delay: Duration) {
         let mut longer = self.clone();
         longer.set_delay(delay);
-        if delay > self.delay() && longer.as_bytes().len() <= MAX_EXTRAS {
+        if delay > self.delay() && longer.as_bytes().len() <= MAX_EXTRAS_LEN {
             *self = longer;
         }
     }
@@ -98,7 +98,7 @@ impl Extras {
         while !rest.is_empty() {
             take_entry(&mut rest)?;
         }
-        (1..=MAX_EXTRAS).contains(&bytes.len()).then(|| Self(Some(bytes.into())))
+        (1..=MAX_EXTRAS_LEN).contains(&bytes.len()).then(|| Self(Some(bytes.into())))
     }
 
     fn entries(&self) -> impl Iterator<Item = (u8, &[u8])> {

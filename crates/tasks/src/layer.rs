@@ -104,7 +104,7 @@ impl<P: Peer> Layer<P> for Tasks {
     fn has_news(&self) -> bool {
         !self.news.is_empty()
             || !self.store.unsaved_marks.is_empty()
-            || self.store.unsaved.as_ref().is_some_and(|unsaved| !unsaved.is_empty())
+            || self.store.unsaved_ids.as_ref().is_some_and(|unsaved| !unsaved.is_empty())
     }
 }
 
@@ -128,8 +128,12 @@ impl Tasks {
     /// Dispatches a message from a peer.
     pub(crate) fn handle_message(&mut self, from: Identity, message: Message) {
         match message {
-            Message::Offer { skill, waits } => self.worker.handle_offer(from.id, &skill, Offer::from_flag(waits)),
-            Message::Take { skill, slots } if self.wants_best(from.id, &skill) => self.bid(from, &skill, slots),
+            Message::Offer { skill, has_waiting_tasks } => {
+                self.worker.handle_offer(from.id, &skill, Offer::from_flag(has_waiting_tasks));
+            }
+            Message::Take { skill, slots } if self.next_task_needs_best_worker(from.id, &skill) => {
+                self.add_bid(from, &skill, slots);
+            }
             Message::Take { skill, slots } => self.give_tasks(from, skill, slots),
             Message::Give { skill, more, tasks } => self.handle_give(from, &skill, Offer::from_flag(more), tasks),
             Message::Copies(records) => {
@@ -144,7 +148,7 @@ impl Tasks {
             }
             Message::Stop(id) => self.stop_run(id),
             Message::Check(ids) => self.handle_check(ids),
-            Message::Refuse(ids) if ids.first().is_some_and(|id| Mark::begins_with(*id)) => {
+            Message::Refuse(ids) if ids.first().is_some_and(|id| Mark::is_header(*id)) => {
                 self.handle_marks(from.id, &ids);
             }
             Message::Refuse(ids) if ids.len() == 2 && ids[0].is_partial() => {
@@ -166,7 +170,7 @@ impl Tasks {
             Message::Version(version) => self.handle_version(from, version),
             Message::Unstarted(id) => self.handle_unstarted(from.id, id),
             Message::Probe => (),
-            Message::Want(id) if self.store.get(id).is_some() => self.outbox.copy(from.id, [id]),
+            Message::Want(id) if self.store.get(id).is_some() => self.outbox.queue_copies(from.id, [id]),
             Message::Want(id) => match self.mark_of(id) {
                 Some(mark) => self.send_marks(from.id, &[mark]),
                 None => self.send_refusal(from.id, vec![id]),
@@ -331,7 +335,8 @@ mod tests {
     fn a_mark_for_tasks_that_do_not_exist_yet_ends_none_of_them() {
         let (mut node, mut tasks) = start();
         let mark = |last| {
-            let mark = Mark { origin: member(1), numbers: 1..=last, left: core::time::Duration::from_secs(60) };
+            let mark =
+                Mark { origin: member(1), numbers: 1..=last, retention_left: core::time::Duration::from_secs(60) };
             Message::Refuse(mark.to_ids().to_vec()).encode(NOW)
         };
         receive(&mut node, &mut tasks, member(2), &mark(1000));

@@ -245,15 +245,15 @@ pub struct Record {
     pub verdict: Option<Verdict>,
     /// Whether the origin itself decided the outcome. Such an outcome wins a conflict with one from a later owner,
     /// unless it is `Lost`.
-    pub(crate) is_final: bool,
+    pub(crate) is_decided_by_origin: bool,
     /// The worker at which the task last failed, or that it did not reach. The next start prefers any other worker.
-    pub(crate) avoid: Option<NodeId>,
+    pub(crate) last_failed_worker: Option<NodeId>,
     /// The state of the permit for the next start. It is not replicated: only the owner that asked for it may use it.
     pub(crate) permit: Permit,
     /// Whether the record was restored from disk, and has neither changed nor been received from a peer since.
     pub(crate) is_from_disk: bool,
     /// The replicas that have not acknowledged their copy, or have refused it. The owner maintains this list.
-    pub(crate) missing: Vec<Missing>,
+    pub(crate) missing_copies: Vec<Missing>,
     /// The keepers that have sent or acknowledged the record since its last change, and so need no copy.
     pub(crate) holders: Holders,
     /// Whether this member is sure that the task has not started. Set only for tasks with neither retries nor permits,
@@ -265,7 +265,7 @@ pub struct Record {
     pub(crate) ended_before: Duration,
     /// Whether this unfinished copy was restored after a downtime of an hour or more. Versions up to 0.1.2 may have
     /// forgotten by now that the task is done, and would run it again, so they are not sent this copy.
-    pub(crate) is_old_copy: bool,
+    pub(crate) is_hidden_from_legacy_peers: bool,
 }
 
 /// A point in time that may be earlier than the start of this member's clock. An [`Instant`] cannot express that.
@@ -316,16 +316,16 @@ impl Record {
             since: now,
             progress: None,
             verdict: None,
-            is_final: false,
-            avoid: None,
+            is_decided_by_origin: false,
+            last_failed_worker: None,
             permit: Permit::Missing,
             is_from_disk: false,
-            missing: Vec::new(),
+            missing_copies: Vec::new(),
             holders: Holders::NONE,
             is_unstarted: false,
             submitted_before: Duration::ZERO,
             ended_before: Duration::ZERO,
-            is_old_copy: false,
+            is_hidden_from_legacy_peers: false,
         }
     }
 
@@ -397,7 +397,13 @@ impl Record {
     /// ties.
     pub(crate) fn end_rank(&self) -> Option<impl Ord + use<>> {
         let State::Ended { outcome, by, result } = &self.state else { return None };
-        Some((*outcome != Outcome::Lost, self.is_final, Reverse(*by), Reverse(*outcome as u8), Arc::clone(result)))
+        Some((
+            *outcome != Outcome::Lost,
+            self.is_decided_by_origin,
+            Reverse(*by),
+            Reverse(*outcome as u8),
+            Arc::clone(result),
+        ))
     }
 
     fn result_len(&self) -> usize {

@@ -78,13 +78,13 @@ pub struct Tasks {
     /// Messages that are too long for one packet, and are being sent or received in fragments.
     pub(crate) transfers: Transfers,
     /// Whether the flush is deferred to the next timeout, instead of following each command and event.
-    defers: bool,
+    is_flush_deferred: bool,
     /// When the deferred flush is due: the time of the first change since the last flush.
     pub(crate) flush_at: Option<Instant>,
     /// The earliest timer, as computed by the last flush.
     pub(crate) deadline: Option<Instant>,
     /// How many random numbers have been drawn. [`Self::random_below`] hashes this counter.
-    draws: u64,
+    random_draw_count: u64,
 }
 
 impl Tasks {
@@ -109,10 +109,10 @@ impl Tasks {
             counters: Counters::default(),
             lanes: Lanes::new(node),
             transfers: Transfers::default(),
-            defers: false,
+            is_flush_deferred: false,
             flush_at: None,
             deadline: None,
-            draws: 0,
+            random_draw_count: 0,
             config,
         };
         tasks.read_members(node);
@@ -124,13 +124,13 @@ impl Tasks {
     /// A command or event then sends nothing, and only makes the layer's timeout due. The timeout assigns tasks to
     /// workers and sends the messages. All changes in one iteration of the driver's loop thus share their packets.
     pub fn flush_once_a_turn(&mut self) {
-        self.defers = true;
+        self.is_flush_deferred = true;
     }
 
     /// Divides the retention times of ended tasks by `factor`, so that a short simulation reaches them. Call it before
     /// the first task.
     pub fn shorten_horizons(&mut self, factor: NonZeroU32) {
-        self.store.haste = factor.get();
+        self.store.retention_divisor = factor.get();
     }
 
     /// Maximum length of an input or a result, in bytes.
@@ -188,7 +188,7 @@ impl Tasks {
 
     /// Flushes now, or at the next timeout if flushes are deferred.
     pub(crate) fn flush_soon<P: Peer>(&mut self, node: &mut Node<P>) {
-        if self.defers {
+        if self.is_flush_deferred {
             self.flush_at.get_or_insert(self.now);
         } else {
             self.flush(node);
@@ -198,8 +198,8 @@ impl Tasks {
     /// Returns a pseudo-random number in `0..bound`. The sequence depends only on this member's identity. `bound` must
     /// not be zero.
     pub(crate) fn random_below(&mut self, bound: usize) -> usize {
-        self.draws += 1;
-        let mut hasher = SipHasher13::new_with_keys(self.me.generation, self.draws);
+        self.random_draw_count += 1;
+        let mut hasher = SipHasher13::new_with_keys(self.me.generation, self.random_draw_count);
         hasher.write(self.me.id.as_bytes());
         ((u128::from(hasher.finish()) * bound as u128) >> 64) as usize
     }

@@ -60,11 +60,11 @@ impl Tasks {
         let workers = self.unreachable_workers().map(|(worker, since)| Trouble::UnreachableWorker { worker, since });
         let wanted = self.promised_copies(node, |status| status != Status::Left);
         let mut short = Vec::new();
-        for log in self.store.logs.values().filter(|log| log.role != Role::Keeper && log.open > 0) {
-            let too_few = (log.told.len() < wanted).then_some(self.replica.resized_at());
+        for log in self.store.logs.values().filter(|log| log.role != Role::Replica && log.unfinished_count > 0) {
+            let too_few = (log.other_keepers.len() < wanted).then_some(self.replica.resized_at());
             let counts = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
             let short_since = |record: &Record| {
-                let missing = record.missing.iter().filter(counts).map(|missing| Some(missing.since));
+                let missing = record.missing_copies.iter().filter(counts).map(|missing| Some(missing.since));
                 missing.chain(too_few).min().map(|since| since.unwrap_or(record.submitted).max(record.submitted))
             };
             short.extend(log.records.values().filter(|record| !record.has_ended()).filter_map(short_since));
@@ -75,7 +75,7 @@ impl Tasks {
 
     /// Returns [`Trouble::NoWorker`], if there are such tasks. [`Tasks::troubles`] leaves it out: the layer itself works then.
     pub fn lack_of_workers(&self, now: Instant) -> Option<Trouble> {
-        let owned = self.store.logs.iter().filter(|(_, log)| log.role == Role::Owner && log.open > 0);
+        let owned = self.store.logs.iter().filter(|(_, log)| log.role == Role::Owner && log.unfinished_count > 0);
         let tasks = owned.flat_map(|(origin, log)| {
             log.records.iter().map(|(number, record)| (TaskId { origin: *origin, number: *number }, record))
         });

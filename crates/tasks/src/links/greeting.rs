@@ -96,7 +96,7 @@ impl Tasks {
     pub(crate) fn ask_version(&mut self, member: NodeId) {
         self.greetings.awaited.entry(member).or_default().0 = self.now + GREETING_TIMEOUT;
         if self.greet(member) {
-            self.queue_message(member, &Message::Hello { asks: true }, Sent::Note);
+            self.queue_message(member, &Message::Hello { asks: true }, Sent::FireAndForget);
         }
     }
 
@@ -105,7 +105,7 @@ impl Tasks {
         self.handle_intent(sender, version & DRAINS != 0);
         self.greetings.versions.insert(from, version & !DRAINS);
         if let Some((_, ids)) = self.greetings.awaited.remove(&from) {
-            ids.into_iter().for_each(|id| self.outbox.copy(from, [id]));
+            ids.into_iter().for_each(|id| self.outbox.queue_copies(from, [id]));
             self.offer_again(from);
         }
     }
@@ -120,8 +120,8 @@ impl Tasks {
     /// Returns a greeting.
     pub(crate) fn greet_back(&mut self, to: NodeId) {
         self.greetings.owed.remove(&to);
-        let version = if self.cluster.leaves { VERSION | DRAINS } else { VERSION };
-        self.queue_message(to, &Message::Version(version), Sent::Answer);
+        let version = if self.cluster.is_draining { VERSION | DRAINS } else { VERSION };
+        self.queue_message(to, &Message::Version(version), Sent::HelloResponse);
     }
 
     /// A greeting could not be returned. It is, once the member is back.

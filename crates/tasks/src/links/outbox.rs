@@ -46,7 +46,7 @@ pub(crate) enum Sent {
     /// A handshake request, which asks whether the peer speaks the task protocol.
     Hello,
     /// The response to a handshake request.
-    Answer,
+    HelloResponse,
     /// A query for the record of this task.
     Want(TaskId),
     /// A test of whether long messages reach the peer over a stream.
@@ -56,7 +56,7 @@ pub(crate) enum Sent {
     /// Streamed output of this running task.
     Part(TaskId),
     /// A message whose ack or loss needs no handling.
-    Note,
+    FireAndForget,
 }
 
 /// The task and the worker of a report.
@@ -78,7 +78,7 @@ struct Copies {
     /// The tasks whose records are still to be sent.
     ids: BTreeSet<TaskId>,
     /// The number of messages with copies that are in flight to the peer.
-    under_way: usize,
+    messages_in_flight: usize,
 }
 
 /// A report that is due to be sent.
@@ -93,13 +93,13 @@ pub(crate) struct DueReport {
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     /// The encoded messages that the node has not accepted yet, each with its receiver.
-    pub(crate) notes: VecDeque<(NodeId, Vec<u8>, Sent)>,
+    pub(crate) queued_messages: VecDeque<(NodeId, Vec<u8>, Sent)>,
     copies: BTreeMap<NodeId, Copies>,
     reports: BTreeMap<ReportKey, Waiting>,
     /// Reports that are to be sent, and when.
     due: BTreeSet<(Instant, ReportKey)>,
     /// The sequence number of the report that was queued last.
-    numbers: u64,
+    last_report_number: u64,
     /// Memory of the large results in reports.
     large_bytes: usize,
     /// The messages in flight, by the id that the node gave them.
@@ -117,16 +117,16 @@ impl Outbox {
         let key = (report.id, report.worker.id);
         let earlier_report = self.reports.get(&key);
         let is_cancelled =
-            earlier_report.is_some_and(|earlier_report| earlier_report.report.what == ReportKind::Cancel);
-        if is_cancelled && matches!(report.what, ReportKind::Running(_)) {
+            earlier_report.is_some_and(|earlier_report| earlier_report.report.kind == ReportKind::Cancel);
+        if is_cancelled && matches!(report.kind, ReportKind::Running(_)) {
             return true;
         }
         if report.hops > 0 && earlier_report.is_none() && self.reports.len() >= MAX_FORWARDED_REPORTS {
             return false;
         }
-        self.numbers += 1;
+        self.last_report_number += 1;
         self.large_bytes += large_bytes(&report);
-        let replaced = self.reports.insert(key, Waiting { report, number: self.numbers, failures: 0 });
+        let replaced = self.reports.insert(key, Waiting { report, number: self.last_report_number, failures: 0 });
         self.large_bytes -= replaced.map_or(0, |waiting| large_bytes(&waiting.report));
         self.due.insert((at, key));
         true
@@ -178,15 +178,15 @@ impl Outbox {
     }
 
     /// Queues the records of these tasks for the peer `to`.
-    pub(crate) fn copy(&mut self, to: NodeId, ids: impl IntoIterator<Item = TaskId>) {
+    pub(crate) fn queue_copies(&mut self, to: NodeId, ids: impl IntoIterator<Item = TaskId>) {
         self.copies.entry(to).or_default().ids.extend(ids);
     }
 
     /// Returns the peers that have queued copies, and few enough messages in flight to be sent another one.
     pub(crate) fn receivers(&self) -> Vec<NodeId> {
         let can_send = |copies: &Copies| {
-            let is_full = copies.ids.len() >= COPIES_PER_FULL_MESSAGE && copies.under_way < MAX_IN_FLIGHT_FULL;
-            !copies.ids.is_empty() && (copies.under_way < MAX_IN_FLIGHT_PARTIAL || is_full)
+            let is_full = copies.ids.len() >= COPIES_PER_FULL_MESSAGE && copies.messages_in_flight < MAX_IN_FLIGHT_FULL;
+            !copies.ids.is_empty() && (copies.messages_in_flight < MAX_IN_FLIGHT_PARTIAL || is_full)
         };
         self.copies.iter().filter(|(_, copies)| can_send(copies)).map(|(to, _)| *to).collect()
     }
@@ -210,7 +210,7 @@ impl Outbox {
     pub(crate) fn on_copies_sent(&mut self, now: Instant, to: NodeId, message: DirectId, ids: Vec<TaskId>) {
         self.dequeue_copies(to, &ids);
         if let Some(copies) = self.copies.get_mut(&to) {
-            copies.under_way += 1;
+            copies.messages_in_flight += 1;
         }
         self.sent.insert(message, Sent::Copies(ids));
         self.overdue.push_back((now + COPY_RESEND_TIMEOUT, message));
@@ -230,8 +230,8 @@ impl Outbox {
     /// Records that a message with copies is no longer in flight, because it was acknowledged or has failed.
     pub(crate) fn on_copies_send_result(&mut self, to: NodeId) {
         if let Some(copies) = self.copies.get_mut(&to) {
-            copies.under_way = copies.under_way.saturating_sub(1);
-            if copies.under_way == 0 && copies.ids.is_empty() {
+            copies.messages_in_flight = copies.messages_in_flight.saturating_sub(1);
+            if copies.messages_in_flight == 0 && copies.ids.is_empty() {
                 self.copies.remove(&to);
             }
         }
@@ -256,15 +256,15 @@ impl Outbox {
     pub(crate) fn unsettled_ends(&self) -> impl Iterator<Item = TaskId> {
         let reports = self.reports.values().map(|waiting| &waiting.report);
         reports
-            .filter(|it| matches!(it.what, ReportKind::Done(_) | ReportKind::Failed(_) | ReportKind::Cancel))
+            .filter(|it| matches!(it.kind, ReportKind::Done(_) | ReportKind::Failed(_) | ReportKind::Cancel))
             .map(|it| it.id)
     }
 
     /// Whether no message is queued, and no report or copy is in flight.
     pub(crate) fn is_empty(&self) -> bool {
-        self.notes.is_empty()
+        self.queued_messages.is_empty()
             && self.reports.is_empty()
-            && self.copies.values().all(|copies| copies.under_way == 0 && copies.ids.is_empty())
+            && self.copies.values().all(|copies| copies.messages_in_flight == 0 && copies.ids.is_empty())
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -275,7 +275,7 @@ impl Outbox {
 
 /// Returns the memory that a report's result counts for if it is longer than [`LARGE`], and 0 otherwise.
 pub(crate) fn large_bytes(report: &Report) -> usize {
-    match &report.what {
+    match &report.kind {
         ReportKind::Done(result) | ReportKind::Failed(result) if result.len() > LARGE => accounted_bytes(result.len()),
         _ => 0,
     }

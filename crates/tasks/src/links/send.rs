@@ -55,7 +55,7 @@ impl From<Undelivered> for Failure {
 impl Tasks {
     /// Encodes a message and queues it for the next flush. `sent` determines how its ack or loss is handled.
     pub(crate) fn queue_message(&mut self, to: NodeId, message: &Message, sent: Sent) {
-        self.outbox.notes.push_back((to, message.encode(self.now), sent));
+        self.outbox.queued_messages.push_back((to, message.encode(self.now), sent));
     }
 
     /// Matches waiting tasks with free slots, and sends all queued messages.
@@ -95,11 +95,11 @@ impl Tasks {
     /// Hands the encoded messages to the node, until it has too many in flight. Returns those that cannot be sent.
     fn send_queued<P: Peer>(&mut self, node: &mut Node<P>) -> Vec<(NodeId, Sent, Failure)> {
         let mut failed = Vec::new();
-        while let Some((to, bytes, sent)) = self.outbox.notes.pop_front() {
+        while let Some((to, bytes, sent)) = self.outbox.queued_messages.pop_front() {
             match node.send_to(self.now, to, PORT, &bytes) {
                 Ok(id) => _ = self.outbox.sent.insert(id, sent),
                 Err(CommandError::TooManyPending { .. }) => {
-                    self.outbox.notes.push_front((to, bytes, sent));
+                    self.outbox.queued_messages.push_front((to, bytes, sent));
                     self.outbox.retry = Some(self.now + SEND_RETRY_DELAY);
                     break;
                 }
@@ -174,14 +174,14 @@ impl Tasks {
                 // The message is full. Queue it without this report, which begins the next message.
                 self.want_frames(to);
                 writer.bytes.truncate(previous_len);
-                self.outbox.notes.push_back((to, writer.bytes, Sent::Reports(core::mem::take(&mut packed))));
+                self.outbox.queued_messages.push_back((to, writer.bytes, Sent::Reports(core::mem::take(&mut packed))));
                 writer = Writer::new(self.now);
                 writer.bytes.push(REPORTS);
                 writer.report(&report);
             }
             packed.push((key, number));
         }
-        self.outbox.notes.push_back((to, writer.bytes, Sent::Reports(packed)));
+        self.outbox.queued_messages.push_back((to, writer.bytes, Sent::Reports(packed)));
     }
 
     /// Chooses a live member at random that is neither this one nor `excluded`.
@@ -200,7 +200,7 @@ impl Tasks {
     pub(crate) fn repeat_copies(&mut self) {
         while let Some((to, ids)) = self.outbox.take_overdue(self.now) {
             let pending_ids = ids.into_iter().filter(|id| self.owner.is_pending(*id));
-            self.outbox.copy(to, pending_ids);
+            self.outbox.queue_copies(to, pending_ids);
         }
     }
 
@@ -280,11 +280,11 @@ impl Tasks {
         // Releases up to 0.1.2 may have forgotten that the task of an old copy is done, and would run it again.
         let is_legacy_peer = !self.cluster.has_site(to);
         let record = self.store.get_mut_unindexed(id)?;
-        if record.is_old_copy && record.is_from_disk && is_legacy_peer {
+        if record.is_hidden_from_legacy_peers && record.is_from_disk && is_legacy_peer {
             return None;
         }
 
-        for missing in record.missing.iter_mut().filter(|missing| missing.keeper == to) {
+        for missing in record.missing_copies.iter_mut().filter(|missing| missing.keeper == to) {
             missing.is_refused = false;
         }
         match version {
@@ -333,7 +333,7 @@ impl Tasks {
                 // The `Stop` message for a cancelled task may have overtaken the task itself, so send it again.
                 for (id, _) in tasks {
                     if self.store.get(id).is_some_and(|record| record.outcome() == Some(Outcome::Cancelled)) {
-                        self.queue_message(to, &Message::Stop(id), Sent::Note);
+                        self.queue_message(to, &Message::Stop(id), Sent::FireAndForget);
                     }
                 }
             }
@@ -372,10 +372,10 @@ impl Tasks {
             Sent::Part(id) => self.worker.on_part_send_result(id, to, false),
             Sent::Reports(reports) => self.on_reports_undelivered(to, reports, failure),
             Sent::Hello => self.greeted(to, false),
-            Sent::Answer if failure == Failure::Silent => self.greet_back(to),
-            Sent::Answer => self.owe_greeting(to),
+            Sent::HelloResponse if failure == Failure::Silent => self.greet_back(to),
+            Sent::HelloResponse => self.owe_greeting(to),
             Sent::Want(id) => self.on_fetch_response(to, id),
-            Sent::Offer(_) | Sent::Probe | Sent::Note => (),
+            Sent::Offer(_) | Sent::Probe | Sent::FireAndForget => (),
         }
     }
 
@@ -384,20 +384,20 @@ impl Tasks {
         if matches!(failure, Failure::TooLarge | Failure::NoRoom | Failure::Unsent) {
             // The worker reserves its slots until it gets a response, so send an empty one.
             let empty_response = Message::Give { skill: skill.clone(), more: false, tasks: Vec::new() };
-            self.queue_message(to, &empty_response, Sent::Note);
+            self.queue_message(to, &empty_response, Sent::FireAndForget);
         }
         self.owner.forget_offer(to, skill);
 
         for (id, start) in tasks {
             match failure {
                 Failure::TooLarge => {
-                    let what = ReportKind::Failed(self.too_large_reason("input", "the worker", to));
+                    let kind = ReportKind::Failed(self.too_large_reason("input", "the worker", to));
                     if let Some(worker) = self.store.get(id).and_then(Record::worker).filter(|worker| worker.id == to) {
-                        self.route_report(Report { id, start, worker, hops: 0, what });
+                        self.route_report(Report { id, start, worker, hops: 0, kind });
                     }
                 }
-                Failure::Unsent | Failure::NoRoom => self.on_give_failed(to, id, start, GiveFailure::Unseen),
-                _ => self.on_give_failed(to, id, start, GiveFailure::Unknown),
+                Failure::Unsent | Failure::NoRoom => self.on_give_failed(to, id, start, GiveFailure::NotStarted),
+                _ => self.on_give_failed(to, id, start, GiveFailure::MaybeStarted),
             }
         }
     }
@@ -408,7 +408,7 @@ impl Tasks {
             match failure {
                 Failure::Silent | Failure::Refused => {
                     if self.cluster.replica_set(id.origin.id).iter().any(|keeper| keeper.id == to) {
-                        self.outbox.copy(to, [id]);
+                        self.outbox.queue_copies(to, [id]);
                     }
                 }
                 Failure::TooLarge | Failure::NoRoom => self.on_copy_too_large(to, id),
@@ -423,7 +423,7 @@ impl Tasks {
         let delay = if has_timed_out { Duration::ZERO } else { REPORT_RETRY_DELAY };
         for (key, number) in reports {
             let is_result =
-                self.outbox.get_report(key).is_some_and(|report| matches!(report.what, ReportKind::Done(_)));
+                self.outbox.get_report(key).is_some_and(|report| matches!(report.kind, ReportKind::Done(_)));
             if failure == Failure::TooLarge && is_result {
                 self.fail_oversized_result(to, key, number);
             } else {
@@ -441,7 +441,7 @@ impl Tasks {
             // `Lost` has the lowest rank among outcomes, so this record never replaces the real result.
             let result = b"it is done, but its result is too large for this member: ask another one"[..].into();
             let state = State::Ended { outcome: Outcome::Lost, by, result };
-            self.queue_message(to, &Message::Copies(vec![(id, Record { state, ..record })]), Sent::Note);
+            self.queue_message(to, &Message::Copies(vec![(id, Record { state, ..record })]), Sent::FireAndForget);
         }
         self.on_copy_response(to, id, CopyResponse::Refused);
     }
@@ -457,7 +457,7 @@ impl Tasks {
         let report = self.outbox.get_report(key).cloned();
         self.outbox.on_report_acked(key, number);
         if let Some(mut report) = report {
-            report.what = ReportKind::Failed(self.too_large_reason("result", "its owner", to));
+            report.kind = ReportKind::Failed(self.too_large_reason("result", "its owner", to));
             self.route_report(report);
         }
     }

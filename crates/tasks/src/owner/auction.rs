@@ -24,12 +24,12 @@ pub(crate) struct Auction {
 
 impl Tasks {
     /// Whether the next task that a worker asks for should go to the best worker.
-    pub(crate) fn wants_best(&self, worker: NodeId, skill: &Skill) -> bool {
+    pub(crate) fn next_task_needs_best_worker(&self, worker: NodeId, skill: &Skill) -> bool {
         let next = self.owner.queues.get(skill).and_then(|queue| queue.next_for(worker, |_, _| true));
         next.and_then(|id| self.store.get(id)).is_some_and(|record| record.task.choose_best)
     }
 
-    pub(crate) fn bid(&mut self, worker: Identity, skill: &Skill, slots: u8) {
+    pub(crate) fn add_bid(&mut self, worker: Identity, skill: &Skill, slots: u8) {
         let ends = self.now + BIDS;
         let auction = self.owner.auctions.entry(skill.clone()).or_insert_with(|| Auction { ends, bids: Vec::new() });
         auction.bids.retain(|(other, _)| other.id != worker.id);
@@ -63,7 +63,7 @@ impl Tasks {
         let (count, sum) = known.fold((0, 0_u64), |(count, sum), took| (count + 1, sum.saturating_add(took)));
         let (typical, took) = (sum / u64::max(count, 1), evidence.took().as_micros() as u64);
         let speed = typical.saturating_mul(1000).checked_div(took).map_or(1000, |speed| speed.min(1000));
-        let trust = self.trust.peek(self.now, worker.id);
+        let trust = self.trust.cached_score(self.now, worker.id);
         let unknown = (UNKNOWN as f64 * trust.value / Score::NEUTRAL) as u64;
         let past = (speed * done).checked_div(done + not_done).unwrap_or(unknown.min(1000));
         let scores = [

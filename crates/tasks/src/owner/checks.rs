@@ -69,7 +69,7 @@ impl Tasks {
         }
         for (worker, ids) in by_worker {
             for ids in ids.chunks(16) {
-                self.queue_message(worker, &Message::Check(ids.into()), Sent::Note);
+                self.queue_message(worker, &Message::Check(ids.into()), Sent::FireAndForget);
             }
         }
     }

@@ -31,7 +31,7 @@ pub struct Evidence {
     lost: u32,
     took: Duration,
     streak: u32,
-    rests_until: Instant,
+    backoff_until: Instant,
     faded: Instant,
 }
 
@@ -58,7 +58,7 @@ impl Evidence {
 
     /// Until when the worker gets no tasks from this member.
     pub fn rests_until(&self) -> Instant {
-        self.rests_until
+        self.backoff_until
     }
 
     pub(crate) fn learn(&mut self, now: Instant, outcome: RunOutcome) {
@@ -91,7 +91,7 @@ impl Evidence {
     }
 
     pub(crate) fn rest(&mut self, now: Instant) {
-        self.rests_until = now + failure_backoff(self.streak);
+        self.backoff_until = now + failure_backoff(self.streak);
     }
 }
 

@@ -55,7 +55,7 @@ pub(crate) enum Handover {
 #[derive(Debug, Default)]
 pub(crate) struct Owner {
     /// The sequence number of the last task that was submitted here.
-    last: u64,
+    last_task_number: u64,
     /// The highest sequence number that a peer's tombstone has declared ended before this member had assigned it.
     falsely_marked: u64,
     /// The submissions that still wait for replicas, each with the replicas that have responded so far.
@@ -63,7 +63,7 @@ pub(crate) struct Owner {
     /// The waiting tasks, in one queue for each skill.
     queues: BTreeMap<Skill, Queue>,
     /// The skills for which the next flush has to send or withdraw offers.
-    dirty_queues: BTreeSet<Skill>,
+    skills_needing_offers: BTreeSet<Skill>,
     /// Which workers meet the requirements of the waiting tasks.
     routing: Routing,
     /// For each skill, the requests from workers that are being collected in order to pick the best worker.
@@ -79,7 +79,7 @@ pub(crate) struct Owner {
     /// The live workers that do not acknowledge messages, and since when.
     unreachable: BTreeMap<NodeId, Instant>,
     /// When the unreachable workers are probed next.
-    probe: Option<Instant>,
+    next_probe_at: Option<Instant>,
     /// For each running task that streams its output: the start number of the run, and the output so far.
     previews: BTreeMap<TaskId, (u32, Vec<u8>)>,
 }
@@ -90,7 +90,7 @@ impl Owner {
     /// Only a faulty peer covers a number that is not assigned yet. Honest replicas then repeat its tombstone, even
     /// after the task exists. So all numbers up to the highest false one are distrusted from then on.
     pub(crate) fn may_have_ended(&mut self, number: u64) -> bool {
-        if number > self.last {
+        if number > self.last_task_number {
             self.falsely_marked = self.falsely_marked.max(number);
         }
         number > self.falsely_marked
@@ -110,17 +110,17 @@ impl Owner {
 
     /// Makes the next flush update the offers for these skills.
     pub(crate) fn plan_offers(&mut self, skills: &[Skill]) {
-        self.dirty_queues.extend(skills.iter().cloned());
+        self.skills_needing_offers.extend(skills.iter().cloned());
     }
 
     /// Makes the next flush send further offers for each queue whose offer timer has expired.
     pub(crate) fn plan_due_offer_rounds(&mut self, now: Instant) {
         let due = self.queues.iter().filter(|(_, queue)| queue.round().is_some_and(|at| at <= now));
-        self.dirty_queues.extend(due.map(|(skill, _)| skill.clone()));
+        self.skills_needing_offers.extend(due.map(|(skill, _)| skill.clone()));
     }
 
     pub(crate) fn has_planned_offers(&self) -> bool {
-        !self.dirty_queues.is_empty()
+        !self.skills_needing_offers.is_empty()
     }
 
     /// Forgets that `worker` has an offer for `skill`, so that it can get a new one.
@@ -163,7 +163,8 @@ impl Owner {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let offer_rounds = self.queues.values().filter_map(Queue::round);
         let auction_ends = self.auctions.values().map(|auction| auction.ends);
-        let others = [self.checks.poll_timeout(), self.retries.poll_timeout(), self.recovery.deadline, self.probe];
+        let others =
+            [self.checks.poll_timeout(), self.retries.poll_timeout(), self.recovery.deadline, self.next_probe_at];
         offer_rounds.chain(auction_ends).chain(others.into_iter().flatten()).min()
     }
 }
@@ -230,14 +231,14 @@ impl Tasks {
     /// Ends a task now, with an outcome that this member has decided. `by` is the last worker, or the member that
     /// caused the end.
     pub(crate) fn end_task(&mut self, id: TaskId, outcome: Outcome, by: NodeId, result: Arc<[u8]>) {
-        let is_final = id.origin.id == self.me.id;
-        self.set_ended(id, State::Ended { outcome, by, result }, is_final, Moment::new(self.now));
+        let is_decided_by_origin = id.origin.id == self.me.id;
+        self.set_ended(id, State::Ended { outcome, by, result }, is_decided_by_origin, Moment::new(self.now));
     }
 
     /// Stores the outcome of a task, stops its run, and informs the replicas and the application.
     ///
-    /// `is_final` says that the task's origin has decided this outcome.
-    pub(crate) fn set_ended(&mut self, id: TaskId, end: State, is_final: bool, ended_at: Moment) {
+    /// `is_decided_by_origin` says that the task's origin has decided this outcome.
+    pub(crate) fn set_ended(&mut self, id: TaskId, end: State, is_decided_by_origin: bool, ended_at: Moment) {
         let Some(record) = self.store.get(id) else { return };
         let worker = record.worker();
         let had_ended = record.has_ended();
@@ -246,7 +247,7 @@ impl Tasks {
         self.owner.recovery.end(id);
         self.store.change(id, |record| {
             record.state = end;
-            record.is_final = is_final;
+            record.is_decided_by_origin = is_decided_by_origin;
             record.set_state_changed_at(ended_at);
             record.progress = None;
             if record.outcome() == Some(Outcome::Done) {
@@ -260,7 +261,7 @@ impl Tasks {
         let is_cancelled = self.store.get(id).is_some_and(|record| record.outcome() == Some(Outcome::Cancelled));
         match worker.filter(|worker| Some(worker.id) != ended_by || is_cancelled) {
             Some(worker) if worker == self.me => self.stop_run(id),
-            Some(worker) if self.is_owner(id) => self.queue_message(worker.id, &Message::Stop(id), Sent::Note),
+            Some(worker) if self.is_owner(id) => self.queue_message(worker.id, &Message::Stop(id), Sent::FireAndForget),
             _ => (),
         }
 

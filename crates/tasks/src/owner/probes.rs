@@ -22,20 +22,20 @@ impl Tasks {
     pub(crate) fn note_unreachable(&mut self, worker: NodeId) {
         if self.cluster.is_live(worker) {
             self.owner.unreachable.entry(worker).or_insert(self.now);
-            self.owner.probe.get_or_insert(self.now + PROBE_INTERVAL);
+            self.owner.next_probe_at.get_or_insert(self.now + PROBE_INTERVAL);
         }
     }
 
     /// Probes the unreachable workers, if that is due.
     pub(crate) fn probe_workers(&mut self) {
         let now = self.now;
-        if self.owner.probe.take_if(|at| *at <= now).is_none() {
+        if self.owner.next_probe_at.take_if(|at| *at <= now).is_none() {
             return;
         }
         self.owner.unreachable.retain(|worker, _| self.cluster.advert(*worker).is_some());
-        self.owner.probe = (!self.owner.unreachable.is_empty()).then_some(now + PROBE_INTERVAL);
+        self.owner.next_probe_at = (!self.owner.unreachable.is_empty()).then_some(now + PROBE_INTERVAL);
         for worker in self.owner.unreachable.keys().copied().collect::<Vec<_>>() {
-            self.queue_message(worker, &Message::Hello { asks: true }, Sent::Note);
+            self.queue_message(worker, &Message::Hello { asks: true }, Sent::FireAndForget);
         }
     }
 

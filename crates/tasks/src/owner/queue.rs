@@ -37,11 +37,11 @@ pub(crate) struct Queue {
     /// The workers that have an offer, and since when.
     offered: BTreeMap<NodeId, Instant>,
     /// The number of offers that the next flush should send.
-    due: usize,
+    due_offer_count: usize,
     /// When the next round of offers is due.
-    round: Option<Instant>,
+    next_round_at: Option<Instant>,
     /// The number of offers in the last round.
-    width: usize,
+    last_round_size: usize,
 }
 
 pub(crate) fn place(id: TaskId, record: &Record) -> Place {
@@ -56,7 +56,7 @@ impl Queue {
             self.offered.clear();
         }
         let offer_count = if record.task.choose_best { INITIAL_OFFERS_CHOOSE_BEST } else { INITIAL_OFFERS };
-        self.due = (self.due + offer_count).min(MAX_OFFERS);
+        self.due_offer_count = (self.due_offer_count + offer_count).min(MAX_OFFERS);
     }
 
     pub(crate) fn remove(&mut self, place: Place, audience: Option<Audience>) {
@@ -73,7 +73,7 @@ impl Queue {
     }
 
     /// Returns the number of tasks that have no requirement but the skill.
-    pub(crate) fn plain_len(&self) -> usize {
+    pub(crate) fn count_without_audience(&self) -> usize {
         self.waiting.get(&None).map_or(0, BTreeSet::len)
     }
 
@@ -97,25 +97,25 @@ impl Queue {
     }
 
     /// Returns the number of offers to send now, and schedules the next round.
-    pub(crate) fn take_due(&mut self, now: Instant) -> usize {
+    pub(crate) fn take_due_offer_count(&mut self, now: Instant) -> usize {
         if self.waiting.is_empty() {
-            self.due = 0;
-            self.round = None;
-            self.width = 0;
+            self.due_offer_count = 0;
+            self.next_round_at = None;
+            self.last_round_size = 0;
             return 0;
         }
-        if self.round.is_some_and(|at| at <= now) {
-            self.round = None;
-            self.width = (self.width * 2).clamp(2 * INITIAL_OFFERS, MAX_OFFERS);
-            self.due = self.due.max(self.width);
+        if self.next_round_at.is_some_and(|at| at <= now) {
+            self.next_round_at = None;
+            self.last_round_size = (self.last_round_size * 2).clamp(2 * INITIAL_OFFERS, MAX_OFFERS);
+            self.due_offer_count = self.due_offer_count.max(self.last_round_size);
             self.offered.retain(|_, since| *since + OFFER_LIFETIME > now);
         }
-        self.round.get_or_insert(now + ROUND_INTERVAL);
-        core::mem::take(&mut self.due)
+        self.next_round_at.get_or_insert(now + ROUND_INTERVAL);
+        core::mem::take(&mut self.due_offer_count)
     }
 
     pub(crate) fn round(&self) -> Option<Instant> {
-        self.round
+        self.next_round_at
     }
 
     /// Records that `worker` has an offer. Returns whether it had none before.

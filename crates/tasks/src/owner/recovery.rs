@@ -114,7 +114,7 @@ impl Tasks {
         for (keeper, id) in asked {
             // A member that does not know this protocol is passed over after its greeting.
             self.greet(keeper);
-            self.queue_message(keeper, &Message::Want(id), Sent::Note);
+            self.queue_message(keeper, &Message::Want(id), Sent::FireAndForget);
         }
     }
 

@@ -5,7 +5,10 @@
 //! Members can briefly disagree about who the owner is, so a member that gets a report for another owner forwards it.
 //!
 //! A run is *current* if the owner's record names its worker and its start number. A report about any other run is
-//! late.
+//! late. The runs of a task are numbered from 1, and that is their *start number*.
+//!
+//! *Replicas* are the other members that store a copy of the task's record. Together with the owner they are its
+//! *keepers*.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -27,13 +30,13 @@ use super::starts::GiveFailure;
 const MAX_HOPS: u8 = 20;
 /// After this many hops, each further one is delayed. The members disagree about the owner, and need time to converge.
 const HOPS_BEFORE_DELAY: u8 = 3;
-/// How long each of those further hops is delayed.
+/// How long a report waits before each hop, once it has made [`HOPS_BEFORE_DELAY`] hops.
 const FORWARD_DELAY: Duration = Duration::from_secs(1);
 
 impl Tasks {
     /// Cancels a task, whichever member owns or runs it. Nothing happens if it has ended.
     pub fn cancel<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) {
-        let report = Report { id, start: 0, worker: self.me, hops: 0, what: ReportKind::Cancel };
+        let report = Report { id, start: 0, worker: self.me, hops: 0, kind: ReportKind::Cancel };
         self.run_command(node, now, |tasks| tasks.route_report(report));
     }
 
@@ -43,13 +46,13 @@ impl Tasks {
 
         // A task that was restored from disk may have finished elsewhere. Its cancellation waits for the replicas'
         // records, or it would replace that result.
-        let awaits_replicas = report.what == ReportKind::Cancel && !self.keepers_yet_to_respond(report.id).is_empty();
+        let awaits_replicas = report.kind == ReportKind::Cancel && !self.keepers_yet_to_respond(report.id).is_empty();
         if is_owner && !awaits_replicas && self.store.get(report.id).is_some() {
             self.handle_report(report);
             return;
         }
 
-        // This member is the owner, but still waits for records from the replicas. It retries after the delay.
+        // This member is the owner, but still waits for records from the replicas. It retries after `FORWARD_DELAY`.
         if is_owner {
             report.hops = report.hops.max(HOPS_BEFORE_DELAY);
         }
@@ -63,7 +66,7 @@ impl Tasks {
 
     /// Applies a report to a task that this member owns.
     fn handle_report(&mut self, report: Report) {
-        let Report { id, start, worker, what: kind, .. } = report;
+        let Report { id, start, worker, kind, .. } = report;
         let Some(record) = self.store.get(id) else { return };
         let is_current_run = record.worker() == Some(worker) && record.starts == start;
 
@@ -80,7 +83,7 @@ impl Tasks {
             ReportKind::Gone if is_current_run => self.handle_lost_run(id, worker.id),
             ReportKind::Declined => {
                 let skill = record.task.skill.clone();
-                self.on_give_failed(worker.id, id, start, GiveFailure::Unseen);
+                self.on_give_failed(worker.id, id, start, GiveFailure::NotStarted);
                 self.owner.forget_offer(worker.id, &skill);
             }
             ReportKind::Cancel if !record.has_ended() => {
@@ -117,7 +120,7 @@ impl Tasks {
             }
             // The task was declared lost, but it still runs. Let it finish: its result will replace that outcome.
             State::Ended { outcome: Outcome::Lost, .. } => {}
-            State::Ended { .. } => self.queue_message(worker.id, &Message::Stop(id), Sent::Note),
+            State::Ended { .. } => self.queue_message(worker.id, &Message::Stop(id), Sent::FireAndForget),
             State::Waiting | State::Running(_) => {}
         }
     }
@@ -145,7 +148,7 @@ impl Tasks {
         // A failure with a retry instruction is deliberate, so it does not count against the worker.
         if instruction.is_none() {
             self.record_run_outcome(worker, RunOutcome::Failed);
-            self.store.change(id, |record| record.avoid = Some(worker));
+            self.store.change(id, |record| record.last_failed_worker = Some(worker));
         }
 
         let has_tries_left = self.store.get(id).is_some_and(|record| record.has_tries_left());

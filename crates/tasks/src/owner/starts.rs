@@ -21,9 +21,9 @@ use crate::wire::{GIVE_HEADER, Given, Message, given_len};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GiveFailure {
     /// The worker has certainly not started the task, so the try is not used up.
-    Unseen,
+    NotStarted,
     /// The worker may have received and started the task.
-    Unknown,
+    MaybeStarted,
 }
 
 impl Tasks {
@@ -32,7 +32,7 @@ impl Tasks {
         if self.is_backed_off(worker.id) {
             return None;
         }
-        self.rematch();
+        self.update_eligible_workers();
 
         let mut has_asked_for_permit = false;
         let id = loop {
@@ -138,13 +138,13 @@ impl Tasks {
         if !self.is_owner(id) || !self.store.get(id).is_some_and(is_current) {
             return;
         }
-        self.store.change(id, |record| record.avoid = Some(worker));
+        self.store.change(id, |record| record.last_failed_worker = Some(worker));
         match failure {
-            GiveFailure::Unseen => {
+            GiveFailure::NotStarted => {
                 self.store.change(id, |record| record.starts = record.starts.saturating_sub(1));
                 self.wait_for_worker(id);
             }
-            GiveFailure::Unknown => self.handle_lost_run(id, worker),
+            GiveFailure::MaybeStarted => self.handle_lost_run(id, worker),
         }
     }
 

@@ -3,6 +3,9 @@
 //! The member where a task is submitted is its *origin*, and its first *owner*. It stores a record of the task, queues
 //! the task for a worker, and sends a copy to each replica. The owner and the replicas are the task's *keepers*. The
 //! submission is *pending* until each replica has stored or refused its copy. Then the application gets [`News::Kept`].
+//!
+//! A *log* is the table of the records from one generation of an origin.
+//! A member's *generation* changes each time that it restarts.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -11,7 +14,7 @@ use core::time::Duration;
 
 use gossip_core::{Identity, Instant, Node, NodeId, Peer};
 
-use crate::extras::{Extras, MAX_EXTRAS};
+use crate::extras::{Extras, MAX_EXTRAS_LEN};
 use crate::news::{News, SubmitError};
 use crate::replica::copies::{CopyResponse, MissingReason};
 use crate::store::{OriginLog, Role};
@@ -45,8 +48,8 @@ impl Tasks {
             return Ok(id);
         }
 
-        if extras.as_bytes().len() > MAX_EXTRAS {
-            return Err(SubmitError::TooLarge { max: MAX_EXTRAS });
+        if extras.as_bytes().len() > MAX_EXTRAS_LEN {
+            return Err(SubmitError::TooLarge { max: MAX_EXTRAS_LEN });
         }
         if task.payload.len() > self.max_payload() {
             return Err(SubmitError::TooLarge { max: self.max_payload() });
@@ -88,7 +91,7 @@ impl Tasks {
         if !self.store.insert(now, id, record) {
             return Err(SubmitError::Full { max: self.config.max_bytes });
         }
-        self.owner.last += 1;
+        self.owner.last_task_number += 1;
         self.counters.submitted += 1;
         self.owner.pending_submits.insert(id, BTreeSet::new());
 
@@ -101,12 +104,12 @@ impl Tasks {
     /// Returns the id for the next task that is submitted here.
     fn next_unused_id(&mut self) -> TaskId {
         loop {
-            let id = TaskId { origin: self.me, number: self.owner.last + 1 };
+            let id = TaskId { origin: self.me, number: self.owner.last_task_number + 1 };
             if self.store.get(id).is_none() {
                 return id;
             }
             // A faulty peer has sent a record with a number that this member has not assigned yet. Skip that number.
-            self.owner.last += 1;
+            self.owner.last_task_number += 1;
         }
     }
 
@@ -119,10 +122,12 @@ impl Tasks {
     /// Returns the lowest number among the unfinished tasks of `origin` that [need a permit](Task::needs_permit), or
     /// `u64::MAX` if there is none. Permits for lower numbers are no longer needed.
     ///
+    /// A permit is the application's consent to one start of a task.
+    ///
     /// Returns `None` unless this member owns the tasks of `origin`.
     pub fn permits_used_below(&mut self, origin: Identity) -> Option<u64> {
         let log = self.store.logs.get(&origin);
-        let mut records = log.filter(|log| log.open > 0).into_iter().flat_map(|log| &log.records);
+        let mut records = log.filter(|log| log.unfinished_count > 0).into_iter().flat_map(|log| &log.records);
         let lowest_unfinished = records
             .find(|(_, record)| record.task.needs_permit && !record.has_ended())
             .map_or(u64::MAX, |(number, _)| *number);
@@ -136,10 +141,10 @@ impl Tasks {
 
     /// Returns the task that was submitted at this member with the idempotency key in `extras`, if there is one.
     pub fn duplicate_of(&self, extras: &Extras) -> Option<TaskId> {
-        self.store.by_key(self.me.id, extras.idempotency_key()?)
+        self.store.find_by_idempotency_key(self.me.id, extras.idempotency_key()?)
     }
 
-    /// Creates the store's table for tasks that are submitted here, unless it exists. This member owns them at once.
+    /// Creates the log for the tasks that are submitted here, unless it exists. This member owns them at once.
     fn ensure_local_log(&mut self) {
         let me = self.me;
         if !self.store.logs.contains_key(&me) {

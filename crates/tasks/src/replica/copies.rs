@@ -57,9 +57,9 @@ impl Record {
     /// Records that a keeper has no copy of this record.
     pub(crate) fn mark_copy_missing(&mut self, keeper: NodeId, now: Instant, reason: MissingReason) {
         let is_refused = reason == MissingReason::Refused;
-        match self.missing.iter_mut().find(|missing| missing.keeper == keeper) {
+        match self.missing_copies.iter_mut().find(|missing| missing.keeper == keeper) {
             Some(missing) => missing.is_refused = is_refused,
-            None => self.missing.push(Missing { keeper, since: now, is_refused }),
+            None => self.missing_copies.push(Missing { keeper, since: now, is_refused }),
         }
     }
 }
@@ -88,7 +88,8 @@ impl Tasks {
     /// Returns how many keepers other than this member hold a copy of a task.
     pub(crate) fn count_copies(&self, id: TaskId) -> Option<usize> {
         let record = self.store.get(id)?;
-        let holds = |keeper| keeper != self.me.id && record.missing.iter().all(|missing| missing.keeper != keeper);
+        let holds =
+            |keeper| keeper != self.me.id && record.missing_copies.iter().all(|missing| missing.keeper != keeper);
         Some(self.cluster.peek_replica_set(id.origin.id).iter().filter(|keeper| holds(keeper.id)).count())
     }
 
@@ -99,11 +100,11 @@ impl Tasks {
         let is_keeper = self.cluster.replica_set(id.origin.id).iter().any(|other| other.id == keeper);
         let Some(record) = self.store.get_mut_unindexed(id) else { return };
         if is_stored {
-            record.missing.retain(|missing| missing.keeper != keeper || missing.is_refused);
+            record.missing_copies.retain(|missing| missing.keeper != keeper || missing.is_refused);
         } else if is_keeper {
             record.mark_copy_missing(keeper, self.now, MissingReason::Refused);
         }
-        let holds = is_stored && record.missing.iter().all(|missing| missing.keeper != keeper);
+        let holds = is_stored && record.missing_copies.iter().all(|missing| missing.keeper != keeper);
         self.store.set_has_copy(id, keeper, holds);
         if holds && is_keeper {
             self.confirm_unstarted(keeper, id);

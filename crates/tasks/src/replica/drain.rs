@@ -26,7 +26,7 @@ pub(crate) struct Drain {
     /// Tasks whose permit this member had or awaited when the drain began. No other owner can use that permit.
     permitted: Vec<TaskId>,
     /// Tasks whose last try was broken off here.
-    pub(crate) broken_off: BTreeSet<TaskId>,
+    pub(crate) aborted_last_tries: BTreeSet<TaskId>,
 }
 
 impl Drain {
@@ -42,7 +42,7 @@ impl Tasks {
     pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.run_command(node, now, |tasks| {
             tasks.worker.close_slots();
-            tasks.cluster.leaves = true;
+            tasks.cluster.is_draining = true;
             tasks.cluster.clear_replica_cache();
             let owned = tasks.store.iter().filter(|(id, record)| !record.has_ended() && tasks.store.owns(id.origin));
             for id in owned.map(|(id, _)| id).collect::<Vec<_>>() {
@@ -69,7 +69,7 @@ impl Tasks {
             && self.outbox.is_empty()
             && self.transfers.are_sent()
             && !self.greetings.holds_copies()
-            && !(self.cluster.leaves && self.awaits_others())
+            && !(self.cluster.is_draining && self.awaits_others())
     }
 
     fn awaits_others(&self) -> bool {
@@ -85,11 +85,11 @@ impl Tasks {
     /// their latest state, or their only start depends on this member. Looks at each task.
     pub fn owed(&self) -> BTreeSet<TaskId> {
         let in_flight: BTreeSet<_> = self.outbox.unsettled_copies().collect();
-        let mut owed = self.replica.drain.broken_off.clone();
+        let mut owed = self.replica.drain.aborted_last_tries.clone();
         owed.extend(self.worker.runs().chain(self.outbox.unsettled_ends()));
         for (origin, log) in &self.store.logs {
             let stays = |keeper: NodeId| self.replica.drain.answered.contains(&keeper) && self.cluster.stays(keeper);
-            let staying: Vec<_> = log.told.iter().enumerate().filter(|(_, keeper)| stays(keeper.id)).collect();
+            let staying: Vec<_> = log.other_keepers.iter().enumerate().filter(|(_, keeper)| stays(keeper.id)).collect();
             for (number, record) in &log.records {
                 let id = TaskId { origin: *origin, number: *number };
                 let mut holders = staying.iter().filter(|(place, _)| record.holders.contains(*place));
@@ -103,29 +103,29 @@ impl Tasks {
 
     /// Sends a change to the keepers that an owner which stays would keep to itself.
     pub(crate) fn replicate_if_draining(&mut self, id: TaskId) {
-        if self.cluster.leaves {
+        if self.cluster.is_draining {
             self.replicate(id);
         }
     }
 
     /// Tells a member once that this one drains, if it does.
     pub(crate) fn announce_drain(&mut self, to: NodeId) {
-        if self.cluster.leaves && self.cluster.is_live(to) && self.replica.drain.informed.insert(to) {
+        if self.cluster.is_draining && self.cluster.is_live(to) && self.replica.drain.informed.insert(to) {
             self.greet_back(to);
         }
     }
 
     /// Asks a member whether it stays, if this one drains.
     pub(crate) fn ask_whether_stays(&mut self, member: NodeId) {
-        if self.cluster.leaves && self.cluster.stays(member) && self.greetings.awaited().all(|it| it != member) {
+        if self.cluster.is_draining && self.cluster.stays(member) && self.greetings.awaited().all(|it| it != member) {
             self.announce_drain(member);
             self.ask_version(member);
         }
     }
 
     /// Asks the successor for an origin whether it stays, if this member drains and has no answer yet.
-    pub(crate) fn ask_successor(&mut self, origin: NodeId) {
-        let successor = self.cluster.leaves.then(|| self.cluster.successor(origin)).flatten();
+    pub(crate) fn ask_if_successor_stays(&mut self, origin: NodeId) {
+        let successor = self.cluster.is_draining.then(|| self.cluster.successor(origin)).flatten();
         if let Some(successor) = successor.filter(|it| !self.replica.drain.answered.contains(it)) {
             self.ask_whether_stays(successor);
         }
@@ -135,7 +135,7 @@ impl Tasks {
     pub(crate) fn handle_intent(&mut self, from: Identity, is_draining: bool) {
         if self.cluster.is_live_generation(from) {
             self.cluster.note_answer(from.id, is_draining);
-            self.replica.drain.answered.extend(self.cluster.leaves.then_some(from.id));
+            self.replica.drain.answered.extend(self.cluster.is_draining.then_some(from.id));
         }
     }
 
@@ -144,8 +144,8 @@ impl Tasks {
         let Some(record) = self.store.get_mut_unindexed(id).filter(|record| record.is_unstarted) else { return };
         if self.cluster.successor(id.origin.id) == Some(holder) {
             // The next owner may start the task, but not while this member owns it.
-            record.is_unstarted = self.cluster.leaves;
-            self.queue_message(holder, &Message::Unstarted(id), Sent::Note);
+            record.is_unstarted = self.cluster.is_draining;
+            self.queue_message(holder, &Message::Unstarted(id), Sent::FireAndForget);
         }
     }
 
@@ -165,8 +165,8 @@ impl Tasks {
         });
         let successor = self.cluster.successor(id.origin.id).filter(|it| *it != self.me.id);
         // The sender may drain, which this member does not know yet.
-        if let Some(successor) = successor.filter(|it| *it != from || self.cluster.leaves) {
-            self.outbox.copy(successor, [id]);
+        if let Some(successor) = successor.filter(|it| *it != from || self.cluster.is_draining) {
+            self.outbox.queue_copies(successor, [id]);
         }
     }
 }

@@ -20,7 +20,7 @@ const FORGOTTEN: &[u8] = b"it ended while this member was away, and its result i
 impl Tasks {
     /// The mark of a task of which this member knows only that it has ended.
     pub(crate) fn mark_of(&self, id: TaskId) -> Option<Mark> {
-        self.store.ends.starting_at(self.now, id).filter(|_| self.store.get(id).is_none())
+        self.store.tombstones.starting_at(self.now, id).filter(|_| self.store.get(id).is_none())
     }
 
     /// The mark of a task, if a copy of it says less than that.
@@ -38,12 +38,12 @@ impl Tasks {
     /// Sends the marks of each origin to its new keepers, if this member is one of the old or the new ones.
     pub(super) fn hand_over_marks(&mut self) {
         let mut by_keeper: BTreeMap<NodeId, Vec<Mark>> = BTreeMap::new();
-        for origin in self.store.ends.origins().collect::<Vec<Identity>>() {
+        for origin in self.store.tombstones.origins().collect::<Vec<Identity>>() {
             let keepers = self.cluster.replica_set(origin.id);
-            let Some(before) = self.store.ends.replace_keepers(origin, &keepers) else { continue };
+            let Some(before) = self.store.tombstones.replace_keepers(origin, &keepers) else { continue };
             if before.is_empty() || before.contains(&self.me) || keepers.contains(&self.me) {
                 for keeper in keepers.iter().filter(|keeper| keeper.id != self.me.id && !before.contains(keeper)) {
-                    by_keeper.entry(keeper.id).or_default().extend(self.store.ends.marks(self.now, origin));
+                    by_keeper.entry(keeper.id).or_default().extend(self.store.tombstones.marks(self.now, origin));
                 }
             }
         }
@@ -60,8 +60,8 @@ impl Tasks {
                 continue;
             }
             self.drop_marked(&mark);
-            if self.store.ends.add(self.now, &mark) {
-                self.store.unsaved_marks.extend(self.store.unsaved.is_some().then(|| mark.clone()));
+            if self.store.tombstones.add(self.now, &mark) {
+                self.store.unsaved_marks.extend(self.store.unsaved_ids.is_some().then(|| mark.clone()));
                 let keepers = self.cluster.replica_set(mark.origin.id);
                 for keeper in keepers.iter().filter(|keeper| ![from, self.me.id].contains(&keeper.id)) {
                     by_keeper.entry(keeper.id).or_default().push(mark.clone());
@@ -75,7 +75,7 @@ impl Tasks {
     }
 
     fn drop_marked(&mut self, mark: &Mark) {
-        let Some(log) = self.store.logs.get(&mark.origin).filter(|log| log.open > 0) else { return };
+        let Some(log) = self.store.logs.get(&mark.origin).filter(|log| log.unfinished_count > 0) else { return };
         let open = log.records.range(mark.numbers.clone()).filter(|(_, record)| !record.has_ended());
         let open: Vec<TaskId> = open.map(|(number, _)| TaskId { origin: mark.origin, number: *number }).collect();
         for id in open {

@@ -5,9 +5,11 @@
 //! other *copies* of their records, and merge the copies that they receive. When the owner fails, the next keeper takes
 //! over.
 //!
-//! - A *log* is the table of the records from one generation of an origin.
+//! - A *log* is the table of the records from one generation of an origin. A restart begins a new generation.
 //! - A *mark* is a tombstone: it says that some tasks have ended and that their records are deleted.
 //! - A member *drains* while it hands its tasks over before it leaves the cluster.
+//! - A *run* is one execution of a task. A record counts the runs so far in `starts`.
+//! - The *rank* of an outcome resolves conflicts. Of two different outcomes of one task, the higher rank wins.
 
 pub(crate) mod copies;
 pub(crate) mod drain;
@@ -40,10 +42,10 @@ pub(crate) const STALE_COPY_RETENTION: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Replica {
     /// The current number of keepers for the tasks that are submitted here, this member included.
-    keepers: usize,
-    /// When that number last changed.
+    keeper_count: usize,
+    /// When `keeper_count` last changed.
     resized_at: Option<Instant>,
-    /// The progress of the hand-over, while this member prepares to leave.
+    /// The progress of handing this member's tasks over to others before it leaves the cluster.
     drain: Drain,
 }
 
@@ -55,10 +57,10 @@ impl Replica {
 
     /// Records that a local run was aborted during the drain, and that its task has no retry left.
     pub(crate) fn record_aborted_last_try(&mut self, id: TaskId) {
-        self.drain.broken_off.insert(id);
+        self.drain.aborted_last_tries.insert(id);
     }
 
-    /// Drops the drain's state about a peer that has failed or restarted.
+    /// Forgets the messages about the drain that were exchanged with a peer that has failed or restarted.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.drain.forget(member);
     }
@@ -76,7 +78,7 @@ impl Tasks {
         let Some((owner, replicas)) = keepers.split_first() else { return };
         if owner.id == self.me.id {
             for replica in replicas {
-                self.outbox.copy(replica.id, [id]);
+                self.outbox.queue_copies(replica.id, [id]);
             }
         }
     }
@@ -85,10 +87,10 @@ impl Tasks {
     /// may still show the old outcome to their users.
     pub(crate) fn send_corrected_end(&mut self, id: TaskId) {
         let Some(log) = self.store.logs.get(&id.origin) else { return };
-        let current_keepers = log.told.iter().map(|keeper| keeper.id);
-        for member in log.former.iter().copied().chain(current_keepers) {
+        let current_keepers = log.other_keepers.iter().map(|keeper| keeper.id);
+        for member in log.former_keepers.iter().copied().chain(current_keepers) {
             if self.cluster.is_live(member) {
-                self.outbox.copy(member, [id]);
+                self.outbox.queue_copies(member, [id]);
             }
         }
     }
@@ -122,21 +124,22 @@ impl Tasks {
             is_new_state = local.state != received_state;
             if local.end_rank() > received.end_rank() && received.has_ended() {
                 // The two outcomes conflict and the local one wins, so the sender needs it.
-                self.outbox.copy(from, [id]);
+                self.outbox.queue_copies(from, [id]);
             }
             local.is_from_disk = false;
-            local.missing.retain(|missing| missing.keeper != from);
+            local.missing_copies.retain(|missing| missing.keeper != from);
             self.merge_record(id, received);
         } else {
             is_accepted = self.insert_copy(id, received);
         }
 
-        // If both sides now agree, the sender needs no copy. Other keepers may still lack a new state.
+        // If the local record now has the received state, the sender needs no copy of it. If that state is new here,
+        // other keepers may still lack it.
         if self.store.get(id).is_some_and(|local| local.state == received_state) {
             self.store.set_has_copy(id, from, true);
             if is_new_state {
                 self.forward_record(id);
-                self.ask_successor(id.origin.id);
+                self.ask_if_successor_stays(id.origin.id);
             }
         }
         if let Some(log) = self.store.logs.get_mut(&id.origin) {
@@ -158,14 +161,19 @@ impl Tasks {
 
         let keepers = self.cluster.replica_set(origin.id);
         let is_owner = keepers.first().is_some_and(|owner| owner.id == self.me.id);
-        let role =
-            if is_owner { Role::Heir { at: self.now + takeover_delay, is_orderly: false } } else { Role::Keeper };
+        let role = if is_owner {
+            Role::TakingOver { at: self.now + takeover_delay, is_orderly: false }
+        } else {
+            Role::Replica
+        };
 
         let other_keepers = keepers.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
         let is_keeper = keepers.iter().any(|keeper| keeper.id == self.me.id);
         let drop_at = if is_keeper { None } else { Some(self.now + STALE_COPY_RETENTION) };
-        let steady_at = Some(self.now + REPLICATION_SETTLE_TIME);
-        self.store.logs.insert(origin, OriginLog { steady_at, ..OriginLog::new(role, other_keepers, drop_at) });
+        let replication_settles_at = Some(self.now + REPLICATION_SETTLE_TIME);
+        self.store
+            .logs
+            .insert(origin, OriginLog { replication_settles_at, ..OriginLog::new(role, other_keepers, drop_at) });
     }
 
     /// Adds a record that was read from disk, or merges it with the record that a peer has sent meanwhile.
@@ -240,7 +248,7 @@ impl Tasks {
             if let Some(local) = self.store.get_mut_unindexed(id) {
                 local.starts = local.starts.max(received.starts);
             }
-            self.set_ended(id, received.state, received.is_final, ended_at);
+            self.set_ended(id, received.state, received.is_decided_by_origin, ended_at);
         } else if local_rank.is_none() {
             self.merge_unfinished(id, received);
         } else if received_rank.is_some() && received_rank < local_rank {
@@ -256,10 +264,11 @@ impl Tasks {
         let starts = local.starts.max(received.starts);
         let is_waiting = local.state == State::Waiting;
 
-        // More starts are newer. With equal starts, waiting is newer than running: that run is over.
+        // The record with more starts is newer. With equal starts, a waiting record is newer than a running one,
+        // because the task waits again only after that run has ended.
         let is_newer = (received.starts, received.state == State::Waiting) > (local.starts, is_waiting);
         let may_be_running = match received.state {
-            // The received record may name a local run that has ended since.
+            // The received record says that this member runs the task, but that run may have ended since.
             State::Running(worker) if worker == self.me => self.is_running(id),
             State::Running(worker) => self.cluster.is_live_generation(worker),
             State::Waiting | State::Ended { .. } => false,
@@ -298,7 +307,7 @@ impl Tasks {
             let is_obsolete = log.records.is_empty() && *origin != self.me && !self.cluster.is_live_generation(*origin);
             if is_obsolete || log.drop_at.is_some_and(|drop_at| drop_at <= now) {
                 expired_origins.push(*origin);
-            } else if let Role::Heir { at: takeover_at, is_orderly } = log.role {
+            } else if let Role::TakingOver { at: takeover_at, is_orderly } = log.role {
                 if takeover_at <= now {
                     log.role = Role::Owner;
                     let handover = if is_orderly { Handover::Orderly } else { Handover::Abrupt };
@@ -332,7 +341,7 @@ impl Tasks {
     /// Tells a peer that this member does not store these tasks. Sends nothing if the list is empty.
     pub(crate) fn send_refusal(&mut self, to: NodeId, ids: Vec<TaskId>) {
         if !ids.is_empty() {
-            self.queue_message(to, &Message::Refuse(ids), Sent::Note);
+            self.queue_message(to, &Message::Refuse(ids), Sent::FireAndForget);
         }
     }
 }

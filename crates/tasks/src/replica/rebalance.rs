@@ -54,14 +54,14 @@ impl Tasks {
     pub(crate) fn rebalance(&mut self, left: &BTreeSet<NodeId>) {
         self.cluster.has_changed = false;
         let keepers = self.cluster.replica_set(self.me.id).len();
-        if keepers != self.replica.keepers {
-            self.replica.keepers = keepers;
+        if keepers != self.replica.keeper_count {
+            self.replica.keeper_count = keepers;
             self.replica.resized_at = Some(self.now);
         }
         for origin in self.store.logs.keys().copied().collect::<Vec<_>>() {
             let is_new_owner = self.update_role(origin, left);
             let has_new_keepers = self.update_keepers(origin);
-            if is_new_owner || has_new_keepers || self.cluster.leaves {
+            if is_new_owner || has_new_keepers || self.cluster.is_draining {
                 self.supply_log(origin, is_new_owner);
             }
         }
@@ -77,14 +77,14 @@ impl Tasks {
         let Some(log) = self.store.logs.get_mut(&origin) else { return false };
         let before = log.role;
         // A keeper names the owner first.
-        let previous = if before == Role::Keeper { log.told.first().copied() } else { Some(self.me) };
+        let previous = if before == Role::Replica { log.other_keepers.first().copied() } else { Some(self.me) };
         if owner.id != self.me.id {
-            log.role = Role::Keeper;
-        } else if before == Role::Keeper {
+            log.role = Role::Replica;
+        } else if before == Role::Replica {
             let is_orderly = previous.is_some_and(|previous| left.contains(&previous.id));
-            log.role = Role::Heir { at: self.now + TAKEOVER_DELAY, is_orderly };
+            log.role = Role::TakingOver { at: self.now + TAKEOVER_DELAY, is_orderly };
         }
-        if before != Role::Keeper && log.role == Role::Keeper {
+        if before != Role::Replica && log.role == Role::Replica {
             let waiting = log.records.iter().filter(|(_, record)| record.state == State::Waiting);
             let waiting: Vec<TaskId> = waiting.map(|(number, _)| TaskId { origin, number: *number }).collect();
             waiting.into_iter().for_each(|id| self.dequeue(id));
@@ -99,25 +99,25 @@ impl Tasks {
         let Some(log) = self.store.logs.get_mut(&origin) else { return false };
         let others: Vec<Identity> = replica_set.iter().copied().filter(|keeper| keeper.id != self.me.id).collect();
         log.drop_at = (others.len() == replica_set.len()).then(|| log.drop_at.unwrap_or(now + STALE_COPY_RETENTION));
-        if log.told == others {
+        if log.other_keepers == others {
             return false;
         }
 
-        let before = core::mem::replace(&mut log.told, others);
+        let before = core::mem::replace(&mut log.other_keepers, others);
         before.iter().for_each(|keeper| log.add_former_keeper(keeper.id));
-        let was_steady = log.steady_at.replace(now + REPLICATION_SETTLE_TIME).is_some_and(|at| at <= now);
+        let was_steady = log.replication_settles_at.replace(now + REPLICATION_SETTLE_TIME).is_some_and(|at| at <= now);
         for (number, record) in &mut log.records {
             // The owner has had time to send an old result to all keepers. So they need not send it to each other.
             if was_steady
                 && record.has_ended()
                 && record.since + REPLICATION_SETTLE_TIME <= now
-                && record.missing.is_empty()
+                && record.missing_copies.is_empty()
             {
                 record.holders = Holders::ALL;
             }
-            record.holders = record.holders.renumbered(&before, &log.told);
-            record.missing.retain(|missing| log.told.iter().any(|keeper| keeper.id == missing.keeper));
-            for new in log.told.iter().filter(|keeper| log.role != Role::Keeper && !before.contains(keeper)) {
+            record.holders = record.holders.renumbered(&before, &log.other_keepers);
+            record.missing_copies.retain(|missing| log.other_keepers.iter().any(|keeper| keeper.id == missing.keeper));
+            for new in log.other_keepers.iter().filter(|keeper| log.role != Role::Replica && !before.contains(keeper)) {
                 record.mark_copy_missing(new.id, now, MissingReason::InFlight);
                 // An answer from the keeper's last generation counts no more.
                 self.owner.forget_copy_response(TaskId { origin, number: *number }, new.id);
@@ -134,9 +134,9 @@ impl Tasks {
             let is_repeated = !record.has_ended() && (is_new_owner || record.is_unstarted);
             let holders = if is_repeated { Holders::NONE } else { record.holders };
             let id = TaskId { origin, number: *number };
-            duty.receivers(&log.told, holders).for_each(|keeper| self.outbox.copy(keeper, [id]));
+            duty.receivers(&log.other_keepers, holders).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
         }
-        self.ask_successor(origin.id);
+        self.ask_if_successor_stays(origin.id);
     }
 
     /// Passes on a record that is news to this member. Its sender may know other keepers.
@@ -144,12 +144,13 @@ impl Tasks {
         let duty = self.duty(id.origin);
         let Some(log) = self.store.logs.get(&id.origin) else { return };
         let Some(record) = log.records.get(&id.number) else { return };
-        duty.receivers(&log.told, record.holders).for_each(|keeper| self.outbox.copy(keeper, [id]));
+        duty.receivers(&log.other_keepers, record.holders).for_each(|keeper| self.outbox.queue_copies(keeper, [id]));
     }
 
     fn duty(&self, origin: Identity) -> Duty {
-        let Some(log) = self.store.logs.get(&origin).filter(|log| log.role == Role::Keeper) else { return Duty::All };
-        let successor = log.told.iter().position(|keeper| self.cluster.leaves && self.cluster.stays(keeper.id));
+        let Some(log) = self.store.logs.get(&origin).filter(|log| log.role == Role::Replica) else { return Duty::All };
+        let successor =
+            log.other_keepers.iter().position(|keeper| self.cluster.is_draining && self.cluster.stays(keeper.id));
         successor.map_or(Duty::Owner, Duty::AllUnless)
     }
 }

@@ -9,10 +9,10 @@ impl Tasks {
     pub fn indexes_agree(&self) -> bool {
         let kept = &self.store;
         let built = kept.rebuild();
-        kept.logs.values().map(|log| log.open).eq(built.logs.values().map(|log| log.open))
+        kept.logs.values().map(|log| log.unfinished_count).eq(built.logs.values().map(|log| log.unfinished_count))
             && (kept.bytes, kept.ended_bytes) == (built.bytes, built.ended_bytes)
             && kept.running == built.running
-            && kept.endings == built.endings
+            && kept.deletion_times == built.deletion_times
             && kept.ended_at == built.ended_at
             // A task that has expired leaves this index at once. Only its owner ends it.
             && kept.expiries.is_subset(&built.expiries)
@@ -23,10 +23,12 @@ impl Tasks {
 impl Store {
     /// Returns a store with the same records, and indexes that are made from them.
     fn rebuild(&self) -> Self {
-        let mut built = Self { haste: self.haste, ..Self::new(self.max_bytes) };
+        let mut built = Self { retention_divisor: self.retention_divisor, ..Self::new(self.max_bytes) };
         for (origin, log) in &self.logs {
             let records = log.records.clone();
-            built.logs.insert(*origin, OriginLog { records, ..OriginLog::new(log.role, log.told.clone(), None) });
+            built
+                .logs
+                .insert(*origin, OriginLog { records, ..OriginLog::new(log.role, log.other_keepers.clone(), None) });
         }
         for (id, _) in self.iter() {
             built.update_indexes(id, super::IndexOp::Add);

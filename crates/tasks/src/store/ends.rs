@@ -26,30 +26,30 @@ pub(crate) struct Mark {
     pub(crate) origin: Identity,
     pub(crate) numbers: RangeInclusive<u64>,
     /// Time for which that is still remembered.
-    pub(crate) left: Duration,
+    pub(crate) retention_left: Duration,
 }
 
 impl Mark {
     /// Whether an id begins a mark, and so belongs to no task.
-    pub(crate) fn begins_with(id: TaskId) -> bool {
+    pub(crate) fn is_header(id: TaskId) -> bool {
         id.number >= MARK
     }
 
     /// A mark is written as three ids: one with the time, the first task and the last. Messages and files of earlier
     /// versions have lists of tasks that their sender lacks. There these ids say nothing wrong.
     pub(crate) fn to_ids(&self) -> [TaskId; 3] {
-        let numbers = [MARK + self.left.as_secs(), *self.numbers.start(), *self.numbers.end()];
+        let numbers = [MARK + self.retention_left.as_secs(), *self.numbers.start(), *self.numbers.end()];
         numbers.map(|number| TaskId { origin: self.origin, number })
     }
 
     pub(crate) fn from_ids(ids: &[TaskId]) -> Option<Self> {
         let [head, first, last] = ids else { return None };
-        let left = Duration::from_secs(head.number.checked_sub(MARK)?);
+        let retention_left = Duration::from_secs(head.number.checked_sub(MARK)?);
         let is_valid = first.origin == head.origin && last.origin == head.origin && first.number <= last.number;
         (is_valid && last.number < MARK).then_some(Self {
             origin: head.origin,
             numbers: first.number..=last.number,
-            left,
+            retention_left,
         })
     }
 }
@@ -81,8 +81,8 @@ impl Ends {
     pub(crate) fn starting_at(&self, now: Instant, id: TaskId) -> Option<Mark> {
         let origin = self.origins.get(&id.origin)?;
         let (_, last) = origin.ranges.range(..=id.number).next_back()?;
-        let left = origin.until.since(now);
-        (id.number <= *last).then_some(Mark { origin: id.origin, numbers: id.number..=*last, left })
+        let retention_left = origin.until.since(now);
+        (id.number <= *last).then_some(Mark { origin: id.origin, numbers: id.number..=*last, retention_left })
     }
 
     /// Adds a mark. Returns whether it has new numbers.
@@ -108,7 +108,7 @@ impl Ends {
         self.ranges += origin.ranges.len();
 
         self.by_time.remove(&(origin.until, mark.origin));
-        origin.until = origin.until.max(now + mark.left.min(KEEP_ENDS));
+        origin.until = origin.until.max(now + mark.retention_left.min(KEEP_ENDS));
         self.by_time.insert((origin.until, mark.origin));
         while self.origins.len() > MAX_ORIGINS || self.ranges > MAX_RANGES {
             self.drop_oldest();
@@ -137,8 +137,8 @@ impl Ends {
 
     pub(crate) fn marks(&self, now: Instant, origin: Identity) -> impl Iterator<Item = Mark> + '_ {
         self.origins.get(&origin).into_iter().flat_map(move |known| {
-            let left = known.until.since(now);
-            known.ranges.iter().map(move |(first, last)| Mark { origin, numbers: *first..=*last, left })
+            let retention_left = known.until.since(now);
+            known.ranges.iter().map(move |(first, last)| Mark { origin, numbers: *first..=*last, retention_left })
         })
     }
 
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     fn mark(generation: u64, numbers: RangeInclusive<u64>) -> Mark {
-        Mark { origin: Identity::new(NodeId::from_name("a"), generation), numbers, left: KEEP_ENDS }
+        Mark { origin: Identity::new(NodeId::from_name("a"), generation), numbers, retention_left: KEEP_ENDS }
     }
 
     proptest! {

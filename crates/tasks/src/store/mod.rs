@@ -30,9 +30,9 @@ const MAX_FORMER_KEEPERS: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     /// It is a replica: it stores copies, and another member is the owner.
-    Keeper,
+    Replica,
     /// It is taking over, and becomes the owner at the time `at`. Until then workers report the tasks that they run.
-    Heir {
+    TakingOver {
         at: Instant,
         /// Whether the previous owner left gracefully. Tasks that are recorded as waiting then do not run anywhere.
         is_orderly: bool,
@@ -48,45 +48,45 @@ pub(crate) struct OriginLog {
     /// The records, by the sequence number of their task.
     pub(crate) records: BTreeMap<u64, Record>,
     /// Number of records of tasks that have not ended.
-    pub(crate) open: usize,
+    pub(crate) unfinished_count: usize,
     /// The keepers other than this member, in the order in which they would become the owner.
-    pub(crate) told: Vec<Identity>,
+    pub(crate) other_keepers: Vec<Identity>,
     /// When the owner will have had time to send all records to the current keepers.
-    pub(crate) steady_at: Option<Instant>,
+    pub(crate) replication_settles_at: Option<Instant>,
     /// When this member deletes the log. Set only while it is not one of the keepers.
     pub(crate) drop_at: Option<Instant>,
     /// The sequence numbers of the tasks that the application has fetched. Their records survive the next `drop_at`.
     pub(crate) fetched: BTreeSet<u64>,
     /// The members that were keepers of this log or have sent records of it, the most recent last. They may still show
     /// its results to users, so they are told when an outcome is replaced.
-    pub(crate) former: Vec<NodeId>,
+    pub(crate) former_keepers: Vec<NodeId>,
 }
 
 impl OriginLog {
-    pub(crate) fn new(role: Role, told: Vec<Identity>, drop_at: Option<Instant>) -> Self {
+    pub(crate) fn new(role: Role, other_keepers: Vec<Identity>, drop_at: Option<Instant>) -> Self {
         Self {
             role,
             records: BTreeMap::new(),
-            open: 0,
-            told,
-            steady_at: None,
+            unfinished_count: 0,
+            other_keepers,
+            replication_settles_at: None,
             drop_at,
             fetched: BTreeSet::new(),
-            former: Vec::new(),
+            former_keepers: Vec::new(),
         }
     }
 
     /// Adds `member` as the most recent former keeper. The oldest one is dropped if the list is full.
     pub(crate) fn add_former_keeper(&mut self, member: NodeId) {
-        self.former.retain(|other| *other != member);
-        if self.former.len() == MAX_FORMER_KEEPERS {
-            self.former.remove(0);
+        self.former_keepers.retain(|other| *other != member);
+        if self.former_keepers.len() == MAX_FORMER_KEEPERS {
+            self.former_keepers.remove(0);
         }
-        self.former.push(member);
+        self.former_keepers.push(member);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let takeover_at = if let Role::Heir { at, .. } = self.role { Some(at) } else { None };
+        let takeover_at = if let Role::TakingOver { at, .. } = self.role { Some(at) } else { None };
         takeover_at.into_iter().chain(self.drop_at).min()
     }
 }
@@ -124,17 +124,17 @@ pub(crate) struct Store {
     ended_bytes: usize,
     max_bytes: usize,
     /// The divisor for all retention times. It is 1 except in simulations.
-    pub(crate) haste: u32,
+    pub(crate) retention_divisor: u32,
     /// The running tasks, indexed by their worker.
     running: BTreeSet<(NodeId, TaskId)>,
     /// The waiting tasks that can expire, by their expiry time.
     expiries: BTreeSet<(Instant, TaskId)>,
     /// The ended tasks, by the time at which their records are deleted.
-    endings: BTreeSet<(Instant, TaskId)>,
+    deletion_times: BTreeSet<(Instant, TaskId)>,
     /// The ended tasks, by the time at which they ended. The oldest are evicted first when memory is short.
     ended_at: BTreeSet<(Instant, TaskId)>,
     /// The tombstones of the ended tasks whose records are deleted.
-    pub(crate) ends: Ends,
+    pub(crate) tombstones: Ends,
     /// The tombstones from peers that the application has not saved yet.
     pub(crate) unsaved_marks: Vec<Mark>,
     /// Tasks by their origin and their idempotency key.
@@ -142,7 +142,7 @@ pub(crate) struct Store {
     /// The tasks whose large input is already in the journal on disk, and need not be written again.
     pub(crate) saved_inputs: BTreeSet<TaskId>,
     /// The tasks that have changed since the last save. `None` if the application does not save tasks.
-    pub(crate) unsaved: Option<BTreeSet<TaskId>>,
+    pub(crate) unsaved_ids: Option<BTreeSet<TaskId>>,
 }
 
 impl Store {
@@ -153,15 +153,15 @@ impl Store {
             ended_bytes: 0,
             saved_inputs: BTreeSet::new(),
             max_bytes,
-            haste: 1,
+            retention_divisor: 1,
             running: BTreeSet::new(),
             expiries: BTreeSet::new(),
-            endings: BTreeSet::new(),
+            deletion_times: BTreeSet::new(),
             ended_at: BTreeSet::new(),
-            ends: Ends::default(),
+            tombstones: Ends::default(),
             unsaved_marks: Vec::new(),
             keys: BTreeMap::new(),
-            unsaved: None,
+            unsaved_ids: None,
         }
     }
 
@@ -170,7 +170,7 @@ impl Store {
     }
 
     /// Returns the task that was submitted at `origin` with this idempotency key.
-    pub(crate) fn by_key(&self, origin: NodeId, key: [u8; 16]) -> Option<TaskId> {
+    pub(crate) fn find_by_idempotency_key(&self, origin: NodeId, key: [u8; 16]) -> Option<TaskId> {
         self.keys.get(&(origin, key)).copied()
     }
 
@@ -188,7 +188,7 @@ impl Store {
     /// Number of unfinished tasks from all generations of an origin.
     pub(crate) fn unfinished_count(&self, origin: NodeId) -> usize {
         let generations = Identity::new(origin, 0)..=Identity::new(origin, u64::MAX);
-        self.logs.range(generations).map(|(_, log)| log.open).sum()
+        self.logs.range(generations).map(|(_, log)| log.unfinished_count).sum()
     }
 
     /// Adds a record to an existing log, and evicts the oldest ended tasks if memory is short. Returns false if the
@@ -214,7 +214,9 @@ impl Store {
         self.update_indexes(id, IndexOp::Remove);
         self.saved_inputs.remove(&id);
         let record = self.logs.get_mut(&id.origin)?.records.remove(&id.number)?;
-        if let Some(key) = record.extras.idempotency_key().filter(|key| self.by_key(id.origin.id, *key) == Some(id)) {
+        if let Some(key) =
+            record.extras.idempotency_key().filter(|key| self.find_by_idempotency_key(id.origin.id, *key) == Some(id))
+        {
             self.keys.remove(&(id.origin.id, key));
         }
         Some(record)
@@ -223,8 +225,8 @@ impl Store {
     /// Deletes the record of an ended task, and leaves a tombstone.
     pub(crate) fn forget_result(&mut self, now: Instant, id: TaskId) {
         if self.remove(id).is_some() {
-            let left = KEEP_ENDS / self.haste;
-            self.ends.add(now, &Mark { origin: id.origin, numbers: id.number..=id.number, left });
+            let retention_left = KEEP_ENDS / self.retention_divisor;
+            self.tombstones.add(now, &Mark { origin: id.origin, numbers: id.number..=id.number, retention_left });
         }
     }
 
@@ -262,7 +264,7 @@ impl Store {
     /// Records whether `member` has the current state of a task. Does nothing unless it is one of the task's keepers.
     pub(crate) fn set_has_copy(&mut self, id: TaskId, member: NodeId, has_copy: bool) {
         let Some(log) = self.logs.get_mut(&id.origin) else { return };
-        let place = log.told.iter().position(|keeper| keeper.id == member);
+        let place = log.other_keepers.iter().position(|keeper| keeper.id == member);
         if let Some((record, place)) = log.records.get_mut(&id.number).zip(place) {
             record.holders.set(place, has_copy);
         }
@@ -274,7 +276,7 @@ impl Store {
         let Some(record) = log.records.get(&id.number) else { return };
         let size = record.size();
         op.apply_to_total(&mut self.bytes, size);
-        op.apply_to_total(&mut log.open, usize::from(!record.has_ended()));
+        op.apply_to_total(&mut log.unfinished_count, usize::from(!record.has_ended()));
 
         match &record.state {
             State::Waiting => {
@@ -285,14 +287,14 @@ impl Store {
             State::Running(worker) => op.apply_to_index(&mut self.running, (worker.id, id)),
             State::Ended { outcome, .. } => {
                 let retention = if *outcome == Outcome::Done { DONE_RETENTION } else { FAILED_RETENTION };
-                let delete_at = record.since + (retention / self.haste).saturating_sub(record.ended_before);
+                let delete_at = record.since + (retention / self.retention_divisor).saturating_sub(record.ended_before);
                 op.apply_to_total(&mut self.ended_bytes, size);
                 op.apply_to_index(&mut self.ended_at, (record.since, id));
-                op.apply_to_index(&mut self.endings, (delete_at, id));
+                op.apply_to_index(&mut self.deletion_times, (delete_at, id));
             }
         }
 
-        if let Some(unsaved) = &mut self.unsaved {
+        if let Some(unsaved) = &mut self.unsaved_ids {
             unsaved.insert(id);
         }
     }
@@ -330,16 +332,16 @@ impl Store {
 
     /// Deletes the records and tombstones whose retention time has passed.
     pub(crate) fn forget(&mut self, now: Instant) {
-        while let Some((_, id)) = self.endings.first().copied().filter(|(at, _)| *at <= now) {
-            self.endings.pop_first();
+        while let Some((_, id)) = self.deletion_times.first().copied().filter(|(at, _)| *at <= now) {
+            self.deletion_times.pop_first();
             self.forget_result(now, id);
         }
-        self.ends.forget(now);
+        self.tombstones.forget(now);
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let first = [self.expiries.first(), self.endings.first()];
-        first.into_iter().flatten().map(|(at, _)| *at).chain(self.ends.poll_timeout()).min()
+        let first = [self.expiries.first(), self.deletion_times.first()];
+        first.into_iter().flatten().map(|(at, _)| *at).chain(self.tombstones.poll_timeout()).min()
     }
 
     /// The ended tasks, the oldest first.
@@ -399,7 +401,7 @@ mod tests {
         store.change(id(2), end);
         assert!(store.insert(Instant::ZERO, id(3), record(600)));
         assert_eq!((store.get(id(1)), store.get(id(2)).is_some()), (None, true));
-        assert!(store.ends.get(Instant::ZERO, id(1)).is_some());
+        assert!(store.tombstones.get(Instant::ZERO, id(1)).is_some());
     }
 
     #[test]

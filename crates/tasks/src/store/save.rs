@@ -5,6 +5,7 @@
 //! mark is a tombstone for a range of tasks that have ended and whose records are deleted.
 //!
 //! An input or result is *large* if it is longer than [`LARGE`]. The journal has each large input only once.
+//! A task's *replicas* are the other members that store a copy of its record.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -39,11 +40,11 @@ impl core::error::Error for Damaged {}
 /// The age of saved tasks, for [`Tasks::restore_aged`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Age {
-    /// The time from this write to the member's last write before it stopped. It is deducted from the retention time of
-    /// results.
+    /// The member's uptime from saving these bytes to its last write before it stopped. It is deducted from the
+    /// retention time of results.
     pub served: Duration,
-    /// The downtime since that last write. It brings waiting tasks closer to their expiry, but results do not age by
-    /// it.
+    /// The downtime since the member's last write. It brings waiting tasks closer to their expiry, but is not deducted
+    /// from the retention time of results.
     pub absent: Duration,
 }
 
@@ -53,12 +54,12 @@ impl Tasks {
     ///
     /// [`Layer::has_news`]: gossip_core::Layer::has_news
     pub fn track_changes(&mut self) {
-        self.store.unsaved.get_or_insert_with(BTreeSet::new);
+        self.store.unsaved_ids.get_or_insert_with(BTreeSet::new);
     }
 
     /// Encodes the tasks that have changed since the last call. `None` if there are none.
     pub fn save_changes(&mut self, now: Instant) -> Option<Vec<u8>> {
-        let changed_ids = core::mem::take(self.store.unsaved.as_mut()?);
+        let changed_ids = core::mem::take(self.store.unsaved_ids.as_mut()?);
         let mut writer = Writer::new(now);
         for id in changed_ids {
             self.write_change(&mut writer, now, id);
@@ -76,7 +77,7 @@ impl Tasks {
         match self.store.get(id) {
             Some(record) if is_input_saved => writer.saved_without_input(id, record),
             Some(record) => writer.saved(id, Some(record)),
-            None => match self.store.ends.get(now, id) {
+            None => match self.store.tombstones.get(now, id) {
                 Some(mark) => writer.saved_mark(&mark),
                 None => writer.saved(id, None),
             },
@@ -95,7 +96,7 @@ impl Tasks {
         writer.pieces = Some(Vec::new());
 
         // Tombstones come first. Older versions read them as removals, which must not delete a restored record.
-        let tombstones = &self.store.ends;
+        let tombstones = &self.store.tombstones;
         for mark in tombstones.origins().flat_map(|origin| tombstones.marks(now, origin)) {
             writer.saved_mark(&mark);
         }
@@ -109,7 +110,7 @@ impl Tasks {
     /// Returns the memory of the records whose large input or result the next [`Tasks::save_changes`] will copy.
     pub(crate) fn unsaved_large_bytes(&self) -> usize {
         let mut total_bytes = 0;
-        for id in self.store.unsaved.iter().flatten() {
+        for id in self.store.unsaved_ids.iter().flatten() {
             let Some(record) = self.store.get(*id).filter(|record| record.is_large()) else { continue };
             let is_input_saved = !record.task.payload.is_empty() && self.store.saved_inputs.contains(id);
             if !is_input_saved {
@@ -137,8 +138,8 @@ impl Tasks {
         self.restore_aged(node, now, Age { served: Duration::ZERO, absent: age }, bytes)
     }
 
-    /// As [`Tasks::restore`], for one of several writes. `age` tells the member's uptime after that write from its
-    /// downtime.
+    /// As [`Tasks::restore`], for one of several writes. `age` gives the member's uptime after that write and its
+    /// downtime separately.
     ///
     /// # Errors
     /// If the bytes are damaged. Tasks before the damage are restored.
@@ -162,16 +163,16 @@ impl Tasks {
     fn restore_entry(&mut self, reader: &mut Reader<'_>, age: Age) -> Result<(), Damaged> {
         match reader.saved().ok_or(Damaged)? {
             // A tombstone is encoded as three removals: a header, and the first and the last id of its range.
-            SavedEntry::Removal(header) if Mark::begins_with(header) => {
+            SavedEntry::Removal(header) if Mark::is_header(header) => {
                 let first = reader.saved().ok_or(Damaged)?.id();
                 let last = reader.saved().ok_or(Damaged)?.id();
                 let mark = Mark::from_ids(&[header, first, last]).ok_or(Damaged)?;
-                self.restore_mark(&Mark { left: mark.left.saturating_sub(age.served), ..mark });
+                self.restore_mark(&Mark { retention_left: mark.retention_left.saturating_sub(age.served), ..mark });
             }
             SavedEntry::Removal(id) => self.drop_restored(id),
             SavedEntry::Record(id, record) => self.restore_saved_record(id, record, age),
             SavedEntry::RecordWithoutInput(id, mut record) => {
-                // An earlier entry has the input. If that entry was not written or found no memory, skip this one.
+                // An earlier entry has the input. If that entry is missing or did not fit in memory, skip this one.
                 if let Some(earlier) = self.store.get(id).filter(|earlier| !earlier.task.payload.is_empty()) {
                     record.task.payload = Arc::clone(&earlier.task.payload);
                     self.restore_saved_record(id, record, age);
@@ -196,7 +197,7 @@ impl Tasks {
         if mark.numbers.start() == mark.numbers.end() {
             self.drop_restored(TaskId { origin: mark.origin, number: *mark.numbers.start() });
         }
-        self.store.ends.add(self.now, mark);
+        self.store.tombstones.add(self.now, mark);
     }
 
     /// Ages the timestamps of a saved record, and stores it in place of any record from an earlier entry.
@@ -212,7 +213,8 @@ impl Tasks {
         }
 
         let is_unfinished_copy = id.origin.id != self.me.id && !record.has_ended();
-        record.is_old_copy = is_unfinished_copy && age.absent >= LEGACY_RESULT_RETENTION / self.store.haste;
+        record.is_hidden_from_legacy_peers =
+            is_unfinished_copy && age.absent >= LEGACY_RESULT_RETENTION / self.store.retention_divisor;
         self.restore_record(id, record);
     }
 }

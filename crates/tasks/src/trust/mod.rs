@@ -48,7 +48,7 @@ pub struct Score {
     /// Whether tasks go to other workers while there are any. Only verdicts cause or end this.
     pub is_avoided: bool,
     /// Whether only opinions speak against the member.
-    pub(crate) is_hearsay: bool,
+    pub(crate) is_avoided_only_by_peer_ratings: bool,
     /// The score by verdicts alone.
     pub(crate) by_verdicts: f64,
 }
@@ -86,7 +86,7 @@ impl Trust {
     /// The score of a member.
     pub fn score(&mut self, now: Instant, member: NodeId) -> Score {
         self.refresh(now);
-        self.peek(now, member)
+        self.cached_score(now, member)
     }
 
     /// The opinions that count for the score of a member, lowest first.
@@ -195,7 +195,7 @@ impl Trust {
     }
 
     /// The score as of the last [`Self::refresh`].
-    pub(crate) fn peek(&self, now: Instant, member: NodeId) -> Score {
+    pub(crate) fn cached_score(&self, now: Instant, member: NodeId) -> Score {
         let (experience, has_lied) = (self.experience(now, member), self.liars.contains(&member));
         let others = self.summary.get(&subject(member));
         let rated = others.filter(|others| others.is_rated);
@@ -214,7 +214,7 @@ impl Trust {
             opinions: others.map_or(0, |others| others.count),
             has_lied,
             is_avoided: blend(verdicts, rated) < AVOID_BELOW,
-            is_hearsay: blend(verdicts, None) >= AVOID_BELOW,
+            is_avoided_only_by_peer_ratings: blend(verdicts, None) >= AVOID_BELOW,
             by_verdicts: blend(verdicts, rated),
         }
     }

@@ -22,8 +22,8 @@ use crate::task::{Outcome, Record, Skill, State, Task, TaskId};
 /// A message between members.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Message {
-    /// Owner to worker: tasks for this skill are waiting (`waits`), or none are any more.
-    Offer { skill: Skill, waits: bool },
+    /// Owner to worker: tasks for this skill are waiting (`has_waiting_tasks`), or none are any more.
+    Offer { skill: Skill, has_waiting_tasks: bool },
     /// Worker to owner: a request for up to `slots` tasks for this skill.
     Take { skill: Skill, slots: u8 },
     /// Owner to worker: the response to `Take`, with the tasks to run and whether more are waiting.
@@ -144,7 +144,7 @@ pub(crate) struct Report {
     pub(crate) worker: Identity,
     /// Number of members that have passed the report on.
     pub(crate) hops: u8,
-    pub(crate) what: ReportKind,
+    pub(crate) kind: ReportKind,
 }
 
 /// What a report says.
@@ -211,7 +211,7 @@ impl Message {
                 _ => None,
             },
             Self::Reports(reports) => match &mut reports[..] {
-                [Report { id, what: ReportKind::Done(result) | ReportKind::Failed(result), .. }] => {
+                [Report { id, kind: ReportKind::Done(result) | ReportKind::Failed(result), .. }] => {
                     Some((*id, Body::Result, result))
                 }
                 _ => None,
@@ -223,8 +223,8 @@ impl Message {
     pub(crate) fn encode(&self, now: Instant) -> Vec<u8> {
         let mut writer = Writer::new(now);
         match self {
-            Self::Offer { skill, waits } => {
-                writer.bytes.extend([OFFER, u8::from(*waits)]);
+            Self::Offer { skill, has_waiting_tasks } => {
+                writer.bytes.extend([OFFER, u8::from(*has_waiting_tasks)]);
                 writer.blob(skill.as_bytes());
             }
             Self::Take { skill, slots } => {
@@ -295,7 +295,7 @@ impl Message {
     pub(crate) fn decode(now: Instant, bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(now, bytes);
         let message = match reader.u8()? {
-            OFFER => Self::Offer { waits: reader.flag()?, skill: reader.skill()? },
+            OFFER => Self::Offer { has_waiting_tasks: reader.flag()?, skill: reader.skill()? },
             TAKE => Self::Take { slots: reader.u8()?, skill: reader.skill()? },
             GIVE => Self::Give { more: reader.flag()?, skill: reader.skill()?, tasks: reader.all(Reader::given)? },
             COPIES => Self::Copies(reader.all(Reader::record)?),
@@ -357,14 +357,14 @@ mod tests {
         vec![
             (id(1, 1), record.clone()),
             (id(1, 300), Record { state: running, extras, ..record.clone() }),
-            (id(2, 300), Record { state: ended, is_final: true, ..record }),
+            (id(2, 300), Record { state: ended, is_decided_by_origin: true, ..record }),
         ]
     }
 
     fn messages() -> Vec<Message> {
         let skill: Skill = "ocr".parse().unwrap();
         let (id, record) = records().swap_remove(1);
-        let report = |what| Report { id, start: 2, worker: identity(3), hops: 1, what };
+        let report = |kind| Report { id, start: 2, worker: identity(3), hops: 1, kind };
         let reports = [
             ReportKind::Running("page 3 of 9".into()),
             ReportKind::Done(b"text"[..].into()),
@@ -374,7 +374,7 @@ mod tests {
             ReportKind::Cancel,
         ];
         vec![
-            Message::Offer { skill: skill.clone(), waits: true },
+            Message::Offer { skill: skill.clone(), has_waiting_tasks: true },
             Message::Take { skill: skill.clone(), slots: 4 },
             Message::Give { skill, more: false, tasks: vec![Given { id, start: 1, task: record.task }] },
             Message::Copies(records()),

@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn record(&mut self) -> Option<(TaskId, Record)> {
-        let id = self.id().filter(|id| !Mark::begins_with(*id))?;
+        let id = self.id().filter(|id| !Mark::is_header(*id))?;
         let starts = self.u32()?;
         let submitted = self.past_moment()?;
         let since = self.past_moment()?;
@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
             _ => return None,
         };
         let state = State::Ended { outcome, by: self.member()?, result: self.blob()?.into() };
-        Some((id, Record { state, is_final: kind & FINAL != 0, ..record }))
+        Some((id, Record { state, is_decided_by_origin: kind & FINAL != 0, ..record }))
     }
 
     /// Reads one entry of a snapshot or of the journal.
@@ -184,7 +184,7 @@ impl<'a> Reader<'a> {
         let hops = self.u8()?;
         let kind = self.u8()?;
         let text = self.blob()?;
-        let what = match kind {
+        let kind = match kind {
             0 if text.len() <= MAX_PROGRESS_LEN => ReportKind::Running(core::str::from_utf8(text).ok()?.into()),
             1 => ReportKind::Done(text.into()),
             2 => ReportKind::Failed(text.into()),
@@ -193,6 +193,6 @@ impl<'a> Reader<'a> {
             5 => ReportKind::Cancel,
             _ => return None,
         };
-        Some(Report { id, start, worker, hops, what })
+        Some(Report { id, start, worker, hops, kind })
     }
 }

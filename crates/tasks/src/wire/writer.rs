@@ -117,7 +117,7 @@ impl Writer {
                     Outcome::Cancelled => 5,
                     Outcome::Expired => 6,
                 };
-                self.bytes.push(outcome | if record.is_final { FINAL } else { 0 });
+                self.bytes.push(outcome | if record.is_decided_by_origin { FINAL } else { 0 });
                 self.bytes.extend(by.as_bytes());
                 self.body(result);
             }
@@ -148,7 +148,7 @@ impl Writer {
         self.varint(report.start.into());
         self.identity(report.worker);
         self.bytes.push(report.hops);
-        let (kind, text): (u8, &[u8]) = match &report.what {
+        let (kind, text): (u8, &[u8]) = match &report.kind {
             ReportKind::Running(progress) => (0, progress.as_bytes()),
             ReportKind::Done(result) => (1, result),
             ReportKind::Failed(result) => (2, result),

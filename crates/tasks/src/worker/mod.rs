@@ -9,6 +9,9 @@
 //!
 //! A *seat* is the id of one worker that the application has registered at this member. An input is *large* if it is
 //! longer than [`LARGE`].
+//!
+//! A *slot* runs one task at a time. A *skill* is a kind of work. The runs of a task are numbered from 1, and that is
+//! their *start number*. A *retry instruction* says whether and when a failed task runs again.
 
 mod parts;
 mod seats;
@@ -87,7 +90,7 @@ impl Worker {
 
     /// Handles the ack or the loss of a message that carries streamed output of a running task.
     pub(crate) fn on_part_send_result(&mut self, id: TaskId, to: NodeId, has_arrived: bool) {
-        self.parts.settled(id, to, has_arrived);
+        self.parts.on_send_result(id, to, has_arrived);
     }
 
     /// Drops the offers of an owner that is gone or unreachable, and the request to it.
@@ -107,15 +110,15 @@ impl Worker {
 impl Tasks {
     /// Fills the free slots. Tasks that this member owns start directly, and remote owners get a `Take` message.
     pub(crate) fn request_tasks(&mut self) {
-        self.rematch();
+        self.update_eligible_workers();
         while let Some(NextRequest { owner, skill, slots }) = self.worker.slots.next_request(self.me.id, self.now) {
             let slots = u8::try_from(slots).unwrap_or(u8::MAX);
             if owner != self.me.id {
                 self.queue_message(owner, &Message::Take { skill, slots }, Sent::Take);
-            } else if self.wants_best(owner, &skill) {
+            } else if self.next_task_needs_best_worker(owner, &skill) {
                 // The next task should go to the best worker, so the local one has to compete with remote ones.
                 self.worker.slots.handle_offer(owner, &skill, Offer::Withdrawn);
-                self.bid(self.me, &skill, slots);
+                self.add_bid(self.me, &skill, slots);
             } else {
                 self.start_local_task(&skill);
             }
@@ -150,7 +153,7 @@ impl Tasks {
     fn start_run(&mut self, given: Given, owner: Identity) {
         let Given { id, start, task } = given;
         if let Some(run) = self.worker.slots.running.get_mut(&id) {
-            // A new owner has assigned a task that already runs here. The run continues under that owner's number.
+            // A new owner has assigned a task that already runs here. The run takes that owner's start number.
             run.start = start;
             run.owner = owner;
             return;
@@ -173,7 +176,7 @@ impl Tasks {
 
     /// Sends a report to a task's owner. `start` is the number of the run that the report is about.
     fn report_to_owner(&mut self, id: TaskId, start: u32, kind: ReportKind) {
-        self.route_report(Report { id, start, worker: self.me, hops: 0, what: kind });
+        self.route_report(Report { id, start, worker: self.me, hops: 0, kind });
     }
 
     /// Frees the slot of a local run, and reports to the owner how the run has ended.
@@ -181,7 +184,7 @@ impl Tasks {
         self.worker.parts.take(id);
         let Some(run) = self.worker.slots.end(id) else { return };
 
-        if self.cluster.leaves && run.is_last_try && kind == ReportKind::Gone {
+        if self.cluster.is_draining && run.is_last_try && kind == ReportKind::Gone {
             self.replica.record_aborted_last_try(id);
         }
 
@@ -217,7 +220,8 @@ impl Tasks {
         let running_ids: Vec<TaskId> =
             self.worker.slots.running.iter().filter(|(_, run)| run.seat == seat).map(|(id, _)| *id).collect();
 
-        // A task that was only reserved has not begun, so it goes back without using up a try.
+        // A single-task worker that has not accepted its task has not begun it. The task goes back to its owner without
+        // using up a try.
         let kind = if self.worker.slots.is_reserving(seat) { ReportKind::Declined } else { ReportKind::Gone };
         self.worker.slots.seats.remove(&seat);
         for id in running_ids {
@@ -243,7 +247,7 @@ impl Tasks {
             if let Some(new_owner) = current_owner.filter(|owner| *owner != run.owner) {
                 run.owner = new_owner;
                 let kind = ReportKind::Running(run.progress.clone());
-                reports.push(Report { id: *id, start: run.start, worker: self.me, hops: 0, what: kind });
+                reports.push(Report { id: *id, start: run.start, worker: self.me, hops: 0, kind });
             }
         }
 

@@ -39,7 +39,7 @@ impl Parts {
         self.outputs.remove(&id).map(|output| output.bytes).unwrap_or_default()
     }
 
-    pub(crate) fn settled(&mut self, id: TaskId, to: NodeId, has_arrived: bool) {
+    pub(crate) fn on_send_result(&mut self, id: TaskId, to: NodeId, has_arrived: bool) {
         let output = self.outputs.get_mut(&id).filter(|it| it.reader.is_some_and(|(owner, _)| owner.id == to));
         let Some(output) = output else { return };
         output.sent = output.in_flight.take().filter(|_| has_arrived).unwrap_or(output.sent);

@@ -100,7 +100,7 @@ impl Tasks {
         seat: u64,
         slots: u16,
     ) -> Result<(), KvError> {
-        let slots = if self.cluster.leaves { 0 } else { slots };
+        let slots = if self.cluster.is_draining { 0 } else { slots };
         self.worker.slots.seats.entry(seat).and_modify(|seat| seat.slots = slots);
         self.run_command(node, now, |_| ());
         self.advertise(node, now)

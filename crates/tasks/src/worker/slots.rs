@@ -2,6 +2,7 @@
 //!
 //! - A *seat* is one worker that the application has registered at this member, such as a process. It has a list of
 //!   skills and a number of slots.
+//! - A *skill* is a kind of work, such as `ocr`.
 //! - A *slot* runs one task at a time.
 //! - An *owner* is a member that queues tasks. It sends an *offer* to say that tasks for a skill are waiting.
 //! - A *request* asks an owner for tasks. Its slots stay reserved until the response arrives.
@@ -23,7 +24,7 @@ use crate::task::{Skill, TaskId};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum number of stored offers for skills that no local worker has yet. Further ones are dropped, and their owners
 /// repeat them later.
-const MAX_EARLY_OFFERS: usize = 1024;
+const MAX_UNMATCHED_OFFERS: usize = 1024;
 
 /// What an owner says about its queue for one skill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,9 +64,9 @@ pub(crate) struct Seat {
     /// How many tasks it runs at a time.
     pub(crate) slots: u16,
     /// The number of slots that run a task, or are reserved for a request in flight.
-    busy: u16,
+    busy_slots: u16,
     /// Whether it takes tasks continuously, once, or not at all.
-    purpose: SeatMode,
+    mode: SeatMode,
     /// Whether it has stopped taking tasks because the CPU load is too high.
     pub(crate) is_hot: bool,
     /// When the CPU load was last above the worker's limit.
@@ -74,12 +75,12 @@ pub(crate) struct Seat {
 
 impl Seat {
     /// Whether this worker has `skill`. For a comma-separated list of skills, it must have all of them.
-    pub(crate) fn can(&self, skill: &Skill) -> bool {
+    pub(crate) fn has_skill(&self, skill: &Skill) -> bool {
         skill.parts().all(|required| self.skills.iter().any(|offered| **offered == *required))
     }
 
     pub(crate) fn is_standby(&self) -> bool {
-        self.purpose == SeatMode::Standby
+        self.mode == SeatMode::Standby
     }
 }
 
@@ -87,11 +88,11 @@ impl Seat {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SeatMode {
     /// It takes a new task whenever a slot is free.
-    Work,
+    Continuous,
     /// It takes a single task. The task goes back to its owner unless the application accepts it.
-    Reserve,
+    SingleTask,
     /// It has accepted its single task, and takes no other.
-    Accepted,
+    SingleTaskAccepted,
     /// It takes no task, and only advertises its skills.
     Standby,
 }
@@ -104,10 +105,10 @@ struct Request {
     /// The number of reserved slots.
     slots: u16,
     /// When the request was sent, or its timeout was last restarted.
-    since: Instant,
+    timeout_started_at: Instant,
     /// Whether an offer from the owner has arrived since the request. That offer may be newer than the response,
     /// because a datagram can overtake a response that is sent over a stream.
-    has_offer: bool,
+    has_newer_offer: bool,
 }
 
 /// One execution of a task at this member.
@@ -132,15 +133,15 @@ pub(crate) struct Run {
 /// The current streak of failed runs. If the failed tasks come from several members, the fault is probably local, and
 /// this member backs off.
 #[derive(Debug, Default)]
-struct Failures {
+struct FailureStreak {
     /// The number of consecutive failures.
     count: u32,
     /// The member that submitted the last failed task.
-    last: Option<NodeId>,
+    last_origin: Option<NodeId>,
     /// Whether the failed tasks were submitted at more than one member.
     has_several_origins: bool,
     /// The end of the backoff. Until then this member requests no tasks.
-    rests_until: Instant,
+    backoff_until: Instant,
 }
 
 /// The slots of all workers at this member, and the offers, requests and runs that fill them.
@@ -149,40 +150,40 @@ pub(crate) struct Slots {
     /// The registered workers, by id.
     pub(crate) seats: BTreeMap<u64, Seat>,
     /// The id of the worker that was registered last.
-    last_seat: u64,
+    last_seat_id: u64,
     /// The owners that have waiting tasks, each with the skill, in the round-robin order in which they are asked.
     offers: VecDeque<(NodeId, Skill)>,
     /// Offers for skills that no registered worker has. The owner has seen an outdated list of this member's skills.
     /// The offers are stored because such a worker may register again.
-    early: BTreeSet<(NodeId, Skill)>,
+    unmatched_offers: BTreeSet<(NodeId, Skill)>,
     /// The request in flight to each owner.
     requests: BTreeMap<NodeId, Request>,
     /// The tasks that run at this member.
     pub(crate) running: BTreeMap<TaskId, Run>,
-    failures: Failures,
+    failures: FailureStreak,
 }
 
 impl Slots {
     /// Registers a worker that takes a task whenever one of its slots is free. Returns its id.
     pub(crate) fn register_worker(&mut self, skills: Vec<Skill>, slots: u16) -> u64 {
-        self.register_with_mode(skills, slots, SeatMode::Work)
+        self.register_with_mode(skills, slots, SeatMode::Continuous)
     }
 
     fn register_with_mode(&mut self, skills: Vec<Skill>, slots: u16, mode: SeatMode) -> u64 {
-        self.last_seat += 1;
-        let seat = Seat { skills, slots, busy: 0, purpose: mode, is_hot: false, overloaded_at: Instant::ZERO };
-        self.seats.insert(self.last_seat, seat);
+        self.last_seat_id += 1;
+        let seat = Seat { skills, slots, busy_slots: 0, mode, is_hot: false, overloaded_at: Instant::ZERO };
+        self.seats.insert(self.last_seat_id, seat);
 
         // The new worker may have the skills for offers that nobody could serve so far.
-        for (owner, skill) in core::mem::take(&mut self.early) {
+        for (owner, skill) in core::mem::take(&mut self.unmatched_offers) {
             self.handle_offer(owner, &skill, Offer::Available);
         }
-        self.last_seat
+        self.last_seat_id
     }
 
     /// Registers a worker that takes a single task. Returns its id.
     pub(crate) fn reserve(&mut self, skills: Vec<Skill>) -> u64 {
-        self.register_with_mode(skills, 1, SeatMode::Reserve)
+        self.register_with_mode(skills, 1, SeatMode::SingleTask)
     }
 
     /// Registers a worker that advertises its skills but takes no task. Returns its id.
@@ -190,17 +191,18 @@ impl Slots {
         self.register_with_mode(skills, 1, SeatMode::Standby)
     }
 
-    /// Records that the application has accepted a reserved task. The run now counts as one of the task's tries.
+    /// Records that a worker that is registered for a single task has accepted this one. The run now counts as one of
+    /// the task's tries.
     pub(crate) fn accept(&mut self, id: TaskId) {
         let seat = self.running.get(&id).and_then(|run| self.seats.get_mut(&run.seat));
-        if let Some(seat) = seat.filter(|seat| seat.purpose == SeatMode::Reserve) {
-            seat.purpose = SeatMode::Accepted;
+        if let Some(seat) = seat.filter(|seat| seat.mode == SeatMode::SingleTask) {
+            seat.mode = SeatMode::SingleTaskAccepted;
         }
     }
 
     /// Whether the worker is registered for a single task and has not accepted one yet.
     pub(crate) fn is_reserving(&self, seat: u64) -> bool {
-        self.seats.get(&seat).is_some_and(|seat| seat.purpose == SeatMode::Reserve)
+        self.seats.get(&seat).is_some_and(|seat| seat.mode == SeatMode::SingleTask)
     }
 
     /// Encodes the skills and slots of all registered workers for other members. `None` if no worker has a slot.
@@ -212,15 +214,15 @@ impl Slots {
     fn find_free_slots(&self, skill: &Skill) -> Option<FreeSlots> {
         self.seats
             .iter()
-            .filter(|(_, seat)| seat.can(skill) && !seat.is_hot && !seat.is_standby())
-            .map(|(id, seat)| FreeSlots { seat: *id, count: seat.slots.saturating_sub(seat.busy) })
+            .filter(|(_, seat)| seat.has_skill(skill) && !seat.is_hot && !seat.is_standby())
+            .map(|(id, seat)| FreeSlots { seat: *id, count: seat.slots.saturating_sub(seat.busy_slots) })
             .find(|free| free.count > 0)
     }
 
     /// Records that `owner` has waiting tasks for `skill`, or that it has none any more.
     pub(crate) fn handle_offer(&mut self, owner: NodeId, skill: &Skill, offer: Offer) {
         if let Some(request) = self.requests.get_mut(&owner) {
-            request.has_offer |= offer == Offer::Available;
+            request.has_newer_offer |= offer == Offer::Available;
         }
 
         let queued_index =
@@ -228,17 +230,17 @@ impl Slots {
         match (offer, queued_index) {
             (Offer::Available, Some(_)) => {}
             (Offer::Available, None) => {
-                if self.seats.values().any(|seat| seat.can(skill)) {
+                if self.seats.values().any(|seat| seat.has_skill(skill)) {
                     self.offers.push_back((owner, skill.clone()));
-                } else if self.early.len() < MAX_EARLY_OFFERS {
-                    self.early.insert((owner, skill.clone()));
+                } else if self.unmatched_offers.len() < MAX_UNMATCHED_OFFERS {
+                    self.unmatched_offers.insert((owner, skill.clone()));
                 }
             }
             (Offer::Withdrawn, Some(index)) => {
                 self.offers.remove(index);
             }
             (Offer::Withdrawn, None) => {
-                self.early.remove(&(owner, skill.clone()));
+                self.unmatched_offers.remove(&(owner, skill.clone()));
             }
         }
     }
@@ -246,8 +248,8 @@ impl Slots {
     /// Chooses the next offer for which a slot is free, and reserves slots for it if its owner is remote. The offer
     /// moves to the back of the queue, so that all owners are asked in turn.
     pub(crate) fn next_request(&mut self, local_id: NodeId, now: Instant) -> Option<NextRequest> {
-        let is_backed_off = self.failures.rests_until > now;
-        if is_backed_off || self.seats.values().all(|seat| seat.busy >= seat.slots) {
+        let is_backed_off = self.failures.backoff_until > now;
+        if is_backed_off || self.seats.values().all(|seat| seat.busy_slots >= seat.slots) {
             return None;
         }
 
@@ -266,9 +268,10 @@ impl Slots {
 
         if owner != local_id {
             if let Some(seat) = self.seats.get_mut(&free.seat) {
-                seat.busy += slots;
+                seat.busy_slots += slots;
             }
-            self.requests.insert(owner, Request { seat: free.seat, slots, since: now, has_offer: false });
+            self.requests
+                .insert(owner, Request { seat: free.seat, slots, timeout_started_at: now, has_newer_offer: false });
         }
         Some(NextRequest { owner, skill, slots })
     }
@@ -283,15 +286,15 @@ impl Slots {
     pub(crate) fn finish_request(&mut self, owner: NodeId) -> bool {
         let Some(request) = self.requests.remove(&owner) else { return false };
         if let Some(seat) = self.seats.get_mut(&request.seat) {
-            seat.busy = seat.busy.saturating_sub(request.slots);
+            seat.busy_slots = seat.busy_slots.saturating_sub(request.slots);
         }
-        request.has_offer
+        request.has_newer_offer
     }
 
     /// Restarts the timeout of the request to `owner`, because a long response may be arriving in fragments.
     pub(crate) fn extend_request_timeout(&mut self, owner: NodeId, now: Instant) {
         if let Some(request) = self.requests.get_mut(&owner) {
-            request.since = now;
+            request.timeout_started_at = now;
         }
     }
 
@@ -299,7 +302,7 @@ impl Slots {
     pub(crate) fn forget(&mut self, owner: NodeId) {
         self.finish_request(owner);
         self.offers.retain(|(other, _)| *other != owner);
-        self.early.retain(|(other, _)| *other != owner);
+        self.unmatched_offers.retain(|(other, _)| *other != owner);
     }
 
     /// Forgets each owner whose response to a request has timed out.
@@ -307,7 +310,7 @@ impl Slots {
         let silent_owners: Vec<NodeId> = self
             .requests
             .iter()
-            .filter(|(_, request)| request.since + REQUEST_TIMEOUT <= now)
+            .filter(|(_, request)| request.timeout_started_at + REQUEST_TIMEOUT <= now)
             .map(|(owner, _)| *owner)
             .collect();
         for owner in silent_owners {
@@ -317,13 +320,13 @@ impl Slots {
 
     /// Returns when the next request times out or the backoff ends, whichever is first.
     pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        let backoff_end = Some(self.failures.rests_until).filter(|until| *until > now);
-        self.requests.values().map(|request| request.since + REQUEST_TIMEOUT).chain(backoff_end).min()
+        let backoff_end = Some(self.failures.backoff_until).filter(|until| *until > now);
+        self.requests.values().map(|request| request.timeout_started_at + REQUEST_TIMEOUT).chain(backoff_end).min()
     }
 
-    /// Ends the streak of failures, and any backoff.
+    /// Resets the count of consecutive failed runs, and ends any backoff.
     pub(crate) fn on_run_succeeded(&mut self) {
-        self.failures = Failures::default();
+        self.failures = FailureStreak::default();
     }
 
     /// Counts a failed run of a task that was submitted at `origin`. After several failures in a row, with tasks from
@@ -331,17 +334,17 @@ impl Slots {
     pub(crate) fn on_run_failed(&mut self, now: Instant, origin: NodeId) {
         let failures = &mut self.failures;
         failures.count = failures.count.saturating_add(1);
-        failures.has_several_origins |= failures.last.is_some_and(|last_origin| last_origin != origin);
-        failures.last = Some(origin);
+        failures.has_several_origins |= failures.last_origin.is_some_and(|last_origin| last_origin != origin);
+        failures.last_origin = Some(origin);
         if failures.has_several_origins {
-            failures.rests_until = now + failure_backoff(failures.count);
+            failures.backoff_until = now + failure_backoff(failures.count);
         }
     }
 
     /// Starts a run in a free slot. Returns the id of the registered worker, or `None` if no slot for `skill` is free.
     pub(crate) fn start(&mut self, id: TaskId, start: u32, skill: &Skill, owner: Identity) -> Option<u64> {
         let seat = self.find_free_slots(skill)?.seat;
-        self.seats.get_mut(&seat)?.busy += 1;
+        self.seats.get_mut(&seat)?.busy_slots += 1;
         let run = Run { seat, start, attempt: start, is_last_try: false, owner, progress: String::new(), retry: None };
         self.running.insert(id, run);
         Some(seat)
@@ -350,8 +353,8 @@ impl Slots {
     /// Removes a run, and frees its slot. The slot of a worker that takes only a single task stays occupied.
     pub(crate) fn end(&mut self, id: TaskId) -> Option<Run> {
         let run = self.running.remove(&id)?;
-        if let Some(seat) = self.seats.get_mut(&run.seat).filter(|seat| seat.purpose == SeatMode::Work) {
-            seat.busy = seat.busy.saturating_sub(1);
+        if let Some(seat) = self.seats.get_mut(&run.seat).filter(|seat| seat.mode == SeatMode::Continuous) {
+            seat.busy_slots = seat.busy_slots.saturating_sub(1);
         }
         Some(run)
     }

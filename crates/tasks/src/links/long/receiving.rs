@@ -124,6 +124,6 @@ impl Tasks {
     }
 
     fn reply(&mut self, to: NodeId, transfer: u64, reply: Reply) {
-        self.queue_message(to, &Message::Reply { transfer, reply }, Sent::Note);
+        self.queue_message(to, &Message::Reply { transfer, reply }, Sent::FireAndForget);
     }
 }

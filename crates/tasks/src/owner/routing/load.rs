@@ -42,7 +42,7 @@ impl Tasks {
             (least, most) = (least.min(used), most.max(used));
             load.workers += 1;
             load.hot += usize::from(self.is_hot(worker));
-            load.avoided += usize::from(self.trust.peek(now, worker).is_avoided);
+            load.avoided += usize::from(self.trust.cached_score(now, worker).is_avoided);
         }
         Load { spread: (most - least).max(0.0), ..load }
     }

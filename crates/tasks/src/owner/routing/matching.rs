@@ -39,7 +39,7 @@ pub(crate) struct Audience {
     /// The workers, ascending.
     pub(crate) workers: Arc<[NodeId]>,
     /// The workers of all queues that the task waits in.
-    pub(super) pool: Arc<[NodeId]>,
+    pub(super) capable_workers: Arc<[NodeId]>,
     /// Time for which the task waits for better workers.
     pub(super) delay: Duration,
 }
@@ -66,8 +66,8 @@ pub(crate) struct Routing {
     /// The revisions of the workers and of the scores with which the groups were matched.
     matched: (u64, u64),
     /// Number of starts since an avoided worker had a trial, and the time of the last start.
-    pub(super) since_trial: u32,
-    pub(super) last_start: Instant,
+    pub(super) starts_since_trial: u32,
+    pub(super) last_start_at: Instant,
 }
 
 impl Tasks {
@@ -85,7 +85,9 @@ impl Tasks {
     pub fn workers_for(&mut self, now: Instant, skill: &Skill, needs: &Needs) -> Vec<NodeId> {
         self.trust.refresh(now);
         let matches = self.find_matches(now, skill, needs);
-        let Some(key) = &needs.key else { return matches.first().map_or(Vec::new(), |(_, it)| it.pool.to_vec()) };
+        let Some(key) = &needs.key else {
+            return matches.first().map_or(Vec::new(), |(_, it)| it.capable_workers.to_vec());
+        };
         let mut workers: Vec<NodeId> = best(&matches).map(|(_, worker)| worker).collect();
         workers.sort_by_cached_key(|worker| Reverse(rank_for_key(key.as_bytes(), *worker)));
         workers
@@ -99,19 +101,22 @@ impl Tasks {
             (None, Some(needs)) => narrow(&self.find_matches(self.now, &record.task.skill, &needs), record),
             (None, None) => return self.cluster.workers_with(&record.task.skill).into(),
         };
-        matches.first().map(|(_, audience)| Arc::clone(&audience.pool)).unwrap_or_default()
+        matches.first().map(|(_, audience)| Arc::clone(&audience.capable_workers)).unwrap_or_default()
     }
 
     /// Number of tasks that wait here for a worker.
     pub fn waiting(&self) -> usize {
-        self.owner.queues.values().map(|queue| queue.plain_len()).sum::<usize>() + self.owner.routing.filed.len()
+        self.owner.queues.values().map(|queue| queue.count_without_audience()).sum::<usize>()
+            + self.owner.routing.filed.len()
     }
 
     /// Puts a task into its queues. A member that is leaving queues only tasks whose permit it has requested, and
     /// leaves the others to the next owner.
     pub(crate) fn enqueue(&mut self, id: TaskId) {
         self.dequeue(id);
-        let Some(record) = self.store.get(id).filter(|it| !self.cluster.leaves || claims_permit(it)) else { return };
+        let Some(record) = self.store.get(id).filter(|it| !self.cluster.is_draining || claims_permit(it)) else {
+            return;
+        };
         let skill = record.task.skill.clone();
         let filter = record.extras.get(FILTER);
         if filter.is_none() && record.extras.get(KEY).is_none() {
@@ -119,7 +124,7 @@ impl Tasks {
         }
         let group_id: GroupId = (skill, filter.unwrap_or_default().into());
         let place = place(id, record);
-        self.rematch();
+        self.update_eligible_workers();
         let mut group = self.owner.routing.groups.remove(&group_id).unwrap_or_else(|| {
             let needs = Needs::decode(&group_id.1);
             Group { matches: self.match_group(&group_id.0, needs.as_ref()), needs, tasks: BTreeSet::new() }
@@ -148,7 +153,7 @@ impl Tasks {
     }
 
     /// Moves the waiting tasks whose workers have changed.
-    pub(crate) fn rematch(&mut self) {
+    pub(crate) fn update_eligible_workers(&mut self) {
         if !self.owner.queues.is_empty() {
             self.trust.refresh(self.now);
         }
@@ -185,24 +190,24 @@ impl Tasks {
     fn find_matches(&self, now: Instant, skill: &Skill, needs: &Needs) -> Matches {
         let wanted: BTreeSet<&Skill> = needs.skills.iter().chain([skill]).collect();
         let mut found: BTreeMap<(Reverse<usize>, Skill), Vec<NodeId>> = BTreeMap::new();
-        let mut pool = Vec::new();
+        let mut capable_workers = Vec::new();
         for (worker, _) in self.cluster.workers() {
             let tags = self.owner.routing.tags.get(&worker);
             let has = |(key, value): (&String, &String)| tags.is_some_and(|tags| tags.has(key, value));
             let skills = self.cluster.best_seat(worker, &wanted);
             let is_enough =
                 skills.len() == wanted.len() || skills.len() * 100 > wanted.len() * usize::from(needs.share);
-            let is_trusted = || needs.min_trust == 0.0 || self.trust.peek(now, worker).value >= needs.min_trust;
+            let is_trusted = || needs.min_trust == 0.0 || self.trust.cached_score(now, worker).value >= needs.min_trust;
             if is_enough && needs.tags.iter().all(has) && is_trusted() {
                 found.entry((Reverse(skills.len()), Skill::all_of(&skills))).or_default().push(worker);
-                pool.push(worker);
+                capable_workers.push(worker);
             }
         }
-        let (pool, counts): (Arc<[NodeId]>, BTreeSet<_>) =
-            (pool.into(), found.keys().map(|(count, _)| *count).collect());
+        let (capable_workers, counts): (Arc<[NodeId]>, BTreeSet<_>) =
+            (capable_workers.into(), found.keys().map(|(count, _)| *count).collect());
         let audience = |((count, skill), workers): ((_, Skill), Vec<NodeId>)| {
             let delay = HEAD_START * counts.range(..count).count() as u32;
-            (skill, Audience { workers: workers.into(), pool: Arc::clone(&pool), delay })
+            (skill, Audience { workers: workers.into(), capable_workers: Arc::clone(&capable_workers), delay })
         };
         found.into_iter().map(audience).collect()
     }
@@ -225,14 +230,14 @@ impl Tasks {
             self.worker.handle_offer(self.me.id, &skill, Offer::Available);
         }
         self.owner.queues.entry(skill.clone()).or_default().push(id, record, audience);
-        self.owner.dirty_queues.insert(skill);
+        self.owner.skills_needing_offers.insert(skill);
     }
 
     fn pull(&mut self, place: Place, skill: Skill, audience: Option<Audience>) {
         let Some(queue) = self.owner.queues.get_mut(&skill) else { return };
         queue.remove(place, audience);
         if queue.is_empty() {
-            self.owner.dirty_queues.insert(skill);
+            self.owner.skills_needing_offers.insert(skill);
         }
     }
 }
@@ -249,5 +254,5 @@ fn narrow(matches: &Matches, record: &Record) -> Matches {
         record.extras.get(KEY).and_then(|key| best(matches).max_by_key(|(_, worker)| rank_for_key(key, *worker)));
     let Some((skill, worker)) = owner else { return Arc::clone(matches) };
     let workers: Arc<[NodeId]> = [worker].into();
-    [(skill.clone(), Audience { pool: Arc::clone(&workers), workers, delay: Duration::ZERO })].into()
+    [(skill.clone(), Audience { capable_workers: Arc::clone(&workers), workers, delay: Duration::ZERO })].into()
 }

@@ -1,7 +1,8 @@
 //! The owner's choice of the workers that it tells about waiting tasks, and of the task that each worker may take.
 //!
-//! Workers pull their tasks. The owner has a queue for each skill, and sends an *offer* ("tasks are waiting") to a few
-//! workers with that skill. A worker with a free slot then requests tasks.
+//! The *owner* of a task is the member that queues it, and a *skill* is a kind of work. Workers pull their tasks. The
+//! owner has a queue for each skill, and sends an *offer* ("tasks are waiting") to a few workers with that skill. A
+//! worker with a free slot then requests tasks.
 //!
 //! - A task's *audience* is the set of workers that meet its further requirements, such as tags. A task without any has
 //!   no audience.
@@ -31,8 +32,9 @@ const CANDIDATES_PER_OFFER: usize = 3;
 const STARTS_PER_TRIAL: u32 = 100;
 /// A task may also go to an avoided worker as a trial once it has waited this long while no other task started.
 const TRIAL_STALL_TIMEOUT: Duration = Duration::from_secs(300);
-/// Scales a trust score from 0 to 1 to the upper bound of a worker's random number in the draw for offers.
-const TICKETS_PER_SCORE: f64 = 1e6;
+/// Offers go to the workers that draw the highest random numbers. A worker's number is at most its trust score (0 to 1)
+/// times this factor.
+const SCORE_TO_DRAW_FACTOR: f64 = 1e6;
 
 impl Tasks {
     /// Returns the first task in the queue for `skill` that passes `filter` and that `worker` may take.
@@ -42,7 +44,7 @@ impl Tasks {
         skill: &Skill,
         filter: impl Fn(&Record) -> bool,
     ) -> Option<TaskId> {
-        let score = self.trust.peek(self.now, worker);
+        let score = self.trust.cached_score(self.now, worker);
         self.owner.queues.get(skill)?.next_for(worker, |id, audience| {
             let Some(record) = self.store.get(id) else { return false };
             filter(record) && self.may_take(worker, &score, skill, record, audience)
@@ -62,26 +64,28 @@ impl Tasks {
             return false;
         }
 
-        // Workers that have more of the task's skills get a head start.
+        // A worker that has only some of the task's skills must wait, so that workers with more of them can ask first.
         if audience.is_some_and(|audience| record.since + audience.delay > self.now) {
             return false;
         }
 
-        let capable_workers = audience.map_or_else(|| self.cluster.workers_with(skill), |audience| &audience.pool);
+        let capable_workers =
+            audience.map_or_else(|| self.cluster.workers_with(skill), |audience| &audience.capable_workers);
         let mut alternatives = capable_workers.iter().copied().filter(|&other| {
             let is_usable = !self.is_unreachable(other) && !self.is_too_old_for_input(other, record);
-            other != worker && is_usable && !self.trust.peek(self.now, other).is_avoided
+            other != worker && is_usable && !self.trust.cached_score(self.now, other).is_avoided
         });
 
         // Apart from trials, an avoided worker gets the task only if there is no alternative.
-        let is_stalled = self.owner.routing.last_start.max(record.since) + TRIAL_STALL_TIMEOUT <= self.now;
-        let is_trial = score.is_hearsay && (self.owner.routing.since_trial >= STARTS_PER_TRIAL || is_stalled);
+        let is_stalled = self.owner.routing.last_start_at.max(record.since) + TRIAL_STALL_TIMEOUT <= self.now;
+        let is_trial = score.is_avoided_only_by_peer_ratings
+            && (self.owner.routing.starts_since_trial >= STARTS_PER_TRIAL || is_stalled);
         if score.is_avoided && !is_trial && alternatives.clone().next().is_some() {
             return false;
         }
 
         // The worker at which the task last failed gets it again only if all alternatives are overloaded.
-        let failed_at_this_worker = record.avoid == Some(worker);
+        let failed_at_this_worker = record.last_failed_worker == Some(worker);
         !failed_at_this_worker || alternatives.all(|other| self.cluster.is_hot(other, skill))
     }
 
@@ -92,13 +96,14 @@ impl Tasks {
 
     /// Updates the trial counter and the statistics when a queued task starts at `worker`.
     pub(crate) fn record_start(&mut self, id: TaskId, worker: NodeId, skill: &Skill) {
-        let is_trial = self.trust.peek(self.now, worker).is_avoided;
-        self.owner.routing.since_trial = if is_trial { 0 } else { self.owner.routing.since_trial.saturating_add(1) };
-        self.owner.routing.last_start = self.now;
+        let is_trial = self.trust.cached_score(self.now, worker).is_avoided;
+        self.owner.routing.starts_since_trial =
+            if is_trial { 0 } else { self.owner.routing.starts_since_trial.saturating_add(1) };
+        self.owner.routing.last_start_at = self.now;
 
-        // The task counts as moved if another worker that could have run it is overloaded.
+        // The `moved` counter counts the tasks that start while another worker that could have run them is overloaded.
         let is_other_hot_worker = |other: &NodeId| *other != worker && self.cluster.is_hot(*other, skill);
-        if self.cluster.has_hot() && self.candidates(id).iter().any(is_other_hot_worker) {
+        if self.cluster.has_hot_workers() && self.candidates(id).iter().any(is_other_hot_worker) {
             self.counters.moved += 1;
         }
     }
@@ -106,14 +111,18 @@ impl Tasks {
     /// Sends the offers that are due for `skill`. If its queue is empty, removes the queue and withdraws its offers.
     fn update_offers(&mut self, skill: &Skill) {
         let Some(queue) = self.owner.queues.get_mut(skill) else { return };
-        let offer_count = queue.take_due(self.now);
+        let offer_count = queue.take_due_offer_count(self.now);
 
         if queue.is_empty() {
             let offered_workers = queue.take_offered();
             self.owner.queues.remove(skill);
             self.worker.handle_offer(self.me.id, skill, Offer::Withdrawn);
             for worker in offered_workers.into_keys() {
-                self.queue_message(worker, &Message::Offer { skill: skill.clone(), waits: false }, Sent::Note);
+                self.queue_message(
+                    worker,
+                    &Message::Offer { skill: skill.clone(), has_waiting_tasks: false },
+                    Sent::FireAndForget,
+                );
             }
             return;
         }
@@ -135,7 +144,11 @@ impl Tasks {
         if let Some(queue) = self.owner.queues.get_mut(skill) {
             queue.mark_offered(worker, self.now);
         }
-        self.queue_message(worker, &Message::Offer { skill: skill.clone(), waits: true }, Sent::Offer(skill.clone()));
+        self.queue_message(
+            worker,
+            &Message::Offer { skill: skill.clone(), has_waiting_tasks: true },
+            Sent::Offer(skill.clone()),
+        );
     }
 
     /// Chooses at random up to `offer_count` remote workers that have no offer for `skill` yet. A higher trust score
@@ -147,7 +160,7 @@ impl Tasks {
         // skill.
         let mut candidates: BTreeSet<NodeId> =
             queue.audiences().flat_map(|audience| audience.workers.iter().copied()).collect();
-        let worker_count = if queue.plain_len() > 0 { self.cluster.workers_with(skill).len() } else { 0 };
+        let worker_count = if queue.count_without_audience() > 0 { self.cluster.workers_with(skill).len() } else { 0 };
         let sample_size = offer_count * CANDIDATES_PER_OFFER;
         for step in 0..worker_count.min(sample_size) {
             let index = if sample_size >= worker_count { step } else { self.random_below(worker_count) };
@@ -155,14 +168,14 @@ impl Tasks {
         }
         candidates.retain(|worker| self.needs_offer(*worker, skill));
 
-        // Each candidate draws a number up to its score, and the highest numbers win.
+        // Each candidate draws a random number up to its scaled trust score, and the highest numbers win.
         let mut chosen: Vec<NodeId> = candidates.into_iter().collect();
         chosen.sort_by_cached_key(|worker| {
-            let score = self.trust.peek(self.now, *worker);
+            let score = self.trust.cached_score(self.now, *worker);
             // A worker that is due for a trial comes first. With its low score it would lose nearly every draw.
-            let is_trial = score.is_avoided && self.owner.routing.since_trial >= STARTS_PER_TRIAL;
-            let tickets = score.value * TICKETS_PER_SCORE;
-            Reverse((is_trial, self.random_below(1 + tickets as usize)))
+            let is_trial = score.is_avoided && self.owner.routing.starts_since_trial >= STARTS_PER_TRIAL;
+            let max_draw = score.value * SCORE_TO_DRAW_FACTOR;
+            Reverse((is_trial, self.random_below(1 + max_draw as usize)))
         });
         chosen.truncate(offer_count);
         chosen
@@ -177,7 +190,7 @@ impl Tasks {
 
     /// Sends or withdraws offers for each queue that has changed or is due for another round of offers.
     pub(crate) fn make_offers(&mut self) {
-        while let Some(skill) = self.owner.dirty_queues.pop_first() {
+        while let Some(skill) = self.owner.skills_needing_offers.pop_first() {
             self.update_offers(&skill);
         }
     }
