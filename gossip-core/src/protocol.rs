@@ -50,7 +50,7 @@ pub(crate) struct Cx<'a, P> {
 
 impl<P: Peer> Cx<'_, P> {
     /// Records the round trip of a datagram that a member answered at once.
-    pub(crate) fn answered(&mut self, row: MemberIndex, rtt: Duration) {
+    pub(crate) fn record_uplink_rtt(&mut self, row: MemberIndex, rtt: Duration) {
         self.uplink.backlog.note_jitter(self.now.saturating_sub(rtt), self.table.variation());
         self.uplink.answered(self.now, row.number(), rtt, self.table.live().len() <= 2);
     }

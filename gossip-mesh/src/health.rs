@@ -45,13 +45,13 @@ impl<P: Address> Mesh<P> {
     /// # Ok(()) });
     /// ```
     pub fn problems(&self) -> Vec<Problem> {
-        self.shared.with_room(|services, node, now| services.problems(node, now))
+        self.shared.with_disk_space_checked(|services, node, now| services.problems(node, now))
     }
 
     /// The state of the data directory, if there is one.
     pub fn disk(&self) -> Option<DiskState> {
         let bytes = self.shared.disk.files()?.bytes();
-        self.shared.with_room(|services, _, _| {
+        self.shared.with_disk_space_checked(|services, _, _| {
             Some(DiskState { bytes, refusal: services.disk_refusal().map(String::from), stats: services.disk_stats()? })
         })
     }

@@ -47,7 +47,7 @@ impl<P: Address> Mesh<P> {
     /// That takes 20 s at most, plus `membership.leave_timeout` and the time of the disk. The member goes on leaving if
     /// this future is dropped.
     pub async fn drain(&self) -> Vec<Owed> {
-        if self.shared.enter(Progress::Leaving) {
+        if self.shared.advance_phase(Progress::Leaving) {
             #[cfg(feature = "tasks")]
             lock(&self.shared.tasks).close();
             self.with(|services, node, now| services.leave(node, now));

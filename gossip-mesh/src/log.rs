@@ -19,7 +19,7 @@ const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) async fn problems<P: Address>(shared: Arc<Shared<P>>) {
     let mut open = BTreeMap::new();
     while shared.runtime.timeout(PROBLEM_INTERVAL, shared.reached(Phase::Leaving)).await.is_none() {
-        let problems = shared.with_room(|services, node, now| services.problems(node, now));
+        let problems = shared.with_disk_space_checked(|services, node, now| services.problems(node, now));
         let now = shared.now();
 
         open.retain(|kind: &Kind, began| {

@@ -116,7 +116,7 @@ impl<P: Address> Shared<P> {
     }
 
     /// Moves on to a phase. Returns false if the member is there or further already.
-    pub(crate) fn enter(&self, phase: Phase) -> bool {
+    pub(crate) fn advance_phase(&self, phase: Phase) -> bool {
         self.phase.send_if_modified(|now| std::mem::replace(now, phase.max(*now)) < phase)
     }
 

@@ -3,6 +3,9 @@
 //! The *pump* polls the member's outputs. It starts a *job* for each disk write and each name lookup, and reports the
 //! job's result back to the member. It hands all other outputs to the callers that wait for them. A second task reads the
 //! node's events, and passes them to subscribers and to the log.
+//!
+//! The *node* is the part of the member that runs the gossip protocols. A *contact* is a host through which it joins the
+//! cluster. The *inbox* holds the unread direct messages, which the code calls *letters*.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -18,7 +21,7 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::lock;
 use crate::log::{self, Log};
 use crate::mesh::{Mesh, Phase, Shared};
-use crate::messages::FIRST_SUBSCRIPTION;
+use crate::messages::SUBSCRIPTION_GRACE_PERIOD;
 use crate::transport::{Address, Link};
 
 /// Number of node events after which the event task yields to the runtime, so that other tasks can run.
@@ -108,7 +111,7 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
 
     // Messages that arrive right after the start are kept for a while, until the application has had time to subscribe.
     let weak_shared = Arc::downgrade(shared);
-    let subscription_grace_period = runtime.sleep(FIRST_SUBSCRIPTION);
+    let subscription_grace_period = runtime.sleep(SUBSCRIPTION_GRACE_PERIOD);
     runtime.spawn(Box::pin(async move {
         subscription_grace_period.await;
         if let Some(shared) = weak_shared.upgrade() {
@@ -201,8 +204,8 @@ impl<P: Address> Pump<P> {
                 Output::Saved { through, result } => shared.disk.answer(through, &result),
                 Output::Query(event) => shared.deliver_query(event),
                 Output::Reach(round, findings) => shared.queries.deliver_findings(round, findings),
-                Output::Ready => _ = shared.enter(Phase::Running),
-                Output::HandedOver => _ = shared.enter(Phase::HandedOver),
+                Output::Ready => _ = shared.advance_phase(Phase::Running),
+                Output::HandedOver => _ = shared.advance_phase(Phase::HandedOver),
                 #[cfg(feature = "committee")]
                 Output::Committee(event) => {
                     shared.agreed_watchers.note(&event);
@@ -304,7 +307,7 @@ impl<P: Address> Pump<P> {
             }
             JobResult::InboxWritten(result) => {
                 self.on_write_finished(WriteTarget::Inbox, result.as_ref().err());
-                self.shared.with_room(|services, _, now| services.handle_inbox_written(now, result));
+                self.shared.with_disk_space_checked(|services, _, now| services.handle_inbox_written(now, result));
             }
             JobResult::Resolved(name, result) => {
                 let result = result.map_err(|error| error.message);
@@ -323,7 +326,7 @@ impl<P: Address> Shared<P> {
             lock(&self.fault).get_or_insert_with(|| Error::new(ErrorKind::Stopped, "the node stopped unexpectedly"));
         }
 
-        let is_first_close = self.enter(Phase::Closed);
+        let is_first_close = self.advance_phase(Phase::Closed);
         if is_first_close {
             let unconfirmed = self.services.with(|services, node, now| {
                 // If the node stopped without leaving, no hand-over has begun. Begin one now, only to count the writes
@@ -356,6 +359,6 @@ impl<P: Address> Drop for ShutdownGuard<P> {
         self.shared.close();
         self.shared.topics.close();
         self.shared.disk.close();
-        self.shared.enter(Phase::Ended);
+        self.shared.advance_phase(Phase::Ended);
     }
 }

@@ -71,7 +71,7 @@ impl<P: Peer> Broadcast<P> {
         let holders: Slots = from_slot.into_iter().chain(origin_slot).collect();
         self.flights.recent_period = timing::recent(cx);
         self.flights.begin(cx.now, place, short_id, self.log.history.bytes_of(place), holders);
-        self.lazy.came(cx.now, short_id, from_slot);
+        self.lazy.on_message_arrived(cx.now, short_id, from_slot);
         if let Some(arrival) = arrival.filter(|_| id.origin != cx.me.id) {
             self.fetch_if_wanted(cx, place, arrival);
         }
@@ -93,7 +93,7 @@ impl<P: Peer> Broadcast<P> {
                 // The message is old, so most neighbours have it, unless a partition has just healed. Ask them first.
                 self.offer(cx, place, holders);
                 // No neighbour pushed it in all that time, so links that have been silent since may be dead.
-                self.check_silent(cx, elapsed);
+                self.check_silent_links(cx, elapsed);
             } else {
                 self.push(cx, class, place, holders);
                 if arrival.is_none() {
@@ -106,7 +106,7 @@ impl<P: Peer> Broadcast<P> {
         }
 
         if arrival.is_none() {
-            self.watch(cx, id, place);
+            self.watch_for_acks(cx, id, place);
         }
         Some(place)
     }
@@ -130,11 +130,11 @@ impl<P: Peer> Broadcast<P> {
         let is_in_sync = self.mismatch_since.is_none() && cx.now >= self.digest_sent_at + MISSING_MESSAGE_TIMEOUT;
         let elapsed = AGE_UNIT * u32::from(age);
         let incoming = Incoming {
-            known: id.origin == cx.me.id || origin.is_some(),
+            is_from_member: id.origin == cx.me.id || origin.is_some(),
             origin: origin_short_name,
             age,
             late: elapsed >= timing::settled_after(cx) && self.was_member_at(cx.now.saturating_sub(elapsed)),
-            patience: if is_in_sync { MISSING_MESSAGE_TIMEOUT } else { timing::kept_for(cx) },
+            give_up_after: if is_in_sync { MISSING_MESSAGE_TIMEOUT } else { timing::kept_for(cx) },
         };
         let Accepted { placed, given_up, gap } = self.log.accept(cx.now, &Keeping::new(cx), &incoming, message)?;
 
@@ -182,7 +182,7 @@ impl<P: Peer> Broadcast<P> {
         let is_candidate = |index| Some(index) != origin && from.is_none_or(|from| cx.table.row(index).addr != *from);
         for index in cx.table.pick(cx.rng, cx.config.broadcast.fanout, is_candidate) {
             let to = Target::member(cx.table, index);
-            self.log.history.push_one(place, false);
+            self.log.history.count_sent_copy(place, false);
             self.intents.push(cx.stats, to, Intent::Messages(SmallVec::from_slice(&[place])));
         }
     }
@@ -224,7 +224,7 @@ impl<P: Peer> Broadcast<P> {
             None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),
         }
         if let Some(short) = self.log.history.short(place) {
-            self.settle(cx, short);
+            self.release_dependents(cx, short);
         }
     }
 }

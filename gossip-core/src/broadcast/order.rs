@@ -95,7 +95,7 @@ impl<P: Peer> Broadcast<P> {
         let Some(short) = self.log.history.short(place) else { return };
         let Some((previous, after)) = message.order() else {
             self.tell(cx, message);
-            return self.settle(cx, short);
+            return self.release_dependents(cx, short);
         };
         if self.log.is_after_its_successor(message.id) {
             cx.stats.broadcast_late += 1;
@@ -103,7 +103,7 @@ impl<P: Peer> Broadcast<P> {
             if is_news && self.topics.wants(&message) && !self.log.is_in_ordered_gap(message.id) {
                 report_gap(cx, message.id.origin(), message.id.sequence, message.id.sequence);
             }
-            return self.settle(cx, short);
+            return self.release_dependents(cx, short);
         }
         let mut missing: SmallVec<[ShortId; 1]> = SmallVec::new();
         let is_missing = |id: &MessageId| !self.log.knows(*id) || self.is_awaited(*id);
@@ -149,11 +149,11 @@ impl<P: Peer> Broadcast<P> {
 
     fn deliver_now(&mut self, cx: &mut Cx<'_, P>, message: Message, short: ShortId) {
         self.deliver_freed(cx, message);
-        self.settle(cx, short);
+        self.release_dependents(cx, short);
     }
 
     /// Delivers the messages that waited only for this one, which was delivered or never will be.
-    pub(super) fn settle(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
+    pub(super) fn release_dependents(&mut self, cx: &mut Cx<'_, P>, short: ShortId) {
         if self.order.on.is_empty() {
             return;
         }

@@ -8,6 +8,9 @@
 //!    member that published those messages. Each side then *pulls* the numbers that it lacks.
 //!
 //! A message is *settled* once it is old enough to have reached all members. Younger ones are not compared.
+//!
+//! A *neighbour* is a member to which this node pushes messages over a *link*, and a *slot* numbers that link. A
+//! message's *flight* records which neighbours have it.
 
 use gossip_collections::{SmallVec, backoff};
 

@@ -3,6 +3,7 @@
 //!
 //! A payload that does not fit into one datagram is sent *in parts*. The message then carries only a *manifest*, which
 //! describes the payload, and the module `bulk` transfers the parts. A *short id* is a 4-byte form of a message's id.
+//! The *history* holds the recent messages, and a *place* is a position in it.
 
 use core::time::Duration;
 

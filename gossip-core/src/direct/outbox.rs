@@ -163,7 +163,7 @@ impl<P: Peer> Outbox<P> {
         // Under a new generation of this node it would be another message. The next timeout gives it up.
         if known && packet.section(tag::DIRECT, |w| wire.write(w)).is_ok() {
             if message.sent && message.data.len() > SHORT {
-                cx.table.find(to).into_iter().for_each(|row| cx.table.doubt_path(row));
+                cx.table.find(to).into_iter().for_each(|row| cx.table.request_mtu_probe(row));
             }
             let counter = if message.sent { &mut cx.stats.direct_repeated } else { &mut cx.stats.direct_sent };
             *counter += 1;
@@ -270,7 +270,7 @@ impl<P: Peer> Outbox<P> {
 
 /// How long an answer may take before another way is looked for. Relays make the measured waits long and uneven.
 fn usual_wait<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-    let patience = cx.table.patience(index);
+    let patience = cx.table.response_timeout(index);
     if cx.table.paths.connectivity.uses_relays() { patience.min(cx.config.membership.probe_timeout) } else { patience }
 }
 

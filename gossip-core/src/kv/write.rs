@@ -339,7 +339,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if !self.cx.config.kv.enabled {
             return Err(KvError::Disabled);
         }
-        if !self.membership.takes_commands() {
+        if !self.membership.accepts_commands() {
             return Err(KvError::Leaving);
         }
         Ok(())

@@ -8,6 +8,7 @@
 //!
 //! A *generation* numbers the runs of one member. A *record* states a member's generation, address and status. A
 //! *namesake* is a second node that uses the same id. A sender is *known* if its address is that of a member.
+//! The *uplink* is this node's own network link. An *intent* is a queued request to send a packet.
 
 use core::time::Duration;
 
@@ -38,8 +39,8 @@ impl<P: Peer> Membership<P> {
 
     /// Queues the ack for a ping, unless this node is leaving or the sender uses its id. Those get other responses.
     fn answer_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
-        if !self.says_goodbye(cx, from) && !self.pinged_by_namesake(cx, from) {
-            let with_coordinate = from.is_known() && self.coordinates.is_told(ping);
+        if !self.answer_ping_if_leaving(cx, from) && !self.pinged_by_namesake(cx, from) {
+            let with_coordinate = from.is_known() && self.coordinates.is_due_in_ack(ping);
             // The ack takes the same transport as the ping, datagram or stream, because the other one may not work.
             let lane = if from.is_known() { from.lane } else { Lane::Datagram };
             let to = Target { lane, ..Target::answer(from) };
@@ -50,7 +51,7 @@ impl<P: Peer> Membership<P> {
     /// Handles a section of an authenticated packet that may be a replay. Requests get a response, but their content
     /// is not trusted.
     #[cfg(feature = "sealed")]
-    pub(crate) fn handle_question(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
+    pub(crate) fn handle_possible_replay(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(ping) => self.answer_ping(cx, from, ping),
             // An older run with this node's id sends only such packets. The ping number proves that this is no replay.
@@ -84,14 +85,14 @@ impl<P: Peer> Membership<P> {
     fn on_uplink_probe_ack(cx: &mut Cx<'_, P>, from: &Source<'_, P>, number: u32) -> bool {
         let timeout = response_timeout(cx, from.row);
         let usual_rtt = from.row.map_or(timeout, |row| cx.table.round_trip(row));
-        cx.uplink.measured(cx.now, number, from.row.map(MemberIndex::number), (usual_rtt, timeout))
+        cx.uplink.handle_probe_ack(cx.now, number, from.row.map(MemberIndex::number), (usual_rtt, timeout))
     }
 
     /// Sends a ping whose round trip shows the queueing delay of this node's uplink. It prefers the member that was
     /// measured last, because a change to a longer path would look like a queue. Otherwise it pings `fallback`.
     pub(crate) fn probe_uplink(&mut self, cx: &mut Cx<'_, P>, fallback: &Target<P>) {
-        let last_probe = cx.uplink.sounding.filter(|_| !cx.uplink.backlog.is_asking());
-        let last_member = last_probe.and_then(|probe| cx.table.get(MemberIndex(probe.peer as u32)));
+        let probed_peer = cx.uplink.probed_peer.filter(|_| !cx.uplink.backlog.is_asking());
+        let last_member = probed_peer.and_then(|probed| cx.table.get(MemberIndex(probed.peer as u32)));
         let addr = last_member.filter(|row| row.status.is_live()).map_or(&fallback.addr, |row| &row.addr).clone();
         let row = cx.table.find_addr(&addr);
         if fallback.max_len.is_some() && row.is_none() {
@@ -103,7 +104,7 @@ impl<P: Peer> Membership<P> {
         if let Some(number) = cx.uplink.backlog.ask(cx.now, timeout, cx.rng) {
             // A length limit keeps gossip out of the ping, since that would all go to the same member. A node that
             // is leaving sets none: it needs the piggybacked data to learn which of its writes others lack.
-            let max_len = self.takes_commands().then_some(crate::path::size::SHORT as u32);
+            let max_len = self.accepts_commands().then_some(crate::path::size::SHORT as u32);
             let to = Target { max_len, ..Target::to(addr) };
             self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
         }
@@ -135,16 +136,16 @@ impl<P: Peer> Membership<P> {
             self.intents.push(cx.stats, Target::answer(from), Intent::Cookie(cookie));
             return;
         }
-        if !self.lets_in(cx, from) {
+        if !self.admits_joiner(cx, from) {
             return;
         }
 
         if let Some(index) = cx.table.find(from.sender.id) {
-            self.joins_elsewhere(cx, index, &join.record);
+            self.check_duplicate_id(cx, index, &join.record);
         }
         let applied = self.apply(cx, &join.record, true);
         let Some(index) = cx.table.find(from.sender.id) else { return };
-        self.found_cluster(cx);
+        self.ensure_cluster_id(cx);
 
         let to = Target::to(from.addr.clone());
         let has_other_address = applied == Applied::Same && cx.table.row(index).addr != join.record.addr;
@@ -193,7 +194,7 @@ impl<P: Peer> Membership<P> {
             }
             // The cluster remembers a higher generation of this node, as after its clock went back. Take a generation
             // above that one, and join again.
-            self.outlive(cx, welcome.generation);
+            self.take_generation_after(cx, welcome.generation);
             self.joining.again(cx.now);
             return;
         }
@@ -260,5 +261,5 @@ impl<P: Peer> Membership<P> {
 
 /// Returns the retransmission timeout of the path to a member, or that of a typical path if `row` is `None`.
 fn response_timeout<P: Peer>(cx: &Cx<'_, P>, row: Option<MemberIndex>) -> Duration {
-    row.map_or_else(|| cx.table.typical_patience(), |row| cx.table.patience(row))
+    row.map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }

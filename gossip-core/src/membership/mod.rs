@@ -165,7 +165,7 @@ impl<P: Peer> Membership<P> {
     }
 
     pub(crate) fn join(&mut self, cx: &Cx<'_, P>, contact: P) -> Result<(), CommandError> {
-        if !self.takes_commands() {
+        if !self.accepts_commands() {
             return Err(CommandError::Leaving);
         }
         self.joining.add(cx.now, &cx.config.membership, contact)
@@ -198,7 +198,7 @@ impl<P: Peer> Membership<P> {
         metadata: Option<&[u8]>,
         hints: Option<&[u8]>,
     ) -> Result<(), CommandError> {
-        if !self.takes_commands() {
+        if !self.accepts_commands() {
             return Err(CommandError::Leaving);
         }
         for (bytes, max) in [(metadata, cx.config.membership.max_metadata), (hints, MAX_HINTS)] {
@@ -215,7 +215,7 @@ impl<P: Peer> Membership<P> {
     /// Whether all sections from this sender are processed. That holds if it sends from a member's address, its
     /// identity is in the table, or this node is joining through it. Others are limited to requests and responses.
     /// Otherwise one forged packet could move a member to any address, and all members would send there.
-    pub(crate) fn listens_to(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
+    pub(crate) fn accepts_sections_from(&self, table: &Table<P>, source: &Source<'_, P>) -> bool {
         source.is_known()
             || source.row.is_some_and(|row| table.row(row).member == source.sender)
             || self.joining.is_contact(source.addr)
@@ -223,7 +223,7 @@ impl<P: Peer> Membership<P> {
 
     /// Whether a packet is authenticated well enough to process all its sections, although its sender is not known.
     #[cfg(feature = "sealed")]
-    pub(crate) fn hears_sealed(&self, source: &Source<'_, P>, proof: Proof) -> bool {
+    pub(crate) fn trusts_unknown_sender(&self, source: &Source<'_, P>, proof: Proof) -> bool {
         match proof {
             Proof::Unsealed => true,
             // A packet from outside the table may be a replay from a member that this node has forgotten.

@@ -79,7 +79,7 @@ impl<P: Peer> Membership<P> {
         if cx.now < self.reconnect_at {
             return;
         }
-        let interval = cx.config.membership.reconnect_interval.max(cx.table.typical_patience());
+        let interval = cx.config.membership.reconnect_interval.max(cx.table.typical_response_timeout());
         // Each wait is up to a quarter shorter, so that members do not act in step.
         let jitter = Duration::from_micros(cx.rng.below(interval.as_micros() as usize / 4) as u64);
         self.reconnect_at = cx.now + (interval - jitter);

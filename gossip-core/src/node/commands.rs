@@ -77,7 +77,7 @@ impl<P: Peer> Node<P> {
     /// takes no commands meanwhile.
     #[inline(never)]
     pub fn leave(&mut self, now: Instant) {
-        if !self.membership.takes_commands() {
+        if !self.membership.accepts_commands() {
             return;
         }
         #[cfg(feature = "kv")]
@@ -171,7 +171,7 @@ impl<P: Peer> Node<P> {
     #[cfg(feature = "direct")]
     #[inline(never)]
     fn send_direct(&mut self, now: Instant, to: NodeId, port: u8, data: Payload<'_>) -> Result<DirectId, CommandError> {
-        if !self.membership.takes_commands() {
+        if !self.membership.accepts_commands() {
             return Err(CommandError::Leaving);
         }
         self.direct.send(&mut self.shared.cx(now), to, port, data)
@@ -320,6 +320,6 @@ impl<P: Peer> Node<P> {
     /// Sends broadcast messages and manages subscriptions.
     #[cfg(feature = "broadcast")]
     pub fn broadcasts_mut(&mut self, now: Instant) -> BroadcastsMut<'_, P> {
-        BroadcastsMut::new(&mut self.broadcast, self.shared.cx(now), self.membership.takes_commands())
+        BroadcastsMut::new(&mut self.broadcast, self.shared.cx(now), self.membership.accepts_commands())
     }
 }

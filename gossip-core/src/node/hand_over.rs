@@ -107,7 +107,7 @@ impl<P: Peer> Node<P> {
 
     /// Reads a section if it answers a question of the hand-over.
     #[cold]
-    pub(super) fn hear_heir(&mut self, now: Instant, from: &Source<'_, P>, section: &Section<'_, P>) {
+    pub(super) fn handle_hand_over_response(&mut self, now: Instant, from: &Source<'_, P>, section: &Section<'_, P>) {
         let cx = &mut self.shared.cx(now);
         let Some(hand_over) = &mut self.hand_over else { return };
         let Some(heir) = hand_over.heirs.find(from) else { return };

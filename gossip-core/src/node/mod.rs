@@ -338,7 +338,7 @@ impl<P: Peer> Node<P> {
         #[cfg(feature = "broadcast")]
         self.broadcast.settle(cx, from);
         #[cfg(all(feature = "broadcast", feature = "kv"))]
-        self.kv.exchange(cx, &mut self.broadcast);
+        self.kv.receive_and_broadcast_writes(cx, &mut self.broadcast);
         self.membership.settle(cx, from);
         if !cx.table.signals.is_empty() {
             match self.relay_hooks {

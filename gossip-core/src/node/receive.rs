@@ -122,7 +122,7 @@ impl<P: Peer> Node<P> {
             }
         };
         #[cfg(feature = "identities")]
-        let proof = self.membership.judge(cx, &packet, sender, row, proof)?;
+        let proof = self.membership.authenticate_sender(cx, &packet, sender, row, proof)?;
 
         // The relay layer sees each packet that may not have come directly. It may consume the packet, or replace the
         // source address with the one that the member advertises.
@@ -157,7 +157,7 @@ impl<P: Peer> Node<P> {
         #[cfg(feature = "sealed")]
         let is_from_member = is_from_member && (proof == Proof::Unsealed || proof.is_fresh() && row.is_some());
         if let Some(row) = row.filter(|_| is_from_member) {
-            self.membership.hears_frames(cx, row, from, packet.takes_frames());
+            self.membership.record_stream_support(cx, row, from, packet.takes_frames());
         }
 
         // A response to an unknown address may be no longer than the request, which prevents amplification attacks.
@@ -167,9 +167,9 @@ impl<P: Peer> Node<P> {
             return self.handle_unknown_or_own(now, &source, sender, &packet);
         }
 
-        let is_accepted = self.membership.listens_to(cx.table, &source);
+        let is_accepted = self.membership.accepts_sections_from(cx.table, &source);
         #[cfg(feature = "sealed")]
-        let is_accepted = is_accepted && (is_from_member || self.membership.hears_sealed(&source, proof));
+        let is_accepted = is_accepted && (is_from_member || self.membership.trusts_unknown_sender(&source, proof));
         let trust = Trust {
             #[cfg(feature = "sealed")]
             proof,
@@ -204,7 +204,7 @@ impl<P: Peer> Node<P> {
         let cx = &mut self.shared.cx(now);
         let mut sections = packet.sections::<P>(cx.me.id);
         if sender.is_some() {
-            return if self.membership.hear_namesake(cx, source, sections) {
+            return if self.membership.handle_own_identity_packet(cx, source, sections) {
                 Ok(())
             } else {
                 Err(PacketError::OwnPacket)
@@ -223,7 +223,7 @@ impl<P: Peer> Node<P> {
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         if self.hand_over.is_some() && trust.is_accepted {
             // This node is leaving, and waits for others to confirm that they have its writes and messages.
-            self.hear_heir(now, source, &section);
+            self.handle_hand_over_response(now, source, &section);
         }
         let cx = &mut self.shared.cx(now);
         match section {
@@ -241,7 +241,7 @@ impl<P: Peer> Node<P> {
             #[cfg(feature = "sealed")]
             Section::Membership(section) if trust.proof == Proof::Question => {
                 // The packet may be a replay.
-                self.membership.handle_question(cx, source, section);
+                self.membership.handle_possible_replay(cx, source, section);
             }
             Section::Membership(section) if trust.is_accepted || section.is_conversation() => {
                 self.membership.handle(cx, source, section);

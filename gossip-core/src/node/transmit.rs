@@ -181,7 +181,7 @@ impl<P: Peer> Node<P> {
     /// Whether the uplink's queue is so long that only urgent packets may be sent. A node that is leaving ignores the
     /// queue: it has little time to hand over its writes, and delayed pings no longer matter to it.
     fn is_uplink_full(&self) -> bool {
-        self.membership.takes_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
+        self.membership.accepts_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
     }
 
     /// Returns when to measure the uplink's queue again, if packets are blocked by it. An estimate that is too long
@@ -263,7 +263,7 @@ impl<P: Peer> Node<P> {
         }
         // Large payloads come last, because they can always wait.
         #[cfg(feature = "broadcast")]
-        if let Some((to, intent)) = self.broadcast.poll_patient(lane) {
+        if let Some((to, intent)) = self.broadcast.poll_bulk_intent(lane) {
             return Some((to, Purpose::Broadcast(intent)));
         }
         None
@@ -303,7 +303,7 @@ impl<P: Peer> Node<P> {
         let cx = &mut self.shared.cx(now);
         let asks_who = matches!(purpose, Purpose::Membership(membership::Intent::WhoAreYou));
         let receiver_knows_me = !asks_who && row.is_some_and(|row| cx.table.row(row).knows_me());
-        let short_name = cx.table.own_short(*cx.me).filter(|_| receiver_knows_me);
+        let short_name = cx.table.local_short_name(*cx.me).filter(|_| receiver_knows_me);
         let sender = short_name.map_or(Sender::Full(*cx.me), Sender::Short);
 
         #[cfg(feature = "sealed")]

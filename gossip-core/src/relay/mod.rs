@@ -238,7 +238,7 @@ impl<P: Peer> Relay<P> {
     /// `has_room` means that the uplink has room for more than probes.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Cx<'_, P>, membership: &mut Membership<P>, has_room: bool) {
         self.unpolled = [None; 2];
-        if self.timer.take_if(|timer| *timer <= cx.now).is_none() || !membership.takes_commands() {
+        if self.timer.take_if(|timer| *timer <= cx.now).is_none() || !membership.accepts_commands() {
             return;
         }
         if self.sweep_at <= cx.now {

@@ -70,7 +70,7 @@ impl Disk {
 
 impl<P: Address> Shared<P> {
     /// Locks the member, after telling it whether the disk has room.
-    pub(crate) fn with_room<R>(&self, f: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> R) -> R {
+    pub(crate) fn with_disk_space_checked<R>(&self, f: impl FnOnce(&mut Services<P>, &mut Node<P>, Instant) -> R) -> R {
         let room = self.disk.files().map_or(Ok(()), |files| files.check_room());
         self.services.with(|services, node, now| {
             services.handle_room(now, room);

@@ -86,7 +86,7 @@ impl<P: Address> Mesh<P> {
         if self.handle().is_closed() {
             return Err(Error::stopped().into());
         }
-        self.shared.with_room(|services, node, now| {
+        self.shared.with_disk_space_checked(|services, node, now| {
             check_disk_accepts_writes(services)?;
             write(services, node, now)
         })
@@ -105,7 +105,7 @@ impl<P: Address> Mesh<P> {
     /// If the disk is full, or has refused the last write.
     #[doc(hidden)]
     pub fn check_writable(&self) -> Result<()> {
-        self.shared.with_room(|services, _, _| check_disk_accepts_writes(services))
+        self.shared.with_disk_space_checked(|services, _, _| check_disk_accepts_writes(services))
     }
 }
 

@@ -29,7 +29,7 @@ use topics::QueueItem;
 
 pub(crate) use backlog::Backlog;
 pub(crate) use past::{Past, StoredMessage};
-pub(crate) use topics::{FIRST_SUBSCRIPTION, OwnBatch, Topics};
+pub(crate) use topics::{OwnBatch, SUBSCRIPTION_GRACE_PERIOD, Topics};
 
 /// Time to wait before publishing again when the node's send queues are full.
 const BUSY_RETRY_INTERVAL: Duration = Duration::from_millis(20);

@@ -19,7 +19,7 @@ use super::StoredMessage;
 use crate::lock;
 
 /// Time after the start in which messages wait for the first subscription to their topic.
-pub(crate) const FIRST_SUBSCRIPTION: Duration = Duration::from_secs(10);
+pub(crate) const SUBSCRIPTION_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// Number of unread bytes at which a subscriber's queue is full. The last message may exceed it.
 const MAX_UNREAD_BYTES: usize = 64 << 20;
 /// Maximum number of batches of locally published messages that wait for a slow subscriber to the member's events.

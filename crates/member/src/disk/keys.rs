@@ -224,7 +224,7 @@ impl KeyFiles {
     }
 
     /// Fails all waiting tickets if the append in flight has timed out. Returns the last of them, and the reason.
-    pub(crate) fn refuse_waiting(&mut self) -> Option<(u64, String)> {
+    pub(crate) fn fail_timed_out_tickets(&mut self) -> Option<(u64, String)> {
         if !self.journal.is_hung() || self.last_issued_ticket <= self.last_timed_out_ticket {
             return None;
         }

@@ -279,7 +279,7 @@ impl<P: Peer> Services<P> {
     fn handle_disk_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         let Some(disk) = &mut self.disk else { return };
         disk.handle_timeout(node, now);
-        if let Some((through, reason)) = disk.keys.refuse_waiting() {
+        if let Some((through, reason)) = disk.keys.fail_timed_out_tickets() {
             self.outputs.push_back(Output::Saved { through, result: Err(reason) });
         }
         #[cfg(feature = "tasks")]

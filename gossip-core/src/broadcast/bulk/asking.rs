@@ -79,7 +79,7 @@ impl<P: Peer> Bulk<P> {
     }
 
     fn turn_to_origins(&mut self, cx: &mut Cx<'_, P>) {
-        let useless = cx.table.typical_patience() * USELESS;
+        let useless = cx.table.typical_response_timeout() * USELESS;
         let alone = |body: &Body| {
             !body.is_whole() && cx.now >= body.since + useless && body.have.is_empty() && body.is_held_by_nobody()
         };
@@ -96,7 +96,7 @@ impl<P: Peer> Bulk<P> {
     /// Removes partners that are gone, or that neither bring nor want anything.
     pub(super) fn drop_partners(&mut self, cx: &mut Cx<'_, P>) {
         let lacking = self.bodies.unsettled().any(|(_, body)| !body.is_whole());
-        let useless = cx.table.typical_patience() * USELESS;
+        let useless = cx.table.typical_response_timeout() * USELESS;
         let all: SmallVec<[PartnerSlot; 24]> = self.partners.iter().map(|(slot, _)| slot).collect();
         for slot in all {
             let Some(partner) = self.partners.get_mut(slot) else { continue };
@@ -116,7 +116,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Chooses the one partner that is asked for a spoiled payload. If it brings nothing, another one is chosen.
     fn choose_only(&mut self, cx: &Cx<'_, P>) {
-        let (now, stall) = (cx.now, cx.table.typical_patience() * STALL);
+        let (now, stall) = (cx.now, cx.table.typical_response_timeout() * STALL);
         for at in 0..self.bodies.unsettled_len() {
             let unsettled = self.bodies.unsettled_mut(at).map(|(_, body)| body);
             let Some(body) = unsettled.filter(|body| body.spoiled && !body.is_whole()) else { continue };
@@ -148,7 +148,7 @@ impl<P: Peer> Bulk<P> {
             let Some(partner) = self.partners.get_mut(slot) else { continue };
             if core::mem::take(&mut partner.ask_again) || cx.now >= partner.ask_at {
                 // Repeat this until the partner answers. From then on it reports new parts by itself.
-                partner.ask_at = cx.now + cx.table.patience(partner.row) * (1 << partner.unanswered);
+                partner.ask_at = cx.now + cx.table.response_timeout(partner.row) * (1 << partner.unanswered);
                 partner.unanswered = (partner.unanswered + 1).min(MAX_DOUBLINGS);
                 partner.to_want = true;
                 self.talk(cx, slot);
@@ -202,7 +202,7 @@ impl<P: Peer> Bulk<P> {
             // The partner answers, and no parts for this node wait there.
             partner.doublings = partner.doublings.min(1);
         }
-        partner.ask_at = cx.now + cx.table.typical_patience() * POLL_WAITS;
+        partner.ask_at = cx.now + cx.table.typical_response_timeout() * POLL_WAITS;
         let held = held.get_or_insert_with(|| Bits::new(parts));
         have.ranges().for_each(|range| held.insert_range(range.start..range.end.min(parts)));
         partner.cursor = self.bodies.position(have.body).map_or(partner.cursor, |at| at.min(partner.cursor));
@@ -251,7 +251,7 @@ impl<P: Peer> Bulk<P> {
             if pushed {
                 self.lenience.was_hasty();
             } else if body.lost.contains(number) {
-                self.slack.was_hasty(cx.table.patience(partner.row));
+                self.slack.was_hasty(cx.table.response_timeout(partner.row));
             }
         } else if !body.may_ask(slot) {
             // A spoiled payload is taken from one partner alone.

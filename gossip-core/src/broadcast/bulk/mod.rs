@@ -184,7 +184,7 @@ impl<P: Peer> Bulk<P> {
     /// Whether a payload of this member and topic is arriving: parts have come lately, or there was no time yet.
     #[cfg(feature = "kv")]
     pub(super) fn is_arriving(&self, cx: &Cx<'_, P>, origin: NodeId, topic: &[u8]) -> bool {
-        let stalled = cx.table.typical_patience() * STALL;
+        let stalled = cx.table.typical_response_timeout() * STALL;
         let is_this = |body: &Body| body.head.id.origin == origin && body.head.topic() == topic;
         let mut arriving = self.bodies.unsettled().map(|(_, body)| body).filter(|body| !body.is_whole());
         let ordered = self.neighbours.iter().flat_map(|(_, neighbour)| neighbour.orders.bodies());

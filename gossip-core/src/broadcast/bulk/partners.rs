@@ -148,7 +148,7 @@ impl<P: Peer> Partner<P> {
         let measured =
             if pushed { self.path.map(|path| path.patience) } else { self.way.smoothed().map(|_| self.way.timeout()) };
         let doublings = if pushed { 0 } else { self.doublings };
-        measured.unwrap_or_else(|| table.patience(self.row)) * (1 << doublings)
+        measured.unwrap_or_else(|| table.response_timeout(self.row)) * (1 << doublings)
     }
 
     /// Returns how many more parts may be requested now.

@@ -95,7 +95,7 @@ impl<P: Peer> Broadcast<P> {
 
     /// Takes an intent about payloads in parts. The node sends them after the intents of all protocols, because large
     /// payloads can always wait.
-    pub(crate) fn poll_patient(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
+    pub(crate) fn poll_bulk_intent(&mut self, lane: Lane) -> Option<(Target<P>, Intent)> {
         self.bulk.poll_intent(lane).map(|(to, intent)| (to, Intent::Bulk(intent)))
     }
 
@@ -132,7 +132,7 @@ impl<P: Peer> Broadcast<P> {
         let links = have.iter().filter_map(|slot| Some((slot, self.links.get(slot)?)));
         // A neighbour that is the origin counts as having its own message, so any other neighbour comes first.
         let (slot, link) = links.min_by_key(|(_, link)| link.member.id == id.origin)?;
-        Some((slot, link.row, Path::of(&link.way)))
+        Some((slot, link.row, Path::of(&link.path)))
     }
 
     /// Delivers messages whose payload is complete, and reports those whose payload is lost.

@@ -46,7 +46,7 @@ pub(super) fn is_pushed(manifest: &Manifest) -> bool {
 /// The neighbour sends about four copies of each part, over an uplink that may be as slow as that of this node.
 pub(super) fn alone<P: Peer>(cx: &Cx<'_, P>) -> Duration {
     let copies = cx.uplink.backlog.time_for(4 * cx.config.transport.datagram_mtu as u64);
-    (cx.table.typical_patience() + copies) * 4
+    (cx.table.typical_response_timeout() + copies) * 4
 }
 
 impl<P: Peer> Bulk<P> {
@@ -128,7 +128,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Drops early parts whose manifest did not follow in time.
     pub(super) fn drop_early(&mut self, cx: &mut Cx<'_, P>) {
-        let patience = cx.table.typical_patience() * 2;
+        let patience = cx.table.typical_response_timeout() * 2;
         let before = self.early.len();
         self.early.retain(|early| cx.now < early.at + patience);
         cx.stats.bulk_unasked += (before - self.early.len()) as u64;

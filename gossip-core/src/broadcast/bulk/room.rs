@@ -30,7 +30,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// Returns the typical wait for an answer, but no less than a busy machine needs.
 pub(super) fn patience<P: Peer>(cx: &Cx<'_, P>) -> Duration {
-    cx.table.typical_patience().max(Duration::from_millis(100))
+    cx.table.typical_response_timeout().max(Duration::from_millis(100))
 }
 
 impl<P: Peer> Bulk<P> {

@@ -118,7 +118,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Opens own payloads to all if offered parts were not requested for a while.
     pub(super) fn open_stuck(&mut self, cx: &Cx<'_, P>) {
-        let patience = cx.table.typical_patience() * STALL_WAITS;
+        let patience = cx.table.typical_response_timeout() * STALL_WAITS;
         let stuck = |body: &Body| !body.open && cx.now >= body.since + patience;
         let stuck: SmallVec<[ShortId; 4]> =
             self.bodies.unsettled().filter(|(_, body)| stuck(body)).map(|(short, _)| short).collect();
@@ -137,7 +137,7 @@ impl<P: Peer> Bulk<P> {
 
     /// Informs partners that want something of the parts that came since their last news.
     pub(super) fn tell_news(&mut self, cx: &mut Cx<'_, P>) {
-        let (end, interest) = (self.end_of_news(), (cx.table.typical_patience() * USELESS).max(INTEREST));
+        let (end, interest) = (self.end_of_news(), (cx.table.typical_response_timeout() * USELESS).max(INTEREST));
         let curious = self.partners.iter().filter(|(_, partner)| {
             partner.told < end && partner.wanted.is_some_and(|wanted| cx.now < wanted + interest)
         });

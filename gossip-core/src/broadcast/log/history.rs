@@ -398,7 +398,7 @@ impl History {
     }
 
     /// Counts a copy that is sent to a neighbour (`linked`) or to a random member.
-    pub(crate) fn push_one(&mut self, place: MessagePlace, linked: bool) {
+    pub(crate) fn count_sent_copy(&mut self, place: MessagePlace, linked: bool) {
         if let Some(kept) = self.kept_mut(place) {
             let count = if linked { &mut kept.pushed } else { &mut kept.strewn };
             *count = count.saturating_add(1);

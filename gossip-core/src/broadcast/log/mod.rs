@@ -60,7 +60,7 @@ impl Keeping {
 /// Properties of an arriving message.
 pub(crate) struct Incoming {
     /// Whether the origin is a member. Members always have room.
-    pub(crate) known: bool,
+    pub(crate) is_from_member: bool,
     /// Short name of the origin.
     pub(crate) origin: u32,
     /// Age in tenths of a second.
@@ -68,7 +68,7 @@ pub(crate) struct Incoming {
     /// Whether it comes late, and was sent while this node was a member.
     pub(crate) late: bool,
     /// Earlier messages that have been missing for longer than this are given up.
-    pub(crate) patience: Duration,
+    pub(crate) give_up_after: Duration,
 }
 
 /// Result of taking in a message.
@@ -112,7 +112,7 @@ impl Log {
         coming: &Incoming,
         held: Held,
     ) -> Option<Accepted> {
-        let Incoming { known, origin: origin_short, age, late, patience } = *coming;
+        let Incoming { is_from_member: known, origin: origin_short, age, late, give_up_after } = *coming;
         let MessageId { origin: id, generation, sequence } = held.id();
         let origin = self.origin(now, keeping, known, Identity::new(id, generation))?;
         if origin.contains(sequence) {
@@ -127,7 +127,7 @@ impl Log {
         let given_up = origin.insert(sequence);
         let mut given_up = if heard { given_up.min(origin.floor().saturating_add(1).saturating_sub(first)) } else { 0 };
         let mut gap = (heard && given_up > 0 && first <= origin.floor()).then(|| (first, origin.floor()));
-        if let Some((first, last, count)) = origin.look_for_holes(now, sequence, patience) {
+        if let Some((first, last, count)) = origin.look_for_holes(now, sequence, give_up_after) {
             given_up += count;
             gap = gap.map(|(from, _)| (from, last)).or(Some((first, last)));
         }

@@ -50,7 +50,8 @@ impl<P: Peer> Broadcast<P> {
         let more = following.fold(0, |bits, number| bits | 1 << (number - first - 1));
         let wanted = Wanted { origin: pushed.origin(), first, more };
 
-        let patience = from.row.map_or_else(|| cx.table.typical_patience(), |row| cx.table.patience(row));
+        let patience =
+            from.row.map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row));
         origin.pass = Pass { through: last, answered_by: cx.now + patience };
         let count = wanted.sequences().count();
         cx.stats.broadcast_pulls += count as u64;

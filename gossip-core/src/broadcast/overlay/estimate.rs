@@ -86,8 +86,8 @@ pub(crate) struct Path {
 }
 
 impl Path {
-    pub(crate) fn of(way: &PathEstimate) -> Self {
-        Self { round_trip: way.shortest, patience: way.timeout() }
+    pub(crate) fn of(path: &PathEstimate) -> Self {
+        Self { round_trip: path.shortest, patience: path.timeout() }
     }
 }
 
@@ -98,11 +98,11 @@ mod tests {
     #[test]
     fn messages_that_a_slow_link_delays_do_not_make_the_path_longer_but_short_packets_do() {
         let (short, long) = (Duration::from_millis(4), Duration::from_millis(60));
-        let mut way = PathEstimate::new(short);
-        assert!(!way.seems_longer());
-        (0..50).for_each(|_| way.sample_queue(long));
-        assert!(way.shortest == short && way.timeout() > long && way.seems_longer());
-        (0..20).for_each(|_| way.sample(long));
-        assert!(way.shortest > long * 9 / 10 && !way.seems_longer());
+        let mut path = PathEstimate::new(short);
+        assert!(!path.seems_longer());
+        (0..50).for_each(|_| path.sample_queue(long));
+        assert!(path.shortest == short && path.timeout() > long && path.seems_longer());
+        (0..20).for_each(|_| path.sample(long));
+        assert!(path.shortest > long * 9 / 10 && !path.seems_longer());
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct Link<P> {
     pub(crate) mine: Option<Choice>,
     /// Whether the neighbour wants the link.
     pub(crate) theirs: bool,
-    pub(crate) way: PathEstimate,
+    pub(crate) path: PathEstimate,
     pub(crate) heard: Instant,
     /// When the path was last measured by a short packet.
     pub(crate) measured: Instant,
@@ -66,14 +66,14 @@ pub(crate) struct Link<P> {
 
 impl<P> Link<P> {
     /// Creates a link that neither side wants yet.
-    pub(crate) fn new(now: Instant, row: MemberIndex, member: Identity, addr: P, way: PathEstimate) -> Self {
+    pub(crate) fn new(now: Instant, row: MemberIndex, member: Identity, addr: P, path: PathEstimate) -> Self {
         Self {
             row,
             member,
             addr,
             mine: None,
             theirs: false,
-            way,
+            path,
             heard: now,
             measured: now,
             check: None,
@@ -92,7 +92,7 @@ impl<P> Link<P> {
 
     /// Whether the last messages made the path seem longer than it was when measured.
     pub(crate) fn is_in_doubt(&self, now: Instant, last_message: Instant) -> bool {
-        self.way.seems_longer() && last_message > self.measured && now >= self.measured + MEASURED_FOR
+        self.path.seems_longer() && last_message > self.measured && now >= self.measured + MEASURED_FOR
     }
 }
 
@@ -129,7 +129,7 @@ impl<P: Eq> Links<P> {
 
     /// Returns the timeout of the slowest neighbour. Waits for news from the neighbours are multiples of it.
     pub(crate) fn patience(&self) -> Duration {
-        self.iter().map(|(_, link)| link.way.timeout()).max().unwrap_or_default()
+        self.iter().map(|(_, link)| link.path.timeout()).max().unwrap_or_default()
     }
 
     pub(crate) fn all(&self) -> Slots {

@@ -56,7 +56,7 @@ pub(crate) struct Question {
 /// Returns how long to wait for an answer from a member that is no neighbour. The member may never have been measured,
 /// and too short an estimate would make all its answers come too late.
 fn patience<P: Peer>(table: &Table<P>, row: MemberIndex) -> Duration {
-    table.patience(row).max(table.typical_patience())
+    table.response_timeout(row).max(table.typical_response_timeout())
 }
 
 /// Candidates for new links, and open questions.
@@ -242,8 +242,8 @@ impl<P: Peer> Broadcast<P> {
         }
         self.tell_link(cx, to, LinkKind::Accept, token);
         // Until the path is measured it counts as a long one, so that the tree does not use it.
-        let way = PathEstimate::guess(patience(cx.table, row));
-        if let Some(slot) = self.connect(cx, row, from.sender, None, way) {
+        let path = PathEstimate::guess(patience(cx.table, row));
+        if let Some(slot) = self.connect(cx, row, from.sender, None, path) {
             self.check(cx, slot);
         }
     }
@@ -264,8 +264,8 @@ impl<P: Peer> Broadcast<P> {
                 if check.count > 1 {
                     self.overlay.late_answer = Some(cx.now);
                 }
-                if check.count == 1 || link.way.is_guessed() {
-                    link.way.sample(rtt);
+                if check.count == 1 || link.path.is_guessed() {
+                    link.path.sample(rtt);
                     link.measured = cx.now;
                     self.tree.dirty = true;
                 }
@@ -314,9 +314,9 @@ impl<P: Peer> Broadcast<P> {
         row: MemberIndex,
         member: Identity,
         mine: Option<Choice>,
-        way: PathEstimate,
+        path: PathEstimate,
     ) -> Option<LinkSlot> {
-        let link = Link::new(cx.now, row, member, cx.table.row(row).addr.clone(), way);
+        let link = Link::new(cx.now, row, member, cx.table.row(row).addr.clone(), path);
         let slot = self.links.insert(Link { mine, theirs: mine.is_none(), ..link })?;
         self.tree.dirty = true;
         self.announce_recent(cx, slot);
@@ -356,20 +356,20 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn check(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.check.is_none()) else { return };
         let token = cx.rng.u32() as u16;
-        link.check = Some(Tries::new(cx.now, token, link.way.timeout()));
+        link.check = Some(Tries::new(cx.now, token, link.path.timeout()));
         let to = Target { row: Some(link.row), ..Target::to(link.addr.clone()) };
         self.tell_link(cx, to, LinkKind::Check, token);
     }
 
     /// Checks every link that was silent for longer than its timeout, because something is wrong with the network.
     pub(super) fn check_all(&mut self, cx: &mut Cx<'_, P>) {
-        self.check_silent(cx, Duration::ZERO);
+        self.check_silent_links(cx, Duration::ZERO);
     }
 
     /// Checks every link that was silent for longer than its timeout and than `time`.
-    pub(super) fn check_silent(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
+    pub(super) fn check_silent_links(&mut self, cx: &mut Cx<'_, P>, time: Duration) {
         for slot in self.links.all().iter() {
-            if self.links.get(slot).is_some_and(|link| cx.now.since(link.heard) > link.way.timeout().max(time)) {
+            if self.links.get(slot).is_some_and(|link| cx.now.since(link.heard) > link.path.timeout().max(time)) {
                 self.check(cx, slot);
             }
         }
@@ -383,14 +383,14 @@ impl<P: Peer> Broadcast<P> {
         let queue = if self.bulk.is_busy() { cx.uplink.backlog.room(cx.now) } else { Duration::ZERO };
         for slot in self.links.all().iter() {
             let Some(link) = self.links.get_mut(slot) else { continue };
-            let timeout = link.way.timeout();
+            let timeout = link.path.timeout();
             let Some(check) = link.check.as_mut().filter(|check| check.due <= cx.now) else { continue };
-            if link.heard > check.last && !link.way.is_guessed() {
+            if link.heard > check.last && !link.path.is_guessed() {
                 link.check = None;
                 continue;
             }
             if u32::from(check.count) >= enough {
-                self.lose_link(cx, slot);
+                self.drop_silent_link(cx, slot);
                 continue;
             }
             let is_last = u32::from(check.count) + 1 >= enough;
@@ -401,7 +401,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Gives up a silent neighbour, sends it a drop in case it lives, and checks the others, which may be gone too.
-    pub(super) fn lose_link(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
+    pub(super) fn drop_silent_link(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         cx.stats.broadcast_links_lost += 1;
         self.overlay.lost_link = Some(cx.now);
         self.overlay.refused = 0;

@@ -45,7 +45,7 @@ impl<P: Peer> Broadcast<P> {
         let wait = match (measuring, seeking) {
             (true, _) => MEASURE_INTERVAL * self.overlay.restraint(),
             (false, true) => {
-                let wait = cx.table.typical_patience() * self.overlay.restraint() * self.overlay.reluctance();
+                let wait = cx.table.typical_response_timeout() * self.overlay.restraint() * self.overlay.reluctance();
                 wait.min(REMEASURE_INTERVAL)
             }
             (false, false) => UPKEEP,
@@ -157,7 +157,7 @@ impl<P: Peer> Broadcast<P> {
     fn longest(&self, choice: Choice, kept: Slots) -> Option<(LinkSlot, Duration)> {
         let is_old = |link: &Link<P>| link.mine == Some(choice) && link.advert.is_some();
         let chosen = self.links.iter().filter(|(slot, link)| is_old(link) && !kept.contains(*slot));
-        chosen.map(|(slot, link)| (slot, link.way.shortest)).max_by_key(|(_, length)| *length)
+        chosen.map(|(slot, link)| (slot, link.path.shortest)).max_by_key(|(_, length)| *length)
     }
 
     /// Gives up the longest surplus link of a kind. Links of the tree stay, or members behind them would be cut off.

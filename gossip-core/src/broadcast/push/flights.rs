@@ -58,7 +58,7 @@ pub(crate) struct Flight {
 
 impl Flight {
     /// Returns the time since the first copy was written for a neighbour.
-    pub(crate) fn took(&self, now: Instant, slot: LinkSlot) -> Option<Duration> {
+    pub(crate) fn time_since_sent(&self, now: Instant, slot: LinkSlot) -> Option<Duration> {
         let written = self.written[usize::from(slot)].checked_sub(1)?;
         Some(now.since(self.accepted_at + Duration::from_millis(u64::from(written))))
     }
@@ -203,7 +203,7 @@ impl Flights {
     }
 
     /// Starts the timer for an acknowledgement.
-    pub(crate) fn expect(&mut self, at: Instant, place: MessagePlace, slot: LinkSlot) {
+    pub(crate) fn start_ack_timer(&mut self, at: Instant, place: MessagePlace, slot: LinkSlot) {
         self.ack_timers.push(Reverse(AckTimer { at, place, slot, bytes_ahead: 0 }));
     }
 
@@ -216,7 +216,7 @@ impl Flights {
     }
 
     /// Delays the acks for a neighbour until `at` at the latest.
-    pub(crate) fn collect(&mut self, slot: LinkSlot, at: Instant) {
+    pub(crate) fn delay_acks(&mut self, slot: LinkSlot, at: Instant) {
         self.delayed_ack_links.insert(slot);
         self.delayed_acks_due = Some(self.delayed_acks_due.map_or(at, |due| due.min(at)));
     }
@@ -308,7 +308,7 @@ impl Passage for ToLink<'_> {
             }
         }
         if overdue {
-            self.flights.expect(self.due, place, slot);
+            self.flights.start_ack_timer(self.due, place, slot);
         }
     }
 }

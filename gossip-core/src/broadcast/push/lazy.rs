@@ -79,7 +79,7 @@ impl Lazy {
     }
 
     /// Brings the next announcements forward after a loss, because other neighbours may lack the message as well.
-    pub(crate) fn hasten<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
+    pub(crate) fn announce_sooner<P: Peer>(&mut self, cx: &mut Cx<'_, P>) {
         let soon = cx.now + at_random(cx, timing::reach(cx.table) * 2 / 5);
         self.announce_at = self.announce_at.map(|at| at.min(soon));
     }
@@ -104,7 +104,7 @@ impl Lazy {
     }
 
     /// Notes that a message has arrived. The tree brought it, unless it came from a neighbour that was asked for it.
-    pub(crate) fn came(&mut self, now: Instant, id: ShortId, slot: Option<LinkSlot>) {
+    pub(crate) fn on_message_arrived(&mut self, now: Instant, id: ShortId, slot: Option<LinkSlot>) {
         if self.missing.is_empty() {
             return;
         }
@@ -127,7 +127,7 @@ impl Lazy {
 
     /// Returns how long to wait for an announced message before it is grafted.
     fn wait<P: Peer>(&self, table: &Table<P>, is_lossy: bool) -> Duration {
-        let wait = if self.lag.is_measured() { self.lag.timeout() } else { table.typical_patience() * 2 };
+        let wait = if self.lag.is_measured() { self.lag.timeout() } else { table.typical_response_timeout() * 2 };
         // Under high loss the lag consists of repeats in the tree, and a graft is faster than those.
         if is_lossy { wait.min(table.typical_round_trip() * 3 / 5) } else { wait }
     }
@@ -300,7 +300,7 @@ impl<P: Peer> Broadcast<P> {
                     wait = wait.max(
                         self.links
                             .get(slot)
-                            .map_or(wait, |link| link.way.retry_after(super::should_retransmit_early(cx))),
+                            .map_or(wait, |link| link.path.retry_after(super::should_retransmit_early(cx))),
                     );
                     asked.push((slot, *id));
                 }
@@ -351,7 +351,7 @@ mod tests {
         let mut lab = Lab::new(2);
         let (broadcast, mut cx) = lab.parts(0);
         broadcast.lazy.announce_at = Some(cx.now + Duration::from_secs(60));
-        broadcast.lazy.hasten(&mut cx);
+        broadcast.lazy.announce_sooner(&mut cx);
         assert!(broadcast.lazy.announce_at.is_some_and(|at| at < cx.now + timing::reach(cx.table)));
     }
 
@@ -366,7 +366,7 @@ mod tests {
             let announcers = SmallVec::from_slice(&[5]);
             lazy.each[5] += 1;
             lazy.missing.insert(id, Missing { since: now, due: now, announcers, next: 1, grafts: 1 });
-            lazy.came(now + graft, id, Some(5));
+            lazy.on_message_arrived(now + graft, id, Some(5));
             lazy.came_again(now + tree, id);
         }
         assert!((tree..tree * 2).contains(&lazy.wait(table, false)), "{:?}", lazy.wait(table, false));

@@ -9,6 +9,8 @@
 //! A *place* is a message's position in the history, and a *short id* is the 4-byte form of its id. Its *flight*
 //! records which neighbours have it, and which acks are pending. A *manifest* is a message that describes a large
 //! payload, which follows in parts.
+//!
+//! The *uplink* is this node's own network link. The *send window* limits how much may be in flight without an ack.
 
 pub(super) mod flights;
 pub(super) mod lazy;
@@ -63,9 +65,9 @@ impl<P: Peer> Broadcast<P> {
         let is_congested = self.flights.window.is_congested();
         self.tree.dirty |= self.tree.load.count(cx.now, starts_here, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
-        // A large payload counts as just one message there, so its load shows only in the queue of the uplink.
+        // A large payload was counted as just one message, so its load shows only in the queue of the uplink.
         if self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now) {
-            self.tree.dirty |= self.tree.load.note_full(cx.now, branches.len());
+            self.tree.dirty |= self.tree.load.on_uplink_full(cx.now, branches.len());
         }
 
         let mut receivers = branches;
@@ -95,7 +97,7 @@ impl<P: Peer> Broadcast<P> {
     /// Returns the links outside the tree with the shortest round trips, enough to reach [`URGENT_FANOUT`] neighbours.
     fn extra_links_for_urgent(&self, branches: Slots) -> Slots {
         let mut others: SmallVec<[(Duration, LinkSlot); MAX_LINKS]> = SmallVec::new();
-        others.extend(self.links.iter().map(|(slot, link)| (link.way.shortest, slot)));
+        others.extend(self.links.iter().map(|(slot, link)| (link.path.shortest, slot)));
         others.retain(|(_, slot)| !branches.contains(*slot));
         others.sort_unstable();
         others.iter().take(URGENT_FANOUT.saturating_sub(branches.len())).map(|(_, slot)| *slot).collect()
@@ -121,7 +123,7 @@ impl<P: Peer> Broadcast<P> {
         let Some(flight) = self.flights.get_mut(place) else { return };
         let Some(link) = self.links.get(slot) else { return };
         if flight.attempts[usize::from(slot)] == 1 {
-            self.pushed_manifests.push((flight.short, (link.row, Path::of(&link.way))));
+            self.pushed_manifests.push((flight.short, (link.row, Path::of(&link.path))));
         }
     }
 
@@ -138,7 +140,8 @@ impl<P: Peer> Broadcast<P> {
         }
         self.outbox_peak = self.outbox_peak.max(link.outbox.waiting(class));
 
-        let ack_deadline = cx.now + self.flights.repeats.patience(link.way.retry_after(should_retransmit_early(cx)));
+        let ack_deadline =
+            cx.now + self.flights.repeats.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
         let has_seen_ack = self.flights.repeats.is_measured;
         let Some(flight) = self.flights.get_mut(place) else { return true };
         let has_timer = flight.pending.contains(slot);
@@ -146,7 +149,7 @@ impl<P: Peer> Broadcast<P> {
         flight.queued.insert(slot);
         flight.attempts[usize::from(slot)] += 1;
         if flight.attempts[usize::from(slot)] == 1 {
-            self.log.history.push_one(place, true);
+            self.log.history.count_sent_copy(place, true);
         }
 
         // The timer is running already if the neighbour has requested a message whose ack is still pending.
@@ -164,9 +167,9 @@ impl<P: Peer> Broadcast<P> {
     pub(super) fn handle_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId) {
         let Some(place) = self.log.history.find_short(id) else { return };
         let Some(class) = self.log.history.class(place) else { return };
-        if self.try_count_graft(cx, slot, place) && self.flights.repeats.spend() {
+        if self.try_count_graft(cx, slot, place) && self.flights.repeats.try_spend_budget() {
             // Measure the round trip of the next ack from now, not from an earlier attempt.
-            self.flights.repeats.note(cx.now, place, slot, None);
+            self.flights.repeats.record_attempt(cx.now, place, slot, None);
             // The request shows that any earlier copy was lost, so that no longer counts against the send window.
             self.flights.give_up(place, slot);
             self.push_to(cx, slot, class, place);
@@ -217,7 +220,7 @@ impl<P: Peer> Broadcast<P> {
     /// tree. That parent pushes them instead. This node still announces their ids.
     pub(super) fn cancel_queued_pushes(&mut self, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        for place in link.outbox.call_back(Class::Normal) {
+        for place in link.outbox.take_queued(Class::Normal) {
             let Some(flight) = self.flights.get_mut(place) else { continue };
             flight.queued.remove(slot);
             flight.pending.remove(slot);
@@ -236,7 +239,7 @@ impl<P: Peer> Broadcast<P> {
     /// Puts a control entry into a link's outbox without scheduling a packet. Returns false if it was dropped.
     fn queue_control(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, tag: u8, id: ShortId) -> bool {
         let Some(link) = self.links.get_mut(slot) else { return false };
-        let is_queued = link.outbox.note(tag, id);
+        let is_queued = link.outbox.push_control(tag, id);
         cx.stats.broadcast_notes_full += u64::from(!is_queued);
         is_queued
     }
@@ -246,7 +249,7 @@ impl<P: Peer> Broadcast<P> {
         if !self.flights.is_busy(cx.now) {
             self.send_control(cx, slot, tag, id);
         } else if self.queue_control(cx, slot, tag, id) {
-            self.flights.collect(slot, cx.now + ACK_DELAY);
+            self.flights.delay_acks(slot, cx.now + ACK_DELAY);
         }
     }
 
@@ -268,8 +271,8 @@ impl<P: Peer> Broadcast<P> {
 
         if !flight.holders.contains(slot) {
             self.log.history.acknowledge(place);
-            if let Some(rtt) = flight.took(cx.now, slot) {
-                cx.answered(link.row, rtt);
+            if let Some(rtt) = flight.time_since_sent(cx.now, slot) {
+                cx.record_uplink_rtt(link.row, rtt);
             }
         }
         flight.holders.insert(slot);
@@ -279,8 +282,8 @@ impl<P: Peer> Broadcast<P> {
             self.on_awaited_ack(cx, slot, place);
         } else if let Some(rtt) = self.flights.repeats.on_duplicate_ack(place, slot) {
             // A second ack shows that both copies arrived. The retransmission was spurious, so lengthen the timeout.
-            self.flights.repeats.on_spurious_retransmission(rtt, link.way.timeout());
-            link.way.sample_late(rtt);
+            self.flights.repeats.on_spurious_retransmission(rtt, link.path.timeout());
+            link.path.sample_late(rtt);
         }
     }
 
@@ -290,11 +293,12 @@ impl<P: Peer> Broadcast<P> {
     fn on_awaited_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) {
         let Some(link) = self.links.get_mut(slot) else { return };
         let repeats = &mut self.flights.repeats;
-        repeats.earn();
-        if let Some(rtt) = repeats.answered(cx.now, place, slot, &link.way, cx.uplink.backlog.jitter()) {
+        repeats.earn_retransmission();
+        if let Some(rtt) = repeats.detect_spurious_timeout(cx.now, place, slot, &link.path, cx.uplink.backlog.jitter())
+        {
             // The timing of the ack shows that the timeout was too short.
-            repeats.on_spurious_retransmission(rtt, link.way.timeout());
-            link.way.sample_queue(rtt);
+            repeats.on_spurious_retransmission(rtt, link.path.timeout());
+            link.path.sample_queue(rtt);
         }
 
         // After a retransmission it is unknown which copy an ack belongs to (Karn and Partridge, SIGCOMM 1987).
@@ -304,10 +308,10 @@ impl<P: Peer> Broadcast<P> {
         let unqueued_rtt = (!flight.delayed.contains(slot)).then(|| cx.now.since(flight.accepted_at));
         if let Some(rtt) = unqueued_rtt.filter(|_| was_sent_once) {
             let SendOrder { position, copies } = send_order(place, slot, &flight.attempts);
-            self.tree.load.uplink.sample(position, copies, link.way.lateness(rtt));
+            self.tree.load.uplink.sample(position, copies, link.path.lateness(rtt));
         }
 
-        let window_sample = self.flights.handle_ack(cx.now, place, slot, (link.way.shortest, cx.uplink.jitter * 2));
+        let window_sample = self.flights.handle_ack(cx.now, place, slot, (link.path.shortest, cx.uplink.jitter * 2));
         if let Some(Measured { late, queued, .. }) = window_sample.filter(|_| was_sent_once) {
             cx.uplink.backlog.measure(cx.now, queued, late);
         }
@@ -317,7 +321,7 @@ impl<P: Peer> Broadcast<P> {
         let link_rtt =
             if self.tree.load.is_high() { window_rtt } else { unqueued_rtt.or(window_rtt).filter(|_| was_sent_once) };
         if let Some(rtt) = link_rtt {
-            link.way.sample_queue(rtt);
+            link.path.sample_queue(rtt);
         }
 
         self.flush_blocked_links(cx);
@@ -334,7 +338,7 @@ impl<P: Peer> Broadcast<P> {
             // Allow for the time that the message spent behind other bytes in the queue of this node's uplink.
             let deadline = at + cx.uplink.backlog.wait_behind(bytes_ahead);
             if deadline > cx.now && self.flights.get_mut(place).is_some_and(|flight| flight.pending.contains(slot)) {
-                self.flights.expect(deadline, place, slot);
+                self.flights.start_ack_timer(deadline, place, slot);
             } else {
                 self.on_ack_timeout(cx, place, slot);
             }
@@ -345,7 +349,7 @@ impl<P: Peer> Broadcast<P> {
     /// Handles a missing ack: retransmits the message, asks the neighbour whether it arrived, or gives up.
     fn on_ack_timeout(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        let timeout = self.flights.repeats.patience(link.way.retry_after(should_retransmit_early(cx)));
+        let timeout = self.flights.repeats.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
         let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
             // The message has not left the outbox yet. Its timer starts again when it does.
@@ -359,7 +363,7 @@ impl<P: Peer> Broadcast<P> {
         let is_first_undelayed_copy = attempts == 1 && !flight.delayed.contains(slot);
         if is_first_undelayed_copy && accepted_at + timeout > cx.now {
             // The link's timeout has grown since the timer was set, so keep waiting.
-            self.flights.expect(accepted_at + timeout, place, slot);
+            self.flights.start_ack_timer(accepted_at + timeout, place, slot);
             return;
         }
 
@@ -368,14 +372,14 @@ impl<P: Peer> Broadcast<P> {
             flight.pending.remove(slot);
             self.flights.give_up(place, slot);
             if is_link_silent {
-                self.lose_link(cx, slot);
+                self.drop_silent_link(cx, slot);
             }
             return;
         }
 
         let Some(class) = self.log.history.class(place) else { return self.flights.give_up(place, slot) };
-        self.lazy.hasten(cx);
-        self.flights.repeats.note(cx.now, place, slot, is_first_undelayed_copy.then_some(accepted_at));
+        self.lazy.announce_sooner(cx);
+        self.flights.repeats.record_attempt(cx.now, place, slot, is_first_undelayed_copy.then_some(accepted_at));
         if attempts < MAX_TRANSMISSIONS + u8::from(cx.table.loss.is_high()) && self.try_spend_retransmission() {
             self.flights.give_up(place, slot);
             if let Some(flight) = self.flights.get_mut(place) {
@@ -387,14 +391,14 @@ impl<P: Peer> Broadcast<P> {
         // A long message that stays without an ack may exceed the MTU of the path. Have that tested.
         let may_exceed_mtu = attempts == MAX_TRANSMISSIONS && self.log.history.bytes_of(place) > SHORT;
         if let Some(link) = self.links.get(slot).filter(|_| may_exceed_mtu) {
-            cx.table.doubt_path(link.row);
+            cx.table.request_mtu_probe(link.row);
         }
 
         // Ask whether the message arrived instead of sending it again, with exponential backoff.
         if let Some(flight) = self.flights.get_mut(place) {
             flight.attempts[usize::from(slot)] += 1;
         }
-        self.flights.expect(cx.now + timeout * (1 << (attempts - 1)), place, slot);
+        self.flights.start_ack_timer(cx.now + timeout * (1 << (attempts - 1)), place, slot);
         self.send_control(cx, slot, tag::ASK, short_id);
         if is_link_silent {
             self.check(cx, slot);
@@ -404,7 +408,7 @@ impl<P: Peer> Broadcast<P> {
     /// Takes one retransmission from the budget, and returns whether there was one. None is allowed under load or
     /// congestion, where a missing ack is more likely late than lost.
     fn try_spend_retransmission(&mut self) -> bool {
-        !self.tree.load.is_high() && !self.flights.window.is_congested() && self.flights.repeats.spend()
+        !self.tree.load.is_high() && !self.flights.window.is_congested() && self.flights.repeats.try_spend_budget()
     }
 }
 

@@ -61,7 +61,7 @@ impl Outbox {
     }
 
     /// Takes out all queued messages of a class.
-    pub(crate) fn call_back(&mut self, class: Class) -> impl Iterator<Item = MessagePlace> + use<> {
+    pub(crate) fn take_queued(&mut self, class: Class) -> impl Iterator<Item = MessagePlace> + use<> {
         let waiting = core::mem::take(&mut self.messages[class as usize]);
         self.weight -= waiting.iter().map(|(_, bytes)| *bytes as usize).sum::<usize>();
         waiting.into_iter().map(|(place, _)| place)
@@ -83,7 +83,7 @@ impl Outbox {
     }
 
     /// Queues a short id for the section with this tag. Returns false if too many wait.
-    pub(crate) fn note(&mut self, tag: u8, id: ShortId) -> bool {
+    pub(crate) fn push_control(&mut self, tag: u8, id: ShortId) -> bool {
         let list = match CONTROL_TAGS.iter().position(|of| *of == tag) {
             Some(at) => &mut self.lists[at],
             None => &mut self.announced,
@@ -189,7 +189,7 @@ impl<P: Peer> Broadcast<P> {
             link.write_wanted(packet);
         }
 
-        let due = cx.now + link.way.timeout();
+        let due = cx.now + link.path.timeout();
         let flights = &mut self.flights;
         let key = cx.hashes;
         let wanted = &link.wanted;

@@ -46,21 +46,21 @@ impl Repeats {
     }
 
     /// Takes one repeat from the budget. Returns false if nothing is left.
-    pub(crate) fn spend(&mut self) -> bool {
+    pub(crate) fn try_spend_budget(&mut self) -> bool {
         let left = self.budget.checked_sub(1);
         self.budget = left.unwrap_or(0);
         left.is_some()
     }
 
     /// Adds one repeat to the budget, for an acknowledged message.
-    pub(crate) fn earn(&mut self) {
+    pub(crate) fn earn_retransmission(&mut self) {
         self.budget = (self.budget + 1).min(MAX_RETRANSMISSION_BUDGET);
         self.lateness -= self.lateness / EXTRA_WAIT_DECAY_DIVISOR;
         self.is_measured = true;
     }
 
     /// Returns how long to wait for an answer that a path gives within `timeout`.
-    pub(crate) fn patience(&self, timeout: Duration) -> Duration {
+    pub(crate) fn extend_timeout(&self, timeout: Duration) -> Duration {
         timeout + self.lateness
     }
 
@@ -70,7 +70,7 @@ impl Repeats {
     }
 
     /// Notes that a message is sent again or asked for. `first` is when it was first sent, if this is the second try.
-    pub(crate) fn note(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, first: Option<Instant>) {
+    pub(crate) fn record_attempt(&mut self, now: Instant, place: MessagePlace, slot: LinkSlot, first: Option<Instant>) {
         if let Some(first) = first {
             self.last.truncate(MAX_REMEMBERED - 1);
             self.last.push_front(Repeat { place, slot, tries: [first, now], answered: None });
@@ -82,20 +82,20 @@ impl Repeats {
     /// Returns the least time that an acknowledgement can have taken, if it shows that the timeout was too short. An
     /// answer that comes sooner than the path allows belongs to the attempt before (the Eifel algorithm, RFC 3522, has
     /// timestamps for that). An answer that comes late after the last attempt has waited in a queue.
-    pub(crate) fn answered(
+    pub(crate) fn detect_spurious_timeout(
         &mut self,
         now: Instant,
         place: MessagePlace,
         slot: LinkSlot,
-        way: &PathEstimate,
+        path: &PathEstimate,
         jitter: Duration,
     ) -> Option<Duration> {
         let at = self.last.iter().position(|repeat| (repeat.place, repeat.slot) == (place, slot))?;
         let [before, last] = self.last[at].tries;
         // The shortest round trip is only a recent one, so jitter makes many answers come sooner.
-        let soonest = last + way.shortest.saturating_sub(jitter * 3);
+        let soonest = last + path.shortest.saturating_sub(jitter * 3);
         let took = if now < soonest { now.since(before) } else { now.since(last) };
-        if now < soonest || took > way.timeout() {
+        if now < soonest || took > path.timeout() {
             self.last.remove(at);
             return Some(took);
         }
@@ -118,39 +118,39 @@ mod tests {
 
     #[test]
     fn answers_that_are_later_than_expected_are_told_from_repeats_that_were_needed() {
-        let way = PathEstimate::new(Duration::from_millis(20));
-        let (shortest, first) = (way.shortest, Instant::from_micros(1_000_000));
-        let again = first + way.timeout();
+        let path = PathEstimate::new(Duration::from_millis(20));
+        let (shortest, first) = (path.shortest, Instant::from_micros(1_000_000));
+        let again = first + path.timeout();
         let took = |after: Duration| {
             let mut repeats = Repeats::new();
-            repeats.note(again, 1, 3, Some(first));
-            assert_eq!(repeats.answered(again + after, 2, 3, &way, Duration::ZERO), None);
-            repeats.answered(again + after, 1, 3, &way, Duration::ZERO)
+            repeats.record_attempt(again, 1, 3, Some(first));
+            assert_eq!(repeats.detect_spurious_timeout(again + after, 2, 3, &path, Duration::ZERO), None);
+            repeats.detect_spurious_timeout(again + after, 1, 3, &path, Duration::ZERO)
         };
-        assert_eq!(took(shortest / 2), Some(way.timeout() + shortest / 2), "it answers the first one");
+        assert_eq!(took(shortest / 2), Some(path.timeout() + shortest / 2), "it answers the first one");
         assert_eq!(took(shortest), None, "it answers the repeat");
-        assert_eq!(took(way.timeout() * 3), Some(way.timeout() * 3), "it waited in a queue");
+        assert_eq!(took(path.timeout() * 3), Some(path.timeout() * 3), "it waited in a queue");
     }
 
     #[test]
     fn an_answer_that_jitter_made_early_belongs_to_the_repeat() {
         let ms = Duration::from_millis;
-        let (way, mut repeats) = (PathEstimate::new(ms(50)), Repeats::new());
-        let again = Instant::ZERO + way.timeout();
-        repeats.note(again, 1, 3, Some(Instant::ZERO));
-        assert_eq!(repeats.answered(again + ms(30), 1, 3, &way, ms(10)), None);
+        let (path, mut repeats) = (PathEstimate::new(ms(50)), Repeats::new());
+        let again = Instant::ZERO + path.timeout();
+        repeats.record_attempt(again, 1, 3, Some(Instant::ZERO));
+        assert_eq!(repeats.detect_spurious_timeout(again + ms(30), 1, 3, &path, ms(10)), None);
     }
 
     #[test]
     fn a_second_answer_shows_that_the_repeat_was_needless() {
-        let way = PathEstimate::new(Duration::from_millis(20));
+        let path = PathEstimate::new(Duration::from_millis(20));
         let first = Instant::from_micros(1_000_000);
-        let (again, answered) = (first + way.timeout(), first + way.timeout() + way.shortest);
+        let (again, answered) = (first + path.timeout(), first + path.timeout() + path.shortest);
         let mut repeats = Repeats::new();
-        repeats.note(again, 1, 3, Some(first));
+        repeats.record_attempt(again, 1, 3, Some(first));
         assert_eq!(repeats.on_duplicate_ack(1, 3), None, "no answer yet");
-        assert_eq!(repeats.answered(answered, 1, 3, &way, Duration::ZERO), None);
-        assert_eq!(repeats.on_duplicate_ack(1, 3), Some(way.timeout() + way.shortest));
+        assert_eq!(repeats.detect_spurious_timeout(answered, 1, 3, &path, Duration::ZERO), None);
+        assert_eq!(repeats.on_duplicate_ack(1, 3), Some(path.timeout() + path.shortest));
         assert_eq!(repeats.on_duplicate_ack(1, 3), None);
     }
 
@@ -159,9 +159,9 @@ mod tests {
         let mut repeats = Repeats::new();
         let spent = (0..10_000).filter(|at| {
             if at % 4 == 0 {
-                repeats.earn();
+                repeats.earn_retransmission();
             }
-            repeats.spend()
+            repeats.try_spend_budget()
         });
         assert!((2500..2500 + usize::from(MAX_RETRANSMISSION_BUDGET) + 1).contains(&spent.count()));
     }
@@ -169,12 +169,12 @@ mod tests {
     #[test]
     fn a_needless_repeat_lengthens_the_wait_for_all_neighbours_until_answers_come_in_time() {
         let (mut repeats, timeout) = (Repeats::new(), Duration::from_millis(20));
-        assert_eq!(repeats.patience(timeout), timeout);
+        assert_eq!(repeats.extend_timeout(timeout), timeout);
         repeats.on_spurious_retransmission(timeout * 2, timeout);
-        assert_eq!(repeats.patience(timeout), timeout * 2);
+        assert_eq!(repeats.extend_timeout(timeout), timeout * 2);
         repeats.on_spurious_retransmission(timeout * 100, timeout);
-        assert_eq!(repeats.patience(timeout), timeout * 4);
-        (0..300).for_each(|_| repeats.earn());
-        assert!(repeats.patience(timeout) < timeout * 11 / 10);
+        assert_eq!(repeats.extend_timeout(timeout), timeout * 4);
+        (0..300).for_each(|_| repeats.earn_retransmission());
+        assert!(repeats.extend_timeout(timeout) < timeout * 11 / 10);
     }
 }

@@ -102,14 +102,14 @@ impl Receipts {
 
 impl<P: Peer> Broadcast<P> {
     /// Watches whether anybody acknowledges a message that this node sent.
-    pub(super) fn watch(&mut self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
+    pub(super) fn watch_for_acks(&mut self, cx: &mut Cx<'_, P>, id: MessageId, place: MessagePlace) {
         if cx.table.live().len() <= 1 {
             self.tell_unacknowledged(cx, id, place);
             return;
         }
-        let patience = self.links.iter().map(|(_, link)| link.way.timeout()).max();
+        let patience = self.links.iter().map(|(_, link)| link.path.timeout()).max();
         // One timeout for the message, and one for its retransmission.
-        let wait = patience.unwrap_or(cx.table.typical_patience()) * 2;
+        let wait = patience.unwrap_or(cx.table.typical_response_timeout()) * 2;
         self.receipts.watched.push(Reverse((cx.now + wait, place, 0)));
     }
 
@@ -149,12 +149,12 @@ impl<P: Peer> Broadcast<P> {
                 continue;
             }
             if self.flights.get_mut(place).is_some_and(|flight| flight.is_queued()) {
-                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_patience(), place, asked)));
+                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_response_timeout(), place, asked)));
             } else if linked || asked >= MAX_RECEIPT_REQUESTS {
                 self.tell_unacknowledged(cx, id, place);
             } else {
                 orphans.push(place);
-                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_patience(), place, asked + 1)));
+                self.receipts.watched.push(Reverse((cx.now + cx.table.typical_response_timeout(), place, asked + 1)));
             }
         }
         if !orphans.is_empty() {
@@ -264,7 +264,7 @@ impl Running {
                     break;
                 }
                 now.push(asked.row);
-                asked.due = cx.now + backoff(cx.table.patience(asked.row) * 2, asked.times, 2_u8);
+                asked.due = cx.now + backoff(cx.table.response_timeout(asked.row) * 2, asked.times, 2_u8);
                 asked.times = asked.times.saturating_add(1);
             }
             self.next = self.next.min(asked.due);

@@ -124,7 +124,7 @@ impl<P: Peer> Broadcast<P> {
         cx.stats.broadcast_fetches += 1;
         let fetch = self.fetches.open.get_mut(&id)?;
         fetch.tries += 1;
-        fetch.due = cx.now + cx.table.typical_patience() * (1 << (tries / 3));
+        fetch.due = cx.now + cx.table.typical_response_timeout() * (1 << (tries / 3));
         let first = slot.filter(|_| tries == 0);
         if let Some((slot, short)) = first.zip(self.log.history.short(place)) {
             self.send_control(cx, slot, tag::GRAFT_NAMED, short);
@@ -158,7 +158,7 @@ impl<P: Peer> Broadcast<P> {
         }
         let Some(place) = place else { return };
         if let Some(short) = self.log.history.short(place) {
-            self.settle(cx, short);
+            self.release_dependents(cx, short);
         }
         self.push_again(cx, place);
     }

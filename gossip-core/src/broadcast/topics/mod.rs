@@ -213,7 +213,7 @@ impl<P: Peer> Broadcast<P> {
             if own {
                 self.flush(cx, slot);
             } else {
-                self.flights.collect(slot, cx.now + ID_BATCH_DELAY);
+                self.flights.delay_acks(slot, cx.now + ID_BATCH_DELAY);
             }
         }
     }

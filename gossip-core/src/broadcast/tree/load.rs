@@ -84,7 +84,7 @@ impl Load {
     }
 
     /// Notes that the uplink is full. Returns whether a load begins, which it does if there are branches to give away.
-    pub(crate) fn note_full(&mut self, now: Instant, branches: usize) -> bool {
+    pub(crate) fn on_uplink_full(&mut self, now: Instant, branches: usize) -> bool {
         branches > COPIES + 1 && self.prolong(now)
     }
 
@@ -179,7 +179,7 @@ impl<P: Peer> Broadcast<P> {
         let mut children: SmallVec<[_; MAX_LINKS]> = SmallVec::new();
         for (slot, link) in self.links.iter().filter(|(_, link)| link.child) {
             let Burden { rank, stays, .. } = link.burden;
-            children.push((!stays, rank.unwrap_or(u8::MAX), link.way.shortest, slot));
+            children.push((!stays, rank.unwrap_or(u8::MAX), link.path.shortest, slot));
         }
         children.sort_unstable();
         for (slot, link) in self.links.iter_mut() {

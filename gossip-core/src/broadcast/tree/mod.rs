@@ -105,7 +105,7 @@ fn length<P: Peer>(table: &Table<P>, link: &Link<P>) -> u32 {
     // Jitter delays a message at each hop, so it counts as in a timeout (RFC 6298 §2). A small cluster has few hops to
     // save, and each change of a parent delays messages.
     let jitter = if table.live().len() >= MANY_MEMBERS { table.variation() } else { Duration::ZERO };
-    let round_trip = link.way.shortest + jitter * 4;
+    let round_trip = link.path.shortest + jitter * 4;
     let way = u32::try_from(round_trip.as_micros() / 2 / UNIT).unwrap_or(u32::MAX / 4).saturating_add(HOP_COST);
     if table.is_abroad(link.row) { way * 2 } else { way }
 }
@@ -293,7 +293,7 @@ impl<P: Peer> Broadcast<P> {
         }
         let left = link.child && !advert.parent;
         link.child = advert.parent;
-        let me = cx.table.own_short(*cx.me);
+        let me = cx.table.local_short_name(*cx.me);
         let route = self.tree.route;
         // A neighbour that is behind, or takes the link for something else, has missed an advert.
         let parent = route.and_then(|route| route.parent) == Some(slot);
@@ -332,7 +332,7 @@ impl<P: Peer> Broadcast<P> {
     /// Updates the route after a change, and sends adverts to neighbours.
     #[inline(never)]
     pub(super) fn tend_tree(&mut self, cx: &mut Cx<'_, P>) {
-        let Some(me) = cx.table.own_short(*cx.me) else { return };
+        let Some(me) = cx.table.local_short_name(*cx.me) else { return };
         let due = self.tree.poll_timeout().is_some_and(|due| due <= cx.now);
         if !due && !core::mem::take(&mut self.tree.dirty) {
             return;
@@ -378,11 +378,11 @@ impl<P: Peer> Broadcast<P> {
         let Some(link) = self.links.get_mut(slot).filter(|link| link.advert.is_some_and(|advert| !advert.child)) else {
             return;
         };
-        let at = before.filter(|(of, _)| *of == slot).map_or(now + link.way.timeout(), |(_, at)| at);
+        let at = before.filter(|(of, _)| *of == slot).map_or(now + link.path.timeout(), |(_, at)| at);
         if at <= now {
             link.told = None;
         }
-        self.tree.adopt_at = Some((slot, if at <= now { now + link.way.timeout() } else { at }));
+        self.tree.adopt_at = Some((slot, if at <= now { now + link.path.timeout() } else { at }));
     }
 
     fn tell_neighbours(&mut self, cx: &mut Cx<'_, P>, route: Route) {
@@ -414,7 +414,7 @@ impl<P: Peer> Broadcast<P> {
             }
             // A lower root is news only once for each member until the root is lost, so the wait does not grow.
             let lower = link.told.is_some_and(|told| advert.root < told.root);
-            link.adverts.sent(cx.now, link.way.timeout(), !lower);
+            link.adverts.sent(cx.now, link.path.timeout(), !lower);
             self.tree.hurry &= !advert.hurry;
             link.told = Some(advert);
             self.intents.push(
@@ -429,7 +429,7 @@ impl<P: Peer> Broadcast<P> {
 /// Whether an advert was overtaken by a later one of the same neighbour, which shows because rounds never go back.
 fn is_overtaken<P>(link: &Link<P>, advert: Advert, now: Instant) -> bool {
     let newer = |last: Advert| last.root == advert.root && is_newer(last.round, advert.round);
-    now < link.advert_at + link.way.timeout() && link.advert.is_some_and(newer)
+    now < link.advert_at + link.path.timeout() && link.advert.is_some_and(newer)
 }
 
 /// Whether a neighbour must get this advert soon. The neighbour knows itself that it is no child any more, and a

@@ -104,7 +104,7 @@ impl<P: Peer> KvState<P> {
         }
 
         // If the join has changed a signed key that this node owns, the node will write its own value again.
-        self.own.defend((cx.now, cx.me.id), key, &before, &after);
+        self.own.schedule_rewrite_if_changed((cx.now, cx.me.id), key, &before, &after);
         if after == before || (!was_stored && after.is_nothing()) {
             return JoinOutcome::Unchanged;
         }

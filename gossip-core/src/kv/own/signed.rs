@@ -79,7 +79,13 @@ impl OwnKeys {
 
     /// Notes a key of this node that others have changed. A member without a key pair cannot tell who wrote. Neither can
     /// this node for the writes of its earlier lives.
-    pub(in crate::kv) fn defend(&mut self, (now, me): (Instant, NodeId), key: &Key, before: &Item, after: &Item) {
+    pub(in crate::kv) fn schedule_rewrite_if_changed(
+        &mut self,
+        (now, me): (Instant, NodeId),
+        key: &Key,
+        before: &Item,
+        after: &Item,
+    ) {
         if self.are_signed()
             && key.scope() == Scope::Own(me)
             && before.is_visible()

@@ -30,7 +30,7 @@ impl OwnKeys {
 
     pub(in crate::kv) fn keep_deleted(&self, _: NodeId, _: &Key, _: &mut Item, _: &Item) {}
 
-    pub(in crate::kv) fn defend(&mut self, _: (Instant, NodeId), _: &Key, _: &Item, _: &Item) {}
+    pub(in crate::kv) fn schedule_rewrite_if_changed(&mut self, _: (Instant, NodeId), _: &Key, _: &Item, _: &Item) {}
 }
 
 #[allow(clippy::unused_self, reason = "as with the feature")]

@@ -355,7 +355,7 @@ impl<P: Peer> KvState<P> {
 
 /// Returns how long an answer may take.
 pub(in crate::kv) fn patience<P: Peer>(cx: &Cx<'_, P>, of: &P) -> Duration {
-    cx.table.find_addr(of).map_or_else(|| cx.table.typical_patience(), |row| cx.table.patience(row))
+    cx.table.find_addr(of).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }
 
 /// Returns how much later than others a packet of the same burst may arrive.

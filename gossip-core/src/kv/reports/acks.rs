@@ -253,7 +253,7 @@ impl Awaiting {
 }
 
 fn patience_with<P: Peer>(cx: &Cx<'_, P>, member: NodeId) -> Duration {
-    cx.table.find(member).map_or_else(|| cx.table.typical_patience(), |row| cx.table.patience(row))
+    cx.table.find(member).map_or_else(|| cx.table.typical_response_timeout(), |row| cx.table.response_timeout(row))
 }
 
 impl<P: Peer> KvMut<'_, P> {

@@ -127,7 +127,7 @@ fn message_lifetime<P: Peer>(cx: &Cx<'_, P>, len: usize) -> Duration {
 
 impl<P: Peer> KvState<P> {
     /// Applies the writes that have arrived as broadcast messages, and broadcasts this node's writes if they are due.
-    pub(crate) fn exchange(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
+    pub(crate) fn receive_and_broadcast_writes(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
         if broadcast.has_internal() {
             for message in broadcast.take_internal().iter().filter(|message| message.topic() == TOPIC) {
                 self.handle_message(cx, message.id, message.payload());

@@ -4,7 +4,7 @@
 //!
 //! 1. Direct: this node pings the member, usually twice.
 //! 2. Indirect: it asks a few *helpers*, random other members, to ping the member and to report the result.
-//! 3. Suspected: the helpers got no ack either. The module `quorum` takes over.
+//! 3. Suspected: the helpers got no ack either. The members that watch it then decide whether it is down.
 //!
 //! If the helpers do not reply either, this node may be the one that is cut off. It then *abandons* the check, and
 //! suspects nobody (Lifeguard, arXiv 1707.00788 §IV-A).
@@ -13,7 +13,8 @@
 //! this node verifies with its own pings. The other is a broken *promise*: a ping can say when its sender will ping
 //! again, and that ping did not arrive.
 //!
-//! An `index` is the row of a member in the member table.
+//! An `index` is the row of a member in the member table. An *intent* is a queued request to send a packet. A *relay*
+//! forwards packets to a member that cannot be reached directly. The *uplink* is this node's own network link.
 
 use core::time::Duration;
 
@@ -57,7 +58,7 @@ const PROMISE_GRACE: Duration = Duration::from_millis(20);
 /// Returns how long to wait for a member's ack: the retransmission timeout of its path, but at least a quarter of
 /// `probe_timeout`. The minimum keeps a scheduling delay on a fast path from counting as loss.
 pub(super) fn ack_timeout<P: Peer>(table: &Table<P>, config: &MembershipConfig, index: MemberIndex) -> Duration {
-    table.patience(index).max(config.probe_timeout / 4)
+    table.response_timeout(index).max(config.probe_timeout / 4)
 }
 
 impl<P: Peer> Membership<P> {
@@ -312,7 +313,7 @@ impl<P: Peer> Membership<P> {
         cx.table.notes_mut(index).hear(cx.now);
         if ping.promise > 0 {
             // The promised time counts from the arrival of this ping, so only jitter can make the next one late.
-            let jitter = cx.table.patience(index).saturating_sub(cx.table.round_trip(index));
+            let jitter = cx.table.response_timeout(index).saturating_sub(cx.table.round_trip(index));
             let grace = jitter.max(cx.config.membership.probe_timeout / 4) + PROMISE_GRACE;
             let expected = cx.now + Duration::from_millis(u64::from(ping.promise) * 10);
             self.promises.insert(index, member, expected, grace);
@@ -379,7 +380,7 @@ impl<P: Peer> Membership<P> {
         if from.lane == Lane::Datagram {
             self.on_rtt_sample(cx, index, rtt);
             if is_fresh {
-                self.coordinates.measured(index);
+                self.coordinates.mark_rtt_measured(index);
             }
         }
 
@@ -389,16 +390,16 @@ impl<P: Peer> Membership<P> {
 
     /// Updates the estimates of the path and of this node's uplink with the round trip of a ping.
     fn on_rtt_sample(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, rtt: Duration) {
-        let has_caught_up = cx.table.measured(cx.now, index, rtt);
+        let has_caught_up = cx.table.record_rtt(cx.now, index, rtt);
         if has_caught_up {
             // This node had been reading all packets late, which inflated the timeouts of open checks. Shorten them.
-            let deadline = cx.now + cx.table.typical_patience() + cx.config.membership.probe_timeout;
+            let deadline = cx.now + cx.table.typical_response_timeout() + cx.config.membership.probe_timeout;
             for check in self.checks.iter_mut() {
                 check.deadline = check.deadline.min(deadline);
             }
             self.checks.wake_by(deadline);
         }
-        cx.answered(index, rtt);
+        cx.record_uplink_rtt(index, rtt);
     }
 
     /// Handles the reply to a ping request of this node. It says whether the helper got an ack from the silent member.

@@ -94,7 +94,7 @@ impl<P: Peer> Membership<P> {
 
     /// Asks a contact once more.
     pub(crate) fn retry_join(&mut self, cx: &Cx<'_, P>, contact: &P) {
-        if self.takes_commands() {
+        if self.accepts_commands() {
             let was_member = self.absent.contains(contact) || cx.table.rows().any(|row| row.addr == *contact);
             self.joining.ask_once(cx.now, &cx.config.membership, contact, was_member);
         }

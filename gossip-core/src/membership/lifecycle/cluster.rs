@@ -114,7 +114,7 @@ impl<P: Peer> Membership<P> {
 
     /// Whether to let in a joiner that proved its address. A joiner from another cluster is refused, unless an
     /// application on either side named the other, or the joiner is a known member that came back.
-    pub(in crate::membership) fn lets_in(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
+    pub(in crate::membership) fn admits_joiner(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let told = self.cluster.told.take().filter(|(sender, _)| *sender == from.sender);
         let Some((_, told)) = told else { return true };
         // Parts of a cluster that restart without its identity each create a new one.
@@ -131,7 +131,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Creates the cluster's identity when the first joiner is let in.
-    pub(in crate::membership) fn found_cluster(&mut self, cx: &Cx<'_, P>) {
+    pub(in crate::membership) fn ensure_cluster_id(&mut self, cx: &Cx<'_, P>) {
         if self.cluster.id.is_none() {
             self.learn_cluster(Some(self.cookies.make(
                 Instant::ZERO,

@@ -57,7 +57,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether the application may still give commands.
-    pub(crate) fn takes_commands(&self) -> bool {
+    pub(crate) fn accepts_commands(&self) -> bool {
         self.phase == Phase::Running
     }
 
@@ -70,7 +70,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Answers a ping with the goodbye if this node is leaving. Any other answer would say that it stays.
-    pub(in crate::membership) fn says_goodbye(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
+    pub(in crate::membership) fn answer_ping_if_leaving(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) -> bool {
         let Phase::Leaving { asked, .. } = &mut self.phase else { return false };
         if from.is_known() {
             *asked = cx.now + cx.config.membership.probe_timeout;
@@ -109,7 +109,7 @@ impl<P: Peer> Membership<P> {
     /// Says goodbye for a member that is down, under the incarnation in which it failed, so that it can return under a
     /// higher one. A goodbye may be repeated for members that missed it, because table digests leave out the dead.
     pub(crate) fn force_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
-        if !self.takes_commands() {
+        if !self.accepts_commands() {
             return Err(CommandError::Leaving);
         }
         let index = cx.table.find(id).ok_or(CommandError::UnknownMember)?;

@@ -151,7 +151,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles a JOIN under an id that the table holds live at another address, by a ping to that address.
-    pub(in crate::membership) fn joins_elsewhere(
+    pub(in crate::membership) fn check_duplicate_id(
         &mut self,
         cx: &mut Cx<'_, P>,
         index: MemberIndex,
@@ -168,7 +168,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Handles a packet that bears this node's own identity. Returns whether another node sent it.
-    pub(crate) fn hear_namesake<'a>(
+    pub(crate) fn handle_own_identity_packet<'a>(
         &mut self,
         cx: &mut Cx<'_, P>,
         from: &Source<'_, P>,

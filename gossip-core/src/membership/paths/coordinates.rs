@@ -99,12 +99,12 @@ impl Coordinates {
 
     /// Whether the answer to this ping carries the coordinate. A random ping always gets it, because its sender may not
     /// ping again soon.
-    pub(in crate::membership) fn is_told(&self, ping: Ping) -> bool {
+    pub(in crate::membership) fn is_due_in_ack(&self, ping: Ping) -> bool {
         ping.promise == 0 || ping.probe.number % TELL_EVERY == 0 || self.moves < BEGINNER
     }
 
     /// Notes that the round trip to this member was just measured.
-    pub(in crate::membership) fn measured(&mut self, index: MemberIndex) {
+    pub(in crate::membership) fn mark_rtt_measured(&mut self, index: MemberIndex) {
         self.measured = Some(index);
     }
 
@@ -264,9 +264,9 @@ mod tests {
     fn one_answer_of_four_tells_a_place_if_one_ping_of_five_is_random() {
         let probe = |number| crate::wire::membership::Probe { number, fingerprint: 0 };
         let mut own = Coordinates::new();
-        assert!(own.is_told(Ping { probe: probe(1), promise: 1 }), "a beginner");
+        assert!(own.is_due_in_ack(Ping { probe: probe(1), promise: 1 }), "a beginner");
         own.moves = BEGINNER;
-        let told = (0..1600).filter(|n| own.is_told(Ping { probe: probe(*n), promise: u16::from(n % 5 > 0) }));
+        let told = (0..1600).filter(|n| own.is_due_in_ack(Ping { probe: probe(*n), promise: u16::from(n % 5 > 0) }));
         assert_eq!(told.count(), 400);
     }
 }

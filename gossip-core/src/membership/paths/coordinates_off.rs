@@ -28,11 +28,11 @@ impl Coordinates {
         Self
     }
 
-    pub(in crate::membership) fn is_told(&self, _: Ping) -> bool {
+    pub(in crate::membership) fn is_due_in_ack(&self, _: Ping) -> bool {
         false
     }
 
-    pub(in crate::membership) fn measured(&mut self, _: MemberIndex) {}
+    pub(in crate::membership) fn mark_rtt_measured(&mut self, _: MemberIndex) {}
 
     pub(in crate::membership) fn learn<P>(&mut self, _: &mut Table<P>, _: MemberIndex, _: Coordinate) {}
 

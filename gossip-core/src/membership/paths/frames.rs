@@ -12,7 +12,7 @@ use crate::time::Instant;
 
 impl<P: Peer> Membership<P> {
     /// Notes whether a member takes frames, as a packet says. The packet counts only from the member's own address.
-    pub(crate) fn hears_frames(&self, cx: &mut Cx<'_, P>, index: MemberIndex, from: &P, takes: bool) {
+    pub(crate) fn record_stream_support(&self, cx: &mut Cx<'_, P>, index: MemberIndex, from: &P, takes: bool) {
         let known = cx.table.row(index).frames;
         let news = if takes { matches!(known, Frames::Unheard | Frames::No) } else { known != Frames::No };
         if news && cx.table.is_live_at(index, from) {

@@ -17,7 +17,7 @@ use crate::time::Instant;
 
 impl<P: Peer> Table<P> {
     /// Takes in the round trip of an answer from this member. Returns whether it ends a lag of this node.
-    pub(super) fn measured(&mut self, now: Instant, index: MemberIndex, rtt: Duration) -> bool {
+    pub(super) fn record_rtt(&mut self, now: Instant, index: MemberIndex, rtt: Duration) -> bool {
         let answer = self.paths.lag.answered(now, rtt);
         if let Answer::Recovered(longest) = answer {
             self.forget_lag(longest);
@@ -73,12 +73,12 @@ impl<P: Peer> Table<P> {
     }
 
     /// How long to wait for an answer of a member before it is late (RFC 6298's timeout). Repeated waits must back off.
-    pub(crate) fn patience(&self, index: MemberIndex) -> Duration {
+    pub(crate) fn response_timeout(&self, index: MemberIndex) -> Duration {
         self.path(index).timeout()
     }
 
-    /// Like [`Self::patience`], for a member that others report down. If it was hardly measured, the paths to the
-    /// faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
+    /// Like [`Self::response_timeout`], for a member that others report down. If it was hardly measured, the paths to
+    /// the faster members count: a wrong guess is corrected soon, and a long wait would delay true updates.
     pub(super) fn timeout_for_accused(&self, index: MemberIndex) -> Duration {
         self.path_like(index, self.paths.typical.prompt_round_trip()).timeout()
     }
@@ -89,9 +89,9 @@ impl<P: Peer> Table<P> {
         self.paths.typical.round_trip().smoothed().unwrap_or(Duration::from_micros(1))
     }
 
-    /// Like [`Self::patience`], for a node that is not in the table.
+    /// Like [`Self::response_timeout`], for a node that is not in the table.
     #[allow(dead_code, reason = "not every protocol is built in")]
-    pub(crate) fn typical_patience(&self) -> Duration {
+    pub(crate) fn typical_response_timeout(&self) -> Duration {
         self.paths.typical.round_trip().timeout()
     }
 }
@@ -116,11 +116,11 @@ mod tests {
                 Record { member: identity(at), incarnation: 0, claim: Claim::Alive, addr: at.into(), profile: 0 };
             table.insert(&record, Status::Alive)
         });
-        assert_eq!([table.patience(a), table.typical_patience()], [timeout; 2]);
+        assert_eq!([table.response_timeout(a), table.typical_response_timeout()], [timeout; 2]);
         assert_eq!(table.round_trip(a), timeout / 3);
         (0..50).for_each(|_| table.sample_path(a, Duration::from_millis(900)));
         assert_eq!([table.round_trip(b), table.typical_round_trip()], [Duration::from_millis(900); 2]);
-        assert_eq!(table.patience(b), table.patience(a));
+        assert_eq!(table.response_timeout(b), table.response_timeout(a));
         (0..50).for_each(|_| table.sample_path(b, Duration::from_micros(100)));
         assert_eq!(table.round_trip(b), Duration::from_micros(100));
         assert_eq!(table.round_trip(a), Duration::from_millis(900));

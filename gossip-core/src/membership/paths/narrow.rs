@@ -26,7 +26,8 @@ impl<P: Peer> Membership<P> {
         }
 
         let Some(peer) = self.size_prober.due(cx.now) else { return };
-        let wait = cx.table.find_addr(peer).map(|row| cx.table.patience(row).max(cx.config.membership.probe_timeout));
+        let wait =
+            cx.table.find_addr(peer).map(|row| cx.table.response_timeout(row).max(cx.config.membership.probe_timeout));
         // Three probes suffice where nothing else is lost (RFC 8899, section 5.1.2: MAX_PROBES).
         let enough = cx.table.loss.significant_streak() - 1;
         match self.size_prober.step(enough, wait.map(|wait| cx.now + wait)) {
@@ -55,7 +56,7 @@ impl<P: Peer> crate::membership::Table<P> {
         not(any(feature = "broadcast", feature = "direct")),
         allow(dead_code, reason = "membership sends none that is acknowledged")
     )]
-    pub(crate) fn doubt_path(&mut self, row: MemberIndex) {
+    pub(crate) fn request_mtu_probe(&mut self, row: MemberIndex) {
         self.doubted_path = Some(row);
     }
 }

@@ -101,7 +101,7 @@ impl<P: Peer> Membership<P> {
         record: &Record<P>,
     ) {
         let is_verdict = || record.member == *cx.me && matches!(record.claim, Claim::Down { .. });
-        if from.lane == Lane::Stream && is_verdict() && from.is_known() && self.takes_commands() {
+        if from.lane == Lane::Stream && is_verdict() && from.is_known() && self.accepts_commands() {
             self.joining.ask_once(cx.now, &cx.config.membership, from.addr, true);
             let to = Target { lane: Lane::Stream, ..Target::to(from.addr.clone()) };
             self.intents.push(cx.stats, to, Intent::Join { cookie: 0 });
@@ -131,7 +131,7 @@ impl<P: Peer> Membership<P> {
             table.find(*id).map(|index| table.row(index)).is_some_and(|row| is_chosen(row.status) && row.addr != *addr)
         };
         let contacts: SmallVec<[&(NodeId, P); 8]> = table.signals.contacts().iter().filter(fits).collect();
-        if !contacts.is_empty() && self.takes_commands() {
+        if !contacts.is_empty() && self.accepts_commands() {
             let addr = &contacts[cx.rng.below(contacts.len())].1;
             self.joining.ask_once(cx.now, &cx.config.membership, addr, true);
             // After a restart it may refuse the join, but it asks an unknown prober to let it in.

@@ -270,7 +270,7 @@ impl<P: Peer> Table<P> {
     }
 
     /// Returns this node's short name, or `None` until the table holds its present generation.
-    pub(crate) fn own_short(&self, me: Identity) -> Option<u32> {
+    pub(crate) fn local_short_name(&self, me: Identity) -> Option<u32> {
         let row = self.row(ME);
         (row.member == me).then_some(row.short)
     }

@@ -283,7 +283,7 @@ impl<P: Peer> Membership<P> {
             // outrank the claim: else it would count as dead under a generation that it never had.
             if record.claim != Claim::Alive && self.is_running() {
                 cx.stats.refutations += 1;
-                self.outlive(cx, record.member.generation);
+                self.take_generation_after(cx, record.member.generation);
             }
             return Applied::Known;
         }
@@ -316,7 +316,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Takes the generation after `known`, under which others hold a record of this node.
-    pub(in crate::membership) fn outlive(&mut self, cx: &mut Cx<'_, P>, known: u64) {
+    pub(in crate::membership) fn take_generation_after(&mut self, cx: &mut Cx<'_, P>, known: u64) {
         cx.me.generation = known.saturating_add(1);
         self.restate(cx, |_| ());
     }

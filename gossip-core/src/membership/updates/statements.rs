@@ -90,7 +90,7 @@ impl<P: Peer> Membership<P> {
     ///
     /// # Errors
     /// If the allow list denies the sender.
-    pub(crate) fn judge(
+    pub(crate) fn authenticate_sender(
         &mut self,
         cx: &mut Cx<'_, P>,
         packet: &wire::Packet<'_>,
@@ -123,7 +123,7 @@ impl<P: Peer> Membership<P> {
         match section {
             Section::Ping(_) => {
                 self.ask_for_signature(cx, from);
-                self.handle_question(cx, from, section);
+                self.handle_possible_replay(cx, from, section);
                 // After a split, pings go by the key of the cluster. Without the verdict the sender would stay down.
                 if self.is_running() && from.row.is_some_and(|row| cx.table.row(row).addr == *from.addr) {
                     self.notify_if_down(cx, from);
@@ -136,7 +136,7 @@ impl<P: Peer> Membership<P> {
             Section::Updates(records) => records.iter().for_each(|record| _ = self.apply(cx, &record, false)),
             Section::TablePage(page) => self.handle_page(cx, from, &page),
             Section::Profile(profile) => self.handle_profile(cx, from.row, profile),
-            section => self.handle_question(cx, from, section),
+            section => self.handle_possible_replay(cx, from, section),
         }
     }
 

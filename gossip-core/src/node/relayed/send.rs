@@ -139,7 +139,8 @@ impl<P: Peer> Node<P> {
         write: &dyn Fn(&mut Writer<'_>) -> Result<(), NoSpace>,
     ) -> Option<usize> {
         let shared = &mut self.shared;
-        let (name, takes_frames) = (shared.table.own_short(shared.me)?, shared.config.transport.stream.is_some());
+        let (name, takes_frames) =
+            (shared.table.local_short_name(shared.me)?, shared.config.transport.stream.is_some());
         let fill = |mut packet: Writer<'_>, finish: &dyn Fn(Writer<'_>) -> usize| {
             if takes_frames {
                 packet.take_frames();

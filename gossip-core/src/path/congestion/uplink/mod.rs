@@ -84,7 +84,7 @@ struct Limit {
 
 /// The peer that tells how long the queue is, and the estimated round trip to it without the queue.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sounding {
+pub(crate) struct ProbedPeer {
     pub(crate) peer: usize,
     path: Duration,
     since: Instant,
@@ -115,7 +115,7 @@ pub(crate) struct Uplink {
     total: u64,
     limit: Option<Limit>,
     pub(crate) backlog: Backlog,
-    pub(crate) sounding: Option<Sounding>,
+    pub(crate) probed_peer: Option<ProbedPeer>,
 }
 
 impl Uplink {
@@ -137,7 +137,7 @@ impl Uplink {
             total: 0,
             limit: None,
             backlog: Backlog::new(now, patience),
-            sounding: None,
+            probed_peer: None,
         }
     }
 
@@ -220,7 +220,7 @@ impl Uplink {
 
     /// Handles an answer to a question that measures the queue. Returns whether it is one. Usually an answer of this
     /// peer takes `round_trip`, and never more than `patience` if there is no queue.
-    pub(crate) fn measured(
+    pub(crate) fn handle_probe_ack(
         &mut self,
         now: Instant,
         number: u32,
@@ -229,19 +229,20 @@ impl Uplink {
     ) -> bool {
         let Some(question) = self.backlog.take(number) else { return false };
         let idle = self.peers.iter().flatten().find(|idle| Some(idle.peer) == peer);
-        let same = self.sounding.filter(|sounding| Some(sounding.peer) == peer && now < sounding.since + PERIOD);
+        let same =
+            self.probed_peer.filter(|probed_peer| Some(probed_peer.peer) == peer && now < probed_peer.since + PERIOD);
         let shortest = idle.map_or(round_trip, |idle| idle.shortest().min(round_trip));
         let is_known = idle.is_some_and(|idle| idle.without_queue);
         let (shortest, longest) = match same {
-            Some(Sounding { path, .. }) => (path.saturating_sub(self.jitter), path + self.jitter),
+            Some(ProbedPeer { path, .. }) => (path.saturating_sub(self.jitter), path + self.jitter),
             None => (shortest, if is_known { shortest + self.jitter } else { shortest.max(patience) }),
         };
         let rtt = now.since(question.sent);
         let waited = self.backlog.waited(now, question, rtt.saturating_sub(longest), rtt.saturating_sub(shortest));
         self.note_delay(now, rtt.saturating_sub(longest));
-        self.sounding = match same {
-            Some(same) => Some(Sounding { path: same.path.min(rtt), ..same }),
-            None => peer.map(|peer| Sounding { peer, path: rtt.saturating_sub(waited), since: now }),
+        self.probed_peer = match same {
+            Some(same) => Some(ProbedPeer { path: same.path.min(rtt), ..same }),
+            None => peer.map(|peer| ProbedPeer { peer, path: rtt.saturating_sub(waited), since: now }),
         };
         true
     }
@@ -468,7 +469,7 @@ mod tests {
             let now = Instant::from_micros(millis * 1000);
             while let Some((_, number)) = answers.first().copied().filter(|(due, _)| *due <= millis) {
                 answers.pop_first();
-                uplink.measured(now, number, Some(0), (Duration::from_millis(30), Duration::from_millis(500)));
+                uplink.handle_probe_ack(now, number, Some(0), (Duration::from_millis(30), Duration::from_millis(500)));
             }
             while uplink.backlog.has_room_at() <= now {
                 uplink.sent(now, Lane::Datagram, 1000);
