@@ -211,14 +211,15 @@ impl<P: Address> Source for LeaderWatch<P> {
     async fn next(&mut self) -> Option<Option<Leader>> {
         self.committee.await_discovery().await.ok()?;
         loop {
-            let read_holder = self.committee.known(|registry, members| {
+            let holder_lookup = self.committee.known(|registry, members| {
                 let lock = registry.locks.get(&self.role)?;
                 let id = lock.claims.front()?.id.member;
                 Some(Leader { name: Profile::of(members, id).name, id, token: lock.token })
             });
-            let holder = read_holder.await.ok()?.flatten();
+            let holder = holder_lookup.await.ok()?.flatten();
 
-            // A member that is cut off still finds itself in its copy of the state, so it checks its own lease too.
+            // A member that is cut off still finds itself as the holder in its outdated copy of the locks. So it
+            // checks its own lease too.
             let is_holder_local = holder.as_ref().is_some_and(|holder| holder.id == self.committee.shared.id);
             let own_lease_left = self.committee.remaining_lease().filter(|_| is_holder_local);
             let leader = holder.filter(|_| !is_holder_local || own_lease_left.is_some());

@@ -1,4 +1,4 @@
-//! The write-ahead buffer of the committee's log.
+//! The write-ahead buffer for the log that a member keeps of the consensus protocol.
 //!
 //! A member must not send a vote that it could forget in a crash. So the journal keeps two things in order: the
 //! *records* that go to the log, and the *items* (messages and events) that depend on them. An item is *held* until all
@@ -30,7 +30,7 @@ pub(crate) struct LogSize {
     pub(crate) appended_bytes: usize,
 }
 
-/// An item that waits for the disk.
+/// A message or event that is held back until the records before it are on disk.
 #[derive(Debug)]
 struct HeldItem<T> {
     /// The number of the write that must be on disk before the item is released.
@@ -104,7 +104,7 @@ impl<T> Journal<T> {
         self.log_size
     }
 
-    /// Number of items that are not released yet.
+    /// Number of messages and events that are still held back.
     pub(crate) fn held_count(&self) -> usize {
         self.held.len()
     }
@@ -168,7 +168,7 @@ impl<T> Journal<T> {
         self.held.retain(|held| keep(&held.item));
     }
 
-    /// Whether all items have been released.
+    /// Whether no message or event is held back any more.
     pub(crate) fn holds_nothing(&self) -> bool {
         self.held.is_empty()
     }

@@ -65,16 +65,17 @@ impl Client {
     /// Brings this member's state up to date, without following the committee afterwards.
     /// [`Changed`](super::ClientNews::Changed) comes when [`Self::is_current`] has the outcome.
     pub fn check<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Check {
-        self.checks.asked.0 += 1;
+        self.freshness_checks.asked.0 += 1;
         self.advance(node, now);
-        self.checks.asked
+        self.freshness_checks.asked
     }
 
     /// Whether a majority has confirmed that the state has all decisions from before the check. `None` while that is
     /// worth waiting for. False after two seconds without an answer, until the answer comes.
     pub fn is_current(&self, check: Check) -> Option<bool> {
-        let is_confirmed = check <= self.checks.confirmed;
-        let is_hopeless = self.checks.deadline.is_none() || self.committee().links.read_only_since().is_some();
+        let is_confirmed = check <= self.freshness_checks.confirmed;
+        let is_hopeless =
+            self.freshness_checks.deadline.is_none() || self.committee().links.read_only_since().is_some();
         (is_confirmed || is_hopeless).then_some(is_confirmed)
     }
 
@@ -83,13 +84,13 @@ impl Client {
         let is_following = self.committee().follower.follows() || self.committee().has_vote();
         self.committee_mut().follow(now, true);
         if !is_following {
-            self.checks.first = Some(self.check(node, now));
+            self.freshness_checks.first = Some(self.check(node, now));
         }
     }
 
     /// Whether this member gets each decision, and is no longer catching up after [`Self::follow`].
     pub fn is_following(&self) -> bool {
-        let has_caught_up = self.checks.first.is_none_or(|check| self.is_current(check).is_some());
+        let has_caught_up = self.freshness_checks.first.is_none_or(|check| self.is_current(check).is_some());
         self.committee().has_vote() || self.committee().follower.follows() && has_caught_up
     }
 }

@@ -17,7 +17,7 @@ use gossip_core::kv::Version;
 use gossip_core::{Event, Instant, KeyPair, Layer, Node, NodeId, Peer};
 
 use super::checks::Checks;
-use super::claims::{Claims, CommandOutcome, Held, Renewal};
+use super::claims::{ClaimCall, Claims, CommandOutcome, Held, LeaseCommand};
 use super::health::Health;
 use super::{Change, ClaimId, Command, Name, Registry, Reply};
 use crate::committee::{Committee, News, PORT};
@@ -44,52 +44,77 @@ pub struct Client {
     pub(super) committee: Committee<Registry>,
     claims: Claims,
     /// Requests to confirm that this member's copy of the registry is up to date.
-    pub(super) checks: Checks,
-    /// The commands in flight, by the ticket that the committee gave them. Callers get other tickets, from `tickets`.
-    asked: BTreeMap<Ticket, CommandPurpose>,
-    /// Calls that wait for a committee to be founded: the caller's ticket, and the members and fault model that it
-    /// named.
-    pub(super) foundings: VecDeque<(Ticket, Vec<NodeId>, Faults)>,
-    /// Set while those calls wait for all live members to acknowledge the key that announces the committee in the
-    /// key-value store: the version of that key, and the deadline.
-    pub(super) spreading: Option<(Version, Instant)>,
+    pub(super) freshness_checks: Checks,
+    /// The commands in flight, by the ticket that the committee gave them. Callers get separate tickets.
+    commands_in_flight: BTreeMap<Ticket, CommandPurpose>,
+    /// Calls that wait for a committee to be founded, oldest first.
+    pub(super) pending_foundings: VecDeque<PendingFounding>,
+    /// Set while a newly founded committee is announced, and not all live members have acknowledged that yet.
+    pub(super) founding_ack_wait: Option<FoundingAckWait>,
     /// The number of the last ticket that was given to a caller.
-    tickets: u64,
+    last_ticket_number: u64,
     /// The write to the log that is not on disk yet. There is at most one.
-    write: Option<(Write, WriteState)>,
+    pending_write: Option<PendingWrite>,
     /// Problems of the disk and of this seat, and when each began.
     pub(super) health: Health,
     /// When the claims need attention next: for a renewal, a release, or the end of the lease.
-    due: Option<Instant>,
+    claims_deadline: Option<Instant>,
     /// When the next [`ClientNews::Holding`] is due. `None` while no lock is held.
-    remind_at: Option<Instant>,
+    next_holding_event_at: Option<Instant>,
     /// The committee's change counter at the last [`Self::advance`]. Another value means that something has changed.
-    revision: u64,
+    seen_committee_revision: u64,
     /// Whether a [`ClientNews::Changed`] is due.
-    has_changed: bool,
+    is_changed_event_due: bool,
     /// Events that the application has not polled yet.
-    pub(super) news: VecDeque<ClientNews>,
+    pub(super) events: VecDeque<ClientNews>,
+}
+
+/// A call that waits for a committee to be founded.
+#[derive(Debug)]
+pub(super) struct PendingFounding {
+    /// The ticket under which the caller gets the result.
+    pub(super) ticket: Ticket,
+    /// The members that the caller wants in the committee.
+    pub(super) members: Vec<NodeId>,
+    /// The kind of faults that the caller wants the committee to tolerate.
+    pub(super) faults: Faults,
+}
+
+/// The wait for all live members to acknowledge the key that announces a new committee in the key-value store.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FoundingAckWait {
+    /// The version of the announcing key, which the acks refer to.
+    pub(super) key_version: Version,
+    /// When the wait ends even if acks are missing.
+    pub(super) deadline: Instant,
+}
+
+/// A write to the log that is not on disk yet.
+#[derive(Debug)]
+struct PendingWrite {
+    write: Write,
+    state: WriteState,
 }
 
 /// Why a command was submitted, which determines who gets its result.
 #[derive(Debug)]
 enum CommandPurpose {
     /// The application submitted it, and gets the result under this ticket.
-    Caller(Ticket),
+    ApplicationCall(Ticket),
     /// A claim, a release or a renewal. Each of them extends the lease.
-    Lease(Renewal),
+    ExtendLease(LeaseCommand),
     /// A read before the first claim. Once it is decided, the registry reflects all commands that this member submitted
     /// before its last restart.
-    Session,
+    ReadBeforeFirstClaim,
 }
 
 /// The progress of a write to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WriteState {
     /// The application has taken the write, and has not reported its outcome yet.
-    Taken,
+    InFlight,
     /// The write has failed, and becomes ready again at this time.
-    At(Instant),
+    RetryAt(Instant),
     /// The write waits for [`Client::take_write`].
     Ready,
 }
@@ -145,7 +170,7 @@ impl Client {
         let mut committee = match log.map(|log| Committee::replay(node, log, synced)) {
             Some(Ok(committee)) => committee,
             Some(Err(damage_offset)) => {
-                health.damage = Some((now, damage_offset));
+                health.log_damage = Some((now, damage_offset));
                 Committee::new(node)
             }
             None => Committee::new(node),
@@ -156,20 +181,20 @@ impl Client {
         }
 
         Self {
-            revision: committee.revision,
+            seen_committee_revision: committee.revision,
             committee,
             claims: Claims::new(node.identity(), now),
-            checks: Checks::default(),
-            asked: BTreeMap::new(),
-            foundings: VecDeque::new(),
-            spreading: None,
-            tickets: 0,
-            write: None,
+            freshness_checks: Checks::default(),
+            commands_in_flight: BTreeMap::new(),
+            pending_foundings: VecDeque::new(),
+            founding_ack_wait: None,
+            last_ticket_number: 0,
+            pending_write: None,
             health,
-            due: Some(now),
-            remind_at: None,
-            has_changed: false,
-            news: VecDeque::new(),
+            claims_deadline: Some(now),
+            next_holding_event_at: None,
+            is_changed_event_due: false,
+            events: VecDeque::new(),
         }
     }
 
@@ -205,14 +230,14 @@ impl Client {
     /// Returns a new ticket for the caller, under which the result of a submitted command will be reported.
     pub(super) fn track_call<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, committee_ticket: Ticket) -> Ticket {
         let ticket = self.next_ticket();
-        self.asked.insert(committee_ticket, CommandPurpose::Caller(ticket));
+        self.commands_in_flight.insert(committee_ticket, CommandPurpose::ApplicationCall(ticket));
         self.advance(node, now);
         ticket
     }
 
     pub(super) fn next_ticket(&mut self) -> Ticket {
-        self.tickets += 1;
-        Ticket(self.tickets)
+        self.last_ticket_number += 1;
+        Ticket(self.last_ticket_number)
     }
 
     /// Claims a lock or a role, and returns the claim's number. The ticket gets its result once the claim is in the
@@ -243,7 +268,7 @@ impl Client {
     /// Releases a claim. Call it also for a claim that has ended. The next claim in the queue may get the lock at once.
     pub fn release<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
         if let Some(ticket) = self.claims.release(now, number) {
-            self.news.push_back(ClientNews::Answer { ticket, answer: None });
+            self.events.push_back(ClientNews::Answer { ticket, answer: None });
         }
         self.advance(node, now);
     }
@@ -257,7 +282,7 @@ impl Client {
 
     /// Whether commands of this member wait for a decision.
     pub fn has_commands(&self) -> bool {
-        !self.asked.is_empty()
+        !self.commands_in_flight.is_empty()
     }
 
     /// Whether this member has a key pair. It needs one in a committee that tolerates Byzantine faults.
@@ -275,8 +300,8 @@ impl Client {
         self.claims.registry_id(number)
     }
 
-    /// The end of the lease. Before that, nobody else gets a lock that is [granted](Held::Granted) here. A holder has to
-    /// stop its work early enough.
+    /// The end of the lease. Before that, nobody else gets a lock that is [granted](Held::Granted) here. A holder has
+    /// to stop its work early enough.
     pub fn valid_until(&self) -> Option<Instant> {
         self.claims.valid_until()
     }
@@ -285,31 +310,34 @@ impl Client {
     /// lease.
     pub fn suspended(&mut self, now: Instant, time: Duration) {
         self.claims.on_suspended(now, time);
-        self.due = Some(now);
-        self.has_changed = true;
+        self.claims_deadline = Some(now);
+        self.is_changed_event_due = true;
     }
 
     /// Takes the next event.
     pub fn poll_news(&mut self) -> Option<ClientNews> {
-        self.news.pop_front().or_else(|| std::mem::take(&mut self.has_changed).then_some(ClientNews::Changed))
+        self.events
+            .pop_front()
+            .or_else(|| std::mem::take(&mut self.is_changed_event_due).then_some(ClientNews::Changed))
     }
 
     /// Takes the next write to the log. No further write is returned until the outcome of this one is reported.
     pub fn take_write(&mut self) -> Option<Write> {
-        if self.write.is_none() {
-            self.write = self.committee.take_write().map(|write| (write, WriteState::Ready));
+        if self.pending_write.is_none() {
+            self.pending_write =
+                self.committee.take_write().map(|write| PendingWrite { write, state: WriteState::Ready });
         }
-        let (write, write_state) = self.write.as_mut().filter(|(_, write_state)| *write_state == WriteState::Ready)?;
-        *write_state = WriteState::Taken;
-        Some(write.clone())
+        let pending = self.pending_write.as_mut().filter(|pending| pending.state == WriteState::Ready)?;
+        pending.state = WriteState::InFlight;
+        Some(pending.write.clone())
     }
 
     /// Reports that a write is on disk.
     pub fn written<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, number: u64) {
-        if self.write.take_if(|(write, _)| write.number == number).is_some() {
-            self.has_changed |= self.health.is_down();
-            self.health.refused = None;
-            self.health.hung = None;
+        if self.pending_write.take_if(|pending| pending.write.number == number).is_some() {
+            self.is_changed_event_due |= self.health.is_down();
+            self.health.write_failing_since = None;
+            self.health.write_hung_since = None;
             self.committee.written(node, now, number);
             self.advance(node, now);
         }
@@ -318,10 +346,10 @@ impl Client {
     /// Reports that a write failed. [`Self::take_write`] returns it again after a pause. Until it succeeds the
     /// member acts as if it were down, so that nothing piles up behind the write.
     pub fn write_failed(&mut self, now: Instant, number: u64) {
-        if let Some((_, write_state)) = self.write.as_mut().filter(|(write, _)| write.number == number) {
-            *write_state = WriteState::At(now + WRITE_RETRY_DELAY);
-            self.has_changed |= self.health.refused.is_none();
-            self.health.refused.get_or_insert(now);
+        if let Some(pending) = self.pending_write.as_mut().filter(|pending| pending.write.number == number) {
+            pending.state = WriteState::RetryAt(now + WRITE_RETRY_DELAY);
+            self.is_changed_event_due |= self.health.write_failing_since.is_none();
+            self.health.write_failing_since.get_or_insert(now);
         }
     }
 
@@ -332,7 +360,7 @@ impl Client {
 
     /// Whether the committee has events or changes that [`Self::advance`] has not handled yet.
     fn has_unhandled_changes(&self) -> bool {
-        !self.committee.news.is_empty() || self.revision != self.committee.revision
+        !self.committee.news.is_empty() || self.seen_committee_revision != self.committee.revision
     }
 
     /// Handles the committee's events, submits the commands that are due, and sets the timers.
@@ -341,14 +369,16 @@ impl Client {
         // This comes first, so that an expired lease ends its claims before a late renewal can extend it.
         self.update_claims(now);
         let previous_lease_end = self.claims.valid_until();
-        self.claims.lead = self.committee.extra_latency();
+        self.claims.extra_latency = self.committee.extra_latency();
 
         // A command can be decided at once, as in a committee of one seat. So each submission may bring new events.
         loop {
             while let Some(event) = self.committee.take_news() {
                 self.on_committee_event(now, event);
             }
-            if !self.submit_claim_command(node, now) && !self.checks.start_read_if_due(&mut self.committee, node, now) {
+            if !self.submit_claim_command(node, now)
+                && !self.freshness_checks.start_read_if_due(&mut self.committee, node, now)
+            {
                 break;
             }
         }
@@ -357,89 +387,102 @@ impl Client {
         self.answer_foundings(node, now);
         self.health.update(now, &self.committee);
 
-        let previous_revision = std::mem::replace(&mut self.revision, self.committee.revision);
-        self.has_changed |= previous_revision != self.revision || previous_lease_end != self.claims.valid_until();
-        self.due = self.claims.next_deadline(now);
-        self.remind_at = self.claims.holds_any_lock().then(|| self.remind_at.unwrap_or(now + HOLDING_EVENT_INTERVAL));
+        let previous_revision = std::mem::replace(&mut self.seen_committee_revision, self.committee.revision);
+        self.is_changed_event_due |=
+            previous_revision != self.seen_committee_revision || previous_lease_end != self.claims.valid_until();
+        self.claims_deadline = self.claims.next_deadline(now);
+        self.next_holding_event_at =
+            self.claims.holds_any_lock().then(|| self.next_holding_event_at.unwrap_or(now + HOLDING_EVENT_INTERVAL));
     }
 
     /// Submits the next command that the claims need, if any. Returns whether the committee has queued one.
     fn submit_claim_command<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
-        let needs_session_read = self.claims.needs_session()
-            && !self.asked.values().any(|purpose| matches!(purpose, CommandPurpose::Session));
+        let needs_read_before_first_claim = self.claims.needs_session()
+            && !self.commands_in_flight.values().any(|purpose| matches!(purpose, CommandPurpose::ReadBeforeFirstClaim));
 
         let mut submit = |command: &Command, purpose| {
-            // A plain renewal goes ahead of the unsent commands, so that a backlog cannot cost the lease.
-            let is_urgent = matches!(purpose, CommandPurpose::Lease(renewal) if renewal.is_plain);
+            // A renewal goes ahead of the unsent commands, so that a backlog cannot cost the lease.
+            let is_urgent = matches!(purpose, CommandPurpose::ExtendLease(lease_command) if lease_command.is_renewal);
             let result = if is_urgent {
                 self.committee.submit_urgent(node, now, &command.to_bytes())
             } else {
                 self.committee.ask_for(node, now, &command.to_bytes())
             };
             let Ok(committee_ticket) = result else { return false };
-            self.asked.insert(committee_ticket, purpose);
+            self.commands_in_flight.insert(committee_ticket, purpose);
             true
         };
 
-        if needs_session_read {
-            submit(&Command::Read { key: String::new() }, CommandPurpose::Session)
+        if needs_read_before_first_claim {
+            submit(&Command::Read { key: String::new() }, CommandPurpose::ReadBeforeFirstClaim)
         } else {
-            self.claims.submit_next(now, |command, renewal| submit(command, CommandPurpose::Lease(renewal)))
+            self.claims
+                .submit_next(now, |command, lease_command| submit(command, CommandPurpose::ExtendLease(lease_command)))
         }
     }
 
     /// Grants and ends claims as the lease allows, and queues an event for each change.
     fn update_claims(&mut self, now: Instant) {
         self.claims.update_states(now);
-        self.news.extend(self.claims.changes.drain(..).map(|(number, held)| ClientNews::Claim { number, held }));
+        let changes = self.claims.unreported_changes.drain(..);
+        self.events.extend(changes.map(|change| ClientNews::Claim { number: change.local_number, held: change.state }));
     }
 
     fn on_committee_event(&mut self, now: Instant, event: News<Registry>) {
         match event {
-            News::Answer { ticket, answer } => match self.asked.remove(&ticket) {
-                Some(CommandPurpose::Caller(ticket)) => self.news.push_back(ClientNews::Answer { ticket, answer }),
-                Some(CommandPurpose::Lease(renewal)) => self.on_lease_command_result(now, renewal, answer),
-                Some(CommandPurpose::Session) => {
+            News::Answer { ticket, answer } => match self.commands_in_flight.remove(&ticket) {
+                Some(CommandPurpose::ApplicationCall(ticket)) => {
+                    self.events.push_back(ClientNews::Answer { ticket, answer });
+                }
+                Some(CommandPurpose::ExtendLease(lease_command)) => {
+                    self.on_lease_command_result(now, lease_command, answer);
+                }
+                Some(CommandPurpose::ReadBeforeFirstClaim) => {
                     if let Some(registry) = self.committee.machine() {
                         self.claims.adopt_session(now, &registry.locks, self.committee.moment().clock);
                     }
                 }
-                None => self.has_changed |= self.checks.handle_answer(ticket, answer.is_some()),
+                None => self.is_changed_event_due |= self.freshness_checks.handle_answer(ticket, answer.is_some()),
             },
             News::Events(moment, changes) => {
                 for change in &changes {
                     self.claims.on_registry_change(change);
                 }
-                self.news.push_back(ClientNews::Decided(moment, changes));
+                self.events.push_back(ClientNews::Decided(moment, changes));
             }
             News::Restored => {
                 self.resync_claims(now);
-                self.news.push_back(ClientNews::Restored);
+                self.events.push_back(ClientNews::Restored);
             }
             News::Replaced => {
                 self.claims.on_committee_replaced();
-                self.news.push_back(ClientNews::Restored);
+                self.events.push_back(ClientNews::Restored);
             }
             News::Mode(_) => {}
         }
     }
 
     /// Handles the result of a claim, a release or a renewal. Only a claim has a caller that waits for it.
-    fn on_lease_command_result(&mut self, now: Instant, renewal: Renewal, mut answer: Option<Answer<Reply>>) {
+    fn on_lease_command_result(
+        &mut self,
+        now: Instant,
+        lease_command: LeaseCommand,
+        mut answer: Option<Answer<Reply>>,
+    ) {
         let outcome = match answer {
             Some(Answer::Machine(Reply::Done(_))) => CommandOutcome::Accepted,
             Some(_) => CommandOutcome::Rejected,
             None => CommandOutcome::Unknown,
         };
-        self.claims.on_command_outcome(renewal, outcome);
+        self.claims.on_command_outcome(lease_command, outcome);
 
-        let Some((number, ticket)) = renewal.claim else { return };
+        let Some(ClaimCall { local_number, ticket }) = lease_command.claim_call else { return };
         if outcome == CommandOutcome::Unknown {
             // The result is lost, but the registry shows whether the claim is in its queue.
             self.resync_claims(now);
-            answer = (self.claims.state(number, now) != Held::Ended).then_some(Answer::Machine(Reply::Done(0)));
+            answer = (self.claims.state(local_number, now) != Held::Ended).then_some(Answer::Machine(Reply::Done(0)));
         }
-        self.news.push_back(ClientNews::Answer { ticket, answer });
+        self.events.push_back(ClientNews::Answer { ticket, answer });
     }
 
     /// Reads the state of the claims from the registry, after this member has missed decisions.
@@ -460,7 +503,9 @@ impl<P: Peer> Layer<P> for Client {
         if self.health.is_down() && matches!(event, Event::Direct(direct) if direct.port == PORT) {
             return true;
         }
-        if matches!(event, Event::Acknowledged(acked) if self.spreading.is_some_and(|(version, _)| version == *acked)) {
+        if let Event::Acknowledged(version) = event
+            && self.founding_ack_wait.is_some_and(|wait| wait.key_version == *version)
+        {
             self.advance(node, now);
             return true;
         }
@@ -474,36 +519,39 @@ impl<P: Peer> Layer<P> for Client {
 
     fn handle_timeout(&mut self, node: &mut Node<P>, now: Instant) {
         if self.write_hang_deadline().is_some_and(|at| at <= now) {
-            self.health.hung = self.committee.log.writing_since();
-            self.has_changed = true;
+            self.health.write_hung_since = self.committee.log.writing_since();
+            self.is_changed_event_due = true;
         }
         if !self.health.is_down() && Layer::<P>::poll_timeout(&self.committee).is_some_and(|due| due <= now) {
             self.committee.handle_timeout(node, now);
         }
 
-        if let Some((_, write_state)) = &mut self.write
-            && matches!(*write_state, WriteState::At(at) if at <= now)
+        if let Some(pending) = &mut self.pending_write
+            && matches!(pending.state, WriteState::RetryAt(at) if at <= now)
         {
-            *write_state = WriteState::Ready;
+            pending.state = WriteState::Ready;
         }
-        self.has_changed |= self.checks.deadline.take_if(|at| *at <= now).is_some();
-        if self.remind_at.take_if(|at| *at <= now).is_some() {
-            self.news.push_back(ClientNews::Holding);
+        self.is_changed_event_due |= self.freshness_checks.deadline.take_if(|at| *at <= now).is_some();
+        if self.next_holding_event_at.take_if(|at| *at <= now).is_some() {
+            self.events.push_back(ClientNews::Holding);
         }
         self.advance(node, now);
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
         let committee_deadline = Layer::<P>::poll_timeout(&self.committee).filter(|_| !self.health.is_down());
-        let write_retry_at = if let Some((_, WriteState::At(at))) = self.write { Some(at) } else { None };
+        let write_retry_at = match self.pending_write {
+            Some(PendingWrite { state: WriteState::RetryAt(at), .. }) => Some(at),
+            _ => None,
+        };
         [
             committee_deadline,
             write_retry_at,
             self.write_hang_deadline(),
-            self.spreading.map(|(_, until)| until),
-            self.due,
-            self.checks.deadline,
-            self.remind_at,
+            self.founding_ack_wait.map(|wait| wait.deadline),
+            self.claims_deadline,
+            self.freshness_checks.deadline,
+            self.next_holding_event_at,
             self.has_unhandled_changes().then_some(Instant::ZERO),
         ]
         .into_iter()
@@ -512,10 +560,10 @@ impl<P: Peer> Layer<P> for Client {
     }
 
     fn has_news(&self) -> bool {
-        let has_write = match &self.write {
-            Some((_, write_state)) => *write_state == WriteState::Ready,
+        let has_write = match &self.pending_write {
+            Some(pending) => pending.state == WriteState::Ready,
             None => self.committee.journal.has_write(),
         };
-        has_write || self.has_changed || !self.news.is_empty()
+        has_write || self.is_changed_event_due || !self.events.is_empty()
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use gossip_core::kv::{Quorum, Scope};
 use gossip_core::{Instant, Node, NodeId, Peer};
 
+use super::client::{FoundingAckWait, PendingFounding};
 use super::{Client, ClientNews};
 use crate::discovery::notice::KEY;
 use crate::refused::Refused;
@@ -67,14 +68,14 @@ impl Client {
         faults: Faults,
     ) -> Result<Ticket, Refused> {
         self.committee.convene(node, now, members, faults)?;
-        if self.foundings.len() >= MAX_PENDING_COMMANDS
-            && let Some((oldest_ticket, ..)) = self.foundings.pop_front()
+        if self.pending_foundings.len() >= MAX_PENDING_COMMANDS
+            && let Some(oldest) = self.pending_foundings.pop_front()
         {
-            self.news.push_back(ClientNews::Refused { ticket: oldest_ticket, why: Refused::Busy });
+            self.events.push_back(ClientNews::Refused { ticket: oldest.ticket, why: Refused::Busy });
         }
 
         let ticket = self.next_ticket();
-        self.foundings.push_back((ticket, members.to_vec(), faults));
+        self.pending_foundings.push_back(PendingFounding { ticket, members: members.to_vec(), faults });
         self.advance(node, now);
         Ok(ticket)
     }
@@ -82,10 +83,10 @@ impl Client {
     /// Completes the calls that wait for a committee to be founded, once one exists and the live members know of it.
     pub(super) fn answer_foundings<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         // The founder reports success only once the start of its log is on disk.
-        let is_founded = !self.foundings.is_empty()
+        let is_founded = !self.pending_foundings.is_empty()
             && self.committee.journal.is_first_record_synced()
             && self.committee.validator_config().is_some();
-        if !is_founded && self.spreading.is_none() {
+        if !is_founded && self.founding_ack_wait.is_none() {
             return;
         }
         if self.awaits_founding_acks(node, now) {
@@ -93,7 +94,7 @@ impl Client {
         }
 
         let Some((actual_members, actual_faults)) = self.committee.validator_config() else { return };
-        self.news.extend(self.foundings.drain(..).map(|(ticket, members, faults)| {
+        self.events.extend(self.pending_foundings.drain(..).map(|PendingFounding { ticket, members, faults }| {
             let has_same_members =
                 members.len() == actual_members.len() && members.iter().all(|id| actual_members.contains(id));
             if has_same_members && (faults == actual_faults || faults == Faults::Crashes) {
@@ -108,19 +109,20 @@ impl Client {
     ///
     /// The first call requests the acks. The wait ends after [`FOUNDING_ACK_TIMEOUT`] at the latest.
     fn awaits_founding_acks<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
-        if self.spreading.is_none()
+        if self.founding_ack_wait.is_none()
             && node.members().live() > 1
             && let Some(version) = node.kv().get(Scope::Shared, KEY).map(|entry| entry.version)
             && node.kv_mut(now).await_acks(version, Quorum::All).is_ok()
         {
-            self.spreading = Some((version, now + FOUNDING_ACK_TIMEOUT));
+            self.founding_ack_wait =
+                Some(FoundingAckWait { key_version: version, deadline: now + FOUNDING_ACK_TIMEOUT });
         }
 
-        let Some((version, deadline)) = self.spreading else { return false };
-        if deadline <= now || node.kv().acks(version).is_none_or(|acks| acks.is_enough()) {
-            self.spreading = None;
-            node.kv_mut(now).forget_acks(version);
+        let Some(FoundingAckWait { key_version, deadline }) = self.founding_ack_wait else { return false };
+        if deadline <= now || node.kv().acks(key_version).is_none_or(|acks| acks.is_enough()) {
+            self.founding_ack_wait = None;
+            node.kv_mut(now).forget_acks(key_version);
         }
-        self.spreading.is_some()
+        self.founding_ack_wait.is_some()
     }
 }

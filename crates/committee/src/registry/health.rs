@@ -16,11 +16,11 @@ const TROUBLE_THRESHOLD: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct Health {
     /// When the log was found damaged, and where.
-    pub(super) damage: Option<(Instant, usize)>,
+    pub(super) log_damage: Option<(Instant, usize)>,
     /// When the disk first refused the write that is in flight.
-    pub(super) refused: Option<Instant>,
+    pub(super) write_failing_since: Option<Instant>,
     /// When the write began that has not ended in time.
-    pub(super) hung: Option<Instant>,
+    pub(super) write_hung_since: Option<Instant>,
     voteless: Option<Instant>,
     /// Since when a restore is not complete, and the member that runs it.
     restoring: Option<(Instant, NodeId)>,
@@ -30,14 +30,14 @@ pub(super) struct Health {
 impl Health {
     /// Whether the disk keeps this member from taking part.
     pub(super) fn is_down(&self) -> bool {
-        self.refused.is_some() || self.hung.is_some()
+        self.write_failing_since.is_some() || self.write_hung_since.is_some()
     }
 
     pub(super) fn update(&mut self, now: Instant, committee: &Committee<Registry>) {
         let lacks_vote = committee.wanted().contains(&committee.me) && !committee.has_vote();
         self.voteless = lacks_vote.then(|| self.voteless.unwrap_or(now));
         if committee.id().is_some() && !lacks_vote {
-            self.damage = None;
+            self.log_damage = None;
         }
         let since = self.restoring.map_or(now, |(since, _)| since);
         self.restoring = committee.restoring_member().map(|member| (since, member));
@@ -71,12 +71,17 @@ impl Client {
         } else if !health.is_down() {
             troubles.extend(committee.requests.waiting_since().filter(is_long).map(|since| Trouble::Stalled { since }));
         }
-        troubles.extend(match health.damage {
+        troubles.extend(match health.log_damage {
             Some((since, offset)) => Some(Trouble::LogDamaged { since, offset }),
             None => health.voteless.filter(is_long).map(|since| Trouble::NoVote { since }),
         });
-        troubles.extend(health.refused.map(|since| Trouble::LogRefused { since }));
-        troubles.extend(health.hung.filter(|_| health.refused.is_none()).map(|since| Trouble::LogHung { since }));
+        troubles.extend(health.write_failing_since.map(|since| Trouble::LogRefused { since }));
+        troubles.extend(
+            health
+                .write_hung_since
+                .filter(|_| health.write_failing_since.is_none())
+                .map(|since| Trouble::LogHung { since }),
+        );
         let rival = committee.discovery.rival();
         troubles.extend(rival.map(|(since, members)| Trouble::SecondCommittee { since, members }));
         let founding = committee.discovery.founding_waits().filter(|(since, _)| is_long(since));

@@ -1,4 +1,4 @@
-//! The table of locks and roles, as the committee replicates it.
+//! The table of locks and roles, as the committee (the members that vote) replicates it.
 //!
 //! A *claim* is a member's request for a lock or a role. Each lock has a queue of claims, and the first one holds it.
 //! Each new holder gets a *fencing token*, a number that is higher than all earlier ones.
@@ -9,6 +9,8 @@
 //!
 //! Every replica applies the same commands in the same order, so nothing here reads a local clock. `now_ms` is the
 //! *decided time*: a clock in milliseconds that the committee advances with each decision.
+//!
+//! A function that changes the table draws new fencing tokens from `tokens`, and appends what it changed to `events`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -23,7 +25,7 @@ use crate::wire::bytes::{Put, Reader};
 /// The member counts from the moment when it submitted its last [`super::Command::Renew`]. After that time it must act
 /// as if it had lost its claims.
 pub const LEASE_MS: u64 = 10_000;
-/// Maximum length of a lock's name, and of a claim's note.
+/// Maximum length in bytes of a lock's name, and of a claim's note.
 const MAX_TEXT_BYTES: usize = 256;
 /// Maximum number of claims, over all locks and members.
 const MAX_TOTAL_CLAIMS: usize = 16_384;
@@ -86,11 +88,11 @@ pub struct Lock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Session {
     /// The generation that the member's commands must carry. A higher one replaces the session.
-    life: u64,
+    generation: u64,
     /// The end of the lease, in milliseconds of decided time.
-    until: u64,
+    lease_end_ms: u64,
     /// Number of the member's claims, over all locks.
-    claims: usize,
+    claim_count: usize,
 }
 
 /// Why a claim leaves its queue.
@@ -140,7 +142,7 @@ impl Locks {
 
     /// The generation of a member's session, if it has one.
     pub(super) fn session_generation(&self, member: NodeId) -> Option<u64> {
-        self.sessions.get(&member).map(|session| session.life)
+        self.sessions.get(&member).map(|session| session.generation)
     }
 
     /// Appends a claim to a lock's queue, and extends its member's lease.
@@ -162,7 +164,7 @@ impl Locks {
             return Reply::Unknown;
         }
 
-        let total_claims: usize = self.sessions.values().map(|session| session.claims).sum();
+        let total_claims: usize = self.sessions.values().map(|session| session.claim_count).sum();
         if total_claims >= MAX_TOTAL_CLAIMS {
             return Reply::Full;
         }
@@ -173,7 +175,7 @@ impl Locks {
         }
 
         if let Some(session) = self.sessions.get_mut(&id.member) {
-            session.claims += 1;
+            session.claim_count += 1;
         }
         let claim = Claim { id, since: now_ms, note };
         if let Some(lock) = held_lock {
@@ -226,14 +228,14 @@ impl Locks {
             _ => {}
         }
 
-        let session = self.sessions.entry(member).or_insert(Session { life: generation, until: 0, claims: 0 });
-        session.until = now_ms.saturating_add(LEASE_MS);
+        let session = self.sessions.entry(member).or_insert(Session { generation, lease_end_ms: 0, claim_count: 0 });
+        session.lease_end_ms = now_ms.saturating_add(LEASE_MS);
         Reply::Done(0)
     }
 
     /// Ends all sessions whose lease has run out.
     pub(super) fn expire_sessions(&mut self, now_ms: u64, tokens: &mut Tokens<'_>, events: &mut Vec<Change>) {
-        let expired = self.sessions.iter().filter(|(_, session)| session.until <= now_ms);
+        let expired = self.sessions.iter().filter(|(_, session)| session.lease_end_ms <= now_ms);
         let expired_members: Vec<NodeId> = expired.map(|(member, _)| *member).collect();
         for member in expired_members {
             self.end_session(member, tokens, events);
@@ -244,7 +246,7 @@ impl Locks {
     ///
     /// Sessions without claims are left out, because their expiry frees no lock.
     pub(super) fn next_expiry_ms(&self) -> Option<u64> {
-        self.sessions.values().filter(|session| session.claims > 0).map(|session| session.until).min()
+        self.sessions.values().filter(|session| session.claim_count > 0).map(|session| session.lease_end_ms).min()
     }
 
     /// Removes a member's session and all its claims.
@@ -275,7 +277,7 @@ impl Locks {
                 return true;
             }
             if let Some(session) = self.sessions.get_mut(&claim.id.member) {
-                session.claims -= 1;
+                session.claim_count -= 1;
             }
             let expired = reason == EndReason::SessionEnded;
             events.push(Change::Ended { name: name.clone(), claim: claim.id, expired });
@@ -297,8 +299,8 @@ impl Locks {
         out.put_integer(self.sessions.len() as u64);
         for (member, session) in &self.sessions {
             out.put_node(*member);
-            out.put_integer(session.life);
-            out.put_integer(session.until);
+            out.put_integer(session.generation);
+            out.put_integer(session.lease_end_ms);
         }
 
         out.put_integer(self.locks.len() as u64);
@@ -321,7 +323,7 @@ impl Locks {
         let mut sessions = BTreeMap::new();
         for _ in 0..reader.count(MIN_SESSION_BYTES)? {
             let member = reader.node()?;
-            let session = Session { life: reader.integer()?, until: reader.integer()?, claims: 0 };
+            let session = Session { generation: reader.integer()?, lease_end_ms: reader.integer()?, claim_count: 0 };
             sessions.insert(member, session);
         }
 
@@ -332,7 +334,7 @@ impl Locks {
             let mut claims = VecDeque::new();
             for _ in 0..reader.count(MIN_CLAIM_BYTES)? {
                 let id = ClaimId { member: reader.node()?, life: reader.integer()?, number: reader.integer()? };
-                sessions.get_mut(&id.member)?.claims += 1;
+                sessions.get_mut(&id.member)?.claim_count += 1;
                 claims.push_back(Claim { id, since: reader.integer()?, note: reader.text()?.to_owned() });
             }
             locks.insert(name, Lock { token, claims });

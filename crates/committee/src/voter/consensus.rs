@@ -7,6 +7,8 @@
 //! - A height takes one or more *rounds*. In each, one seat proposes a value. The seats then *prevote* and *precommit*,
 //!   either for that value or for *nil*. A quorum of precommits for a value decides it.
 //! - A *polka* is a quorum of prevotes for one value in one round.
+//! - A height is *idle* until this seat enters its first round.
+//! - A *spare* vote is one that the quorum of round 0 should not need. Its seat sends it late, to save traffic.
 //! - `Faults::Lies` is the Byzantine mode, in which everything is signed. `Faults::Crashes` tolerates only crashes.
 //!
 //! Each function that returns an `Option<Decision>` returns `Some` if the height is decided by that call.
@@ -51,7 +53,7 @@ const MAX_TIMEOUT_MS: u64 = 3000;
 /// Builds the value that this seat proposes in a round. It is called only if this seat is that round's proposer.
 pub(crate) type BuildValue<'a> = &'a dyn Fn(Round) -> Value;
 
-/// A timeout that the driver has asked for.
+/// A timeout that the Tendermint state machine (the driver) has asked for.
 struct Timer {
     expires_at: Instant,
     timeout: Timeout,
@@ -87,7 +89,8 @@ pub(crate) struct Consensus {
     pub(crate) equivocations: Vec<(SignedVote, SignedVote)>,
     /// The driver's inputs, to be appended to the write-ahead log.
     pub(crate) records: Vec<Record>,
-    /// Whether `records` made this seat propose or vote. If so, they must be on disk before `messages` are sent.
+    /// Whether an input in `records` made this seat propose or vote. If so, the records must be on disk before
+    /// `messages` are sent.
     pub(crate) has_proposed_or_voted: bool,
     /// Messages to send to all other seats.
     pub(crate) messages: Vec<Message>,
@@ -418,9 +421,9 @@ impl Consensus {
             .any(|place| place == self.own_place)
     }
 
-    /// Whether the participation statistics count it against a seat if its prevote in round 0 does not arrive.
+    /// Whether a seat should send its prevote in round 0. If so, a missing prevote counts in that seat's statistics.
     ///
-    /// They do not for a live seat that may hold its vote back as a spare.
+    /// False for a live seat that may hold its vote back, because the quorum does not need it.
     pub(crate) fn expects_prevote_from(&self, place: Place) -> bool {
         let seat_count = self.seats.len();
         let places_after_proposer = (seat_index(place) + seat_count - seat_index(self.first_proposer)) % seat_count;

@@ -1,7 +1,7 @@
 //! Tells the holder of a lock how long it may go on working.
 //!
-//! All locks of a member share one *lease*, which the member renews with the committee. Once the lease ends, another
-//! member may get those locks. So a holder is told to stop a little earlier.
+//! All locks of a member share one *lease*, which the member renews with the committee (the members that vote).
+//! Once the lease ends, another member may get those locks. So a holder is told to stop a little earlier.
 
 use std::time::Duration;
 
