@@ -23,6 +23,7 @@ mod events_and_handlers;
 mod exit_codes;
 mod finding_others;
 mod five_agents;
+mod guides;
 mod help;
 mod http;
 mod identities;

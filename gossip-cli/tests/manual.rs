@@ -115,11 +115,16 @@ fn check_names(line: &str) {
     }
 }
 
+/// Splits the text of `console` blocks into commands, each with the output that is printed below it.
+pub(crate) fn steps(session: &str) -> Vec<(String, String)> {
+    let session = format!("\n{session}");
+    let steps = session.split("\n$ ").skip(1).map(|step| step.split_once('\n').unwrap_or((step, "")));
+    steps.map(|(line, printed)| (line.into(), printed.into())).collect()
+}
+
 fn follow(page: &str, is_pasted: bool) -> Shell {
     let mut shell = Shell::new(is_pasted);
-    let session = format!("\n{}", blocks(page, "console").concat());
-    for step in session.split("\n$ ").skip(1) {
-        let (line, printed) = step.split_once('\n').unwrap_or((step, ""));
+    for (line, printed) in &steps(&blocks(page, "console").concat()) {
         match line.strip_suffix(" &") {
             Some(job) => shell.start(&format!("exec {job}")),
             None if line.contains("submit --can count") && page == "docs/start.md" => {
