@@ -29,8 +29,8 @@ pub struct Advert {
 }
 
 impl Advert {
-    /// The advert of some seats as text: `slots=4 can=ocr,translate sets=ocr,translate hot=ocr`. `sets` has the skills of
-    /// each seat with several, and `hot` those whose seats all pause.
+    /// The advert of some seats as text: `slots=4 can=ocr,translate sets=ocr,translate hot=ocr`. `sets` has the skills
+    /// of each seat with several, and `hot` those whose seats all pause.
     pub(crate) fn encode<'a>(seats: &(impl Iterator<Item = &'a Seat> + Clone)) -> Option<String> {
         let skills = seats.clone().flat_map(|seat| &seat.skills);
         // The advert stays the same while a worker on standby reserves one task after the other.
@@ -70,7 +70,8 @@ impl Advert {
     }
 }
 
-/// Joins skills by commas, each once. The first 16 stay in front, so that no new seat hides a skill from earlier versions.
+/// Joins skills by commas, each once. The first 16 stay in front, so that no new seat hides a skill from earlier
+/// versions.
 fn list<'a>(skills: impl Iterator<Item = &'a Skill>) -> String {
     let mut seen = BTreeSet::new();
     let mut names: Vec<&str> = skills.map(|skill| &**skill).filter(|name| seen.insert(*name)).collect();
@@ -181,7 +182,8 @@ impl Cluster {
         }
     }
 
-    /// Notes that a member does not answer. A drain cannot wait for the failure detector, and goes on with other keepers.
+    /// Notes that a member does not answer. A drain cannot wait for the failure detector, and goes on with other
+    /// keepers.
     pub(crate) fn note_silence(&mut self, id: NodeId) {
         if self.is_draining && self.silent.insert(id) {
             self.reconsider(id);

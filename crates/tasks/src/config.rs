@@ -5,11 +5,11 @@
 pub struct TasksConfig {
     /// Maximum number of unfinished tasks from this member. Further ones are refused. Default 10 000.
     pub max_tasks: usize,
-    /// Maximum memory for tasks in bytes, results and copies for other members included. At the limit the member forgets
-    /// its oldest results, and then refuses tasks. Default 256 MiB.
+    /// Maximum memory for tasks in bytes, results and copies for other members included. At the limit the member
+    /// forgets its oldest results, and then refuses tasks. Default 256 MiB.
     pub max_bytes: usize,
-    /// Maximum length of a payload or result in bytes. Above 60 000 it counts three times towards `max_bytes`, and may take
-    /// a quarter of that at most. Default 16 MiB.
+    /// Maximum length of a payload or result in bytes. Above 60 000 it counts three times towards `max_bytes`, and may
+    /// take a quarter of that at most. Default 16 MiB.
     pub max_payload: usize,
     /// Weights for [`crate::Task::choose_best`]: few other skills, free slots, past performance, and number of slots.
     /// Default 40, 30, 20, 10.

@@ -22,8 +22,8 @@ const DELAY: u8 = 4;
 pub struct Extras(Option<Arc<[u8]>>);
 
 impl Extras {
-    /// Sets a key that the submitter has chosen. While a member remembers a task that was submitted there with this key,
-    /// another submission with it returns that task.
+    /// Sets a key that the submitter has chosen. While a member remembers a task that was submitted there with this
+    /// key, another submission with it returns that task.
     pub fn set_idempotency_key(&mut self, key: &[u8]) {
         self.set(IDEMPOTENCY_KEY, &SipHasher24::new().hash(key).as_bytes());
     }
@@ -34,8 +34,8 @@ impl Extras {
         self.without(IDEMPOTENCY_KEY)
     }
 
-    /// Lets the task start no sooner than this time after its submission. [`Task::expires`](crate::Task::expires) counts
-    /// from then on. Members up to version 0.1.2 start the task at once if they become its owner.
+    /// Lets the task start no sooner than this time after its submission. [`Task::expires`](crate::Task::expires)
+    /// counts from then on. Members up to version 0.1.2 start the task at once if they become its owner.
     pub fn set_delay(&mut self, delay: Duration) {
         let millis = u64::try_from(delay.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
         if millis == 0 {

@@ -21,8 +21,9 @@ impl Joining {
 }
 
 impl Tasks {
-    /// Notes that this member does not know its cluster yet. Until [`Tasks::end_joining`], and for five seconds at most, no
-    /// task counts as kept or as unknown. After that time new tasks are [short of copies](crate::Copies::is_short).
+    /// Notes that this member does not know its cluster yet. Until [`Tasks::end_joining`], and for five seconds at
+    /// most, no task counts as kept or as unknown. After that time new tasks are [short of
+    /// copies](crate::Copies::is_short).
     pub fn begin_joining(&mut self, now: Instant) {
         self.joining = Joining::Until(now + JOIN_WAIT);
     }

@@ -147,7 +147,7 @@ impl Tasks {
                 }
             }
             Message::Stop(id) => self.stop_run(id),
-            Message::Check(ids) => self.handle_check(ids),
+            Message::Check(ids) => self.handle_run_check(ids),
             Message::Refuse(ids) if ids.first().is_some_and(|id| Mark::is_header(*id)) => {
                 self.handle_marks(from.id, &ids);
             }
@@ -210,10 +210,10 @@ impl Tasks {
 
         // A member that is gone or has restarted has lost its offers and its runs.
         for id in changed {
-            self.worker.forget(id);
+            self.worker.forget_owner(id);
             self.outbox.forget(id);
             self.greetings.forget(id);
-            self.replica.forget(id);
+            self.replica.forget_peer(id);
             self.lanes.forget(id);
             self.forget_transfers(id);
             self.owner.forget(id);

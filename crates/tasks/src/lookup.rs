@@ -1,7 +1,8 @@
 //! Look-ups of tasks that other members keep.
 //!
-//! The keepers are asked in turn. If the task's origin is gone, they may all be new, so the other members are asked next.
-//! The text of an id names only the start of its origin. A member that has never met the origin asks the others for the rest.
+//! The keepers are asked in turn. If the task's origin is gone, they may all be new, so the other members are asked
+//! next. The text of an id names only the start of its origin. A member that has never met the origin asks the others
+//! for the rest.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec;
@@ -42,11 +43,12 @@ struct Lookup {
 }
 
 impl Tasks {
-    /// Asks a task's owner for what it knows. [`News::Fetched`] follows, and then [`Tasks::get`] has the task for at least a
-    /// minute, unless no keeper knows it. Returns false if nobody is asked, because this member is the owner and knows best.
+    /// Asks a task's owner for what it knows. [`News::Fetched`] follows, and then [`Tasks::get`] has the task for at
+    /// least a minute, unless no keeper knows it. Returns false if nobody is asked, because this member is the owner
+    /// and knows best.
     ///
-    /// For a [partial](TaskId::partial) id it asks for the origin. After the news, [`Tasks::find`] has the whole id, unless no
-    /// member knows it.
+    /// For a [partial](TaskId::partial) id it asks for the origin. After the news, [`Tasks::find`] has the whole id,
+    /// unless no member knows it.
     pub fn fetch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId) -> bool {
         self.run_command(node, now, |tasks| {
             let is_known = tasks.store.get(id).is_some();
@@ -71,7 +73,7 @@ impl Tasks {
     fn complete<P: Peer>(&self, node: &Node<P>, partial: TaskId) -> Option<TaskId> {
         let generation = partial.origin.generation;
         // A worker may have joined after the origin of its task has left.
-        let runs = self.worker.runs().map(|id| id.origin);
+        let runs = self.worker.running_task_ids().map(|id| id.origin);
         let origins =
             self.store.logs.keys().copied().chain(runs).filter(|it| it.generation == generation).map(|it| it.id);
         let members = node.members().iter().map(|member| member.id);

@@ -1,5 +1,5 @@
-//! A worker's wish for the next try of a task. It travels as the last line of the reason for the failure, so that members
-//! of all versions read the report.
+//! A worker's wish for the next try of a task. It travels as the last line of the reason for the failure, so that
+//! members of all versions read the report.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -13,8 +13,8 @@ const AFTER_END: &[u8] = b" ms]";
 /// Maximum length of that line.
 pub(crate) const MAX_LINE: usize = AFTER.len() + 20 + AFTER_END.len();
 
-/// The step after a failed run, for [`Tasks::set_retry`](crate::Tasks::set_retry). Such a failure does not count against
-/// the worker. Owners up to version 0.1.2 retry as usual.
+/// The step after a failed run, for [`Tasks::set_retry`](crate::Tasks::set_retry). Such a failure does not count
+/// against the worker. Owners up to version 0.1.2 retry as usual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Retry {

@@ -26,8 +26,8 @@ pub enum Trouble {
         /// When the first message to it was given up.
         since: Instant,
     },
-    /// Unfinished tasks that this member owns have too few copies, because keepers are down, full or silent. Members that
-    /// have left the cluster are not missed here.
+    /// Unfinished tasks that this member owns have too few copies, because keepers are down, full or silent. Members
+    /// that have left the cluster are not missed here.
     TooFewCopies {
         /// Number of such tasks.
         tasks: usize,
@@ -61,7 +61,7 @@ impl Tasks {
         let wanted = self.promised_copies(node, |status| status != Status::Left);
         let mut short = Vec::new();
         for log in self.store.logs.values().filter(|log| log.role != Role::Replica && log.unfinished_count > 0) {
-            let too_few = (log.other_keepers.len() < wanted).then_some(self.replica.resized_at());
+            let too_few = (log.other_keepers.len() < wanted).then_some(self.replica.keeper_count_changed_at());
             let counts = |missing: &&Missing| missing.is_refused || missing.since + COPY_TIME <= now;
             let short_since = |record: &Record| {
                 let missing = record.missing_copies.iter().filter(counts).map(|missing| Some(missing.since));
@@ -73,7 +73,8 @@ impl Tasks {
         workers.chain(copies).collect()
     }
 
-    /// Returns [`Trouble::NoWorker`], if there are such tasks. [`Tasks::troubles`] leaves it out: the layer itself works then.
+    /// Returns [`Trouble::NoWorker`], if there are such tasks. [`Tasks::troubles`] leaves it out: the layer itself
+    /// works then.
     pub fn lack_of_workers(&self, now: Instant) -> Option<Trouble> {
         let owned = self.store.logs.iter().filter(|(_, log)| log.role == Role::Owner && log.unfinished_count > 0);
         let tasks = owned.flat_map(|(origin, log)| {

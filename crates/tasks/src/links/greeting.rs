@@ -84,7 +84,8 @@ impl Tasks {
         is_known
     }
 
-    /// A member's version of the protocol. If it is not known, the member is asked, and gets new offers after its answer.
+    /// A member's version of the protocol. If it is not known, the member is asked, and gets new offers after its
+    /// answer.
     pub(crate) fn version(&mut self, member: NodeId) -> Option<u8> {
         let version = if member == self.me.id { Some(VERSION) } else { self.greetings.versions.get(&member).copied() };
         if version.is_none() && !self.greetings.awaited.contains_key(&member) && self.cluster.is_live(member) {
@@ -106,7 +107,7 @@ impl Tasks {
         self.greetings.versions.insert(from, version & !DRAINS);
         if let Some((_, ids)) = self.greetings.awaited.remove(&from) {
             ids.into_iter().for_each(|id| self.outbox.queue_copies(from, [id]));
-            self.offer_again(from);
+            self.send_offers_to(from);
         }
     }
 

@@ -363,7 +363,7 @@ impl Tasks {
             Sent::Offer(skill) if !matches!(failure, Failure::Unsent | Failure::Gone) => {
                 self.owner.forget_offer(to, &skill);
             }
-            Sent::Take => self.worker.forget(to),
+            Sent::Take => self.worker.forget_owner(to),
             Sent::Give(skill, tasks) => self.on_give_undelivered(to, &skill, tasks, failure),
             Sent::Copies(ids) => self.on_copies_undelivered(to, ids, failure),
             Sent::Piece(piece) => self.piece_settled(to, piece, Some(failure)),

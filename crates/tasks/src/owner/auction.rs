@@ -1,4 +1,5 @@
-//! Bids: an owner whose task should go to the best worker waits for a moment, and then compares those that have a free slot.
+//! Bids: an owner whose task should go to the best worker waits for a moment, and then compares those that have a free
+//! slot.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;

@@ -65,7 +65,7 @@ impl Tasks {
             }
         }
         if let Some(own) = by_worker.remove(&self.me.id) {
-            self.handle_check(own);
+            self.handle_run_check(own);
         }
         for (worker, ids) in by_worker {
             for ids in ids.chunks(16) {

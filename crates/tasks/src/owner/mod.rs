@@ -267,7 +267,7 @@ impl Tasks {
 
         self.replicate(id);
         if had_ended {
-            self.send_corrected_end(id);
+            self.send_corrected_outcome(id);
         } else {
             self.notify_ended(id);
         }

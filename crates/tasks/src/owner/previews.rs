@@ -7,8 +7,8 @@ use crate::task::TaskId;
 use crate::tasks::Tasks;
 
 impl Tasks {
-    /// The number of a task's latest start that has streamed parts, and its result so far. Only the owner knows them, and
-    /// only until the task ends. [`News::Progress`] tells of more.
+    /// The number of a task's latest start that has streamed parts, and its result so far. Only the owner knows them,
+    /// and only until the task ends. [`News::Progress`] tells of more.
     pub fn parts(&self, id: TaskId) -> Option<(u32, &[u8])> {
         self.owner.previews.get(&id).map(|(start, bytes)| (*start, bytes.as_slice()))
     }

@@ -13,7 +13,8 @@ use crate::task::{Record, State, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::Message;
 
-/// Time after a restore in which no restored task starts, so that the member can join. Also the interval of repeated questions.
+/// Time after a restore in which no restored task starts, so that the member can join. Also the interval of repeated
+/// questions.
 pub(crate) const JOIN_WAIT: Duration = Duration::from_secs(5);
 /// The owner stops waiting for a live keeper that has answered nothing for this time.
 const MAX_SILENCE: Duration = Duration::from_secs(60);

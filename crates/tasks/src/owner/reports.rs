@@ -2,10 +2,13 @@
 //!
 //! A task's *owner* is the member that assigns it to workers and decides how it ends. A *report* tells the owner about
 //! the progress or the end of a *run*, which is one execution of the task. A cancellation travels as a report too.
-//! Members can briefly disagree about who the owner is, so a member that gets a report for another owner forwards it.
+//! Members can briefly disagree about who the owner is. So a member that gets a report about a task that it does not
+//! own forwards the report. Each forwarding is one *hop*.
 //!
-//! A run is *current* if the owner's record names its worker and its start number. A report about any other run is
-//! late. The runs of a task are numbered from 1, and that is their *start number*.
+//! The runs of a task are numbered from 1. That number is a run's *start number*, `start` in the code. A run is
+//! *current* if the owner's record of the task names the run's worker and start number. Any other run is *outdated*.
+//!
+//! A task ends with the outcome *lost* if its worker or owner disappears and the task may not be retried.
 //!
 //! *Replicas* are the other members that store a copy of the task's record. Together with the owner they are its
 //! *keepers*.
@@ -27,8 +30,8 @@ use crate::wire::{Message, Report, ReportKind};
 use super::starts::GiveFailure;
 
 /// A report that has been forwarded this many times without reaching its owner is dropped.
-const MAX_HOPS: u8 = 20;
-/// After this many hops, each further one is delayed. The members disagree about the owner, and need time to converge.
+const MAX_REPORT_HOPS: u8 = 20;
+/// After this many hops, each further hop is delayed, so that the members have time to agree on the owner.
 const HOPS_BEFORE_DELAY: u8 = 3;
 /// How long a report waits before each hop, once it has made [`HOPS_BEFORE_DELAY`] hops.
 const FORWARD_DELAY: Duration = Duration::from_secs(1);
@@ -40,25 +43,27 @@ impl Tasks {
         self.run_command(node, now, |tasks| tasks.route_report(report));
     }
 
-    /// Handles a report if this member owns its task. Otherwise queues the report for the owner.
+    /// Handles a report if this member owns its task. Otherwise queues the report for the owner. The report is dropped
+    /// if it has made [`MAX_REPORT_HOPS`] hops, or if the queue refuses it.
     pub(crate) fn route_report(&mut self, mut report: Report) {
         let is_owner = self.is_owner(report.id);
 
-        // A task that was restored from disk may have finished elsewhere. Its cancellation waits for the replicas'
-        // records, or it would replace that result.
+        // A task that was restored from disk may have finished at another member meanwhile. A cancellation could
+        // replace that result, so it waits until the replicas have said what they know of the task.
         let awaits_replicas = report.kind == ReportKind::Cancel && !self.keepers_yet_to_respond(report.id).is_empty();
         if is_owner && !awaits_replicas && self.store.get(report.id).is_some() {
             self.handle_report(report);
             return;
         }
 
-        // This member is the owner, but still waits for records from the replicas. It retries after `FORWARD_DELAY`.
+        // This member is the owner, but lacks the task's record or still waits for the replicas. Raising the hop count
+        // makes the report wait for `FORWARD_DELAY` before it is routed again.
         if is_owner {
             report.hops = report.hops.max(HOPS_BEFORE_DELAY);
         }
 
         let delay = if report.hops >= HOPS_BEFORE_DELAY { FORWARD_DELAY } else { Duration::ZERO };
-        let is_queued = report.hops < MAX_HOPS && self.outbox.queue_report(self.now + delay, report);
+        let is_queued = report.hops < MAX_REPORT_HOPS && self.outbox.queue_report(self.now + delay, report);
         if !is_queued {
             self.counters.dropped += 1;
         }
@@ -71,7 +76,7 @@ impl Tasks {
         let is_current_run = record.worker() == Some(worker) && record.starts == start;
 
         match kind {
-            ReportKind::Running(progress) => self.handle_running(id, start, worker, progress),
+            ReportKind::Running(progress) => self.handle_running_report(id, start, worker, progress),
             ReportKind::Done(result) => {
                 if is_current_run {
                     let run_time = self.now.since(record.since);
@@ -89,16 +94,17 @@ impl Tasks {
             ReportKind::Cancel if !record.has_ended() => {
                 self.end_task(id, Outcome::Cancelled, worker.id, [][..].into());
             }
-            // The report is about an earlier run, or cancels a task that has already ended.
+            // The report is about an outdated run, or cancels a task that has already ended.
             ReportKind::Failed(_) | ReportKind::Gone | ReportKind::Cancel => {}
         }
     }
 
     /// Handles a worker's report that it is running a task.
-    fn handle_running(&mut self, id: TaskId, start: u32, worker: Identity, progress: String) {
+    fn handle_running_report(&mut self, id: TaskId, start: u32, worker: Identity, progress: String) {
         let Some(record) = self.store.get(id) else { return };
         match record.state {
-            // This member did not know of the run, as after a change of owner. The task must not start a second time.
+            // This member did not know of the run, for example because it has just become the owner. Record the run, so
+            // that the task does not start a second time.
             State::Waiting if self.cluster.is_live_generation(worker) => {
                 self.dequeue(id);
                 let now = self.now;
@@ -125,8 +131,8 @@ impl Tasks {
         }
     }
 
-    /// Ends a task with the result of any of its runs, even a late one. The only outcome that a result replaces is
-    /// `Lost`.
+    /// Ends a task with the result of a run, even an outdated run. If the task has already ended, the result is
+    /// dropped, unless the task had ended as lost.
     fn handle_result(&mut self, id: TaskId, worker: NodeId, result: Arc<[u8]>) {
         let Some(record) = self.store.get(id) else { return };
         match record.outcome() {
@@ -138,14 +144,15 @@ impl Tasks {
 
     /// Retries a task whose current run has failed, or ends it as failed.
     ///
-    /// `text` is the reason of the failure. Its last line may be the worker's instruction on whether and when to retry.
+    /// `text` is the reason for the failure. Its last line may be a retry instruction, by which the worker says whether
+    /// and when the task should run again.
     fn handle_failure(&mut self, id: TaskId, worker: NodeId, text: &[u8]) {
         let (reason, instruction) = match retry::split(text) {
             Some((reason, instruction)) => (reason, Some(instruction)),
             None => (text, None),
         };
 
-        // A failure with a retry instruction is deliberate, so it does not count against the worker.
+        // A failure with a retry instruction is deliberate, so it does not lower the owner's trust in the worker.
         if instruction.is_none() {
             self.record_run_outcome(worker, RunOutcome::Failed);
             self.store.change(id, |record| record.last_failed_worker = Some(worker));

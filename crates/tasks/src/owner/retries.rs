@@ -1,5 +1,5 @@
-//! Pauses before a start: the delay of a task, and the pause after a failure. The cause of a failure may pass, as when a
-//! database restarts.
+//! Pauses before a start: the delay of a task, and the pause after a failure. The cause of a failure may pass, as when
+//! a database restarts.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -35,7 +35,8 @@ impl Retries {
 }
 
 impl Tasks {
-    /// When a task that has failed, or has a delay, may start. `None` if it does not pause, or if another member owns it.
+    /// When a task that has failed, or has a delay, may start. `None` if it does not pause, or if another member owns
+    /// it.
     pub fn retry_at(&self, id: TaskId) -> Option<Instant> {
         self.owner.retries.by_task.get(&id).copied().filter(|_| self.store.owns(id.origin))
     }

@@ -48,7 +48,7 @@ impl Tasks {
             has_asked_for_permit = true;
         };
 
-        self.record_start(id, worker.id, skill);
+        self.record_task_start(id, worker.id, skill);
         self.owner.checks.schedule_regular(self.now);
         self.owner.recovery.end(id);
         self.notify_changed(id);

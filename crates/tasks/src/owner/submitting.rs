@@ -1,11 +1,15 @@
 //! Task submission, from the call until the replicas have responded.
 //!
-//! The member where a task is submitted is its *origin*, and its first *owner*. It stores a record of the task, queues
-//! the task for a worker, and sends a copy to each replica. The owner and the replicas are the task's *keepers*. The
-//! submission is *pending* until each replica has stored or refused its copy. Then the application gets [`News::Kept`].
+//! A task's *origin* is the member at which it was submitted. Its *owner* is the member that assigns it to workers. At
+//! first the origin is the owner. It stores a record of the task, queues the task for a worker, and sends a copy of the
+//! record to a few other members, the *replicas*. The owner and the replicas are the task's *keepers*.
 //!
-//! A *log* is the table of the records from one generation of an origin.
-//! A member's *generation* changes each time that it restarts.
+//! A submission is *pending* until each replica has stored or refused its copy. Then the application gets the event
+//! [`News::Kept`].
+//!
+//! - A member's *generation* changes each time that it restarts.
+//! - A *log* is the table of the task records from one generation of an origin.
+//! - [`Extras`] are the optional settings of a task, such as a start delay or an idempotency key.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -31,8 +35,10 @@ impl Tasks {
         self.submit_with(node, now, task, Extras::default())
     }
 
-    /// As [`Tasks::submit`], with further settings. If a task with the same idempotency key exists, this returns the id
-    /// of that task, and repeats the `Kept` and `Ended` events that it has already had.
+    /// As [`Tasks::submit`], with optional settings in `extras`.
+    ///
+    /// If this member still has a task that was submitted here with the same idempotency key, no task is created. The
+    /// call returns the id of the earlier task, and emits that task's past `Kept` and `Ended` events again.
     ///
     /// # Errors
     /// See [`SubmitError`].
@@ -44,7 +50,7 @@ impl Tasks {
         extras: Extras,
     ) -> Result<TaskId, SubmitError> {
         if let Some(id) = self.duplicate_of(&extras) {
-            self.repeat_events(id);
+            self.repeat_past_events(id);
             return Ok(id);
         }
 
@@ -62,7 +68,7 @@ impl Tasks {
     }
 
     /// Emits the past `Kept` and `Ended` events of a task again, for a caller that has submitted a duplicate of it.
-    fn repeat_events(&mut self, id: TaskId) {
+    fn repeat_past_events(&mut self, id: TaskId) {
         if !self.owner.is_pending(id) {
             self.news.push_back(News::Kept(id));
         }
@@ -79,7 +85,7 @@ impl Tasks {
         }
         self.ensure_local_log();
 
-        // The time until the task expires counts from the end of its start delay.
+        // A task expires if it waits too long for a worker. That wait counts from the end of its start delay.
         let mut record = Record { extras, ..Record::new(task, now) };
         record.expiry = record.expiry.map(|expiry| expiry + record.extras.delay());
 
@@ -113,30 +119,30 @@ impl Tasks {
         }
     }
 
-    /// Returns the time since a task was submitted. It includes the time for which the members that store it were shut
-    /// down.
+    /// Returns the time since a task was submitted, or `None` if this member has no record of it. The time includes any
+    /// downtime between saving the record to disk and restoring it.
     pub fn age(&self, now: Instant, id: TaskId) -> Option<Duration> {
         self.store.get(id).map(|record| record.age(now))
     }
 
-    /// Returns the lowest number among the unfinished tasks of `origin` that [need a permit](Task::needs_permit), or
-    /// `u64::MAX` if there is none. Permits for lower numbers are no longer needed.
+    /// Returns the lowest task number of `origin` that may still [need a permit](Task::needs_permit). A permit is the
+    /// application's consent to one start of a task. The application may discard the permits for lower numbers.
     ///
-    /// A permit is the application's consent to one start of a task.
+    /// The number is `u64::MAX` if no unfinished task of `origin` needs a permit.
     ///
     /// Returns `None` unless this member owns the tasks of `origin`.
     pub fn permits_used_below(&mut self, origin: Identity) -> Option<u64> {
         let log = self.store.logs.get(&origin);
         let mut records = log.filter(|log| log.unfinished_count > 0).into_iter().flat_map(|log| &log.records);
-        let lowest_unfinished = records
+        let lowest_needing_permit = records
             .find(|(_, record)| record.task.needs_permit && !record.has_ended())
             .map_or(u64::MAX, |(number, _)| *number);
 
-        let is_taking_over = log.is_some_and(|log| log.role != Role::Owner);
-        if is_taking_over || !self.is_owner(TaskId { origin, number: 0 }) {
+        let has_non_owner_role = log.is_some_and(|log| log.role != Role::Owner);
+        if has_non_owner_role || !self.is_owner(TaskId { origin, number: 0 }) {
             return None;
         }
-        Some(lowest_unfinished)
+        Some(lowest_needing_permit)
     }
 
     /// Returns the task that was submitted at this member with the idempotency key in `extras`, if there is one.
@@ -144,7 +150,7 @@ impl Tasks {
         self.store.find_by_idempotency_key(self.me.id, extras.idempotency_key()?)
     }
 
-    /// Creates the log for the tasks that are submitted here, unless it exists. This member owns them at once.
+    /// Creates the log for the tasks that are submitted here, unless it exists. This member is their owner.
     fn ensure_local_log(&mut self) {
         let me = self.me;
         if !self.store.logs.contains_key(&me) {
@@ -153,7 +159,8 @@ impl Tasks {
         }
     }
 
-    /// Handles a peer's response to the copy of a task. Either response counts towards completing the submission.
+    /// Handles a peer's response to the copy of a task's record: the peer has stored the copy, or has refused it. In
+    /// both cases a pending submission no longer waits for that peer.
     pub(crate) fn on_copy_response(&mut self, from: NodeId, id: TaskId, response: CopyResponse) {
         self.record_copy_response(from, id, response);
         if let Some(responders) = self.owner.pending_submits.get_mut(&id) {
@@ -175,13 +182,13 @@ impl Tasks {
         let keepers = self.cluster.replica_set(id.origin.id);
         let Some(responders) = self.owner.pending_submits.get(&id) else { return };
 
-        // A member that is still joining does not know its replicas yet.
+        // While this member is joining the cluster, it does not know its replicas yet.
         if self.joining.waits_until().is_some() {
             return;
         }
 
-        // A peer without the task protocol also acknowledges packets. Its ack counts only once it has sent a message
-        // of this protocol.
+        // The transport's ack of a copy counts as a response. But a peer that does not run the task protocol sends such
+        // acks too. So a response counts only once the peer has also sent a message of the task protocol.
         let has_responded = |peer: NodeId| responders.contains(&peer) && self.greetings.has_heard(peer);
         let mut replicas = keepers.iter().filter(|keeper| keeper.id != self.me.id);
         if !replicas.all(|replica| has_responded(replica.id)) {

@@ -37,8 +37,9 @@ impl Drain {
 }
 
 impl Tasks {
-    /// Prepares to leave the cluster. This member runs no further task, and gives out only those whose permit it has asked
-    /// for. Members that stay get its tasks, copies and results. The node may leave once [`Tasks::is_settled`] returns true.
+    /// Prepares to leave the cluster. This member runs no further task, and gives out only those whose permit it has
+    /// asked for. Members that stay get its tasks, copies and results. The node may leave once [`Tasks::is_settled`]
+    /// returns true.
     pub fn leave<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) {
         self.run_command(node, now, |tasks| {
             tasks.worker.close_slots();
@@ -86,7 +87,7 @@ impl Tasks {
     pub fn owed(&self) -> BTreeSet<TaskId> {
         let in_flight: BTreeSet<_> = self.outbox.unsettled_copies().collect();
         let mut owed = self.replica.drain.aborted_last_tries.clone();
-        owed.extend(self.worker.runs().chain(self.outbox.unsettled_ends()));
+        owed.extend(self.worker.running_task_ids().chain(self.outbox.unsettled_ends()));
         for (origin, log) in &self.store.logs {
             let stays = |keeper: NodeId| self.replica.drain.answered.contains(&keeper) && self.cluster.stays(keeper);
             let staying: Vec<_> = log.other_keepers.iter().enumerate().filter(|(_, keeper)| stays(keeper.id)).collect();
@@ -139,7 +140,8 @@ impl Tasks {
         }
     }
 
-    /// Tells the next owner, which has the record, that a task without retries has not started. It could not know otherwise.
+    /// Tells the next owner, which has the record, that a task without retries has not started. It could not know
+    /// otherwise.
     pub(crate) fn confirm_unstarted(&mut self, holder: NodeId, id: TaskId) {
         let Some(record) = self.store.get_mut_unindexed(id).filter(|record| record.is_unstarted) else { return };
         if self.cluster.successor(id.origin.id) == Some(holder) {

@@ -1,14 +1,16 @@
 //! Replication of task records, and failover to a new owner.
 //!
-//! The tasks that were submitted at one member (their *origin*) are stored by the same few members, their *keepers*.
-//! The first keeper is the *owner*, which assigns the tasks to workers. The others are replicas. Keepers send each
-//! other *copies* of their records, and merge the copies that they receive. When the owner fails, the next keeper takes
-//! over.
+//! A task's *origin* is the member at which it was submitted. All tasks of one origin are stored by the same few
+//! members, their *keepers*. The first keeper is the *owner*, which assigns the tasks to workers. The others are
+//! *replicas*. Keepers send each other *copies* of their records, and merge the copies that they receive. When the
+//! owner fails, the next keeper takes over.
 //!
-//! - A *log* is the table of the records from one generation of an origin. A restart begins a new generation.
-//! - A *mark* is a tombstone: it says that some tasks have ended and that their records are deleted.
+//! - A member's *generation* changes each time that it restarts.
+//! - A *log* is the table of the task records from one generation of an origin.
+//! - A *tombstone*, or *mark*, says that some tasks have ended and that their records are deleted.
 //! - A member *drains* while it hands its tasks over before it leaves the cluster.
-//! - A *run* is one execution of a task. A record counts the runs so far in `starts`.
+//! - A *run* is one execution of a task. A record's field `starts` counts the runs so far.
+//! - An *outcome* is how a task has ended, such as done, failed, or *lost* because its worker or owner disappeared.
 //! - The *rank* of an outcome resolves conflicts. Of two different outcomes of one task, the higher rank wins.
 
 pub(crate) mod copies;
@@ -44,24 +46,25 @@ pub(crate) struct Replica {
     /// The current number of keepers for the tasks that are submitted here, this member included.
     keeper_count: usize,
     /// When `keeper_count` last changed.
-    resized_at: Option<Instant>,
+    keeper_count_changed_at: Option<Instant>,
     /// The progress of handing this member's tasks over to others before it leaves the cluster.
     drain: Drain,
 }
 
 impl Replica {
     /// Returns when the number of keepers last changed.
-    pub(crate) fn resized_at(&self) -> Option<Instant> {
-        self.resized_at
+    pub(crate) fn keeper_count_changed_at(&self) -> Option<Instant> {
+        self.keeper_count_changed_at
     }
 
-    /// Records that a local run was aborted during the drain, and that its task has no retry left.
+    /// Records that a task without retries left was aborted at this member while the member was draining.
     pub(crate) fn record_aborted_last_try(&mut self, id: TaskId) {
         self.drain.aborted_last_tries.insert(id);
     }
 
-    /// Forgets the messages about the drain that were exchanged with a peer that has failed or restarted.
-    pub(crate) fn forget(&mut self, member: NodeId) {
+    /// Forgets that a peer was told about this member's drain, and that it has responded. Called when the peer is gone
+    /// or has restarted.
+    pub(crate) fn forget_peer(&mut self, member: NodeId) {
         self.drain.forget(member);
     }
 }
@@ -83,9 +86,9 @@ impl Tasks {
         }
     }
 
-    /// Queues a task's record for its live current and former keepers, after one outcome has replaced another. They
-    /// may still show the old outcome to their users.
-    pub(crate) fn send_corrected_end(&mut self, id: TaskId) {
+    /// Queues a copy of a task's record for each live keeper, current or former. Called after one outcome of the task
+    /// has replaced another, because those members may still show the old outcome to their users.
+    pub(crate) fn send_corrected_outcome(&mut self, id: TaskId) {
         let Some(log) = self.store.logs.get(&id.origin) else { return };
         let current_keepers = log.other_keepers.iter().map(|keeper| keeper.id);
         for member in log.former_keepers.iter().copied().chain(current_keepers) {
@@ -133,8 +136,8 @@ impl Tasks {
             is_accepted = self.insert_copy(id, received);
         }
 
-        // If the local record now has the received state, the sender needs no copy of it. If that state is new here,
-        // other keepers may still lack it.
+        // If the local record now has the received state, the sender needs no copy of it. If this member has only just
+        // learned that state, other keepers may still lack it, so the record is forwarded.
         if self.store.get(id).is_some_and(|local| local.state == received_state) {
             self.store.set_has_copy(id, from, true);
             if is_new_state {
@@ -146,7 +149,7 @@ impl Tasks {
             log.add_former_keeper(from);
         }
 
-        // The copy may be the response to a query that this member has sent for the task.
+        // This member may have asked for the record, after restoring the task from disk or for the application.
         self.on_recovery_response(from, id);
         self.on_fetch_response(from, id);
         is_accepted
@@ -194,7 +197,7 @@ impl Tasks {
 
         if is_unfinished {
             self.owner.recovery().begin(self.now, id);
-            // A whole log is sent only when its keepers change, so the present keepers need this record now.
+            // The owner sends a whole log only when its keepers change. Until then they would lack this record.
             self.replicate(id);
             if self.store.owns(id.origin) {
                 self.take_over(id, Handover::Abrupt);
@@ -204,7 +207,9 @@ impl Tasks {
 
     /// Stores a peer's record of a task that has no local record. Returns false if there is no memory for it.
     fn insert_copy(&mut self, id: TaskId, record: Record) -> bool {
-        // A result that was evicted for lack of memory must not come back and evict a newer one.
+        // A tombstone without a record means that this member has deleted the task's result. While memory is low, the
+        // copy is dropped, because storing it could evict a newer result. The exception is a copy that the application
+        // has asked for. The drop does not count as a refusal.
         let is_memory_low = self.store.bytes() + record.size() > self.config.max_bytes / 2;
         if is_memory_low && self.mark_of(id).is_some() && !self.is_fetching(id) {
             return true;
@@ -236,7 +241,8 @@ impl Tasks {
 
         let has_live_worker = local.worker().is_some_and(|worker| self.cluster.is_live_generation(worker));
         if received.outcome() == Some(Outcome::Lost) && is_owner && has_live_worker {
-            // The sender declared the task lost because it could not reach the worker. That worker is alive.
+            // The task was declared lost by a member that could not reach the worker. This member sees that the worker
+            // is alive, so it ignores that outcome.
             return;
         }
 
@@ -252,7 +258,7 @@ impl Tasks {
         } else if local_rank.is_none() {
             self.merge_unfinished(id, received);
         } else if received_rank.is_some() && received_rank < local_rank {
-            // The received outcome has lost. Other replicas may have it too, so they all get the winning one.
+            // The local outcome outranks the received one. Other replicas may have that one too, so all get a copy.
             self.replicate(id);
         }
     }
@@ -280,7 +286,8 @@ impl Tasks {
         }
 
         if is_owner {
-            // An earlier owner may have started the task. Do not start it again, but check with its worker soon.
+            // The task waits here, but an earlier owner has started it. Record it as running, so that it does not start
+            // twice, and ask its worker soon whether the run still exists.
             if is_waiting && may_be_running {
                 self.dequeue(id);
                 self.store.change(id, |record| {
@@ -298,14 +305,16 @@ impl Tasks {
         }
     }
 
-    /// Drops the logs that this member no longer needs, and takes over those whose takeover delay has passed.
+    /// Drops the logs that this member no longer needs. Makes this member the owner of each log whose takeover delay
+    /// has passed.
     pub(crate) fn handle_log_timeouts(&mut self) {
         let now = self.now;
         let mut takeovers = Vec::new();
         let mut expired_origins = Vec::new();
         for (origin, log) in &mut self.store.logs {
-            let is_obsolete = log.records.is_empty() && *origin != self.me && !self.cluster.is_live_generation(*origin);
-            if is_obsolete || log.drop_at.is_some_and(|drop_at| drop_at <= now) {
+            let is_empty_and_origin_gone =
+                log.records.is_empty() && *origin != self.me && !self.cluster.is_live_generation(*origin);
+            if is_empty_and_origin_gone || log.drop_at.is_some_and(|drop_at| drop_at <= now) {
                 expired_origins.push(*origin);
             } else if let Role::TakingOver { at: takeover_at, is_orderly } = log.role {
                 if takeover_at <= now {
@@ -338,7 +347,8 @@ impl Tasks {
         }
     }
 
-    /// Tells a peer that this member does not store these tasks. Sends nothing if the list is empty.
+    /// Sends a peer a `Refuse` message, which says that this member has no record of these tasks. Sends nothing if
+    /// `ids` is empty.
     pub(crate) fn send_refusal(&mut self, to: NodeId, ids: Vec<TaskId>) {
         if !ids.is_empty() {
             self.queue_message(to, &Message::Refuse(ids), Sent::FireAndForget);

@@ -14,8 +14,8 @@ use crate::store::Role;
 use crate::task::{State, TaskId};
 use crate::tasks::Tasks;
 
-/// Changes of this time may not have reached all keepers when their owner failed. It is longer than the time after which a
-/// failure is noticed.
+/// Changes of this time may not have reached all keepers when their owner failed. It is longer than the time after
+/// which a failure is noticed.
 pub(crate) const REPLICATION_SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// The keepers that this member has to supply with the records of one origin.
@@ -41,8 +41,8 @@ impl Duty {
 }
 
 impl Tasks {
-    /// Notes the place of a member, which may be this one. Copies prefer members with a disk, then other zones, then other
-    /// hosts. They move with the next command or change of the members.
+    /// Notes the place of a member, which may be this one. Copies prefer members with a disk, then other zones, then
+    /// other hosts. They move with the next command or change of the members.
     ///
     /// All members that have a site must be told the same sites. Pass `None` for a member that is gone, or that is told
     /// none, such as one of version 0.1.2.
@@ -56,7 +56,7 @@ impl Tasks {
         let keepers = self.cluster.replica_set(self.me.id).len();
         if keepers != self.replica.keeper_count {
             self.replica.keeper_count = keepers;
-            self.replica.resized_at = Some(self.now);
+            self.replica.keeper_count_changed_at = Some(self.now);
         }
         for origin in self.store.logs.keys().copied().collect::<Vec<_>>() {
             let is_new_owner = self.update_role(origin, left);

@@ -24,8 +24,8 @@ impl Tasks {
         LARGE.max(self.config.max_bytes / 4 / WEIGHT)
     }
 
-    /// Forgets old results, so that a new task with an input of this length fits. Returns false if that has to wait: large
-    /// inputs are accepted only up to half of the memory.
+    /// Forgets old results, so that a new task with an input of this length fits. Returns false if that has to wait:
+    /// large inputs are accepted only up to half of the memory.
     pub fn make_room_for_input(&mut self, len: usize) -> bool {
         self.keeps_up(len) && self.make_room(len, self.config.max_bytes / 2)
     }
@@ -42,8 +42,8 @@ impl Tasks {
         self.keeps_up(len) && (self.make_room(len, usize::MAX) || is_stuck(self))
     }
 
-    /// The same for a result from another member. One at a time may exceed the limit, or two full members would wait for
-    /// each other. A keeper can forget its copy at once. An owner first has to get rid of its earlier results.
+    /// The same for a result from another member. One at a time may exceed the limit, or two full members would wait
+    /// for each other. A keeper can forget its copy at once. An owner first has to get rid of its earlier results.
     pub(crate) fn make_room_for_report(&mut self, id: TaskId, len: usize) -> bool {
         if !self.keeps_up(len) {
             return false;

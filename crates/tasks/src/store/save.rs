@@ -1,11 +1,13 @@
 //! Saves and restores task records, so that tasks survive a restart of all members that store them.
 //!
 //! This module does no I/O. The application writes the encoded bytes to disk: a snapshot of all tasks, followed by a
-//! journal of changes. Both are sequences of entries. An entry is a record, the removal of a record, or a *mark*. A
-//! mark is a tombstone for a range of tasks that have ended and whose records are deleted.
+//! journal of changes. Both are sequences of entries. An entry is a record, the removal of a record, or a tombstone.
 //!
-//! An input or result is *large* if it is longer than [`LARGE`]. The journal has each large input only once.
-//! A task's *replicas* are the other members that store a copy of its record.
+//! - A *tombstone* (the type [`Mark`]) says that a range of tasks has ended. It outlasts their deleted records.
+//! - A task's *input* is its payload. An input or result is *large* if it is longer than [`LARGE`] bytes. The journal
+//!   has each large input only once.
+//! - A task's *replicas* are the other members that store a copy of its record.
+//! - The *retention time* is how long a member stores the result or the tombstone of a task that has ended.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -21,8 +23,8 @@ use crate::task::{Moment, Record, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{Reader, SavedEntry, Writer};
 
-/// How long versions up to 0.1.2 remember that a task is done. They would run it again if they got an older, unfinished
-/// record of it.
+/// How long members of versions up to 0.1.2 remember that a task is done. After this time, an outdated record that
+/// shows the task as unfinished would make them run it again.
 const LEGACY_RESULT_RETENTION: Duration = Duration::from_secs(3600);
 
 /// The error for saved tasks that cannot be read.
@@ -40,11 +42,11 @@ impl core::error::Error for Damaged {}
 /// The age of saved tasks, for [`Tasks::restore_aged`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Age {
-    /// The member's uptime from saving these bytes to its last write before it stopped. It is deducted from the
-    /// retention time of results.
+    /// How long the member kept running after it saved these bytes, measured up to its last write to disk. This time is
+    /// deducted from the time for which results are retained.
     pub served: Duration,
-    /// The downtime since the member's last write. It brings waiting tasks closer to their expiry, but is not deducted
-    /// from the retention time of results.
+    /// How long the member was down, measured from its last write to disk. This time brings waiting tasks closer to
+    /// their expiry. It is not deducted from the time for which results are retained.
     pub absent: Duration,
 }
 
@@ -62,7 +64,7 @@ impl Tasks {
         let changed_ids = core::mem::take(self.store.unsaved_ids.as_mut()?);
         let mut writer = Writer::new(now);
         for id in changed_ids {
-            self.write_change(&mut writer, now, id);
+            self.encode_change(&mut writer, now, id);
         }
         for mark in self.store.unsaved_marks.drain(..) {
             writer.saved_mark(&mark);
@@ -71,7 +73,7 @@ impl Tasks {
     }
 
     /// Encodes the journal entry for one changed task: its record, its tombstone or its removal.
-    fn write_change(&mut self, writer: &mut Writer, now: Instant, id: TaskId) {
+    fn encode_change(&mut self, writer: &mut Writer, now: Instant, id: TaskId) {
         let has_large_input = self.store.get(id).is_some_and(|record| record.task.payload.len() > LARGE);
         let is_input_saved = has_large_input && !self.store.saved_inputs.insert(id);
         match self.store.get(id) {
@@ -89,13 +91,14 @@ impl Tasks {
         self.save_in_pieces(now).concat()
     }
 
-    /// Encodes a snapshot of all tasks as buffers that the caller concatenates. Large inputs and results are shared
-    /// with the records instead of being copied.
+    /// Encodes a snapshot of all tasks as buffers that the caller concatenates. Large inputs and results are not
+    /// copied: their buffers are shared with the records.
     pub fn save_in_pieces(&self, now: Instant) -> Vec<Arc<[u8]>> {
         let mut writer = Writer::new(now);
         writer.pieces = Some(Vec::new());
 
-        // Tombstones come first. Older versions read them as removals, which must not delete a restored record.
+        // Tombstones come first. Older versions read a tombstone as removals of records. If it came after the records,
+        // those versions would delete records that they have just restored.
         let tombstones = &self.store.tombstones;
         for mark in tombstones.origins().flat_map(|origin| tombstones.marks(now, origin)) {
             writer.saved_mark(&mark);
@@ -107,7 +110,7 @@ impl Tasks {
         writer.pieces.into_iter().flatten().chain([writer.bytes.into()]).collect()
     }
 
-    /// Returns the memory of the records whose large input or result the next [`Tasks::save_changes`] will copy.
+    /// Returns the total size of the records whose large input or result the next [`Tasks::save_changes`] will copy.
     pub(crate) fn unsaved_large_bytes(&self) -> usize {
         let mut total_bytes = 0;
         for id in self.store.unsaved_ids.iter().flatten() {
@@ -120,11 +123,11 @@ impl Tasks {
         total_bytes
     }
 
-    /// Restores tasks from bytes that were saved `age` ago. Restore the writes in the order in which they were made.
-    /// Newer state that this member has received from peers meanwhile is not overwritten.
+    /// Restores tasks from bytes that were saved `age` ago. Call it first for the snapshot, and then for each batch of
+    /// changes in the order of saving. Newer state that this member has received from peers is not overwritten.
     ///
-    /// An unfinished task starts five seconds later at the earliest. It also waits until its replicas have sent their
-    /// records of it, or have been silent for a minute.
+    /// An unfinished task starts five seconds after this call at the earliest. It also waits until each of its replicas
+    /// has said what it knows of the task, or has been silent for a minute.
     ///
     /// # Errors
     /// If the bytes are damaged. Tasks before the damage are restored.
@@ -138,8 +141,8 @@ impl Tasks {
         self.restore_aged(node, now, Age { served: Duration::ZERO, absent: age }, bytes)
     }
 
-    /// As [`Tasks::restore`], for one of several writes. `age` gives the member's uptime after that write and its
-    /// downtime separately.
+    /// As [`Tasks::restore`], but `age` has two parts: how long the member kept running after it saved these bytes, and
+    /// how long it was down afterwards.
     ///
     /// # Errors
     /// If the bytes are damaged. Tasks before the damage are restored.
@@ -167,9 +170,12 @@ impl Tasks {
                 let first = reader.saved().ok_or(Damaged)?.id();
                 let last = reader.saved().ok_or(Damaged)?.id();
                 let mark = Mark::from_ids(&[header, first, last]).ok_or(Damaged)?;
-                self.restore_mark(&Mark { retention_left: mark.retention_left.saturating_sub(age.served), ..mark });
+                self.restore_tombstone(&Mark {
+                    retention_left: mark.retention_left.saturating_sub(age.served),
+                    ..mark
+                });
             }
-            SavedEntry::Removal(id) => self.drop_restored(id),
+            SavedEntry::Removal(id) => self.remove_if_from_disk(id),
             SavedEntry::Record(id, record) => self.restore_saved_record(id, record, age),
             SavedEntry::RecordWithoutInput(id, mut record) => {
                 // An earlier entry has the input. If that entry is missing or did not fit in memory, skip this one.
@@ -182,36 +188,39 @@ impl Tasks {
         Ok(())
     }
 
-    /// Removes a task's record if it came from an earlier saved entry and has not been updated since.
-    fn drop_restored(&mut self, id: TaskId) {
-        if self.store.get(id).is_some_and(|known| known.is_from_disk) {
+    /// Removes a task's record if it was restored from an earlier entry, and has not been updated since.
+    fn remove_if_from_disk(&mut self, id: TaskId) {
+        if self.store.get(id).is_some_and(|record| record.is_from_disk) {
             self.store.remove(id);
             self.owner.recovery().end(id);
         }
     }
 
     /// Adds a saved tombstone to the store.
-    fn restore_mark(&mut self, mark: &Mark) {
-        // A tombstone for a single task means that this member deleted the record. One for a range came from a peer,
-        // and did not delete the local results.
+    fn restore_tombstone(&mut self, mark: &Mark) {
+        // This member saves a tombstone for a single task when it deletes that task's record, so the record is deleted
+        // again now. A tombstone for several tasks came from a peer. It deleted no record then, and deletes none now.
         if mark.numbers.start() == mark.numbers.end() {
-            self.drop_restored(TaskId { origin: mark.origin, number: *mark.numbers.start() });
+            self.remove_if_from_disk(TaskId { origin: mark.origin, number: *mark.numbers.start() });
         }
         self.store.tombstones.add(self.now, mark);
     }
 
-    /// Ages the timestamps of a saved record, and stores it in place of any record from an earlier entry.
+    /// Moves the timestamps of a saved record back by its `age`. Then stores the record, in place of any that was
+    /// restored from an earlier entry.
     fn restore_saved_record(&mut self, id: TaskId, mut record: Record, age: Age) {
-        self.drop_restored(id);
+        self.remove_if_from_disk(id);
 
-        let since_write = age.served.saturating_add(age.absent);
-        record.expiry = record.expiry.map(|expiry| self.now + expiry.since(self.now).saturating_sub(since_write));
+        let time_since_save = age.served.saturating_add(age.absent);
+        record.expiry = record.expiry.map(|expiry| self.now + expiry.since(self.now).saturating_sub(time_since_save));
         let submitted_at = Moment { at: record.submitted, before_zero: record.submitted_before };
-        record.set_submitted(submitted_at.earlier(since_write));
+        record.set_submitted(submitted_at.earlier(time_since_save));
         if record.has_ended() {
             record.set_state_changed_at(record.state_changed_at().earlier(age.served));
         }
 
+        // After a long downtime, peers of versions up to 0.1.2 may have forgotten that the task is done. They would run
+        // it again, so this record is not sent to them.
         let is_unfinished_copy = id.origin.id != self.me.id && !record.has_ended();
         record.is_hidden_from_legacy_peers =
             is_unfinished_copy && age.absent >= LEGACY_RESULT_RETENTION / self.store.retention_divisor;

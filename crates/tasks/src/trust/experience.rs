@@ -85,7 +85,8 @@ impl Experience {
         (self.sides().0 + 1.0) / (self.mass() + 2.0)
     }
 
-    /// The experience without the ends of runs. The tasks may be to blame for a failure, and an unchecked result may be wrong.
+    /// The experience without the ends of runs. The tasks may be to blame for a failure, and an unchecked result may be
+    /// wrong.
     pub(super) fn verdicts(self) -> Self {
         Self { done: 0.0, failed: 0.0, ..self }
     }

@@ -40,8 +40,8 @@ impl Tasks {
         &mut self.trust
     }
 
-    /// Judges the result of a task, and returns its worker. While this member has the task, the same verdict again changes
-    /// nothing, and the other one replaces it.
+    /// Judges the result of a task, and returns its worker. While this member has the task, the same verdict again
+    /// changes nothing, and the other one replaces it.
     ///
     /// # Errors
     /// See [`RateError`].

@@ -1,17 +1,20 @@
 //! The worker role: it requests tasks, hands them to the application, and reports the results.
 //!
-//! A task's *owner* is the member that queues it. The exchange between the two is:
+//! A task's *owner* is the member that queues it. Owner and worker exchange these messages:
 //!
 //! 1. `Offer`: the owner says that tasks for a skill are waiting.
 //! 2. `Take`: the worker requests tasks for its free slots.
 //! 3. `Give`: the owner assigns tasks. Each one begins a *run*, one execution of the task.
 //! 4. `Reports`: the worker sends the progress or the result of a run.
 //!
-//! A *seat* is the id of one worker that the application has registered at this member. An input is *large* if it is
-//! longer than [`LARGE`].
-//!
-//! A *slot* runs one task at a time. A *skill* is a kind of work. The runs of a task are numbered from 1, and that is
-//! their *start number*. A *retry instruction* says whether and when a failed task runs again.
+//! - A *skill* is a kind of work, such as `ocr`.
+//! - A *registered worker* is one that the application has added at this member, such as a process. `seat` is its id.
+//! - A *slot* of a registered worker runs one task at a time.
+//! - The runs of a task are numbered from 1. That number is a run's *start number*, `start` in the code.
+//! - A task's *input* is its payload. It is *large* if it is longer than [`LARGE`] bytes.
+//! - A *part* is a piece of output that a run streams to the owner before it ends.
+//! - A *retry instruction* is the application's choice of whether and when a failed task runs again.
+//! - A task's *replicas* are the other members that store a copy of the owner's record of it.
 
 mod parts;
 mod seats;
@@ -39,7 +42,8 @@ use crate::wire::{Given, Message, Report, ReportKind};
 pub(crate) struct Worker {
     /// The registered workers, the received offers and the running tasks.
     slots: Slots,
-    /// The large inputs of the running tasks. They count towards the memory limit, and need not be received twice.
+    /// The large inputs of the running tasks. They count towards the memory limit. If an owner assigns such a task
+    /// again, its input need not be transferred again.
     inputs: BTreeMap<TaskId, Arc<[u8]>>,
     /// The output that each running task has streamed so far.
     parts: Parts,
@@ -47,12 +51,12 @@ pub(crate) struct Worker {
 
 impl Worker {
     /// Returns the ids of the tasks that run at this member.
-    pub(crate) fn runs(&self) -> impl Iterator<Item = TaskId> + '_ {
+    pub(crate) fn running_task_ids(&self) -> impl Iterator<Item = TaskId> + '_ {
         self.slots.running.keys().copied()
     }
 
     /// Returns the input of a running task, if that input is large.
-    pub(crate) fn input(&self, id: TaskId) -> Option<&Arc<[u8]>> {
+    pub(crate) fn large_input(&self, id: TaskId) -> Option<&Arc<[u8]>> {
         self.inputs.get(&id)
     }
 
@@ -94,8 +98,8 @@ impl Worker {
     }
 
     /// Drops the offers of an owner that is gone or unreachable, and the request to it.
-    pub(crate) fn forget(&mut self, owner: NodeId) {
-        self.slots.forget(owner);
+    pub(crate) fn forget_owner(&mut self, owner: NodeId) {
+        self.slots.forget_owner(owner);
     }
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
@@ -116,7 +120,8 @@ impl Tasks {
             if owner != self.me.id {
                 self.queue_message(owner, &Message::Take { skill, slots }, Sent::Take);
             } else if self.next_task_needs_best_worker(owner, &skill) {
-                // The next task should go to the best worker, so the local one has to compete with remote ones.
+                // The next task should go to the best worker that asks for it. So the local worker does not take the
+                // task directly: it places a bid, which is compared with the requests of remote workers.
                 self.worker.slots.handle_offer(owner, &skill, Offer::Withdrawn);
                 self.add_bid(self.me, &skill, slots);
             } else {
@@ -130,16 +135,17 @@ impl Tasks {
         if let Some(given) = self.assign_next_task(self.me, skill) {
             let id = given.id;
             self.start_run(given, self.me);
-            // The replicas learn of the start. If the task crashes this member, the next owner still counts the try.
+            // Tell the replicas about this run. If the task crashes this member, the next owner then still counts the
+            // run against the task's retry limit.
             self.replicate(id);
         } else {
             self.worker.slots.handle_offer(self.me.id, skill, Offer::Withdrawn);
         }
     }
 
-    /// Handles an owner's response to a request, and starts the tasks in it. `offer` says whether more are waiting.
+    /// Handles an owner's `Give`, and starts the tasks in it. `offer` says whether the owner has more waiting tasks.
     pub(crate) fn handle_give(&mut self, owner: Identity, skill: &Skill, offer: Offer, tasks: Vec<Given>) {
-        // An offer that arrived during the request may be newer than this response, so it stays valid.
+        // If an offer arrived during the request, it may be newer than this response. The offer then stays valid.
         let has_newer_offer = self.worker.slots.finish_request(owner.id);
         let offer = if has_newer_offer { Offer::Available } else { offer };
         self.worker.slots.handle_offer(owner.id, skill, offer);
@@ -220,18 +226,18 @@ impl Tasks {
         let running_ids: Vec<TaskId> =
             self.worker.slots.running.iter().filter(|(_, run)| run.seat == seat).map(|(id, _)| *id).collect();
 
-        // A single-task worker that has not accepted its task has not begun it. The task goes back to its owner without
-        // using up a try.
-        let kind = if self.worker.slots.is_reserving(seat) { ReportKind::Declined } else { ReportKind::Gone };
+        // A worker that is registered for a single task must accept that task before it begins. If it has not, the task
+        // is declined: it goes back to its owner, and the run does not count against its retry limit.
+        let kind = if self.worker.slots.has_yet_to_accept_task(seat) { ReportKind::Declined } else { ReportKind::Gone };
         self.worker.slots.seats.remove(&seat);
         for id in running_ids {
             self.end_run(id, kind.clone());
         }
     }
 
-    /// Handles an owner's query whether these runs still exist, each given by its task and start number. A run that is
-    /// unknown here is reported as gone, unless a report about it is still in flight.
-    pub(crate) fn handle_check(&mut self, runs: Vec<(TaskId, u32)>) {
+    /// Handles an owner's query whether these runs still exist. Each run is given as its task and start number. A task
+    /// that does not run here is reported as gone, unless a report about it is still queued or in flight.
+    pub(crate) fn handle_run_check(&mut self, runs: Vec<(TaskId, u32)>) {
         for (id, start) in runs {
             if !self.worker.slots.running.contains_key(&id) && !self.outbox.has_report((id, self.me.id)) {
                 self.report_to_owner(id, start, ReportKind::Gone);
@@ -256,8 +262,9 @@ impl Tasks {
         }
     }
 
-    /// Ends a run with its output, or with the reason why it failed. An output that is too long is a failure. A reason
-    /// is truncated to 60 000 bytes.
+    /// Ends the local run of a task with its output, or with the reason why it failed. The result is any output that
+    /// the run has streamed, followed by this output. A result longer than [`Tasks::max_payload`] fails the run. A
+    /// reason is truncated to at most 60 000 bytes.
     pub fn end<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, result: Result<&[u8], &[u8]>) {
         let max_len = self.max_payload();
         let streamed = self.worker.parts.take(id);
@@ -275,27 +282,28 @@ impl Tasks {
         self.run_command(node, now, |tasks| tasks.end_run(id, kind));
     }
 
-    /// Truncates the reason of a failure, and appends the run's retry instruction as a last line, if it has one.
+    /// Truncates the reason for a failure. If the run has a retry instruction, appends it as the last line.
     fn encode_failure(&self, id: TaskId, reason: &[u8]) -> Arc<[u8]> {
         let instruction = self.worker.slots.running.get(&id).and_then(|run| run.retry);
         let max_len = self.max_payload().min(LARGE);
         let mut reason = &reason[..reason.len().min(max_len)];
 
-        // Leave room for the instruction. A reason that only looks as if it ended in one needs room for a line break.
+        // Leave room for the instruction. Without one, the reason's own last line may look like an instruction. Then
+        // `retry::join` appends a line break so that the owner does not obey it, and that needs room too.
         if instruction.is_some() || retry::split(reason).is_some() {
             reason = &reason[..reason.len().min(max_len.saturating_sub(retry::MAX_LINE))];
         }
         retry::join(reason, instruction)
     }
 
-    /// Chooses whether and when the task is retried if this run [ends](Self::end) with a failure.
+    /// Sets whether and when the task is retried if its local run [ends](Self::end) with a failure.
     pub fn set_retry(&mut self, id: TaskId, retry: Retry) {
         if let Some(run) = self.worker.slots.running.get_mut(&id) {
             run.retry = Some(retry);
         }
     }
 
-    /// Sends a text about the progress of a run to the task's owner. It is truncated to 200 bytes.
+    /// Sends a text about the progress of a run to the task's owner. The text is truncated to 200 bytes.
     pub fn progress<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, text: &str) {
         let mut len = text.len().min(MAX_PROGRESS_LEN);
         while !text.is_char_boundary(len) {
@@ -309,9 +317,10 @@ impl Tasks {
         self.worker.slots.running.contains_key(&id)
     }
 
-    /// Returns which start of the task its local run is, from 1, as [`News::Run`] announced it.
+    /// Returns the attempt number of the task's local run: 1 for the task's first run, 2 for its second, and so on. It
+    /// is the `start` that [`News::Run`] gave for this run. `None` if the task does not run at this member.
     pub fn attempt(&self, id: TaskId) -> Option<u32> {
-        self.worker.slots.running.get(&id).map(|run| run.attempt)
+        self.worker.slots.running.get(&id).map(|run| run.announced_start)
     }
 
     /// Number of tasks that run here.
@@ -319,8 +328,8 @@ impl Tasks {
         self.worker.slots.running.len()
     }
 
-    /// Returns the memory of the local runs: their streamed output, and each large input whose buffer is not already
-    /// counted as part of a stored record.
+    /// Returns the bytes of memory that the local runs use for their streamed output and their large inputs. An input
+    /// that shares its buffer with a stored task record is left out, because the store counts it.
     pub(crate) fn running_tasks_bytes(&self) -> usize {
         let is_in_store = |id, input| self.store.get(id).is_some_and(|record| Arc::ptr_eq(&record.task.payload, input));
         let unshared_inputs = self.worker.inputs.iter().filter(|(id, input)| !is_in_store(**id, input));

@@ -1,5 +1,5 @@
-//! Parts of a result, which a worker streams to the owner while it runs. They are a preview without copies: the report of
-//! the run has the whole result again.
+//! Parts of a result, which a worker streams to the owner while it runs. They are a preview without copies: the report
+//! of the run has the whole result again.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -47,8 +47,8 @@ impl Parts {
 }
 
 impl Tasks {
-    /// Adds a part to the result of a run: the result is all parts, followed by the output of [`Tasks::end`]. Returns its
-    /// length so far. `None` if the task does not run here, or if the result is too long, which fails the run.
+    /// Adds a part to the result of a run: the result is all parts, followed by the output of [`Tasks::end`]. Returns
+    /// its length so far. `None` if the task does not run here, or if the result is too long, which fails the run.
     pub fn part<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, id: TaskId, part: &[u8]) -> Option<usize> {
         if !self.is_running(id) {
             return None;

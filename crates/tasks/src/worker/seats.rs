@@ -41,17 +41,17 @@ impl Tasks {
     /// # Errors
     /// If the advert cannot be written: see [`KvError`].
     pub fn reserve<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
-        let seat = self.worker.slots.reserve(skills.into());
+        let seat = self.worker.slots.register_single_task_worker(skills.into());
         self.finish_registration(node, now, skills, seat)
     }
 
-    /// Advertises skills without taking a task, for a worker that [reserves](Tasks::reserve) tasks now and then. In between,
-    /// owners count it as busy.
+    /// Advertises skills without taking a task, for a worker that [reserves](Tasks::reserve) tasks now and then. In
+    /// between, owners count it as busy.
     ///
     /// # Errors
     /// If the advert cannot be written: see [`KvError`].
     pub fn stand_by<P: Peer>(&mut self, node: &mut Node<P>, now: Instant, skills: &[Skill]) -> Result<u64, KvError> {
-        let seat = self.worker.slots.stand_by(skills.into());
+        let seat = self.worker.slots.register_standby_worker(skills.into());
         self.finish_registration(node, now, skills, seat)
     }
 
@@ -65,7 +65,7 @@ impl Tasks {
 
     /// Accepts a reserved task. From now on the run counts as one of the task's tries.
     pub fn accept(&mut self, id: TaskId) {
-        self.worker.slots.accept(id);
+        self.worker.slots.accept_single_task(id);
     }
 
     /// Advertises a new worker, and offers it the local tasks. Removes the worker again if the advert cannot be

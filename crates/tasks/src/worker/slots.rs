@@ -1,12 +1,13 @@
-//! The worker's bookkeeping: its free slots, the offers that it has received, and the tasks that it runs.
+//! Tracks the workers at this member: their free slots, the offers that they have received, and their running tasks.
 //!
 //! - A *seat* is one worker that the application has registered at this member, such as a process. It has a list of
 //!   skills and a number of slots.
 //! - A *skill* is a kind of work, such as `ocr`.
 //! - A *slot* runs one task at a time.
 //! - An *owner* is a member that queues tasks. It sends an *offer* to say that tasks for a skill are waiting.
-//! - A *request* asks an owner for tasks. Its slots stay reserved until the response arrives.
-//! - A *run* is one execution of a task.
+//! - A *request* asks an owner for tasks. It reserves one free slot for each of them until the response arrives.
+//! - A *run* is one execution of a task. The runs of a task are numbered from 1, and that is their *start number*.
+//! - A *report* tells the owner about the progress or the end of a run.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
@@ -22,8 +23,8 @@ use crate::task::{Skill, TaskId};
 
 /// How long to wait for the response to a request for tasks. After that, the owner's offers are dropped.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
-/// Maximum number of stored offers for skills that no local worker has yet. Further ones are dropped, and their owners
-/// repeat them later.
+/// Maximum number of stored offers for skills that no registered worker has. Further such offers are dropped. Their
+/// owners send them again later.
 const MAX_UNMATCHED_OFFERS: usize = 1024;
 
 /// What an owner says about its queue for one skill.
@@ -36,7 +37,7 @@ pub(crate) enum Offer {
 }
 
 impl Offer {
-    /// Converts the flag in a message that says whether tasks are waiting.
+    /// Converts the flag `has_waiting_tasks` of an owner's message.
     pub(crate) fn from_flag(has_waiting_tasks: bool) -> Self {
         if has_waiting_tasks { Self::Available } else { Self::Withdrawn }
     }
@@ -53,6 +54,7 @@ pub(crate) struct NextRequest {
 
 /// The free slots of one registered worker.
 struct FreeSlots {
+    /// The id of the registered worker.
     seat: u64,
     count: u16,
 }
@@ -69,7 +71,7 @@ pub(crate) struct Seat {
     mode: SeatMode,
     /// Whether it has stopped taking tasks because the CPU load is too high.
     pub(crate) is_hot: bool,
-    /// When the CPU load was last above the worker's limit.
+    /// When the CPU load was last above the limit at which this worker stops taking tasks.
     pub(crate) overloaded_at: Instant,
 }
 
@@ -106,8 +108,8 @@ struct Request {
     slots: u16,
     /// When the request was sent, or its timeout was last restarted.
     timeout_started_at: Instant,
-    /// Whether an offer from the owner has arrived since the request. That offer may be newer than the response,
-    /// because a datagram can overtake a response that is sent over a stream.
+    /// Whether an offer from the owner has arrived while this request was in flight. The owner may have sent that offer
+    /// after its response, because an offer in a datagram can overtake a response on a stream.
     has_newer_offer: bool,
 }
 
@@ -116,13 +118,14 @@ struct Request {
 pub(crate) struct Run {
     /// The id of the registered worker that runs the task.
     pub(crate) seat: u64,
-    /// Which start of the task this is, from 1, as its current owner counts. Reports carry this number.
+    /// The start number of this run, as the task's current owner counts. Reports carry this number.
     pub(crate) start: u32,
-    /// The start number that the application was given. It stays the same if a new owner counts differently.
-    pub(crate) attempt: u32,
+    /// The start number that the application was given when the run began. Unlike `start`, it stays the same if a new
+    /// owner assigns the task again with another number.
+    pub(crate) announced_start: u32,
     /// Whether the task has no retry left after this run.
     pub(crate) is_last_try: bool,
-    /// The owner that assigned this run, or was last told about it.
+    /// The latest owner that knows of this run: it has assigned the run, or this member has reported the run to it.
     pub(crate) owner: Identity,
     /// The latest progress text from the application.
     pub(crate) progress: String,
@@ -130,8 +133,8 @@ pub(crate) struct Run {
     pub(crate) retry: Option<Retry>,
 }
 
-/// The current streak of failed runs. If the failed tasks come from several members, the fault is probably local, and
-/// this member backs off.
+/// The runs that have failed in a row at this member. If their tasks were submitted at several members, the fault is
+/// probably at this member. It then *backs off*: it requests no tasks for a while.
 #[derive(Debug, Default)]
 struct FailureStreak {
     /// The number of consecutive failures.
@@ -151,10 +154,10 @@ pub(crate) struct Slots {
     pub(crate) seats: BTreeMap<u64, Seat>,
     /// The id of the worker that was registered last.
     last_seat_id: u64,
-    /// The owners that have waiting tasks, each with the skill, in the round-robin order in which they are asked.
+    /// The offers, each as its owner and skill. Requests go to these owners in round-robin order, front first.
     offers: VecDeque<(NodeId, Skill)>,
-    /// Offers for skills that no registered worker has. The owner has seen an outdated list of this member's skills.
-    /// The offers are stored because such a worker may register again.
+    /// Offers for skills that no registered worker has. Their owners have seen an outdated list of this member's
+    /// skills. The offers are stored because a worker with such a skill may register again.
     unmatched_offers: BTreeSet<(NodeId, Skill)>,
     /// The request in flight to each owner.
     requests: BTreeMap<NodeId, Request>,
@@ -182,18 +185,18 @@ impl Slots {
     }
 
     /// Registers a worker that takes a single task. Returns its id.
-    pub(crate) fn reserve(&mut self, skills: Vec<Skill>) -> u64 {
+    pub(crate) fn register_single_task_worker(&mut self, skills: Vec<Skill>) -> u64 {
         self.register_with_mode(skills, 1, SeatMode::SingleTask)
     }
 
     /// Registers a worker that advertises its skills but takes no task. Returns its id.
-    pub(crate) fn stand_by(&mut self, skills: Vec<Skill>) -> u64 {
+    pub(crate) fn register_standby_worker(&mut self, skills: Vec<Skill>) -> u64 {
         self.register_with_mode(skills, 1, SeatMode::Standby)
     }
 
-    /// Records that a worker that is registered for a single task has accepted this one. The run now counts as one of
-    /// the task's tries.
-    pub(crate) fn accept(&mut self, id: TaskId) {
+    /// Records that the application has accepted task `id`, if its worker is registered for a single task. From now on
+    /// the run counts against the task's retry limit.
+    pub(crate) fn accept_single_task(&mut self, id: TaskId) {
         let seat = self.running.get(&id).and_then(|run| self.seats.get_mut(&run.seat));
         if let Some(seat) = seat.filter(|seat| seat.mode == SeatMode::SingleTask) {
             seat.mode = SeatMode::SingleTaskAccepted;
@@ -201,7 +204,7 @@ impl Slots {
     }
 
     /// Whether the worker is registered for a single task and has not accepted one yet.
-    pub(crate) fn is_reserving(&self, seat: u64) -> bool {
+    pub(crate) fn has_yet_to_accept_task(&self, seat: u64) -> bool {
         self.seats.get(&seat).is_some_and(|seat| seat.mode == SeatMode::SingleTask)
     }
 
@@ -245,8 +248,8 @@ impl Slots {
         }
     }
 
-    /// Chooses the next offer for which a slot is free, and reserves slots for it if its owner is remote. The offer
-    /// moves to the back of the queue, so that all owners are asked in turn.
+    /// Returns the next request to make, for the first offer that a free slot can serve. If the offer's owner is
+    /// remote, this reserves the slots. The offer moves to the back of the queue, so that all owners are asked in turn.
     pub(crate) fn next_request(&mut self, local_id: NodeId, now: Instant) -> Option<NextRequest> {
         let is_backed_off = self.failures.backoff_until > now;
         if is_backed_off || self.seats.values().all(|seat| seat.busy_slots >= seat.slots) {
@@ -261,7 +264,7 @@ impl Slots {
         let (owner, skill) = self.offers.remove(index)?;
         let free = self.find_free_slots(&skill)?;
 
-        // The free slots are divided among all offers. The message has one byte for their number.
+        // The free slots are divided among all offers. A request encodes its slot count in one byte, hence the limit.
         let offer_count = u16::try_from(1 + self.offers.len()).unwrap_or(u16::MAX);
         let slots = free.count.div_ceil(offer_count).min(u8::MAX.into());
         self.offers.push_back((owner, skill.clone()));
@@ -281,8 +284,8 @@ impl Slots {
         !self.requests.is_empty()
     }
 
-    /// Ends the request to `owner`, and releases its reserved slots. Returns whether an offer arrived while it was in
-    /// flight, and so may be newer than the response.
+    /// Ends the request to `owner`, and releases its reserved slots. Returns whether an offer from `owner` arrived
+    /// while the request was in flight. Such an offer may be newer than the response.
     pub(crate) fn finish_request(&mut self, owner: NodeId) -> bool {
         let Some(request) = self.requests.remove(&owner) else { return false };
         if let Some(seat) = self.seats.get_mut(&request.seat) {
@@ -299,13 +302,13 @@ impl Slots {
     }
 
     /// Drops the offers of an owner that is gone or unreachable, and the request to it.
-    pub(crate) fn forget(&mut self, owner: NodeId) {
+    pub(crate) fn forget_owner(&mut self, owner: NodeId) {
         self.finish_request(owner);
         self.offers.retain(|(other, _)| *other != owner);
         self.unmatched_offers.retain(|(other, _)| *other != owner);
     }
 
-    /// Forgets each owner whose response to a request has timed out.
+    /// Drops each request that has timed out, and all offers of the owner that has not responded to it.
     pub(crate) fn expire_requests(&mut self, now: Instant) {
         let silent_owners: Vec<NodeId> = self
             .requests
@@ -314,7 +317,7 @@ impl Slots {
             .map(|(owner, _)| *owner)
             .collect();
         for owner in silent_owners {
-            self.forget(owner);
+            self.forget_owner(owner);
         }
     }
 
@@ -341,16 +344,25 @@ impl Slots {
         }
     }
 
-    /// Starts a run in a free slot. Returns the id of the registered worker, or `None` if no slot for `skill` is free.
+    /// Starts a run of task `id`, with the start number `start`, in a free slot. Returns the id of the registered
+    /// worker, or `None` if no slot for `skill` is free.
     pub(crate) fn start(&mut self, id: TaskId, start: u32, skill: &Skill, owner: Identity) -> Option<u64> {
         let seat = self.find_free_slots(skill)?.seat;
         self.seats.get_mut(&seat)?.busy_slots += 1;
-        let run = Run { seat, start, attempt: start, is_last_try: false, owner, progress: String::new(), retry: None };
+        let run = Run {
+            seat,
+            start,
+            announced_start: start,
+            is_last_try: false,
+            owner,
+            progress: String::new(),
+            retry: None,
+        };
         self.running.insert(id, run);
         Some(seat)
     }
 
-    /// Removes a run, and frees its slot. The slot of a worker that takes only a single task stays occupied.
+    /// Removes a run, and frees its slot. The slot of a single-task worker stays busy, so that it takes no second task.
     pub(crate) fn end(&mut self, id: TaskId) -> Option<Run> {
         let run = self.running.remove(&id)?;
         if let Some(seat) = self.seats.get_mut(&run.seat).filter(|seat| seat.mode == SeatMode::Continuous) {

@@ -91,7 +91,7 @@ impl Tasks {
     fn known_body(&self, id: TaskId, result: Option<u64>, len: usize) -> Option<Arc<[u8]>> {
         let record = self.store.get(id);
         let body = match (result, record.map(|record| &record.state)) {
-            (None, _) => self.worker.input(id).or(record.map(|record| &record.task.payload)),
+            (None, _) => self.worker.large_input(id).or(record.map(|record| &record.task.payload)),
             (Some(_), Some(State::Ended { result, .. })) => Some(result),
             (Some(_), _) => None,
         };

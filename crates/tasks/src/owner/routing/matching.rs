@@ -1,7 +1,7 @@
 //! The workers that meet the needs of a task, and the queues in which it waits for them.
 //!
-//! Tasks with equal needs form a group, which is matched as a whole. A worker is offered a task under those of its skills
-//! that the worker has, so a task with several skills may wait in several queues.
+//! Tasks with equal needs form a group, which is matched as a whole. A worker is offered a task under those of its
+//! skills that the worker has, so a task with several skills may wait in several queues.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;

@@ -9,8 +9,8 @@ use crate::cluster::MAX_SKILLS;
 use crate::extras::Extras;
 use crate::task::Skill;
 
-/// Tag of the extras for the needs without the key: the share, the least trust in thousandths, and the other skills. Keys
-/// and values of tags follow, each behind a [`SEPARATOR`].
+/// Tag of the extras for the needs without the key: the share, the least trust in thousandths, and the other skills.
+/// Keys and values of tags follow, each behind a [`SEPARATOR`].
 pub(super) const FILTER: u8 = 3;
 /// Tag of the extras for the key.
 pub(super) const KEY: u8 = 5;

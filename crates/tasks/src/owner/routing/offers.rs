@@ -1,15 +1,18 @@
-//! The owner's choice of the workers that it tells about waiting tasks, and of the task that each worker may take.
+//! Decides which workers are told about waiting tasks, and which task each worker may take.
 //!
 //! The *owner* of a task is the member that queues it, and a *skill* is a kind of work. Workers pull their tasks. The
 //! owner has a queue for each skill, and sends an *offer* ("tasks are waiting") to a few workers with that skill. A
 //! worker with a free slot then requests tasks.
 //!
-//! - A task's *audience* is the set of workers that meet its further requirements, such as tags. A task without any has
-//!   no audience.
-//! - A worker is *avoided* if its trust score is low. It gets a task only if no other worker could run it.
+//! - A task may require more than one skill, or tags, or a minimum trust score. Its *audience* is the set of workers
+//!   that meet those requirements. A task that requires only one skill has no audience: any worker with it will do.
+//! - A worker's *trust score* (0 to 1) comes from this member's experience with it and from other members' ratings.
+//! - A worker is *avoided* if this member or others have judged too many of its results to be wrong. It gets a task
+//!   only if no other worker could run it.
 //! - A *trial* is an exception for a worker that is avoided only because of other members' ratings. It gets a task now
 //!   and then, so false ratings cannot take all its work away.
 //! - A worker is *hot* while it takes no tasks because its CPU load is too high.
+//! - A worker is *backed off* while the owner gives it no tasks because its last tasks have failed.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -28,13 +31,13 @@ use crate::worker::slots::Offer;
 
 /// How many workers are sampled for each offer that is to be sent.
 const CANDIDATES_PER_OFFER: usize = 3;
-/// After this many task starts, the next task may go to an avoided worker as a trial.
+/// A trial is due once this many tasks have started since an avoided worker last got one.
 const STARTS_PER_TRIAL: u32 = 100;
-/// A task may also go to an avoided worker as a trial once it has waited this long while no other task started.
+/// A trial is also due once a task has waited this long, and this owner has started no task in that time.
 const TRIAL_STALL_TIMEOUT: Duration = Duration::from_secs(300);
-/// Offers go to the workers that draw the highest random numbers. A worker's number is at most its trust score (0 to 1)
-/// times this factor.
-const SCORE_TO_DRAW_FACTOR: f64 = 1e6;
+/// Offers go to the workers that draw the highest random numbers. This is the highest number that a worker with a trust
+/// score of 1 can draw. A lower score lowers that limit in proportion.
+const MAX_DRAW_AT_FULL_TRUST: f64 = 1e6;
 
 impl Tasks {
     /// Returns the first task in the queue for `skill` that passes `filter` and that `worker` may take.
@@ -60,48 +63,49 @@ impl Tasks {
         record: &Record,
         audience: Option<&Audience>,
     ) -> bool {
-        if self.is_too_old_for_input(worker, record) {
+        if self.lacks_fragment_support_for(worker, record) {
             return false;
         }
 
-        // A worker that has only some of the task's skills must wait, so that workers with more of them can ask first.
+        // A task may accept workers that have only some of its skills. Their audience has a delay, so that workers with
+        // more of the skills can ask first.
         if audience.is_some_and(|audience| record.since + audience.delay > self.now) {
             return false;
         }
 
         let capable_workers =
             audience.map_or_else(|| self.cluster.workers_with(skill), |audience| &audience.capable_workers);
-        let mut alternatives = capable_workers.iter().copied().filter(|&other| {
-            let is_usable = !self.is_unreachable(other) && !self.is_too_old_for_input(other, record);
+        let mut other_usable_workers = capable_workers.iter().copied().filter(|&other| {
+            let is_usable = !self.is_unreachable(other) && !self.lacks_fragment_support_for(other, record);
             other != worker && is_usable && !self.trust.cached_score(self.now, other).is_avoided
         });
 
-        // Apart from trials, an avoided worker gets the task only if there is no alternative.
+        // An avoided worker gets the task only as a trial, or if no other worker could run it.
         let is_stalled = self.owner.routing.last_start_at.max(record.since) + TRIAL_STALL_TIMEOUT <= self.now;
-        let is_trial = score.is_avoided_only_by_peer_ratings
+        let is_trial_due = score.is_avoided_only_by_peer_ratings
             && (self.owner.routing.starts_since_trial >= STARTS_PER_TRIAL || is_stalled);
-        if score.is_avoided && !is_trial && alternatives.clone().next().is_some() {
+        if score.is_avoided && !is_trial_due && other_usable_workers.clone().next().is_some() {
             return false;
         }
 
-        // The worker at which the task last failed gets it again only if all alternatives are overloaded.
+        // The worker at which the task last failed gets it again only if all other usable workers are hot.
         let failed_at_this_worker = record.last_failed_worker == Some(worker);
-        !failed_at_this_worker || alternatives.all(|other| self.cluster.is_hot(other, skill))
+        !failed_at_this_worker || other_usable_workers.all(|other| self.cluster.is_hot(other, skill))
     }
 
-    /// Whether the task's input has to be sent in fragments, which the protocol version of `worker` does not support.
-    fn is_too_old_for_input(&self, worker: NodeId, record: &Record) -> bool {
+    /// Whether the task's payload has to be sent in fragments, and `worker` runs a protocol version without fragments.
+    fn lacks_fragment_support_for(&self, worker: NodeId, record: &Record) -> bool {
         !self.can_receive_input(worker, record) && self.greetings.is_version_1(worker)
     }
 
-    /// Updates the trial counter and the statistics when a queued task starts at `worker`.
-    pub(crate) fn record_start(&mut self, id: TaskId, worker: NodeId, skill: &Skill) {
-        let is_trial = self.trust.cached_score(self.now, worker).is_avoided;
+    /// Records that a task starts at `worker`: updates the count and the time that decide when the next trial is due.
+    pub(crate) fn record_task_start(&mut self, id: TaskId, worker: NodeId, skill: &Skill) {
+        let is_worker_avoided = self.trust.cached_score(self.now, worker).is_avoided;
         self.owner.routing.starts_since_trial =
-            if is_trial { 0 } else { self.owner.routing.starts_since_trial.saturating_add(1) };
+            if is_worker_avoided { 0 } else { self.owner.routing.starts_since_trial.saturating_add(1) };
         self.owner.routing.last_start_at = self.now;
 
-        // The `moved` counter counts the tasks that start while another worker that could have run them is overloaded.
+        // The statistic `moved` counts the tasks that start while another worker that could have run them is hot.
         let is_other_hot_worker = |other: &NodeId| *other != worker && self.cluster.is_hot(*other, skill);
         if self.cluster.has_hot_workers() && self.candidates(id).iter().any(is_other_hot_worker) {
             self.counters.moved += 1;
@@ -130,7 +134,7 @@ impl Tasks {
             return;
         }
 
-        // The local worker needs no message, and does not count towards the number of offers.
+        // This member's own worker gets the offer by a direct call. That offer does not count towards `offer_count`.
         if !self.is_backed_off(self.me.id) {
             self.worker.handle_offer(self.me.id, skill, Offer::Available);
         }
@@ -156,8 +160,8 @@ impl Tasks {
     fn choose_workers(&mut self, skill: &Skill, offer_count: usize) -> Vec<NodeId> {
         let Some(queue) = self.owner.queues.get(skill) else { return Vec::new() };
 
-        // Each worker in an audience is a candidate. Tasks without an audience add a sample of all workers with the
-        // skill.
+        // The candidates are all workers in the audiences of the waiting tasks. If some tasks have no audience, a
+        // random sample of the workers with the skill is added.
         let mut candidates: BTreeSet<NodeId> =
             queue.audiences().flat_map(|audience| audience.workers.iter().copied()).collect();
         let worker_count = if queue.count_without_audience() > 0 { self.cluster.workers_with(skill).len() } else { 0 };
@@ -172,10 +176,11 @@ impl Tasks {
         let mut chosen: Vec<NodeId> = candidates.into_iter().collect();
         chosen.sort_by_cached_key(|worker| {
             let score = self.trust.cached_score(self.now, *worker);
-            // A worker that is due for a trial comes first. With its low score it would lose nearly every draw.
-            let is_trial = score.is_avoided && self.owner.routing.starts_since_trial >= STARTS_PER_TRIAL;
-            let max_draw = score.value * SCORE_TO_DRAW_FACTOR;
-            Reverse((is_trial, self.random_below(1 + max_draw as usize)))
+            // When a trial is due, each avoided worker comes first: with its low score it would lose nearly every draw.
+            // `may_take` decides whether it gets a task.
+            let has_priority = score.is_avoided && self.owner.routing.starts_since_trial >= STARTS_PER_TRIAL;
+            let max_draw = score.value * MAX_DRAW_AT_FULL_TRUST;
+            Reverse((has_priority, self.random_below(1 + max_draw as usize)))
         });
         chosen.truncate(offer_count);
         chosen
@@ -184,8 +189,8 @@ impl Tasks {
     /// Whether `worker` is remote, has no offer for `skill` yet, and could take one of the waiting tasks now.
     fn needs_offer(&self, worker: NodeId, skill: &Skill) -> bool {
         let has_offer = self.owner.queues.get(skill).is_some_and(|queue| queue.is_offered(worker));
-        let is_ready = !self.is_backed_off(worker) && !self.cluster.is_hot(worker, skill);
-        worker != self.me.id && !has_offer && is_ready && self.next_eligible_task(worker, skill, |_| true).is_some()
+        let is_available = !self.is_backed_off(worker) && !self.cluster.is_hot(worker, skill);
+        worker != self.me.id && !has_offer && is_available && self.next_eligible_task(worker, skill, |_| true).is_some()
     }
 
     /// Sends or withdraws offers for each queue that has changed or is due for another round of offers.
@@ -195,9 +200,9 @@ impl Tasks {
         }
     }
 
-    /// Sends `worker` an offer for each queue that has a task for it. Called once its protocol version is known, which
-    /// may make it eligible for more tasks.
-    pub(crate) fn offer_again(&mut self, worker: NodeId) {
+    /// Sends `worker` an offer for each queue that has a task for it. Called once the worker's protocol version is
+    /// known, because the version decides whether it can receive payloads in fragments.
+    pub(crate) fn send_offers_to(&mut self, worker: NodeId) {
         let has_eligible_task = |skill: &&Skill| self.next_eligible_task(worker, skill, |_| true).is_some();
         let skills: Vec<Skill> = self.owner.queues.keys().filter(has_eligible_task).cloned().collect();
         for skill in skills {
