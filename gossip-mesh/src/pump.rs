@@ -1,11 +1,16 @@
 //! The background tasks that do a member's I/O. The member itself is a state machine, which only asks for I/O.
 //!
-//! The *pump* polls the member's outputs. It starts a *job* for each disk write and each name lookup, and reports the
-//! job's result back to the member. It hands all other outputs to the callers that wait for them. A second task reads the
-//! node's events, and passes them to subscribers and to the log.
+//! The *pump* polls the member's outputs. It starts a *job* for each disk write and each *name lookup*, which resolves
+//! a host name to addresses. It reports the job's result back to the member. It hands all other outputs to the callers
+//! that wait for them. A second task reads the node's events, and passes them to subscribers and to the log.
 //!
-//! The *node* is the part of the member that runs the gossip protocols. A *contact* is a host through which it joins the
-//! cluster. The *inbox* holds the unread direct messages, which the code calls *letters*.
+//! The *node* is the part of the member that runs the gossip protocols. A *contact* is a host through which it joins
+//! the cluster. The *inbox* holds the unread direct messages, which the code calls *letters*. `services` is the
+//! member's state machine around the node, and `shared` is the state that these tasks share with the application's
+//! calls.
+//!
+//! A *snapshot* is a file with a whole state, and a *journal* holds the changes since then in numbered batches. The
+//! *committee* is the group of members that vote on locks and other agreed state.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -25,14 +30,15 @@ use crate::messages::SUBSCRIPTION_GRACE_PERIOD;
 use crate::transport::{Address, Link};
 
 /// Number of node events after which the event task yields to the runtime, so that other tasks can run.
-const MAX_EVENTS_PER_YIELD: u32 = 128;
-/// How long a stopping member waits for the next disk write to finish. Snapshots may take longer.
+const EVENTS_BETWEEN_YIELDS: u32 = 128;
+/// How long a stopping member waits for the next disk write to finish before it gives up. It does not give up while
+/// only snapshots are being written.
 const SHUTDOWN_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of a disk write or a name lookup that ran in the background.
 enum JobResult<P> {
-    /// A write to this file has finished. The number is that of a journal's last batch, or the length of the node's
-    /// snapshot.
+    /// A write to this file has finished. For a journal, the `u64` is the number of its last batch. For the node's
+    /// snapshot, it is the length in bytes.
     Written(File, Result<u64, String>),
     /// A write of the unread direct messages has finished.
     InboxWritten(Result<(), String>),
@@ -79,8 +85,8 @@ struct Pump<P: Address> {
     unresolved_contacts: BTreeSet<String>,
 }
 
-/// Closes the member and wakes all waiting callers when it is dropped. So they are also woken if the pump panics, or if
-/// its runtime shuts down.
+/// A guard whose `Drop` closes the member and wakes all waiting callers. So that also happens if the pump panics, or if
+/// the async runtime shuts down.
 struct ShutdownGuard<P: Address> {
     shared: Arc<Shared<P>>,
 }
@@ -109,7 +115,8 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
         drop(shutdown_guard);
     }));
 
-    // Messages that arrive right after the start are kept for a while, until the application has had time to subscribe.
+    // Broadcast messages that arrive right after the start are kept until the application has had time to subscribe.
+    // This task then drops those that still have no subscriber.
     let weak_shared = Arc::downgrade(shared);
     let subscription_grace_period = runtime.sleep(SUBSCRIPTION_GRACE_PERIOD);
     runtime.spawn(Box::pin(async move {
@@ -119,6 +126,7 @@ pub(crate) fn spawn<P: Address>(mesh: &Mesh<P>, events: Events<P>) {
         }
     }));
 
+    // These tasks log the member's problems, and warn while it still accepts unencrypted or unsigned traffic.
     runtime.spawn(Box::pin(log::problems(Arc::clone(shared))));
     #[cfg(feature = "encryption")]
     runtime.spawn(Box::pin(crate::secrets::remind(Arc::clone(shared))));
@@ -134,7 +142,7 @@ async fn forward_events<P: Address>(shared: Arc<Shared<P>>, mut events: Events<P
         log.event(&event);
 
         event_count = event_count.wrapping_add(1);
-        if event_count.is_multiple_of(MAX_EVENTS_PER_YIELD) {
+        if event_count.is_multiple_of(EVENTS_BETWEEN_YIELDS) {
             future::yield_now().await;
         }
     }
@@ -148,7 +156,7 @@ impl<P: Address> Pump<P> {
             self.dispatch_outputs();
             match self.next_wakeup(&mut result_rx).await {
                 Wakeup::JobFinished(result) => self.handle_job_result(result),
-                // Yield first, so that the outputs of other ready tasks are dispatched together with this one.
+                // Yield first, so that the outputs of other ready tasks are dispatched in the same pass.
                 Wakeup::OutputReady => future::yield_now().await,
                 Wakeup::Closed => break,
             }
@@ -248,7 +256,8 @@ impl<P: Address> Pump<P> {
         self.spawn_write(WriteTarget::Inbox, move |files| files.write_inbox(&unread), JobResult::InboxWritten);
     }
 
-    /// Runs `write` on a thread that may block, and sends its result to the pump. Does nothing if the member has no disk.
+    /// Runs `write` on a thread that may block, and sends its result to the pump. Does nothing if the member has no
+    /// disk.
     fn spawn_write<T>(
         &mut self,
         target: WriteTarget,
@@ -260,15 +269,18 @@ impl<P: Address> Pump<P> {
         self.writes_in_flight.insert(target);
 
         self.shared.runtime.spawn_blocking(Box::new(move || {
-            // The member waits for the result, so a panic must become an error. The closure takes `files` and drops it
-            // before the result is sent: the data directory must be unlocked when the member reports that it has ended.
+            // The member waits for the result, so a panic must become an error.
+            //
+            // `files` keeps the data directory locked. The inner closure owns `files`, and so drops it before the
+            // result is sent. The directory must be unlocked by the time that the member reports its end.
             let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || write(&files)))
                 .unwrap_or_else(|_panic| Err("an internal check failed".into()));
             _ = result_tx.send(to_job_result(result));
         }));
     }
 
-    /// Records that a write is no longer in flight. Logs when a file begins to fail, and when all files work again.
+    /// Records that a write is no longer in flight. Logs the first of a file's consecutive failures. Also logs when no
+    /// file is failing any more.
     fn on_write_finished(&mut self, target: WriteTarget, error: Option<&String>) {
         self.writes_in_flight.remove(&target);
         if let Some(reason) = error {
@@ -319,8 +331,9 @@ impl<P: Address> Pump<P> {
 }
 
 impl<P: Address> Shared<P> {
-    /// Closes the member after its node has stopped, and releases the callers that wait for queries, tasks or the
-    /// committee. A stopped node sends nothing and runs no timers, so they would wait forever. A second call is harmless.
+    /// Closes the member after its node has stopped, and wakes the callers that wait for queries, tasks or the
+    /// committee. A stopped node sends nothing and runs no timers, so they would wait forever. A second call is
+    /// harmless.
     fn close(&self) {
         if *self.phase.borrow() < Phase::Leaving {
             lock(&self.fault).get_or_insert_with(|| Error::new(ErrorKind::Stopped, "the node stopped unexpectedly"));
@@ -329,8 +342,9 @@ impl<P: Address> Shared<P> {
         let is_first_close = self.advance_phase(Phase::Closed);
         if is_first_close {
             let unconfirmed = self.services.with(|services, node, now| {
-                // If the node stopped without leaving, no hand-over has begun. Begin one now, only to count the writes
-                // and messages that no other member has confirmed.
+                // In a hand-over, a leaving node has other members confirm its writes and messages. If the node stopped
+                // without leaving, no hand-over has begun. Begin one now, only to count what is unconfirmed. `owed`
+                // lists all work that this member has not handed over.
                 node.hand_over(now);
                 let unconfirmed = services.owed(node);
                 services.close();
@@ -347,8 +361,8 @@ impl<P: Address> Shared<P> {
         lock(&self.tasks).dismiss_workers();
         #[cfg(feature = "tasks")]
         lock(&self.tasks).dismiss_cancellers();
-        // The cluster's locks that this member holds are not released. The code that they protect thus has the rest of
-        // the lease to stop before another member gets the lock.
+        // The distributed locks that this member holds are not released. Each passes to another member only when its
+        // lease (its time limit) runs out, so the code that it protects has time to stop.
         #[cfg(feature = "committee")]
         self.committee.close();
     }

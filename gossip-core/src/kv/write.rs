@@ -5,9 +5,17 @@
 //!
 //! - An *item* is all that this node knows of one key: its content, and the writes that made it.
 //! - A *writer* is one run of a member. It numbers its writes with a counter.
+//! - A *generation* is the number that identifies a run of a member. A member can raise it while it runs.
 //! - A *version*, or *dot*, names one write by its writer and counter.
 //! - The *heads* of an item are its latest writes. There are several only after concurrent writes.
-//! - An *own key* has the scope [`Scope::Own`]: only one member, its owner, may write it.
+//! - An *own key* has the scope [`Scope::Own`]: only one member, its owner, may write it. Any member may write a
+//!   *shared* key.
+//! - A key's *content* is a register, a counter, a set or a map. A *register* holds the *plain value* that `set`
+//!   writes, or several such values after concurrent writes.
+//! - A key is *visible* if it has a value that readers can see. A *tombstone* is the item of a deleted key.
+//!
+//! `cx` holds the state that the node's protocols share: the time (`now`), this node's identity (`me`), the
+//! configuration, the member list (`table`), the cluster's hash key (`hashes`), the event queue and the statistics.
 
 use core::time::Duration;
 
@@ -63,14 +71,15 @@ type SignFn<'a> = &'a dyn Fn(Blob) -> Blob;
 struct PreparedWrite<R> {
     /// The item after the write.
     item: Item,
-    /// This node's identity after the write. A write to an own key may raise the generation.
+    /// This node's identity after the write. A write to an own key may raise the generation: see
+    /// [`KvMut::identity_for_write`].
     local_identity: Identity,
     /// The writer's counter before this write.
     previous_counter: u64,
     version: Version,
     /// Whether the key had a value before this write.
     was_visible: bool,
-    /// The item before the write, if it is so large that only the difference should be broadcast.
+    /// The item before the write, kept only if it is large. The broadcast can then carry just what the write changed.
     #[cfg(feature = "broadcast")]
     previous_large_item: Option<Item>,
     /// The return value of the closure that changed the content.
@@ -82,8 +91,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Self { state, membership, cx }
     }
 
-    /// Sets a key's value. This node sees it at once, and the other members get it in the background. The value replaces
-    /// all values of the key that this node knows.
+    /// Sets a key's value. This node sees it at once, and the other members get it in the background. The value
+    /// replaces all values of the key that this node knows.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -108,7 +117,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         if let Some(version) = self.try_overwrite_in_place(&scoped_key, value, options) {
             return Ok(version);
         }
-        self.set_blob(scope, key, value.into(), options)
+        self.set_by_general_path(scope, key, value.into(), options)
     }
 
     /// Sets a key's value like [`Self::set_with`]. The store holds a value of 1 KiB or more without copying it, unless
@@ -128,11 +137,17 @@ impl<'a, P: Peer> KvMut<'a, P> {
             return self.set_with(scope, key, &value, options);
         }
         self.check(scope, key, value.len())?;
-        self.set_blob(scope, key, value.into(), options)
+        self.set_by_general_path(scope, key, value.into(), options)
     }
 
     /// Replaces the key's content by one value. This is the general path of `set`, for any key and any options.
-    fn set_blob(&mut self, scope: Scope, key: &[u8], value: Blob, options: &WriteOptions) -> Result<Version, KvError> {
+    fn set_by_general_path(
+        &mut self,
+        scope: Scope,
+        key: &[u8],
+        value: Blob,
+        options: &WriteOptions,
+    ) -> Result<Version, KvError> {
         let replace_content = |content: &mut Content, pen: &mut Pen<'_>, stamp, sign: SignFn<'_>| {
             content.reset(pen);
             content.register().set(pen, stamp, sign(value));
@@ -153,6 +168,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         let writer = state.writer_identity(*self.cx.me);
         let previous_counter = state.last_counter(writer);
         let version = Version::new(writer, previous_counter.checked_add(1)?);
+        // The key's position in the store, if the key holds only a plain value that `writer` has set.
         let slot = state.store.slot_if_last_set_by(key, writer)?;
 
         let stamp = state.clock.stamp(self.cx.unix_ms());
@@ -164,8 +180,9 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Deletes a key that has a value on this node. Concurrent writes by other members survive the deletion.
     ///
-    /// Any member may delete an own key whose owner has left the cluster or is no longer known. Such a deletion is not
-    /// a new write: it returns the version that it removed, and its acknowledgements cannot be awaited.
+    /// Any member may delete an own key whose owner has left the cluster or is no longer known. Such a deletion gets no
+    /// version of its own, so the caller cannot wait for other members to acknowledge it. The call returns the version
+    /// of the removed value.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -199,8 +216,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Removes an own key whose owner is gone. Only the owner may write the key, so this node cannot store a tombstone.
     ///
-    /// The key's writes stay marked as seen, and a write that is seen but not stored counts as deleted. So the other
-    /// members remove the key when they next compare their keys with this node's.
+    /// This node still remembers that it has seen the key's writes. A write that a node has seen but does not store
+    /// counts as deleted. So the other members remove the key when they next compare their keys with this node's.
     fn remove_abandoned_key(&mut self, key: &Key, options: &WriteOptions) -> Result<Version, KvError> {
         let item = self.state.store.open(key).unwrap_or_default();
         Self::check_precondition(&item, options)?;
@@ -253,8 +270,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
         self.write(scope, key, options, |content, pen, _, _| change(content, pen))
     }
 
-    /// Checks whether [`Self::update`] would accept a change, without writing it. `ahead` is the number of versions that
-    /// this node will use for other writes first. Returns the number of versions that the change would use.
+    /// Checks whether [`Self::update`] would accept a change, without writing it. `ahead` is the number of versions
+    /// that this node will use for other writes first. Returns the number of versions that the change would use.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -274,7 +291,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
     }
 
     /// Returns a new timestamp, for setting a register inside a map with [`Self::update`]. It is later than every
-    /// timestamp that this node has seen, except those more than `kv.max_clock_drift` ahead of its clock.
+    /// timestamp that this node has seen, except those more than `kv.max_clock_drift` ahead of this node's wall clock.
     pub fn stamp(&mut self) -> Stamp {
         self.state.clock.stamp(self.cx.unix_ms())
     }
@@ -318,7 +335,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
     }
 
     /// Checks whether [`KvMut::set`] would accept this key with a value of `len` bytes. The write may still fail if
-    /// the store is full, if it knows too many writers, or if the key's content is too large after the write.
+    /// the store is full, if the store has reached its limit on the number of writers, or if the key's content is too
+    /// large after the write.
     ///
     /// # Errors
     /// See [`KvError`].
@@ -345,7 +363,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Ok(())
     }
 
-    /// Checks that the store is running, that the key is not too long, and that no other member owns it.
+    /// Fails if the store is disabled, if this node is leaving, if the key is too long, or if another member owns it.
     fn check_key(&self, scope: Scope, key: &[u8]) -> Result<(), KvError> {
         self.check_running()?;
         if key.len() > MAX_KEY {
@@ -357,12 +375,13 @@ impl<'a, P: Peer> KvMut<'a, P> {
         Ok(())
     }
 
+    /// Whether `member` has left the cluster, or is not in this node's member list.
     fn has_left_or_is_unknown(&self, member: crate::NodeId) -> bool {
         self.cx.table.find(member).is_none_or(|index| self.cx.table.row(index).status == crate::Status::Left)
     }
 
-    /// Refuses an `update` of an own key while own keys are signed. Only a plain value can carry a signature: a
-    /// counter, a set or a map cannot.
+    /// Refuses an `update` of an own key if this node signs the values of its own keys. Only a plain value can carry a
+    /// signature: a counter, a set or a map cannot.
     fn check_update_allowed(&self, scope: Scope) -> Result<(), KvError> {
         if matches!(scope, Scope::Own(_)) && self.state.own.are_signed() {
             return Err(KvError::OnlyPlain);
@@ -412,7 +431,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
 
     /// Applies `change` to a copy of the key's item, and gives the write its version. Nothing is stored.
     ///
-    /// `reserved_versions` is the number of versions to leave for writes that come before this one.
+    /// The write's counter skips `reserved_versions` values. [`Self::check_update`] uses that to test a write that will
+    /// follow other writes which are not made yet.
     fn prepare_write<R>(
         &mut self,
         key: &Key,
@@ -422,7 +442,8 @@ impl<'a, P: Peer> KvMut<'a, P> {
     ) -> Result<PreparedWrite<R>, KvError> {
         let mut item = self.copy_item_for_write(key)?;
         Self::check_precondition(&item, options)?;
-        // Drop the history that is no longer needed because every member has seen it.
+        // Drop the item's record of overwritten writes, as far as it is no longer needed. A write is "stable" once
+        // every member has seen it.
         item.prune(|dot| self.state.stability.is_stable(dot));
 
         let was_visible = item.is_visible();
@@ -488,7 +509,7 @@ impl<'a, P: Peer> KvMut<'a, P> {
         }
 
         let len = match item.content().as_register() {
-            // The limit applies to each concurrent value by itself, without its signature.
+            // `kv.max_value` applies to each concurrent value separately. Signatures do not count.
             Some(register) => register.values().map(|(_, _, value)| unsigned_len(value)).max().unwrap_or(0),
             None => item.content().size(),
         };

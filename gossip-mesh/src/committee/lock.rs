@@ -3,8 +3,11 @@
 //! Both work alike: a *role* is a lock whose holder is called the leader. A call makes a *claim*, which the *committee*
 //! (the members that vote) appends to the lock's queue. The first claim in the queue holds the lock.
 //!
-//! A member keeps its claims only while it renews its *lease* with a majority of the committee. Each new holder gets a
-//! higher *fencing token*, with which a storage system can reject the writes of a former holder.
+//! All claims of a member share one time limit, its *lease*. The member keeps its claims only while it renews the lease
+//! with a majority of the committee. Each new holder gets a higher *fencing token*, with which a storage system can
+//! reject the writes of a former holder.
+//!
+//! The *registry* is the state that the committee replicates. It includes the queues of all locks.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -21,14 +24,15 @@ use crate::mesh::Mesh;
 use crate::subscription::{Source, Subscription};
 use crate::transport::Address;
 
-/// A lock or a role that this member holds. Dropping it hands it to the next member in the queue. Drop it before
-/// [`Mesh::leave`]: a lock that is still held then passes on only when its lease is over.
+/// A lock or a role that this member holds. Dropping this value releases the lock, and the next claim in the queue gets
+/// it. Drop it before [`Mesh::leave`]. Otherwise the next claim gets the lock only when this member's lease is over.
 ///
-/// The lock is a lease: a holder that cannot reach a majority of the committee loses it. So race the work against
-/// [`Lock::ending`], or let the storage check [`Lock::token`].
+/// The lock is a lease: a holder that cannot reach a majority of the committee loses it. So stop the work when
+/// [`Lock::ending`] returns, or let the storage that you write to reject an outdated [`Lock::token`].
 ///
-/// **A lock does not protect a [`Map`](crate::keys::Map).** It can pass on before the holder's write has reached the
-/// next holder. Keep such state in [agreed keys](super::AgreedMap), whose `update` needs no lock.
+/// **A lock does not protect a [`Map`](crate::keys::Map).** The next holder can get the lock before the previous
+/// holder's write to the map has reached it. Keep such state in [agreed keys](super::AgreedMap), whose `update` needs
+/// no lock.
 #[derive(Debug)]
 #[must_use = "the lock is released when this is dropped"]
 pub struct Lock<P: Address = SocketAddr> {
@@ -45,7 +49,7 @@ pub struct Leader {
     pub name: String,
     /// The id of the member.
     pub id: NodeId,
-    /// The fencing token of its term as leader. It is higher for each later leader.
+    /// The fencing token that the member got when it became the leader. The token is higher for each later leader.
     pub token: u64,
 }
 
@@ -69,12 +73,12 @@ impl<P: Address> Mesh<P> {
     ///
     /// # Errors
     /// If this member learns of no committee within ten seconds, or the name is longer than 256 bytes. `Busy` if 256
-    /// commands of this member already wait for a decision.
+    /// requests of this member already wait for the committee's decision.
     pub async fn lock(&self, name: &str) -> Result<Lock<P>> {
         self.acquire(Kind::Lock, name).await
     }
 
-    /// Stands for election to a role, and returns once this member leads. Dropping the result resigns.
+    /// Stands for election to a role, and returns once this member leads. Drop the returned [`Lock`] to resign.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -102,11 +106,11 @@ impl<P: Address> Mesh<P> {
     /// A member never reports itself as the leader after its own lease has ended.
     ///
     /// # Errors
-    /// If no member of the committee sends its state in ten seconds.
+    /// If no member of the committee sends the state of the locks within ten seconds.
     pub async fn leader(&self, role: &str) -> Result<Option<String>> {
         let name = Name { kind: Kind::Role, text: role.into() };
-        let holder_in = |registry: &Registry| Some(registry.locks.get(&name)?.claims.front()?.id.member);
-        let holder = self.committee().read(COMMITTEE_TIMEOUT, |registry, _| holder_in(registry)).await?;
+        let find_holder = |registry: &Registry| Some(registry.locks.get(&name)?.claims.front()?.id.member);
+        let holder = self.committee().read(COMMITTEE_TIMEOUT, |registry, _| find_holder(registry)).await?;
         let Some(leader) = holder.flatten() else { return Ok(None) };
 
         if leader == self.id() && self.committee().remaining_lease().is_none() {
@@ -115,8 +119,9 @@ impl<P: Address> Mesh<P> {
         Ok(Some(self.shared.name_of(leader)))
     }
 
-    /// Reports the leader of a role, and then each change. `None` means that nobody leads. A slow reader skips leaders.
-    /// A member that is cut off from the committee sees only one change: the end of its own lease.
+    /// Reports the leader of a role, and then each change. `None` means that nobody leads. A subscriber that reads
+    /// slowly gets the latest leader, and may miss those in between. A member that is cut off from the committee sees
+    /// only one change: the end of its own lease.
     ///
     /// ```
     /// # gossip_mesh::testing::Network::check(1, async |net| {
@@ -134,8 +139,8 @@ impl<P: Address> Mesh<P> {
         Subscription::new(LeaderWatch { changes: committee.changes(), committee, role, last_reported: None })
     }
 
-    /// Claims a lock or role, and waits until it is granted. If the claim ends first, as when the lease runs out, it
-    /// claims again.
+    /// Claims a lock or role, and waits until it is granted. If the claim ends before it is granted, for example
+    /// because the lease runs out, this function makes a new claim.
     async fn acquire(&self, kind: Kind, name: &str) -> Result<Lock<P>> {
         let committee = self.committee();
         committee.exists().await?;
@@ -161,8 +166,8 @@ impl<P: Address> Lock<P> {
     }
 
     /// Waits until the holder has to stop its work: the lease was not renewed, and only
-    /// [`TIME_TO_STOP`](super::TIME_TO_STOP) of it is left. `gossip lock` stops its child process at the same point.
-    /// Cancel safe.
+    /// [`TIME_TO_STOP`](super::TIME_TO_STOP) of it is left. The command `gossip lock` stops its child process at the
+    /// same time before the lease ends. Cancel safe.
     pub async fn ending(&mut self) {
         loop {
             let time_to_work = self.mesh.with(|services, _, now| services.time_to_work(now));
@@ -173,8 +178,8 @@ impl<P: Address> Lock<P> {
         }
     }
 
-    /// Waits until the lease is over. That happens before any other member gets the lock, even if the runtime that
-    /// drives this member is blocked. Cancel safe.
+    /// Waits until the lease is over. The wait ends before any other member gets the lock, even if the async runtime
+    /// that runs this member is blocked. Cancel safe.
     pub async fn lost(&mut self) {
         self.claim.ended().await;
     }
@@ -218,8 +223,8 @@ impl<P: Address> Source for LeaderWatch<P> {
             });
             let holder = holder_lookup.await.ok()?.flatten();
 
-            // A member that is cut off still finds itself as the holder in its outdated copy of the locks. So it
-            // checks its own lease too.
+            // A member that is cut off from the committee still finds itself as the holder in its outdated copy of the
+            // locks. So it checks its own lease too.
             let is_holder_local = holder.as_ref().is_some_and(|holder| holder.id == self.committee.shared.id);
             let own_lease_left = self.committee.remaining_lease().filter(|_| is_holder_local);
             let leader = holder.filter(|_| !is_holder_local || own_lease_left.is_some());

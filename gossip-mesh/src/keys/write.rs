@@ -1,7 +1,12 @@
 //! Local writes to the key-value store.
 //!
-//! A write is refused before anything changes if the member has stopped, or if its disk is full or failing. Otherwise it
-//! is applied in memory under the node's lock, and queued for the disk. [`Written::saved`] waits until it is on disk.
+//! The *node* is the part of a member that runs the gossip protocols and holds the store. One mutex, the *node's lock*,
+//! guards it. `services` is the rest of the member, which also schedules the disk writes. The *journal* is the file to
+//! which changes of the store are appended.
+//!
+//! A write is refused before anything changes if the member has stopped, or if its disk is full or failing. Otherwise
+//! it is applied in memory under the node's lock, and queued for the disk. [`Written::saved`] waits until it is on
+//! disk.
 
 use gossip_core::kv::{KvMut, Version};
 use gossip_core::{Instant, Node};
@@ -12,23 +17,23 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::mesh::Mesh;
 use crate::transport::Address;
 
-/// Maximum number of writes while the node is locked once. The node cannot handle packets while it is locked, so a long
-/// import must release the lock in between.
-const MAX_WRITES_PER_LOCK: usize = 256;
+/// Maximum number of writes that [`Mesh::write_many`] makes before it releases the node's lock. The node cannot handle
+/// packets while it is locked, so a long import must release the lock in between.
+const MAX_WRITES_PER_NODE_LOCK: usize = 256;
 
 /// A write that has been applied in memory. If the member has a disk, the write is queued for it.
 #[derive(Debug)]
 #[must_use = "only `saved` tells whether the write is on disk"]
 pub struct Written {
-    /// The version of the write.
+    /// The version that the store gave the write. It identifies the write on all members.
     pub version: Version,
     /// Receives the result of saving the write to disk. `None` if the member has no disk.
     saved: Option<oneshot::Receiver<Result<(), String>>>,
 }
 
 impl<P: Address> Mesh<P> {
-    /// Makes one write of any kind, such as a conditional one or one to a set, and queues it for the disk. `change` runs
-    /// under the node's lock, and returns the version that it has written.
+    /// Makes one write of any kind, such as a conditional one or one to a set, and queues it for the disk. `change`
+    /// runs under the node's lock, and returns the version that it has written.
     ///
     /// # Errors
     /// If `change` fails, if the member has stopped, or if the disk is full or has refused the last write.
@@ -39,18 +44,20 @@ impl<P: Address> Mesh<P> {
         self.with_writable_node(|services, node, now| {
             let version = change(node, now)?;
 
-            // Request an append to the journal, and subscribe to its result.
+            // Request an append to the journal, and subscribe to its result. The ticket is the number of that request.
+            // A member without a disk returns none.
             let ticket = services.save();
             let saved = ticket.map(|ticket| self.shared.disk.wait(ticket));
             Ok(Written { version, saved })
         })
     }
 
-    /// Makes a write for each item, in their order, and queues them for the disk together. The writes share disk syncs
-    /// and broadcast messages. Returns the last write, or `None` if there are no items.
+    /// Calls `change` for each item in order, to make one write each. Queues these writes for the disk together. The
+    /// writes share disk syncs and broadcast messages. Returns the last write, or `None` if there are no items.
     ///
     /// # Errors
-    /// As [`Mesh::write`], together with the number of writes that succeeded before the error. Those are not undone.
+    /// If `change` fails, if the member has stopped, or if the disk is full or failing. The error comes with the number
+    /// of writes that succeeded before it. Those writes are not undone.
     pub fn write_many<T, E: From<Error>>(
         &self,
         items: &[T],
@@ -59,7 +66,7 @@ impl<P: Address> Mesh<P> {
         let Some((last_item, earlier_items)) = items.split_last() else { return Ok(None) };
 
         let mut written_count = 0;
-        for chunk in earlier_items.chunks(MAX_WRITES_PER_LOCK) {
+        for chunk in earlier_items.chunks(MAX_WRITES_PER_NODE_LOCK) {
             let result = self.with_writable_node(|_, node, now| {
                 for item in chunk {
                     change(node, now, item)?;
@@ -92,8 +99,9 @@ impl<P: Address> Mesh<P> {
         })
     }
 
-    /// Calls `check` under the node's lock, so that it can validate writes with [`KvMut::check`] and
-    /// [`KvMut::check_update`]. It must not write: only [`Mesh::write`] checks the disk and waits for it.
+    /// Calls `check` under the node's lock, so that it can test whether the store would accept a write, with
+    /// [`KvMut::check`] and [`KvMut::check_update`]. `check` must not write, because this function neither checks the
+    /// disk nor requests an append to the journal.
     #[doc(hidden)]
     pub fn check_writes<R>(&self, check: impl FnOnce(&mut KvMut<'_, P>) -> R) -> R {
         self.handle().with(|node, now| check(&mut node.kv_mut(now)))

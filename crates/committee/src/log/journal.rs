@@ -1,10 +1,12 @@
-//! The write-ahead buffer for the log that a member keeps of the consensus protocol.
+//! Buffers the records of a member's write-ahead log for consensus, and delays its output until they are on disk.
 //!
-//! A member must not send a vote that it could forget in a crash. So the journal keeps two things in order: the
-//! *records* that go to the log, and the *items* (messages and events) that depend on them. An item is *held* until all
-//! required records that were appended before it are on disk. A *lazy* record is not required: no item waits for it.
+//! A member must not send a vote that it could forget in a crash. So the *journal* has two queues: the *records* that
+//! go to the log, and the *items* (messages and events) that depend on them. A record is either *required* or *lazy*.
+//! An item is *held* until all required records that were appended before it are on disk. No item waits for a lazy
+//! record.
 //!
-//! The journal does no I/O. The application takes each [`Write`], syncs it, and reports its number back.
+//! The journal does no I/O. The application takes each [`Write`], writes and syncs it to disk, and reports its number
+//! back. A write is *due* when it is ready to be taken, and *in flight* from being taken until that report.
 
 use std::collections::VecDeque;
 
@@ -48,12 +50,13 @@ pub(crate) struct Journal<T> {
     /// Whether `buffer` is to be written even if no item waits for it.
     flush_requested: bool,
     /// The number that the next write gets.
-    next_write: u64,
+    next_write_number: u64,
     /// The number of the last write that replaces the log.
     last_replacing_write: u64,
     /// The number of the last write that is on disk.
     last_synced_write: u64,
-    /// The number of the last write with a required record. Items that are held from now on wait for it.
+    /// The number of the last write with a required record. An item that is passed to [`Self::hold`] now waits for this
+    /// write.
     last_required_write: u64,
     log_size: LogSize,
     /// Items that are not released yet, oldest first.
@@ -66,7 +69,7 @@ impl<T> Default for Journal<T> {
             buffer: Vec::new(),
             buffer_replaces_log: false,
             flush_requested: false,
-            next_write: 1,
+            next_write_number: 1,
             last_replacing_write: 0,
             last_synced_write: 0,
             last_required_write: 0,
@@ -77,20 +80,22 @@ impl<T> Default for Journal<T> {
 }
 
 impl<T> Journal<T> {
-    /// Appends a required record. All items that are held from now on wait until it is on disk.
+    /// Appends a required record. Each item that is later passed to [`Self::hold`] waits until the record is on disk.
     pub(crate) fn append(&mut self, record: &Record) {
         self.append_lazily(record);
-        self.last_required_write = self.next_write;
+        self.last_required_write = self.next_write_number;
     }
 
-    /// Appends a record that a crash may lose. It goes to disk with the next write, which [`Self::flush`] can force.
+    /// Appends a lazy record, which a crash may lose. It goes to disk with the next write, which [`Self::flush`] can
+    /// force.
     pub(crate) fn append_lazily(&mut self, record: &Record) {
         let len_before = self.buffer.len();
         record.write(&mut self.buffer);
         self.log_size.appended_bytes += self.buffer.len() - len_before;
     }
 
-    /// Whether records are buffered although no write is due. They need a [`Self::flush`] sooner or later.
+    /// Whether records are buffered although no write is due. They stay in memory until a write becomes due, so the
+    /// caller should call [`Self::flush`] eventually.
     pub(crate) fn has_lazy_records(&self) -> bool {
         !self.buffer.is_empty() && !self.has_write()
     }
@@ -113,8 +118,8 @@ impl<T> Journal<T> {
     pub(crate) fn replace(&mut self, record: &Record) {
         self.buffer.clear();
         self.buffer_replaces_log = true;
-        self.last_replacing_write = self.next_write;
-        self.last_required_write = self.next_write;
+        self.last_replacing_write = self.next_write_number;
+        self.last_required_write = self.next_write_number;
 
         record.write(&mut self.buffer);
         self.log_size = LogSize { first_record_bytes: self.buffer.len(), appended_bytes: 0 };
@@ -127,8 +132,9 @@ impl<T> Journal<T> {
 
     /// Whether a write is due: the buffered records replace the log, a flush was requested, or an item waits for them.
     pub(crate) fn has_write(&self) -> bool {
-        let is_awaited = self.held.back().is_some_and(|held| held.required_write == self.next_write);
-        !self.buffer.is_empty() && (self.buffer_replaces_log || self.flush_requested || is_awaited)
+        let does_item_wait_for_buffer =
+            self.held.back().is_some_and(|held| held.required_write == self.next_write_number);
+        !self.buffer.is_empty() && (self.buffer_replaces_log || self.flush_requested || does_item_wait_for_buffer)
     }
 
     /// Takes all buffered records as one write, if a write is due.
@@ -138,18 +144,19 @@ impl<T> Journal<T> {
         }
 
         let write = Write {
-            number: self.next_write,
+            number: self.next_write_number,
             replace: std::mem::take(&mut self.buffer_replaces_log),
             bytes: std::mem::take(&mut self.buffer),
         };
-        self.next_write += 1;
+        self.next_write_number += 1;
         self.flush_requested = false;
         Some(write)
     }
 
-    /// Records that all writes up to this number are on disk. Writes that were not taken yet never count as synced.
+    /// Handles the report that all writes up to `number` are on disk. A write that [`Self::take_write`] has not
+    /// returned yet is not marked as on disk, even if `number` includes it.
     pub(crate) fn on_written(&mut self, number: u64) {
-        let last_taken_write = self.next_write - 1;
+        let last_taken_write = self.next_write_number - 1;
         self.last_synced_write = self.last_synced_write.max(number.min(last_taken_write));
     }
 
@@ -160,7 +167,7 @@ impl<T> Journal<T> {
 
     /// Whether a write is due or in flight.
     pub(crate) fn is_writing(&self) -> bool {
-        self.has_write() || self.last_synced_write + 1 < self.next_write
+        self.has_write() || self.last_synced_write + 1 < self.next_write_number
     }
 
     /// Drops the held items for which `keep` returns false.

@@ -1,15 +1,17 @@
 //! This member's claims to locks and roles, and the lease that keeps them alive.
 //!
-//! A *claim* is a request for a lock or a role. The *registry* is the state machine that the committee replicates. It
-//! has a queue of claims for each lock, and the first claim holds the lock. This file is the client's side: it turns
-//! claims into commands for the registry, and decides when the application may rely on a lock.
+//! A *claim* is a request for a lock or a *role*, which is a lock whose holder is the leader of an election. The
+//! *registry* is the state machine that the committee replicates. It has a queue of claims for each lock, and the first
+//! claim holds the lock. This file is the client's side: it turns claims into commands for the registry, and decides
+//! when the application may rely on a lock.
 //!
-//! All claims of a member share one *session* in the registry, and that session has one *lease*. Each accepted claim,
-//! release or renewal extends the lease. The client counts the lease from the submission of that command, so it ends
-//! here before it ends in the registry.
+//! All claims of a member share one *session* in the registry, and that session has one *lease*: the time after which
+//! the registry drops the claims. Each accepted claim, release or renewal extends the lease. This member counts the
+//! lease from the time at which it submitted that command. So the lease ends on this member before it ends in the
+//! registry.
 //!
 //! - The *committee* is the group of members that vote on the order of commands. A command that has its place in that
-//!   order is *decided*.
+//!   order is *decided*. From its submission until then it is *in flight*.
 //! - A *fencing token* is a number that is higher for each later holder of a lock.
 //! - A *generation* is one run of a member's program. Commands call it `life`.
 //! - A claim's *local number* counts from 1 in each generation. Its *registry number* is the local number plus the
@@ -28,7 +30,8 @@ use crate::requests::pending::Ticket;
 
 /// Time for which the registry keeps the claims of a member that does not renew its lease.
 const LEASE_DURATION: Duration = Duration::from_millis(LEASE_MS);
-/// The part of the lease that a holder relies on. The holder's clock may be 2 % slower than the committee's.
+/// The part of the lease that a holder relies on. It is 2 % shorter than the lease, in case the holder's clock runs
+/// slower than the committee's.
 const USABLE_LEASE_DURATION: Duration = Duration::from_millis(LEASE_MS - LEASE_MS / 50);
 /// A lock is handed to the application only if more than this is left of the lease.
 const MIN_LEASE_TO_GRANT: Duration = Duration::from_millis(LEASE_MS / 2);
@@ -38,9 +41,10 @@ const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS / 3);
 const MAX_RENEWAL_ADVANCE: Duration = Duration::from_millis(LEASE_MS / 4);
 /// Size of the range of registry numbers that each generation uses for its claims.
 const CLAIM_NUMBERS_PER_GENERATION: u64 = 1 << 32;
-/// New claims are held back while this many claims are released but not yet decided. Without a majority, a caller that
-/// claims and releases in a loop would otherwise fill the queue of commands.
-const MAX_RELEASED_IN_FLIGHT: usize = 16;
+/// New claims stay unsubmitted while this many claims have been released with their [`Command::Claim`] still in flight.
+/// While the committee has no majority, a caller that claims and releases in a loop would otherwise fill the queue of
+/// commands.
+const MAX_CLAIMS_RELEASED_IN_FLIGHT: usize = 16;
 
 /// The state of a claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +85,7 @@ pub(super) struct LeaseCommand {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClaimCall {
     pub(super) local_number: u64,
-    /// The ticket under which the caller gets the result.
+    /// The id of the call. The command's result is reported to the caller under this id.
     pub(super) ticket: Ticket,
 }
 
@@ -98,8 +102,9 @@ struct UnsubmittedClaim {
 struct ScheduledRelease {
     /// The earliest time to submit the release, by the node's clock.
     due_at: Instant,
-    /// Reversed, so that newer claims go first at equal times. Otherwise a release could hand the lock to a claim that
-    /// is about to be released too.
+    /// The registry number of the claim to release. It sorts in reverse, so that of two releases with the same `due_at`
+    /// that of the newer claim is submitted first. Otherwise a release could hand the lock to a claim that is about to
+    /// be released too.
     registry_number: Reverse<u64>,
 }
 
@@ -146,11 +151,11 @@ pub(super) struct Claims {
     scheduled_releases: BTreeMap<ScheduledRelease, Name>,
     /// Local numbers of claims that were released while their [`Command::Claim`] was in flight.
     released_in_flight: BTreeSet<u64>,
-    /// Set once the member shuts down: the local numbers of claims that have left their queue, or never entered it.
-    /// The application goes on seeing them as waiting.
+    /// The local numbers of the waiting claims that the shutdown has released, and of the claims made since then. The
+    /// application goes on seeing them as waiting. `None` until the member shuts down.
     withdrawn_at_shutdown: Option<BTreeSet<u64>>,
-    /// Whether a [`Command::Renew`] is in flight. Claims and releases extend the lease too, but may wait behind this
-    /// member's other commands.
+    /// Whether a [`Command::Renew`] is in flight. A claim or release in flight does not count here: it extends the
+    /// lease too, but may wait behind this member's other commands.
     is_renewal_in_flight: bool,
     /// When the next renewal is due, by the node's clock and before `extra_latency` is subtracted.
     renew_at: Instant,
@@ -160,8 +165,8 @@ pub(super) struct Claims {
     time_suspended: Duration,
     /// The end of the lease, by the lease clock.
     lease_end: Option<Instant>,
-    /// No claim is granted until `lease_end` is at least this time. [`Self::resync`] raises it after missed decisions,
-    /// so that the lease has to be extended once more first.
+    /// No claim is granted until `lease_end` is at least this time. [`Self::reload_claim_states`] raises it after
+    /// missed decisions, so that the lease has to be extended once more first.
     min_lease_end_to_grant: Instant,
     /// New states of claims that are not yet reported to the application.
     pub(super) unreported_changes: Vec<ClaimStateChange>,
@@ -189,7 +194,7 @@ impl Claims {
         }
     }
 
-    /// Whether a claim cannot be submitted until [`Self::adopt_session`] has run.
+    /// Whether a claim waits to be submitted while there is no session. [`Self::adopt_session`] must then be called.
     pub(super) fn needs_session(&self) -> bool {
         self.session.is_none() && !self.unsubmitted_claims.is_empty()
     }
@@ -200,20 +205,24 @@ impl Claims {
     /// state.
     ///
     /// A command under a new generation would end the old claims at once, while their holders may still be stopping. So
-    /// this generation keeps using the old generation's number, and releases the old locks when their lease is over.
+    /// while old claims exist, the new session's commands carry the old generation. The old locks are released when
+    /// their lease is over.
     pub(super) fn adopt_session(&mut self, now: Instant, locks: &Locks, registry_time_ms: u64) {
         let mut generation = self.identity.generation.max(locks.session_generation(self.identity.id).unwrap_or(0));
         let mut number_offset = 0;
-        let number_range = |claim: &Claim| claim.id.number / CLAIM_NUMBERS_PER_GENERATION;
+        // Each generation takes its registry numbers from a higher range, so the range orders the generations.
+        let generation_index = |claim: &Claim| claim.id.number / CLAIM_NUMBERS_PER_GENERATION;
 
         for (name, lock) in locks.iter() {
             let our_claims = || lock.claims.iter().filter(|claim| claim.id.member == self.identity.id);
             let holder = lock.claims.front().filter(|claim| claim.id.member == self.identity.id);
 
-            // A waiting claim from a later generation shows when the holder's generation had already ended. It stays in
-            // the queue as long as the holder does. Otherwise quick restarts would extend the holder's lease for ever.
+            // `successor` is a waiting claim that this member made in a later generation than the holder's claim. The
+            // holder's generation had ended when `successor` entered the queue, so the holder's lease ends at most one
+            // lease duration after that. `successor` stays queued as long as the holder, to keep that time known.
+            // Otherwise each quick restart would extend the holder's lease again.
             let successor =
-                holder.and_then(|holder| our_claims().find(|claim| number_range(claim) > number_range(holder)));
+                holder.and_then(|holder| our_claims().find(|claim| generation_index(claim) > generation_index(holder)));
             let mut old_lease_end = self.generation_started_at + LEASE_DURATION;
             if let Some(successor) = successor {
                 let waited = Duration::from_millis(registry_time_ms.saturating_sub(successor.since));
@@ -221,13 +230,13 @@ impl Claims {
             }
 
             for claim in our_claims() {
-                let outlives_restart = Some(claim) == holder || Some(claim) == successor;
-                let release_at = if outlives_restart { old_lease_end } else { self.generation_started_at };
+                let is_kept_until_lease_end = Some(claim) == holder || Some(claim) == successor;
+                let release_at = if is_kept_until_lease_end { old_lease_end } else { self.generation_started_at };
                 let release = ScheduledRelease { due_at: release_at, registry_number: Reverse(claim.id.number) };
                 self.scheduled_releases.insert(release, name.clone());
 
                 generation = claim.id.life;
-                let next_range_start = (number_range(claim) + 1).saturating_mul(CLAIM_NUMBERS_PER_GENERATION);
+                let next_range_start = (generation_index(claim) + 1).saturating_mul(CLAIM_NUMBERS_PER_GENERATION);
                 number_offset = number_offset.max(next_range_start);
             }
         }
@@ -280,7 +289,8 @@ impl Claims {
         self.withdrawn_at_shutdown.get_or_insert_default().extend(waiting);
     }
 
-    /// Releases a claim. If it was never submitted, no command is needed, and its caller's ticket is returned.
+    /// Ends a claim, and schedules a [`Command::Release`] for it. A claim that was never submitted needs no command. In
+    /// that case the ticket of the call that made the claim is returned, because no result will arrive for it.
     pub(super) fn release(&mut self, now: Instant, local_number: u64) -> Option<Ticket> {
         if let Some(withdrawn) = &mut self.withdrawn_at_shutdown {
             withdrawn.remove(&local_number);
@@ -334,7 +344,8 @@ impl Claims {
         self.lease_end.is_some_and(|end| end > self.to_lease_clock(node_time))
     }
 
-    /// Counts a suspend of the machine against the lease, and makes a renewal due at once.
+    /// Shortens the remaining lease by the `duration` for which the machine was suspended, and makes a renewal due at
+    /// once.
     pub(super) fn on_suspended(&mut self, now: Instant, duration: Duration) {
         self.time_suspended = self.time_suspended.saturating_add(duration);
         self.renew_at = now;
@@ -366,7 +377,7 @@ impl Claims {
             return is_queued;
         }
 
-        if self.released_in_flight.len() >= MAX_RELEASED_IN_FLIGHT {
+        if self.released_in_flight.len() >= MAX_CLAIMS_RELEASED_IN_FLIGHT {
             return false;
         }
         let Some(UnsubmittedClaim { call, note }) = self.unsubmitted_claims.front() else { return false };
@@ -389,8 +400,8 @@ impl Claims {
         (needs_lease && !self.is_renewal_in_flight).then_some(at)
     }
 
-    /// The next deadline after `now`. An overdue command needs no timer: it is tried again when a decision frees room
-    /// in the committee's queue.
+    /// The next time after `now` at which the lease ends, or a release or renewal is due. An overdue command needs no
+    /// timer: it is submitted when a decision frees room in this member's queue of commands.
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
         let lease_end = self.valid_until().filter(|_| self.holds_any_lock());
         let next_release = self.scheduled_releases.first_key_value().map(|(release, _)| release.due_at);
@@ -405,7 +416,8 @@ impl Claims {
 
         if outcome == CommandOutcome::Accepted {
             let lease_end = lease_command.submitted_at + USABLE_LEASE_DURATION;
-            // After missed decisions, `resync` makes a renewal due at once. An older command must not postpone it.
+            // After missed decisions, `reload_claim_states` makes a renewal due at once. A command that was submitted
+            // before that call must not postpone the renewal.
             if lease_end >= self.min_lease_end_to_grant {
                 self.renew_at = self.renew_at.max(self.to_node_clock(lease_command.submitted_at) + RENEWAL_INTERVAL);
             }
@@ -441,7 +453,7 @@ impl Claims {
     }
 
     /// Reads the state of each queued claim from the table of locks, after this member has missed decisions.
-    pub(super) fn resync(&mut self, now: Instant, locks: &Locks) {
+    pub(super) fn reload_claim_states(&mut self, now: Instant, locks: &Locks) {
         let queued_claims = self.open_claims.iter().filter(|(_, claim)| claim.is_in_lock_queue);
         let queued_claims: Vec<u64> = queued_claims.map(|(local_number, _)| *local_number).collect();
         for local_number in queued_claims {
@@ -456,14 +468,14 @@ impl Claims {
             }
         }
 
-        // `locks` may reflect decisions that are not on disk yet. Results of commands do wait for the disk, so grant
-        // nothing until a command submitted from now on has extended the lease.
+        // `locks` may reflect decisions that are not on disk yet. A command's result is reported only once its decision
+        // is on disk. So grant no claim until a command submitted from now on has extended the lease.
         self.min_lease_end_to_grant = self.to_lease_clock(now) + USABLE_LEASE_DURATION;
         self.renew_at = now;
     }
 
-    /// Ends the session and all submitted claims, because their committee is gone. The other claims wait for the next
-    /// committee.
+    /// Ends the session and all submitted claims, because the committee that they were submitted to is gone. The
+    /// unsubmitted claims wait for the next committee.
     pub(super) fn on_committee_replaced(&mut self) {
         let is_submitted =
             |local_number: &u64| self.unsubmitted_claims.iter().all(|claim| claim.call.local_number != *local_number);

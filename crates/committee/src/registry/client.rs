@@ -488,7 +488,7 @@ impl Client {
     /// Reads the state of the claims from the registry, after this member has missed decisions.
     fn resync_claims(&mut self, now: Instant) {
         if let Some(registry) = self.committee.machine() {
-            self.claims.resync(now, &registry.locks);
+            self.claims.reload_claim_states(now, &registry.locks);
         }
     }
 }

@@ -1,16 +1,19 @@
 //! The table of locks and roles, as the committee (the members that vote) replicates it.
 //!
-//! A *claim* is a member's request for a lock or a role. Each lock has a queue of claims, and the first one holds it.
-//! Each new holder gets a *fencing token*, a number that is higher than all earlier ones.
+//! A *role* is a lock whose holder is the leader of an election. A *claim* is a member's request for a lock or a role.
+//! Each lock has a queue of claims, and the first one holds it. Each new holder gets a *fencing token*, a number that
+//! is higher than all earlier ones.
 //!
-//! All claims of a member belong to one *session*, which has a lease. Each claim, release and renewal extends that
-//! lease. If it runs out, all claims of the session end. A session belongs to one *generation*, that is one run of the
-//! member's program.
+//! All claims of a member belong to one *session*, which has a time limit, its *lease*. Each claim, release and renewal
+//! extends that lease. If it runs out, all claims of the session end. A session belongs to one *generation*, that is
+//! one run of the member's program.
 //!
-//! Every replica applies the same commands in the same order, so nothing here reads a local clock. `now_ms` is the
-//! *decided time*: a clock in milliseconds that the committee advances with each decision.
+//! Every member that has a copy of the table applies the same commands in the same order, so nothing here reads a local
+//! clock. `now_ms` is the *decided time*: a clock in milliseconds that the committee advances with each decision.
 //!
 //! A function that changes the table draws new fencing tokens from `tokens`, and appends what it changed to `events`.
+//! Its `Reply` goes to the member that sent the command. `Reply::Done(0)` is success without a token. `Reply::Unknown`
+//! means that the command's generation is outdated, or that its claim is not in the queue.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -22,18 +25,19 @@ use crate::wire::bytes::{Put, Reader};
 
 /// Length of a lease in milliseconds. The claims of a member end if it does not renew its lease for this long.
 ///
-/// The member counts from the moment when it submitted its last [`super::Command::Renew`]. After that time it must act
-/// as if it had lost its claims.
+/// The member measures the lease from the moment when it submitted its last [`super::Command::Renew`]. Once the lease
+/// is over by that measure, the member must act as if it had lost its claims.
 pub const LEASE_MS: u64 = 10_000;
 /// Maximum length in bytes of a lock's name, and of a claim's note.
-const MAX_TEXT_BYTES: usize = 256;
+const MAX_NAME_OR_NOTE_BYTES: usize = 256;
 /// Maximum number of claims, over all locks and members.
 const MAX_TOTAL_CLAIMS: usize = 16_384;
 
-// Lower bounds for the encoded length of each entry. The decoder rejects a count that the remaining input cannot hold.
-const MIN_SESSION_BYTES: usize = 18;
-const MIN_LOCK_BYTES: usize = 4;
-const MIN_CLAIM_BYTES: usize = 20;
+// Minimum encoded lengths of a session, a lock and a claim. The decoder rejects a number of entries that could not fit
+// into the remaining input.
+const MIN_ENCODED_SESSION_BYTES: usize = 18;
+const MIN_ENCODED_LOCK_BYTES: usize = 4;
+const MIN_ENCODED_CLAIM_BYTES: usize = 20;
 
 /// Whether a name stands for a lock or for a role. Both follow the same rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,7 +91,7 @@ pub struct Lock {
 /// The lease that all claims of one member share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Session {
-    /// The generation that the member's commands must carry. A higher one replaces the session.
+    /// The generation that the member's commands must carry. A command with a higher one replaces the session.
     generation: u64,
     /// The end of the lease, in milliseconds of decided time.
     lease_end_ms: u64,
@@ -124,7 +128,7 @@ impl Name {
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let kind = if reader.flag()? { Kind::Role } else { Kind::Lock };
-        let text = reader.text().filter(|text| (1..=MAX_TEXT_BYTES).contains(&text.len()))?.to_owned();
+        let text = reader.text().filter(|text| (1..=MAX_NAME_OR_NOTE_BYTES).contains(&text.len()))?.to_owned();
         Some(Self { kind, text })
     }
 }
@@ -157,7 +161,7 @@ impl Locks {
         tokens: &mut Tokens<'_>,
         events: &mut Vec<Change>,
     ) -> Reply {
-        if note.len() > MAX_TEXT_BYTES {
+        if note.len() > MAX_NAME_OR_NOTE_BYTES {
             return Reply::Invalid;
         }
         if self.renew(now_ms, id.member, id.life, tokens, events) != Reply::Done(0) {
@@ -213,7 +217,8 @@ impl Locks {
 
     /// Extends a member's lease, and starts a session if it has none.
     ///
-    /// A generation newer than the session's ends that session first, with all its claims. An older one is rejected.
+    /// A generation newer than the session's ends that session first, with all its claims. An older generation gets
+    /// `Reply::Unknown`, and changes nothing.
     pub(super) fn renew(
         &mut self,
         now_ms: u64,
@@ -242,7 +247,8 @@ impl Locks {
         }
     }
 
-    /// The decided time at which the next lease runs out. The committee then makes a decision to expire it.
+    /// The decided time at which the next lease runs out. The committee makes a decision at that time, which advances
+    /// the decided time and so ends the session.
     ///
     /// Sessions without claims are left out, because their expiry frees no lock.
     pub(super) fn next_expiry_ms(&self) -> Option<u64> {
@@ -294,7 +300,8 @@ impl Locks {
         }
     }
 
-    /// Encodes the table for a checkpoint or a state transfer: first the sessions, then the locks with their queues.
+    /// Encodes the table to save it on disk or send it to another member: first the sessions, then the locks with their
+    /// queues.
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         out.put_integer(self.sessions.len() as u64);
         for (member, session) in &self.sessions {
@@ -321,18 +328,18 @@ impl Locks {
     /// Decodes the output of [`Self::write`]. `None` if it is malformed, or has a claim without a session.
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let mut sessions = BTreeMap::new();
-        for _ in 0..reader.count(MIN_SESSION_BYTES)? {
+        for _ in 0..reader.count(MIN_ENCODED_SESSION_BYTES)? {
             let member = reader.node()?;
             let session = Session { generation: reader.integer()?, lease_end_ms: reader.integer()?, claim_count: 0 };
             sessions.insert(member, session);
         }
 
         let mut locks = BTreeMap::new();
-        for _ in 0..reader.count(MIN_LOCK_BYTES)? {
+        for _ in 0..reader.count(MIN_ENCODED_LOCK_BYTES)? {
             let name = Name::read(reader)?;
             let token = reader.integer()?;
             let mut claims = VecDeque::new();
-            for _ in 0..reader.count(MIN_CLAIM_BYTES)? {
+            for _ in 0..reader.count(MIN_ENCODED_CLAIM_BYTES)? {
                 let id = ClaimId { member: reader.node()?, life: reader.integer()?, number: reader.integer()? };
                 sessions.get_mut(&id.member)?.claim_count += 1;
                 claims.push_back(Claim { id, since: reader.integer()?, note: reader.text()?.to_owned() });

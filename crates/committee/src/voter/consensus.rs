@@ -1,15 +1,19 @@
 //! One instance of Tendermint consensus. It decides one value, a batch of commands, for one *height* (log position).
 //!
-//! The `Driver` of the Malachite library has the algorithm. This file gives it timers, signatures and retransmission,
-//! and collects its inputs for the write-ahead log. It does no I/O: the caller drains `records` and `messages`.
+//! The *driver* is the Tendermint state machine of the Malachite library: it turns inputs, such as votes, into outputs.
+//! This file gives it timers, signatures and retransmission, and collects its inputs for the write-ahead log. It does
+//! no I/O: the caller drains `records` and `messages`.
 //!
 //! - A *seat* is a voting member (a validator). Its *place* is its index in the list of seats.
 //! - A height takes one or more *rounds*. In each, one seat proposes a value. The seats then *prevote* and *precommit*,
 //!   either for that value or for *nil*. A quorum of precommits for a value decides it.
+//! - *This seat* is the local member. A *quorum* is a majority of the seats, or over two thirds in Byzantine mode.
 //! - A *polka* is a quorum of prevotes for one value in one round.
 //! - A height is *idle* until this seat enters its first round.
-//! - A *spare* vote is one that the quorum of round 0 should not need. Its seat sends it late, to save traffic.
+//! - A *spare* vote is one without which round 0 should still reach a quorum. Its seat sends it only if the height is
+//!   still undecided after a delay, to save traffic.
 //! - `Faults::Lies` is the Byzantine mode, in which everything is signed. `Faults::Crashes` tolerates only crashes.
+//! - `Cx` holds no data. It only names the types of votes, values and seats for the Malachite library.
 //!
 //! Each function that returns an `Option<Decision>` returns `Some` if the height is decided by that call.
 
@@ -29,16 +33,16 @@ use crate::wire::message::{Message, proposal_bytes, vote_bytes};
 
 /// Interval at which this seat retransmits the proposal and the votes of an undecided round.
 const RETRANSMIT_INTERVAL: Duration = Duration::from_millis(200);
-/// Time for which a seat holds back a vote that the quorum should not need. It is sent if the height is still
-/// undecided.
+/// Time for which a seat holds back a spare vote. The vote is then sent if the height is still undecided.
 const SPARE_VOTE_DELAY: Duration = Duration::from_millis(100);
 /// Maximum number of different proposals that are accepted for one round. An honest proposer makes only one.
 const MAX_PROPOSALS_PER_ROUND: usize = 4;
-/// Proposals for rounds further ahead than this are dropped. Retransmission brings them again once this seat is there.
+/// A proposal is dropped if it is more than this many rounds ahead of this seat. The other seats retransmit it, so this
+/// seat can accept it after catching up.
 const MAX_PROPOSAL_ROUNDS_AHEAD: i64 = 2;
 /// Number of votes for future rounds that each seat may send, as long as this seat is in round 0.
 const FUTURE_VOTE_LIMIT_BASE: u32 = 64;
-/// Growth of that limit on votes for future rounds, for each round that this seat advances.
+/// Number of further votes for future rounds that each seat may send, for each round that this seat advances.
 const FUTURE_VOTE_LIMIT_PER_ROUND: u32 = 4;
 
 /// Time for which round 0 waits for its proposal.
@@ -47,7 +51,8 @@ const PROPOSE_TIMEOUT_MS: u64 = 250;
 const VOTE_TIMEOUT_MS: u64 = 100;
 /// Growth of the propose and vote timeouts with each round.
 const TIMEOUT_INCREMENT_MS: u64 = 100;
-/// Upper limit of the propose and vote timeouts, before the margin for slow disks and links is added.
+/// Upper limit of the propose and vote timeouts, before `timeout_margin`, the extra time for slow disks and links, is
+/// added.
 const MAX_TIMEOUT_MS: u64 = 3000;
 
 /// Builds the value that this seat proposes in a round. It is called only if this seat is that round's proposer.
@@ -68,7 +73,7 @@ pub(crate) struct Consensus {
     pub(crate) signing: Signing,
     /// The seats that the failure detector does not report as alive. Bit `n` stands for place `n`.
     pub(crate) down_seats_mask: u32,
-    /// The proposer of round 0. Each further round moves on by one place.
+    /// The proposer of round 0. In each further round, the seat in the next place proposes.
     first_proposer: Place,
     driver: Driver<Cx>,
     /// When this seat entered round 0, or resumed after a restart. `None` while the height is idle.
@@ -167,7 +172,8 @@ impl Consensus {
             return self.run_driver(now, Input::NewRound(self.height, round, self.proposer(round)), build_value);
         }
 
-        // The driver counts this seat's votes only once they come back as inputs. The log may end before that.
+        // The driver outputs this seat's votes, but counts them only when they are fed back to it as inputs. A crash
+        // may have come before those inputs were logged, so feed the last votes back now.
         let own_votes = [self.driver.last_prevote().cloned(), self.driver.last_precommit().cloned()];
         own_votes.into_iter().flatten().find_map(|vote| self.on_vote(now, self.sign_vote(vote), build_value))
     }
@@ -189,7 +195,7 @@ impl Consensus {
 
     /// Handles a prevote or precommit of any seat. A valid vote starts the height if it is idle.
     pub(crate) fn on_vote(&mut self, now: Instant, vote: SignedVote, build_value: BuildValue<'_>) -> Option<Decision> {
-        if vote.height != self.height || seat_index(vote.by) >= self.seats.len() || !self.admit_vote(&vote) {
+        if vote.height != self.height || seat_index(vote.by) >= self.seats.len() || !self.should_accept_vote(&vote) {
             return None;
         }
         if let Some(decision) = self.start(now, build_value) {
@@ -198,10 +204,11 @@ impl Consensus {
         self.run_driver(now, Input::Vote(vote), build_value)
     }
 
-    /// Returns whether a vote goes to the driver: it is new, correctly signed, and its seat is within its limit.
+    /// Returns whether a vote goes to the driver: it is new, correctly signed, and its seat has not sent too many votes
+    /// for future rounds.
     ///
     /// A vote that conflicts with an earlier one of the same seat is refused, and the pair goes to `equivocations`.
-    fn admit_vote(&mut self, vote: &SignedVote) -> bool {
+    fn should_accept_vote(&mut self, vote: &SignedVote) -> bool {
         let known_votes = self.driver.votes();
         let voter_index = seat_index(vote.by);
         if known_votes.has_vote(vote)
@@ -242,7 +249,7 @@ impl Consensus {
             return Some(decision);
         }
 
-        // This seat may have missed those prevotes, so the driver gets them before the proposal.
+        // This seat may have missed the prevotes in `polka_votes`, so the driver gets them before the proposal.
         let polka_round = proposal.polka;
         let value_id = proposal.value.id;
         let has_polka = polka_round.is_defined()
@@ -265,7 +272,8 @@ impl Consensus {
         self.run_driver(now, Input::Proposal(proposal, Validity::Valid), build_value)
     }
 
-    /// Whether a proposal is new, within the limits, well formed, and signed by the proposer of its round.
+    /// Whether a proposal is new, well formed, and signed by the proposer of its round. False if its round is too far
+    /// ahead, or already has the maximum number of proposals.
     fn is_new_and_valid(&self, proposal: &SignedProposal) -> bool {
         let known_proposals = self.driver.proposals_and_validities_for_round(proposal.round);
         proposal.height == self.height
@@ -289,7 +297,8 @@ impl Consensus {
         SignedMessage::new(vote, signature)
     }
 
-    /// Wraps a decided value. In Byzantine mode it adds a quorum of signed precommits, as proof for other members.
+    /// Builds the `Decision` for a decided value. In Byzantine mode it includes a quorum of signed precommits, as proof
+    /// for other members.
     fn build_decision(&self, round: Round, value: Value) -> Decision {
         let mut votes = Votes::new();
         if self.signing.faults == Faults::Lies {
@@ -378,12 +387,13 @@ impl Consensus {
 
     /// Signs this seat's vote and queues it for the other seats. Returns it, because the driver needs it as an input.
     ///
-    /// A spare vote, which the quorum of round 0 should not need, is left to an early retransmission instead.
+    /// A spare vote is not queued. The retransmission timer sends it after `SPARE_VOTE_DELAY`, if the height is still
+    /// undecided then.
     fn cast_vote(&mut self, now: Instant, vote: Vote) -> SignedVote {
         self.has_proposed_or_voted = true;
         let vote = self.sign_vote(vote);
 
-        if vote.value.is_nil() || vote.round != Round::ZERO || self.is_needed_for_quorum(&vote) {
+        if vote.value.is_nil() || vote.round != Round::ZERO || self.must_send_vote_at_once(&vote) {
             self.messages.push(Message::Vote(vote.clone()));
             self.reset_retransmit_timer(now);
         } else {
@@ -400,12 +410,16 @@ impl Consensus {
         (self.down_seats_mask >> seat_index(place)) & 1 == 1
     }
 
-    /// Whether this seat must send its vote at once.
+    /// Whether this seat must send its vote for a value in round 0 at once. If not, the vote is a spare one.
     ///
-    /// To save traffic only a majority does so: the proposer and the live seats that follow it. Prevotes come first, so
-    /// one more seat sends those. There are two exceptions in which all seats send. Byzantine mode needs all votes.
-    /// With three seats, a seat's prevote and precommit share one datagram and one disk write anyway.
-    fn is_needed_for_quorum(&self, vote: &Vote) -> bool {
+    /// To save traffic, only a majority sends precommits at once: the proposer and the live seats in the next places.
+    /// One more seat sends its prevote at once, because all precommits wait for the prevotes.
+    ///
+    /// All seats send at once in two cases:
+    ///
+    /// - In Byzantine mode, which needs all votes.
+    /// - With three seats, where a seat's prevote and precommit share one datagram and one disk write anyway.
+    fn must_send_vote_at_once(&self, vote: &Vote) -> bool {
         let seat_count = self.seats.len();
         if self.signing.faults == Faults::Lies || seat_count == 3 {
             return true;
@@ -421,7 +435,8 @@ impl Consensus {
             .any(|place| place == self.own_place)
     }
 
-    /// Whether a seat should send its prevote in round 0. If so, a missing prevote counts in that seat's statistics.
+    /// Whether the seat at `place` should send its prevote at once in round 0. If so, the caller counts a missing
+    /// prevote as a vote that that seat has missed.
     ///
     /// False for a live seat that may hold its vote back, because the quorum does not need it.
     pub(crate) fn expects_prevote_from(&self, place: Place) -> bool {
@@ -431,7 +446,8 @@ impl Consensus {
         self.signing.faults == Faults::Lies || places_after_proposer < prevote_sender_count || self.is_down(place)
     }
 
-    /// Sends the proposal again, with the votes that led into this round and all known votes of the round.
+    /// Queues this seat's proposal for the current round again, or else the proposal that it last prevoted for. Also
+    /// queues the votes that made this seat enter the current round, and all known votes of that round.
     ///
     /// The votes of other seats are included, so that a seat that hears only this one can still follow.
     fn retransmit(&mut self, now: Instant) {

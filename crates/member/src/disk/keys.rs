@@ -1,12 +1,16 @@
-//! Decides when the node's keys and member list are written to disk. The driver does the I/O and reports the result.
+//! Decides when the node's keys and member list are written to disk. The *node* is the state machine of the gossip
+//! protocols. The *driver* is the code that runs it: the driver does the I/O and reports the result.
 //!
 //! There are two files. The *snapshot* holds the whole state. The *journal* holds the changes since then, in numbered
 //! *batches*. A local write is appended at once if its caller waits for it. All other changes are appended within a
 //! second. A new snapshot is taken when the journal has grown as long as the last snapshot, so the average cost of a
 //! write does not grow with the number of keys.
 //!
-//! A caller that waits for its write gets a *ticket*, which is a sequence number. The result of an append applies to all
-//! tickets that were issued before the append began.
+//! A caller that waits for its write gets a *ticket*, which is a sequence number. The result of an append applies to
+//! all tickets that were issued before the append began.
+//!
+//! A snapshot *covers* a batch if it holds the batch's changes, so that the journal can drop the batch. A *refusal*
+//! records why and since when the writes to a file fail. A *generation* is the number of one run of the member.
 
 use std::time::Duration;
 
@@ -18,15 +22,15 @@ use crate::OpenError;
 
 /// Time between two checks for unsaved changes. Changes that no caller waits for may be missing on disk that long.
 const CHANGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time until the next check after a large batch. The node is locked while it builds a batch, so under heavy load
-/// several small batches are better than one large one.
+/// Time from a large batch until the next check for unsaved changes. The node is locked while it builds a batch, so
+/// under heavy load several small batches are better than one large one.
 const BUSY_CHANGE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Length in bytes above which a batch counts as large.
 const LARGE_BATCH_BYTES: usize = 256 << 10;
 /// Minimum length of the journal in bytes before its growth triggers a snapshot.
-const MIN_SNAPSHOT_TRIGGER: u64 = 1 << 20;
-/// The delay before a failed snapshot is retried, as a multiple of the time that the attempt took.
-const SNAPSHOT_RETRY_FACTOR: u32 = 20;
+const MIN_JOURNAL_BYTES_FOR_SNAPSHOT: u64 = 1 << 20;
+/// The delay before a failed snapshot is retried, as a multiple of the time that the failed write took.
+const SNAPSHOT_RETRY_DELAY_FACTOR: u32 = 20;
 
 /// The identifiers that are saved with a snapshot. If one of them changes, a new snapshot is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +63,7 @@ pub(crate) struct KeyFiles {
     last_issued_ticket: u64,
     /// The last ticket whose changes were handed to the driver in a batch.
     last_submitted_ticket: u64,
-    /// The last ticket that was failed because an append had timed out.
+    /// The last ticket whose caller got an error because an append had timed out.
     last_timed_out_ticket: u64,
 
     journal: Journal,
@@ -79,7 +83,7 @@ pub(crate) struct KeyFiles {
     /// The identifiers in the snapshot on disk. `None` forces a new snapshot.
     saved_ids: Option<SnapshotIds>,
     snapshot_in_flight: Option<SnapshotInFlight>,
-    /// Whether to check the need for a snapshot as soon as none is in flight.
+    /// Whether [`Self::poll_snapshot`] should check if a new snapshot is needed. It waits while one is in flight.
     is_snapshot_check_due: bool,
     /// The earliest time at which a failed snapshot is retried.
     snapshot_retry_at: Instant,
@@ -90,7 +94,8 @@ pub(crate) struct KeyFiles {
 }
 
 impl KeyFiles {
-    /// Restores the stored snapshot and journal into a node that has just been created.
+    /// Restores the stored snapshot and journal into a node that has just been created. `pieces` yields the contents of
+    /// both files, piece by piece.
     pub(crate) fn open<P: Peer>(
         node: &mut Node<P>,
         now: Instant,
@@ -142,18 +147,20 @@ impl KeyFiles {
     }
 
     /// Returns the number of tickets whose changes have not been handed to the driver yet.
-    fn unsubmitted_tickets(&self) -> u64 {
+    fn unsubmitted_ticket_count(&self) -> u64 {
         self.last_issued_ticket - self.last_submitted_ticket
     }
 
+    /// Whether a caller or the periodic check has requested a batch, and no append is in flight.
     fn is_new_batch_due(&self) -> bool {
-        (self.is_background_batch_due || self.unsubmitted_tickets() > 0) && !self.journal.is_writing()
+        (self.is_background_batch_due || self.unsubmitted_ticket_count() > 0) && !self.journal.is_writing()
     }
 
     fn needs_snapshot<P: Peer>(&self, node: &Node<P>) -> bool {
         let is_snapshot_outdated = self.saved_ids != Some(SnapshotIds::from_node(node));
-        let is_journal_long = self.journal_bytes >= self.snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER);
-        // A snapshot names the batches that it replaces by number. After a start, the first append reveals that number.
+        let is_journal_long = self.journal_bytes >= self.snapshot_bytes.max(MIN_JOURNAL_BYTES_FOR_SNAPSHOT);
+        // A snapshot must record the number of the last batch that it covers. After a start that number is unknown, and
+        // reads as 0, until the driver reports the result of the first append.
         let is_startup_snapshot_due = self.needs_startup_snapshot && self.journal.last_batch_number > 0;
         is_snapshot_outdated || is_journal_long || is_startup_snapshot_due
     }
@@ -173,7 +180,7 @@ impl KeyFiles {
         Some(Write::Keys { batches, covered: self.last_covered_batch })
     }
 
-    /// Moves all unsaved changes of the node into a batch. The batch serves all tickets issued so far.
+    /// Moves all unsaved changes of the node into a batch. The batch holds the changes of all tickets issued so far.
     fn build_batch<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> Batch {
         let batch = Batch { stamp: node.identity().generation, bytes: node.take_changes(now) };
         self.last_submitted_ticket = self.last_issued_ticket;
@@ -196,7 +203,8 @@ impl KeyFiles {
             return None;
         }
 
-        // This snapshot replaces the journal that was found at startup, provided that its batch numbers are known.
+        // This snapshot replaces the journal that was found at startup, provided that the number of the journal's last
+        // batch is known.
         if self.journal.last_batch_number > 0 {
             self.needs_startup_snapshot = false;
         }
@@ -223,7 +231,8 @@ impl KeyFiles {
         self.last_submitted_ticket
     }
 
-    /// Fails all waiting tickets if the append in flight has timed out. Returns the last of them, and the reason.
+    /// If the append in flight has timed out, returns the last issued ticket and the error text. All callers that wait
+    /// for a ticket up to that one must get the error. Returns `None` if they have got it already.
     pub(crate) fn fail_timed_out_tickets(&mut self) -> Option<(u64, String)> {
         if !self.journal.is_hung() || self.last_issued_ticket <= self.last_timed_out_ticket {
             return None;
@@ -238,12 +247,13 @@ impl KeyFiles {
         let Some(snapshot) = self.snapshot_in_flight.take() else { return };
         self.snapshot_refusal = Refusal::after_write(self.snapshot_refusal.take(), now, result.as_ref());
         let Ok(snapshot_bytes) = result else {
-            self.snapshot_retry_at = now + now.since(snapshot.started_at).saturating_mul(SNAPSHOT_RETRY_FACTOR);
+            self.snapshot_retry_at = now + now.since(snapshot.started_at).saturating_mul(SNAPSHOT_RETRY_DELAY_FACTOR);
             return;
         };
 
-        // The driver drops obsolete batches only during an append. Request one if that frees much space.
-        if snapshot.covered_journal_bytes >= MIN_SNAPSHOT_TRIGGER {
+        // The driver drops covered batches from the journal only during an append. Request an append if the covered
+        // batches take much space.
+        if snapshot.covered_journal_bytes >= MIN_JOURNAL_BYTES_FOR_SNAPSHOT {
             self.is_background_batch_due = true;
         }
 
@@ -254,7 +264,8 @@ impl KeyFiles {
         self.stats.snapshots += 1;
     }
 
-    /// Makes the last changes due at once, without any retry delay, because the member is stopping.
+    /// Prepares for the member's stop: requests a last append and a last check whether a snapshot is needed. A failed
+    /// append no longer waits for its retry delay.
     pub(crate) fn close(&mut self) {
         self.is_background_batch_due = true;
         self.is_snapshot_check_due = true;
@@ -271,9 +282,9 @@ impl KeyFiles {
 
         if self.journal.refusal.is_none() {
             self.is_background_batch_due |= node.has_changes();
-        } else if self.unsubmitted_tickets() == 0 && self.snapshot_in_flight.is_none() {
-            // While appends fail, the node's list of unsaved changes must not grow without limit. If the node discards
-            // the list, only a new snapshot can save those changes.
+        } else if self.unsubmitted_ticket_count() == 0 && self.snapshot_in_flight.is_none() {
+            // While appends fail, the node's list of unsaved changes must not grow without limit. So the node discards
+            // the list once it is too long. After that, only a new snapshot can save those changes.
             let has_discarded_changes = node.shed_changes();
             if has_discarded_changes {
                 self.saved_ids = None;
@@ -285,6 +296,7 @@ impl KeyFiles {
         }
     }
 
+    /// Returns when to call [`Self::handle_timeout`] next.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.journal.poll_timeout().into_iter().chain(self.next_check_at).min()
     }
@@ -300,6 +312,6 @@ impl KeyFiles {
     }
 
     pub(crate) fn stats(&self) -> DiskStats {
-        DiskStats { waiting: self.unsubmitted_tickets() as usize, ..self.stats.clone() }
+        DiskStats { waiting: self.unsubmitted_ticket_count() as usize, ..self.stats.clone() }
     }
 }

@@ -3,11 +3,16 @@
 //! The merge is the *join* of a CRDT: it gives the same result in any order, and repeating it changes nothing.
 //!
 //! - An *item* is all that one member knows of one key: its content, and the writes that made it.
-//! - A *dot* names one write by its writer and a counter. A writer is one run of a member.
+//! - A *dot* names one write by its writer and a counter. A *writer* is one run, or *generation*, of a member.
 //! - The *heads* of an item are its latest writes. There are several only after concurrent writes.
 //! - The *context* is the set of all dots that this node has seen. A write that is in the context but not in the store
 //!   was overwritten or deleted, so a join does not bring it back.
 //! - A write is *stable* when every member is known to have seen it.
+//! - A *tombstone* is the item of a deleted key.
+//! - A *signed key* has an owner, the only member that may write it. The owner signs each value.
+//!
+//! `cx` holds the state that the node's protocols share: the time (`now`), this node's identity (`me`), the
+//! configuration, the member list (`table`), the cluster's hash key (`hashes`), the event queue and the statistics.
 
 use core::time::Duration;
 
@@ -26,7 +31,8 @@ use crate::protocol::Cx;
 /// Minimum time between two `ClockSkew` events.
 const SKEW_EVENT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Bytes that each write may add to an item besides its value: its dot, and its total if the key is a counter.
+/// Bytes that each write may add to an item besides its value: its dot and, if the key holds a counter, the sum that
+/// its writer has counted.
 const MAX_OVERHEAD_PER_WRITE: usize = 64;
 
 /// The result of merging another member's state of a key.
@@ -50,7 +56,7 @@ pub(in crate::kv) struct Visibility {
 impl<P: Peer> KvState<P> {
     /// Merges an item that came from another member, after checking its signatures and the limits of the store.
     pub(in crate::kv) fn join_remote(&mut self, cx: &mut Cx<'_, P>, key: &Key, incoming: &Item) -> JoinOutcome {
-        if !self.is_by_owner(cx, key, incoming) || !self.has_room_for_item(cx, key, incoming) {
+        if !self.is_by_owner(cx, key, incoming) || !self.fits_store_and_context(cx, key, incoming) {
             return JoinOutcome::Rejected;
         }
 
@@ -79,21 +85,24 @@ impl<P: Peer> KvState<P> {
         }
 
         let mut after = before.clone();
-        // An item drops its old writers only while all its heads are stable, and an incoming head is not stable yet.
-        // So prune before the join as well. Otherwise a busy key would remember every generation that ever wrote it.
+        // `prune` makes the item forget the writers whose writes are all overwritten. It does so only while all heads
+        // are stable, and an incoming head is not stable yet. So prune before the join as well as after it. Otherwise a
+        // busy key would remember every generation that ever wrote it.
         after.prune(|dot| self.stability.is_stable(dot));
         // The context keeps a deleted key from coming back. Simulations can turn that safeguard off to show its effect.
-        let uses_context = was_stored || cx.config.keeps(Safeguard::Covering);
+        let should_use_context = was_stored || cx.config.keeps(Safeguard::Covering);
         let empty_context = gossip_crdt::Context::new();
-        after.join(if uses_context { self.context.dots() } else { &empty_context }, incoming);
+        after.join(if should_use_context { self.context.dots() } else { &empty_context }, incoming);
         after.prune(|dot| self.stability.is_stable(dot));
 
         if is_too_large(&after, cx.config.kv.max_value) && after.size() > before.size() {
             return JoinOutcome::Rejected;
         }
         if after.heads().is_empty() {
-            // All heads were superseded by a write that has not arrived. Only that write tells which of the remaining
-            // values are still valid. So drop them and mark them as unseen: the valid ones will arrive again with it.
+            // The join left no head: each was overwritten by a newer write that this node has not received yet. The
+            // item may still hold older values, and without the newer write this node cannot know which of them were
+            // removed. So empty the item, and remove its dots from the context. The values that still exist will arrive
+            // again together with the newer write.
             for dot in &after.dots() {
                 self.context.forget(cx.hashes, dot);
             }
@@ -132,7 +141,7 @@ impl<P: Peer> KvState<P> {
         self.store.put(key, item, cx.now + cx.config.kv.tombstone_ttl);
     }
 
-    /// Adds a write to the set of writes that this node has seen. The limit on the number of writers does not apply.
+    /// Adds a write to the context, even if the context already tracks the maximum number of writers.
     pub(in crate::kv) fn mark_seen(&mut self, cx: &Cx<'_, P>, dot: &Dot<Identity>) {
         if !self.context.contains(dot) {
             _ = self.context.add(cx.hashes, usize::MAX, dot.writer, dot.counter, dot.counter);
@@ -146,7 +155,8 @@ impl<P: Peer> KvState<P> {
         cx.stats.kv_skewed += 1;
 
         let was_reported_recently = self.skew_reported_at.is_some_and(|at| cx.now < at + SKEW_EVENT_INTERVAL);
-        // Until the driver has given this node the wall clock time, every timestamp looks far ahead.
+        // `last_unix_ms` is 0 until the code that runs this node supplies the wall clock time. Until then every
+        // timestamp looks far ahead, so no event is emitted.
         let (_, last_unix_ms) = cx.wall;
         if !was_reported_recently && last_unix_ms > 0 {
             self.skew_reported_at = Some(cx.now);
@@ -154,7 +164,7 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Tells the application that a key has changed, unless the key had no value before the change and has none now.
+    /// Emits the event that a key has changed, unless the key had no value before the change and has none now.
     pub(in crate::kv) fn emit_key_event(
         &self,
         cx: &mut Cx<'_, P>,
@@ -168,12 +178,12 @@ impl<P: Peer> KvState<P> {
         }
     }
 
-    /// Whether the store has room for the key, and the context for all writes of the item. Counts a refusal in the
-    /// statistics.
+    /// Whether the store has room for the key, and the context has room for all dots of the item. If not, the item is
+    /// counted in the statistics as dropped or postponed.
     ///
     /// An item must not be stored unless its writes fit into the context. If the key is deleted later and its tombstone
     /// expires, only the context keeps those writes from coming back.
-    fn has_room_for_item(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
+    fn fits_store_and_context(&self, cx: &mut Cx<'_, P>, key: &Key, item: &Item) -> bool {
         let max_writers = max_writers(cx.config);
         let is_store_full = self.store.len() >= cx.config.kv.max_entries && !self.store.contains(key);
         if is_store_full || item.dots().iter().any(|dot| !self.context.has_room_for_writer(max_writers, dot.writer)) {
@@ -181,8 +191,9 @@ impl<P: Peer> KvState<P> {
             return false;
         }
 
-        // The context also limits the gaps in a writer's counters. An item that exceeds this limit is only postponed:
-        // it fits when the missing writes have arrived.
+        // The context stores a writer's counters as ranges, and limits the number of ranges. An item that needs one
+        // range too many is not stored now. It counts as postponed, because it will fit when it arrives again after the
+        // missing writes have closed the gaps.
         let fits_context = item.dots().iter().all(|dot| {
             self.context.contains(dot) || self.context.has_room(max_writers, dot.writer, dot.counter, dot.counter)
         });
@@ -195,7 +206,8 @@ impl<P: Peer> KvState<P> {
 
 /// Whether a merged item is larger than this node accepts.
 ///
-/// The limit grows with the number of concurrent writes. With a fixed limit, a member might refuse a write that others
+/// In a register, which holds plain values, the size limit applies to each value. For a counter, set or map, it grows
+/// with the number of writes that the item holds. With a fixed limit, a member might refuse a write that others
 /// accepted in another order, and the members would never converge.
 fn is_too_large(item: &Item, max_value: usize) -> bool {
     match item.content().as_register() {

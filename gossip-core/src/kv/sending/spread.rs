@@ -4,7 +4,14 @@
 //! those that were overwritten meanwhile. Delivery is best effort. *Anti-entropy*, the comparison of state between two
 //! members, repairs what a member has missed.
 //!
-//! Each message costs every member far more than a write does, so messages are paced:
+//! A *writer* is one run of a member, and an *item* is the stored state of one key. A *flush* hands the unsent writes
+//! to the broadcast protocol, in one or more messages. The *send timer*, `push_at`, is the time of the next flush.
+//!
+//! `cx` holds the state that the node's protocols share: the time (`now`), this node's identity (`me`), the
+//! configuration, the member list (`table`), the cluster's hash key (`hashes`), the event queue and the statistics.
+//!
+//! Every member has to handle every message, which costs far more than one more write in a message. So messages are
+//! paced:
 //!
 //! - An occasional write is sent at once.
 //! - Frequent writes wait for `kv.push_interval`, and share messages of the size of a datagram.
@@ -30,27 +37,29 @@ use crate::time::Instant;
 use crate::wire::kv::Section;
 use crate::wire::{self, Packet, Writer};
 
-/// The broadcast topic of messages that carry writes. It is reserved, so no application can use it.
+/// The broadcast topic of messages that carry writes. Applications cannot use this topic.
 pub(crate) const TOPIC: &[u8] = crate::reserved::topic::KV;
 
-/// Minimum lifetime of a message that fits into one datagram. A member that misses it gets the writes by anti-entropy.
+/// Minimum time for which members keep and forward a message that fits into one datagram. A member that misses the
+/// message gets the writes by anti-entropy.
 const DATAGRAM_MESSAGE_LIFETIME: Duration = Duration::from_secs(5);
-/// Minimum lifetime of a message that is too long for one datagram.
+/// Minimum time for which members keep and forward a message that is too long for one datagram.
 ///
-/// It is long enough for slow links, because broadcast delivers such a message more cheaply than anti-entropy would. It
-/// is limited so that outdated values do not pile up when writes exceed the capacity of the links.
+/// The time is long enough for slow links, because broadcast delivers such a message more cheaply than anti-entropy
+/// would. The time is limited so that outdated values do not pile up when writes exceed the capacity of the links.
 const LONG_MESSAGE_LIFETIME: Duration = Duration::from_secs(30);
-/// Every message also lives for at least this many typical round-trip times.
+/// Members keep and forward every message for at least this many typical round-trip times of the cluster.
 const MIN_LIFETIME_IN_ROUND_TRIPS: u32 = 16;
 
 /// Bytes of a datagram that are reserved for the packet and broadcast headers around a message.
-const HEADER_RESERVE: usize = 128;
+const RESERVED_HEADER_BYTES: usize = 128;
 /// Maximum length in bytes of a message. A write that needs more is left to anti-entropy.
 const MAX_MESSAGE_LEN: usize = 1 << 17;
 
-/// Maximum number of messages in one flush of the unsent writes. The rest wait for `kv.push_interval`.
+/// Maximum number of messages in one flush of the unsent writes. Writes that do not fit stay unsent until the next
+/// flush, one `kv.push_interval` later.
 const MAX_MESSAGES_PER_FLUSH: usize = 16;
-/// Number of flushes that may follow each other without a pause. After such a burst there is one per
+/// Number of flushes that may follow each other without a pause. After such a burst there is one flush per
 /// `kv.push_interval`.
 const MAX_FLUSH_BURST: u32 = 4;
 
@@ -60,13 +69,14 @@ const MIN_BULK_WRITES: u64 = 16;
 const MIN_BULK_DATAGRAMS: usize = 8;
 /// Maximum length in bytes of a bulk message.
 const MAX_BULK_MESSAGE_LEN: usize = 1 << 16;
-/// A bulk message takes at most `broadcast.bulk_bytes` divided by this number.
-const BULK_BUDGET_DIVISOR: usize = 16;
+/// The length of a bulk message is at most the setting `broadcast.bulk_bytes` divided by this number.
+const BULK_BYTES_DIVISOR: usize = 16;
 /// The pause after a bulk message, as a multiple of `kv.push_interval`. It leaves bandwidth for other broadcasts during
 /// a large import.
 const BULK_PAUSE_INTERVALS: u32 = 2;
 
-/// Maximum number of unsent writes that a node keeps for broadcasting while it knows no other live member.
+/// Maximum number of unsent writes that a node keeps for broadcasting while it knows no other live member. If there are
+/// more, they are all left to anti-entropy.
 const MAX_UNSENT_WHILE_ALONE: u64 = 32;
 
 /// Tracks which of this node's writes have been broadcast, and when the next ones may be.
@@ -78,7 +88,7 @@ pub(in crate::kv) struct BroadcastProgress {
     sent_through: u64,
     /// The unsent changes of large keys. A message carries such a change in place of the whole key.
     pending_changes: PendingChanges,
-    /// The state of the rate limiter, a leaky bucket: each flush moves this time one `kv.push_interval` ahead.
+    /// When the leaky bucket that limits the rate of flushes will be empty. Each flush adds one `kv.push_interval`.
     bucket_empty_at: Instant,
 }
 
@@ -94,13 +104,14 @@ impl BroadcastProgress {
         Self { writer, sent_through: 0, pending_changes: PendingChanges::default(), bucket_empty_at: Instant::ZERO }
     }
 
-    /// Returns the earliest time at which the rate limiter allows the next flush of unsent writes.
+    /// Returns the earliest time at which the limit on the rate of flushes allows the next one. `interval` is
+    /// `kv.push_interval`.
     pub(in crate::kv) fn next_flush_at(&self, now: Instant, interval: Duration) -> Instant {
         now.max(self.bucket_empty_at.saturating_sub(interval * (MAX_FLUSH_BURST - 1)))
     }
 
-    /// Restarts the tracking after `previous_counter` if this node now writes under another identity. Unsent writes of
-    /// the old identity are left to anti-entropy.
+    /// Starts over if this node now writes under another identity, `writer`. Its writes up to `previous_counter` then
+    /// count as sent. Unsent writes of the old identity are left to anti-entropy.
     pub(in crate::kv) fn reset_if_new_writer(&mut self, writer: Identity, previous_counter: u64) {
         if self.writer != writer {
             *self = Self { sent_through: previous_counter, ..Self::new(writer) };
@@ -108,14 +119,14 @@ impl BroadcastProgress {
     }
 }
 
-/// Whether new writes are sent as broadcast messages. Otherwise they are pushed to random members.
+/// Whether new writes are sent as broadcast messages. If not, this node sends them directly to randomly chosen members.
 pub(in crate::kv) fn uses_broadcast(config: &Config) -> bool {
     config.broadcast.enabled && config.broadcast.mode == BroadcastMode::Tree
 }
 
 /// Returns the length in bytes of the longest message that fits into one datagram.
 fn max_datagram_message_len(config: &Config) -> usize {
-    config.transport.datagram_mtu.saturating_sub(HEADER_RESERVE)
+    config.transport.datagram_mtu.saturating_sub(RESERVED_HEADER_BYTES)
 }
 
 /// Returns how long the members keep and forward a message of `len` bytes.
@@ -134,7 +145,8 @@ impl<P: Peer> KvState<P> {
             }
         }
 
-        // A large key need not be fetched while a long message of its writer is arriving: that probably holds the key.
+        // Go on fetching the keys that anti-entropy transfers in parts. A key need not be fetched while a broadcast
+        // message of its writer is arriving in parts, because that message probably holds the key.
         self.request_more_parts(cx, |cx, writer| broadcast.is_arriving_in_parts(cx, writer, TOPIC));
 
         if Self::uses_broadcast(cx) && self.poll_flush_due(cx) {
@@ -144,8 +156,8 @@ impl<P: Peer> KvState<P> {
 
     /// Clears the send timer if it has expired, and returns whether the unsent writes should be broadcast now.
     ///
-    /// A node that has just started knows no other member. It keeps a few writes until it does, because anti-entropy
-    /// alone would take long to spread them.
+    /// A node that has just started knows no other member. It holds back up to `MAX_UNSENT_WHILE_ALONE` writes until it
+    /// knows one, because anti-entropy alone would take long to spread them.
     fn poll_flush_due(&mut self, cx: &Cx<'_, P>) -> bool {
         let unsent_writes = if self.broadcast_progress.writer == self.last_write.writer {
             self.last_write.counter.saturating_sub(self.broadcast_progress.sent_through)
@@ -166,7 +178,8 @@ impl<P: Peer> KvState<P> {
         has_timer_expired || (self.push_at.is_none() && unsent_writes > 0)
     }
 
-    /// Broadcasts unsent writes, as one bulk message or as several ordinary ones. Sets the send timer if some may remain.
+    /// Broadcasts unsent writes, as one bulk message or as several ordinary ones. Sets the send timer if unsent writes
+    /// may remain.
     fn flush_unsent_writes(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>) {
         let interval = cx.config.kv.push_interval;
         self.broadcast_progress.bucket_empty_at = self.broadcast_progress.bucket_empty_at.max(cx.now) + interval;
@@ -189,12 +202,14 @@ impl<P: Peer> KvState<P> {
         self.push_at = Some(cx.now + interval);
     }
 
-    /// Hands a message to the broadcast protocol, and marks its writes as sent. Returns false if broadcast refuses it.
+    /// Hands a message to the broadcast protocol, and marks its writes as sent. Returns false if the protocol refuses
+    /// the message. The writes then stay unsent, for a later flush.
     fn try_publish(&mut self, cx: &mut Cx<'_, P>, broadcast: &mut Broadcast<P>, message: DeltaMessage) -> bool {
         let DeltaMessage { payload, last_counter } = message;
         let options = SendOptions::new().expires(message_lifetime(cx, payload.len()));
         let payload = if payload.len() > cx.config.transport.datagram_mtu {
-            // Free the buffer's spare capacity: broadcast keeps the buffer, but counts only its length against its limit.
+            // Free the buffer's spare capacity: broadcast keeps the buffer, but counts only its length against its
+            // limit.
             Payload::Owned(payload.into_boxed_slice().into())
         } else {
             Payload::Borrowed(&payload)
@@ -213,10 +228,10 @@ impl<P: Peer> KvState<P> {
         let sent_through = self.broadcast_progress.sent_through;
         let mtu = cx.config.transport.datagram_mtu;
         let min_len = MIN_BULK_DATAGRAMS * mtu;
-        let max_len = MAX_BULK_MESSAGE_LEN.min(cx.config.broadcast.bulk_bytes / BULK_BUDGET_DIVISOR);
+        let max_len = MAX_BULK_MESSAGE_LEN.min(cx.config.broadcast.bulk_bytes / BULK_BYTES_DIVISOR);
 
-        // In a small cluster every member is one or two hops away. The parts of a bulk message would only race with
-        // anti-entropy there.
+        // In a small cluster every member is one or two hops away. A bulk message gains nothing there, because
+        // anti-entropy would deliver the same writes at the same time.
         let is_small_cluster = cx.table.live().len() <= cx.config.broadcast.fanout + 1;
         if is_small_cluster || last_counter.saturating_sub(sent_through) < MIN_BULK_WRITES || max_len < min_len {
             return None;
@@ -226,7 +241,8 @@ impl<P: Peer> KvState<P> {
         for (_, key, item) in self.store.written(writer, sent_through + 1, last_counter) {
             let size = key.name().len() + item.size();
             if size >= mtu {
-                // A key that is too large for a datagram does not count as backlog: it gets a long message anyway.
+                // This key is too large for a datagram, so the backlog is not one of small writes. `next_message`
+                // encodes such a key in a long message.
                 return None;
             }
             backlog_bytes += size;
@@ -257,6 +273,8 @@ impl<P: Peer> KvState<P> {
     }
 
     /// Encodes as many writes of `range` as fit into `max_len` bytes. Returns `None` if not even the first one fits.
+    ///
+    /// `range` is the writer, the first counter and the last counter. Both counters are included.
     fn encode_message(&self, cx: &Cx<'_, P>, range: Range, max_len: usize) -> Option<DeltaMessage> {
         let (writer, ..) = range;
         let mut payload = alloc::vec![0; max_len];
@@ -315,13 +333,15 @@ impl<P: Peer> KvState<P> {
             };
             let depends_on_missing_writes = self.handle_delta(cx, delta);
 
-            // A new member's first writes may arrive before this node learns of the member. It cannot be asked then.
+            // A new member's first writes may arrive before this node learns of the member. This node then has no
+            // address at which to ask for missing writes.
             let Some(origin) = cx.table.find(id.origin).map(|index| cx.table.row(index)) else { continue };
             if !origin.status.is_live() {
                 continue;
             }
             let origin_addr = origin.addr.clone();
 
+            // Both calls schedule anti-entropy with the message's origin. `context` is the set of writes seen here.
             if depends_on_missing_writes {
                 self.on_fingerprint_mismatch(cx, &origin_addr);
             }
