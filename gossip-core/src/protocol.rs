@@ -112,7 +112,7 @@ impl<P: Peer> Target<P> {
 
     /// For a large packet that can wait: a frame if both ends have a stream lane, else a datagram. One in four goes as
     /// a datagram anyway, because nobody notices a lane that loses everything silently.
-    pub(crate) fn patient(cx: &mut Cx<'_, P>, addr: P) -> Self {
+    pub(crate) fn preferring_stream(cx: &mut Cx<'_, P>, addr: P) -> Self {
         let row = cx.table.find_addr(&addr).filter(|row| cx.table.takes_frames(*row, cx.now));
         let frames = cx.config.transport.stream.is_some() && row.is_some() && cx.rng.below(4) > 0;
         let lane = if frames { Lane::Stream } else { Lane::Datagram };

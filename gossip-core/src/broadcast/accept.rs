@@ -6,7 +6,11 @@
 //! links form a spanning tree, along which messages are *pushed*. A member that has missed a message *pulls* it.
 //!
 //! A message is *settled* once it is old enough to have reached all members. A *manifest* is a message that describes a
-//! large payload, which follows in parts.
+//! large payload, which follows in parts. A *short id* is the 4-byte form of a message's id. A message's *flight*
+//! records which neighbours have it.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of this node's own network link.
 
 use core::time::Duration;
 
@@ -29,10 +33,13 @@ const MISSING_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The unit in which the age of a message is sent.
 const AGE_UNIT: Duration = Duration::from_millis(100);
 
-/// Tells a cancellation, which never has content, from a message that may have lost its content on the way.
+/// Whether a received message cancels an earlier one. The statistics need this for messages that arrive without
+/// content: only an ordinary one has lost its content on the way.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum MessageKind {
+    /// A message that was published with content, or that only fills a skipped sequence number.
     Ordinary,
+    /// A message that cancels an earlier one. It never has content.
     Cancellation,
 }
 
@@ -50,7 +57,8 @@ impl<P: Peer> Broadcast<P> {
     /// Stores a new message and forwards it. `age` is in tenths of a second. `arrival` is `None` for a message that
     /// this node publishes.
     ///
-    /// Returns its place in the history. Returns `None` for a duplicate, or if no further origin can be tracked.
+    /// Returns its place in the history. Returns `None` for a duplicate, or if the origin is new and the table of
+    /// origins is full.
     #[inline(never)]
     pub(super) fn accept_message(
         &mut self,
@@ -92,7 +100,8 @@ impl<P: Peer> Broadcast<P> {
             if is_settled {
                 // The message is old, so most neighbours have it, unless a partition has just healed. Ask them first.
                 self.offer(cx, place, holders);
-                // No neighbour pushed it in all that time, so links that have been silent since may be dead.
+                // No neighbour has pushed the message since it was published. Links that were silent for that long may
+                // be dead.
                 self.check_silent_links(cx, elapsed);
             } else {
                 self.push(cx, class, place, holders);
@@ -111,8 +120,10 @@ impl<P: Peer> Broadcast<P> {
         Some(place)
     }
 
-    /// Adds a message to the history, and reports earlier messages of its origin that are now given up as lost.
-    /// Returns its place and its 4-byte short id, or `None` if it is not stored.
+    /// Adds a message to the history. If this node thereby stops waiting for earlier messages of the same origin, it
+    /// reports them to the application as lost.
+    ///
+    /// Returns the message's place and short id, or `None` if it is not stored.
     #[inline]
     fn store_message(
         &mut self,
@@ -125,8 +136,8 @@ impl<P: Peer> Broadcast<P> {
         let origin_row = origin.map(|row| cx.table.row(row)).filter(|row| row.member == id.origin());
         let origin_short_name = origin_row.map_or_else(|| cx.hashes.short(id.origin()), |row| row.short());
 
-        // If other members have reported the same set of messages for a while, none of them has what is missing here.
-        // Then there is no point in waiting for as long as the history keeps messages.
+        // If this node's history has matched those of other members for a while, they lack the missing messages too.
+        // Then it waits only a short time for those, and not for as long as the history keeps messages.
         let is_in_sync = self.mismatch_since.is_none() && cx.now >= self.digest_sent_at + MISSING_MESSAGE_TIMEOUT;
         let elapsed = AGE_UNIT * u32::from(age);
         let incoming = Incoming {
@@ -187,8 +198,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Stores and forwards a message from the network, and delivers it to the application if it has content. The
-    /// caller has filtered out duplicates, so a refusal means that no further origin can be tracked.
+    /// Stores and forwards a message from the network, and delivers it to the application if it has content. The caller
+    /// has filtered out duplicates. So if the message cannot be stored, the table of origins is full.
     pub(super) fn receive<O>(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -211,14 +222,15 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Delivers a message to the application, if it has content that is wanted here. In any case, ordered messages
-    /// that depend on it stop waiting for it.
+    /// Delivers a message to the application, if it has content and this node subscribes to its topic. Ordered messages
+    /// that must follow it stop waiting for it, even if it is not delivered.
     pub(super) fn deliver_if_wanted(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, kind: MessageKind) {
         match self.log.history.get(place).cloned() {
             Some(message) if !message.is_in_parts() => return self.deliver(cx, place, message),
             // A large payload is delivered once its parts have been fetched. Later messages do not wait for that.
             Some(message) if self.topics.wants(&message) => self.manifests.push(message),
             Some(_) => (),
+            // The sender left out the content, because it believed that this node does not want the topic.
             None if self.log.history.left_out(place).is_some() => (),
             // The message expired, or was replaced or cancelled, before it arrived.
             None => cx.stats.broadcast_withdrawn += u64::from(kind == MessageKind::Ordinary),

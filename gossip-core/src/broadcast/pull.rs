@@ -11,6 +11,12 @@
 //!
 //! A *neighbour* is a member to which this node pushes messages over a *link*, and a *slot* numbers that link. A
 //! message's *flight* records which neighbours have it.
+//!
+//! A *full response* has [`MAX_PULLED`] messages, the most that one pull can return. A *short name* is 4 bytes that
+//! stand for a member's identity.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of this node's own network link.
 
 use gossip_collections::{SmallVec, backoff};
 
@@ -31,7 +37,7 @@ use crate::wire::{Item as _, List, Writer, tag};
 
 /// Maximum number of ranges of sequence numbers in one pull request.
 const MAX_RANGES_PER_PULL: usize = 32;
-/// Number of sequence numbers after the first one that the bitmap of a requested range covers.
+/// Width of a range's bitmap. A requested range names one sequence number, and has a bit for each of the next ones.
 const RANGE_BITMAP_BITS: u64 = 64;
 /// Maximum number of messages in the response to one pull request.
 pub(crate) const MAX_PULLED: usize = 64;
@@ -41,9 +47,9 @@ const MAX_SMALL_RESPONSE_MESSAGES: usize = 16;
 const MAX_DIGEST_BACKOFF_EXPONENT: u32 = 5;
 /// Number of messages of a full response that may still be missing when the next digest is requested.
 const TOLERATED_RESPONSE_LOSSES: usize = 8;
-/// Number of origins that fit into one digest in any case.
+/// Number of origins that always fit into one digest, however long their entries are.
 const MIN_ORIGINS_PER_DIGEST: usize = 32;
-/// Age at which a fingerprint mismatch counts as a new one, in multiples of the time that a message needs to settle.
+/// Age at which a fingerprint mismatch is treated as a new one, in multiples of the age at which a message is settled.
 const MISMATCH_LIFETIME_FACTOR: u32 = 25;
 
 impl<P: Peer> Broadcast<P> {
@@ -62,7 +68,7 @@ impl<P: Peer> Broadcast<P> {
             if self.find_left_out(id).is_some_and(|place| self.fill(cx, place, &wire, slot)) {
                 continue;
             }
-            if self.log.knows(id) || is_this_node(cx, wire.origin) {
+            if self.log.knows(id) || is_current_or_later_run(cx, wire.origin) {
                 cx.stats.broadcast_duplicates += 1;
                 if cx.config.broadcast.mode == BroadcastMode::Rumour {
                     duplicates.push(ShortId::of(cx.hashes.short(wire.origin), wire.sequence));
@@ -141,8 +147,8 @@ impl<P: Peer> Broadcast<P> {
         consumed.max(1).min(places.len())
     }
 
-    /// Handles a neighbour's request for messages with their full ids and content (GRAFT_NAMED). It sends this if it
-    /// cannot resolve the short name of an origin, or if it got a message without the content.
+    /// Handles a neighbour's request for messages with their full ids and content (GRAFT_NAMED). A neighbour sends this
+    /// request if it cannot resolve the short name of an origin, or if it got a message without the content.
     pub(super) fn handle_graft_named(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -165,8 +171,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Counts a message from a member that was asked for a full response. That member probably has more, so this node
-    /// asks for its next digest as soon as most of the response has arrived.
+    /// Counts a received message towards the full response that this node awaits from `from`, if any. That member
+    /// probably has more missing messages. So this node asks for its next digest once most of the response has arrived.
     fn count_pulled_message(&mut self, cx: &mut Cx<'_, P>, from: &P) {
         let Some(pull) = &mut self.open_pull else { return };
         if pull.peer != *from || pull.outstanding <= TOLERATED_RESPONSE_LOSSES {
@@ -194,7 +200,7 @@ impl<P: Peer> Broadcast<P> {
         let mut ranges = SmallVec::new();
         let mut urgent_count = 0;
         for Announcement { origin: origin_id, first, last } in digest.iter() {
-            if is_this_node(cx, origin_id) {
+            if is_current_or_later_run(cx, origin_id) {
                 continue;
             }
             if ranges.len() >= MAX_RANGES_PER_PULL {
@@ -270,7 +276,7 @@ impl<P: Peer> Broadcast<P> {
         let places: SmallVec<[MessagePlace; 4]> = places.collect();
         if !places.is_empty() {
             let is_large = places.len() > MAX_SMALL_RESPONSE_MESSAGES;
-            let to = if is_large { Target::patient(cx, from.clone()) } else { Target::to(from.clone()) };
+            let to = if is_large { Target::preferring_stream(cx, from.clone()) } else { Target::to(from.clone()) };
             self.send_places(cx, to, places, interests);
         }
     }
@@ -305,6 +311,7 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
+    /// Writes the hash of this node's history into a ping or an ack.
     pub(super) fn write_fingerprint(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
         let fingerprint = self.log.fingerprint(cx.now, &Keeping::new(cx));
         _ = packet.section(tag::MESSAGE_FINGERPRINT, |w| w.u32(fingerprint));
@@ -317,28 +324,30 @@ impl<P: Peer> Broadcast<P> {
         let is_due = cx.now >= self.recent_ids_sent_at + settled_after / 4;
         let is_short_list = self.flights.recent(cx.now, recent_period).take(MAX_PULLED + 1).count() <= MAX_PULLED;
 
-        // Members begin to compare a message at slightly different times. While one is that close to the age limit,
-        // it may be the cause of the mismatch, and nothing need be missing.
+        // A message enters the fingerprint when it is settled, which happens at slightly different times on each
+        // member. A message of about that age can cause a mismatch although nothing is missing, so no ids are sent
+        // then.
         let skew = timing::skew(settled_after);
-        let is_near_age_limit = |flight: &Flight| {
+        let is_near_settling = |flight: &Flight| {
             let settles_at = flight.accepted_at + settled_after;
             cx.now + skew >= settles_at && cx.now <= settles_at + skew
         };
         let mut recent = self.flights.recent(cx.now, recent_period).map(|(_, flight)| flight);
-        if is_due && is_short_list && !recent.any(is_near_age_limit) {
+        if is_due && is_short_list && !recent.any(is_near_settling) {
             self.recent_ids_sent_at = cx.now;
             self.intents.push(cx.stats, Target::to(to.clone()), Intent::Recent);
         }
     }
 
+    /// Writes the topics that this node wants, and the ids of its latest messages.
     pub(super) fn write_recent(&mut self, cx: &Cx<'_, P>, packet: &mut Writer<'_>) {
         self.write_asked(packet);
         let mut recent = self.flights.recent(cx.now, timing::recent(cx));
         _ = packet.section(tag::MESSAGE_RECENT, |w| recent.try_for_each(|(_, flight)| flight.short.write(w)));
     }
 
-    /// Handles the ids of a member's latest messages. It is sent the messages that it lacks. If it lists one that this
-    /// node lacks, it gets this node's ids in return.
+    /// Handles the ids of a member's latest messages. This node sends the member the messages that the list lacks. If
+    /// the list has a message that this node lacks, this node sends its own list in return.
     pub(super) fn handle_recent(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -352,7 +361,8 @@ impl<P: Peer> Broadcast<P> {
         // they arrived here: the member probably got them too long ago to list them.
         let settled_after = timing::settled_after(cx);
         let should_be_listed = |flight: &Flight| cx.now >= flight.accepted_at + settled_after && !flight.settled;
-        // The member's list may cover a shorter period than this node's, so compare only the newer half of it.
+        // The member's list may cover a shorter period than this node's, so compare only the newer half of this node's
+        // period.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| should_be_listed(flight));
         let lacking = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(place, _)| place);
         let places: SmallVec<[MessagePlace; 4]> = lacking.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
@@ -372,6 +382,6 @@ impl<P: Peer> Broadcast<P> {
 
 /// Whether an origin is this node in its current run or a later one. The messages of its earlier runs are pulled like
 /// those of any other member, because the restart has lost them here.
-fn is_this_node<P: Peer>(cx: &Cx<'_, P>, origin: Identity) -> bool {
+fn is_current_or_later_run<P: Peer>(cx: &Cx<'_, P>, origin: Identity) -> bool {
     origin.id == cx.me.id && origin.generation >= cx.me.generation
 }

@@ -3,7 +3,11 @@
 //!
 //! A payload that does not fit into one datagram is sent *in parts*. The message then carries only a *manifest*, which
 //! describes the payload, and the module `bulk` transfers the parts. A *short id* is a 4-byte form of a message's id.
-//! The *history* holds the recent messages, and a *place* is a position in it.
+//! The *history* holds the recent messages, and a *place* is a position in it. An *ordered* message is delivered only
+//! after its sender's earlier ordered ones. A *withdrawn* message has an id but no content.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of this node's own network link.
 
 use core::time::Duration;
 
@@ -25,7 +29,7 @@ const PART_OVERHEAD: usize = 48;
 
 /// What a new message carries.
 #[derive(Clone, Copy)]
-enum Carries<'a> {
+enum OutgoingContent<'a> {
     /// The whole payload.
     Payload(&'a [u8]),
     /// The encoded description of a payload that follows in parts.
@@ -38,8 +42,8 @@ pub(crate) fn max_len(mtu: usize) -> usize {
 }
 
 impl<P: Peer> Broadcast<P> {
-    /// Validates and sends a message. Reserved topics are allowed here, and so is sending while the node leaves,
-    /// because internal protocols such as the key-value store need both.
+    /// Validates and sends a message. Unlike the application's call, it allows the topics that are reserved for
+    /// internal protocols, and it works while the node leaves. The key-value store needs both.
     pub(crate) fn publish(
         &mut self,
         cx: &mut Cx<'_, P>,
@@ -53,19 +57,19 @@ impl<P: Peer> Broadcast<P> {
         if options.after.len() > MAX_AFTER {
             return Err(BroadcastError::TooManyBefore);
         }
-        let max = max_len(cx.config.transport.datagram_mtu).saturating_sub(options.wire_len());
+        let max_bytes = max_len(cx.config.transport.datagram_mtu).saturating_sub(options.wire_len());
         if topic.len() > MAX_TOPIC {
             return Err(BroadcastError::TopicLength);
         }
         self.check_backpressure(cx, options.class)?;
 
-        let fits = topic.len() + payload.len() <= max;
-        if !fits && options.ordered {
+        let fits_datagram = topic.len() + payload.len() <= max_bytes;
+        if !fits_datagram && options.ordered {
             // Ordered messages cannot go in parts: a receiver may complete a later payload before an earlier one.
-            return Err(BroadcastError::TooLarge { max });
+            return Err(BroadcastError::TooLarge { max: max_bytes });
         }
-        let id = if fits {
-            self.send(cx, options, topic, Carries::Payload(&payload))
+        let id = if fits_datagram {
+            self.send(cx, options, topic, OutgoingContent::Payload(&payload))
         } else {
             self.send_in_parts(cx, options, topic, payload)?
         };
@@ -84,16 +88,16 @@ impl<P: Peer> Broadcast<P> {
         let part_len = (cx.config.transport.datagram_mtu - PART_OVERHEAD) as u16;
         let wire_limit = (u64::from(part_len) * u64::from(MAX_PARTS)).min(u32::MAX.into());
         let store_limit = cx.config.broadcast.bulk_bytes / 2;
-        let max = usize::try_from(wire_limit).unwrap_or(usize::MAX).min(store_limit);
-        if payload.len() > max {
-            return Err(BroadcastError::TooLarge { max });
+        let max_bytes = usize::try_from(wire_limit).unwrap_or(usize::MAX).min(store_limit);
+        if payload.len() > max_bytes {
+            return Err(BroadcastError::TooLarge { max: max_bytes });
         }
 
         self.bulk.make_own_room(cx, payload.len()).map_err(|retry_after| busy_error(cx, retry_after))?;
         self.skip_colliding_ids(cx, options.class);
 
         let manifest = Manifest::of(cx.hashes, part_len, &payload);
-        let id = self.send(cx, options, topic, Carries::Manifest(&manifest.encode()));
+        let id = self.send(cx, options, topic, OutgoingContent::Manifest(&manifest.encode()));
         if let Some(message) = self.find(id).cloned() {
             let short_id = ShortId::of(cx.hashes.short(id.origin()), id.sequence);
             self.bulk.publish(cx, short_id, message, manifest, payload.into_bytes());
@@ -101,8 +105,8 @@ impl<P: Peer> Broadcast<P> {
         Ok(id)
     }
 
-    /// Skips sequence numbers whose 4-byte short id collides with that of a stored payload, since payloads are looked
-    /// up by it. Each skipped number is sent as a message without content, so that receivers see no gap.
+    /// Skips each sequence number whose short id equals that of a stored large payload, because those payloads are
+    /// looked up by short id. A skipped number is sent as a withdrawn message, so that receivers see no gap.
     fn skip_colliding_ids(&mut self, cx: &mut Cx<'_, P>, class: Class) {
         while self.bulk.knows(ShortId::of(cx.hashes.short(*cx.me), self.next_sequence(cx))) {
             let id = self.next_id(cx);
@@ -111,18 +115,24 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Numbers and encodes a message, stores it in the history, and starts to spread it.
-    fn send(&mut self, cx: &mut Cx<'_, P>, options: &SendOptions<'_>, topic: &[u8], carries: Carries<'_>) -> MessageId {
+    fn send(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        options: &SendOptions<'_>,
+        topic: &[u8],
+        content: OutgoingContent<'_>,
+    ) -> MessageId {
         let id = self.next_id(cx);
         let predecessors: SmallVec<[u8; 4]> =
             options.after.iter().filter_map(|id| self.encode_short_id(*id)).flatten().collect();
         let order = options.ordered.then(|| Order { previous: self.chain_ordered(id), after: &predecessors });
 
-        let (Carries::Payload(payload) | Carries::Manifest(payload)) = carries;
+        let (OutgoingContent::Payload(payload) | OutgoingContent::Manifest(payload)) = content;
         let body = Body::Content(Content {
             expires: options.expires_ms(),
             key: options.key.unwrap_or_default(),
             order,
-            in_parts: matches!(carries, Carries::Manifest(_)),
+            in_parts: matches!(content, OutgoingContent::Manifest(_)),
             topic,
             payload,
             ..Content::default()
@@ -131,8 +141,8 @@ impl<P: Peer> Broadcast<P> {
         id
     }
 
-    /// Cancels a message that this node has sent, by sending another message that refers to it. Fails if the history
-    /// no longer has its content.
+    /// Cancels `target`, a message of this node, by sending a cancellation that refers to it. Fails if the history no
+    /// longer has the content of `target`.
     pub(super) fn cancel(&mut self, cx: &mut Cx<'_, P>, target: MessageId) -> Result<MessageId, BroadcastError> {
         self.check_backpressure(cx, Class::Urgent)?;
         let canceled = self.log.history.find(target).and_then(|place| self.log.history.get(place));
@@ -150,8 +160,8 @@ impl<P: Peer> Broadcast<P> {
         Some(short.0.to_be_bytes())
     }
 
-    /// Appends a message to this node's chain of ordered messages. Returns how many sequence numbers back the previous
-    /// one is, or 0 if the history has none of this generation.
+    /// Records `id` as this node's latest ordered message. Returns how many sequence numbers back the previous ordered
+    /// message is. Returns 0 if there is none from this run of the node, or if it has left the history.
     fn chain_ordered(&mut self, id: MessageId) -> u64 {
         let previous = self.last_ordered.replace(id).filter(|previous| previous.origin() == id.origin());
         let previous = previous.filter(|previous| self.log.history.find(*previous).is_some());
@@ -163,6 +173,7 @@ impl<P: Peer> Broadcast<P> {
         if self.last_sent.generation == cx.me.generation { self.last_sent.sequence + 1 } else { 1 }
     }
 
+    /// Uses up the next sequence number, and returns the message id with that number.
     fn next_id(&mut self, cx: &Cx<'_, P>) -> MessageId {
         let sequence = self.next_sequence(cx);
         self.last_sent = LastSent { generation: cx.me.generation, sequence };
@@ -178,7 +189,7 @@ impl<P: Peer> Broadcast<P> {
     }
 }
 
-/// Counts a message that is refused for lack of room, and returns the error for it.
+/// Counts a message that is refused because a queue or the payload store is full, and returns the `Busy` error.
 fn busy_error<P>(cx: &mut Cx<'_, P>, retry_after: Duration) -> BroadcastError {
     cx.stats.broadcast_busy += 1;
     BroadcastError::Busy { retry_after }

@@ -6,9 +6,16 @@
 //! A join has four steps. The joiner sends JOIN to a *contact*, an address that it was given. The contact returns a
 //! *cookie*. The joiner repeats JOIN with the cookie, which proves its address. The contact sends WELCOME and members.
 //!
-//! A *generation* numbers the runs of one member. A *record* states a member's generation, address and status. A
-//! *namesake* is a second node that uses the same id. A sender is *known* if its address is that of a member.
-//! The *uplink* is this node's own network link. An *intent* is a queued request to send a packet.
+//! A *generation* numbers the runs of one member. A *record* states a member's generation, address and status. A *row*
+//! is a member's entry in the member table, and a *page* is one packet of that table's records. A *namesake* is a
+//! second node that uses the same id. A sender is *known* if its address is that of a member. A *short name* is 4 bytes
+//! that stand for a member's id and generation in a packet's header.
+//!
+//! The *uplink* is this node's own network link. An *intent* is a queued request to send a packet. A *check* is the
+//! state of one failure-detection probe.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of the uplink.
 
 use core::time::Duration;
 
@@ -25,8 +32,9 @@ use crate::wire::membership::Section;
 use crate::wire::membership::{Claim, Join, Ping, PingReply, Probe, Welcome};
 use crate::wire::{Writer, tag};
 
-/// Number of random members that a joiner is sent while the rate limit allows no page of the member table.
-const FALLBACK_MEMBER_COUNT: usize = 8;
+/// Number of random members that a joiner is sent in place of the member table. This happens when this node has
+/// recently served too many requests for its table.
+const MEMBERS_SENT_WHEN_BUSY: usize = 8;
 /// Maximum number of live members for which a joiner receives the whole table.
 const MAX_SMALL_TABLE_SIZE: u64 = 64;
 
@@ -37,7 +45,8 @@ impl<P: Peer> Membership<P> {
         self.compare_tables(cx, from, ping.probe.fingerprint);
     }
 
-    /// Queues the ack for a ping, unless this node is leaving or the sender uses its id. Those get other responses.
+    /// Queues the ack for a ping. There is no ordinary ack if this node is leaving, or if the sender is a namesake of
+    /// this node. Those two cases have responses of their own.
     fn answer_ping(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, ping: Ping) {
         if !self.answer_ping_if_leaving(cx, from) && !self.pinged_by_namesake(cx, from) {
             let with_coordinate = from.is_known() && self.coordinates.is_due_in_ack(ping);
@@ -54,7 +63,8 @@ impl<P: Peer> Membership<P> {
     pub(crate) fn handle_possible_replay(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, section: Section<'_, P>) {
         match section {
             Section::Ping(ping) => self.answer_ping(cx, from, ping),
-            // An older run with this node's id sends only such packets. The ping number proves that this is no replay.
+            // All packets from an older run with this node's id look like replays. But an ack that repeats the number
+            // of an open ping to a namesake is no replay.
             Section::Ack(probe) if self.namesake_answered(cx, from, probe.number) => (),
             Section::Join(join) => self.handle_join(cx, from, &join),
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
@@ -102,8 +112,8 @@ impl<P: Peer> Membership<P> {
 
         let timeout = response_timeout(cx, row);
         if let Some(number) = cx.uplink.backlog.ask(cx.now, timeout, cx.rng) {
-            // A length limit keeps gossip out of the ping, since that would all go to the same member. A node that
-            // is leaving sets none: it needs the piggybacked data to learn which of its writes others lack.
+            // The length limit keeps piggybacked gossip out of these pings, which all go to the same member. A leaving
+            // node sets no limit: it needs the piggybacked data to learn which of its writes others lack.
             let max_len = self.accepts_commands().then_some(crate::path::size::SHORT as u32);
             let to = Target { max_len, ..Target::to(addr) };
             self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
@@ -129,7 +139,7 @@ impl<P: Peer> Membership<P> {
             return;
         }
 
-        // The joiner may have acked pings without knowing this node. Responses must carry the full identity for it.
+        // This node may believe from earlier acks that the joiner knows its short name. Send the full identity again.
         self.handle_who_are_you(cx, from);
         if !self.cookies.proves(cx.now, from.addr, from.sender.id, join.cookie) {
             let cookie = self.cookies.make(cx.now, from.addr, from.sender.id);
@@ -150,8 +160,8 @@ impl<P: Peer> Membership<P> {
         let to = Target::to(from.addr.clone());
         let has_other_address = applied == Applied::Same && cx.table.row(index).addr != join.record.addr;
         if applied == Applied::Older || has_other_address {
-            // This node has the joiner as down, in a later generation, or at another address. Send it that record,
-            // so that it can publish a newer one.
+            // The member table lists the joiner as down, in a later generation, or at another address. Send the joiner
+            // that record, so that it can publish a newer one.
             self.intents.push(cx.stats, to.clone(), Intent::Records(SmallVec::from_slice(&[index])));
         }
 
@@ -161,12 +171,12 @@ impl<P: Peer> Membership<P> {
 
         // The joiner gets a small table, or a random part of a large one. It asks others for the rest.
         let is_small = live <= MAX_SMALL_TABLE_SIZE;
-        let first = if is_small { 0 } else { cx.rng.u32() };
+        let first_position = if is_small { 0 } else { cx.rng.u32() };
         let pages = if is_small { 2 } else { 1 };
         let intent = if self.repair.may_serve(cx.now) {
-            Intent::Page(PageIntent { first, last: u32::MAX, answer: false, pages })
+            Intent::Page(PageIntent { first: first_position, last: u32::MAX, answer: false, pages })
         } else {
-            Intent::Records(cx.table.sample(cx.rng, FALLBACK_MEMBER_COUNT, |_| true).into_iter().collect())
+            Intent::Records(cx.table.sample(cx.rng, MEMBERS_SENT_WHEN_BUSY, |_| true).into_iter().collect())
         };
         self.intents.push(cx.stats, to, intent);
     }
@@ -177,7 +187,7 @@ impl<P: Peer> Membership<P> {
             if from.row.is_some() {
                 self.joining.has_returned(from.addr);
             }
-            // If this node considers the contact down, this may be its only chance to learn that and to refute it.
+            // If this node considers the contact down, tell it now. The contact may get no other chance to refute that.
             self.notify_if_down(cx, from);
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Join { cookie });
         }
@@ -210,7 +220,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles a member that cannot resolve this node's short name. Packets to it carry the full identity again.
+    /// Handles WHO_ARE_YOU: the sender cannot resolve this node's short name. Packets to it carry the full identity
+    /// again.
     pub(super) fn handle_who_are_you(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         if let Some(index) = cx.table.find_addr(from.addr) {
             cx.table.row_mut(index).knows_me = false;
@@ -225,7 +236,9 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Compares the fingerprint of the sender's member table with this node's, and starts a repair if they differ.
-    /// It also notes a sender that is missing from the table, and tells a sender that is considered down.
+    ///
+    /// A sender that the table lacks is remembered, so that this node can join it later. A sender that is considered
+    /// down is told so.
     fn compare_tables(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
         let known_generation = from.row.map_or(0, |index| cx.table.row(index).member.generation);
         if self.is_running() && (from.row.is_none() || known_generation < from.sender.generation) {
@@ -236,7 +249,7 @@ impl<P: Peer> Membership<P> {
         }
 
         if fingerprint == cx.table.fingerprint() {
-            // Equal tables both contain this node's row.
+            // The sender has the same live members, so it knows this node.
             self.mark_known_by_sender(cx, from);
         } else {
             self.repair.mismatch(cx.now, &cx.config.membership, from.addr, cx.rng);
@@ -247,7 +260,8 @@ impl<P: Peer> Membership<P> {
         self.notify_if_down(cx, from);
     }
 
-    /// Tells the sender at once if it is declared down, so that it can refute that (Lifeguard's buddy system, §IV-C).
+    /// If this node considers the sender down, sends it that record at once, so that the sender can refute it
+    /// (Lifeguard's buddy system, §IV-C).
     pub(super) fn notify_if_down(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
         let Some(index) = from.row else { return };
         let row = cx.table.row(index);

@@ -228,7 +228,7 @@ impl<P: Peer> Membership<P> {
             Proof::Unsealed => true,
             // A packet from outside the table may be a replay from a member that this node has forgotten.
             Proof::Fresh => source.row.is_some() || self.joining.is_asked(source.addr),
-            Proof::Question => false,
+            Proof::MaybeReplayed => false,
             #[cfg(feature = "identities")]
             Proof::Own => true,
             #[cfg(feature = "identities")]

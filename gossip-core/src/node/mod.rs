@@ -324,12 +324,12 @@ impl<P: Peer> Node<P> {
         }
         #[cfg(any(feature = "broadcast", feature = "kv"))]
         self.continue_hand_over(now);
-        self.settle(now, None);
+        self.finish_input(now, None);
         self.run_relay(now);
     }
 
     /// Lets each protocol act on what a packet or the timeouts have changed. See [`Protocol::settle`].
-    fn settle(&mut self, now: Instant, from: Option<&Source<'_, P>>) {
+    fn finish_input(&mut self, now: Instant, from: Option<&Source<'_, P>>) {
         let cx = &mut self.shared.cx(now);
         #[cfg(feature = "direct")]
         self.direct.settle(cx, from);
@@ -431,7 +431,7 @@ impl<P: Peer> Node<P> {
             self.aggregate_hooks.and(self.averages.poll_timeout()),
             #[cfg(any(feature = "broadcast", feature = "kv"))]
             self.hand_over.as_ref().and_then(|hand_over| hand_over.round_at),
-            self.next_transmit(),
+            self.next_transmit_at(),
         ])
     }
 }

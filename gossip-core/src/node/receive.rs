@@ -4,6 +4,12 @@
 //! A header names the sender by its full identity, or by a 4-byte *short name* that the member table resolves. A
 //! *sealed* packet is encrypted and authenticated. Its `Proof` says what that shows about its sender and its freshness.
 //! A *lane* is a kind of transport: datagrams, or a stream such as TCP, whose packets are called *frames*.
+//!
+//! A *row* is a member's entry in the member table. A *relay* is a member that forwards packets between two others.
+//! `hooks` are function pointers to an optional layer, such as relaying.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of this node's own network link.
 
 use super::Node;
 use super::relayed::{Disposition, Origin, Received, RelayedBy};
@@ -24,10 +30,11 @@ struct Trust {
     /// What the packet's encryption proves about its sender and its freshness.
     #[cfg(feature = "sealed")]
     proof: Proof,
-    /// Whether it came from the address of a member and, if it is encrypted, is no replay.
+    /// Whether the packet came from the address of a member. A sealed packet must also be no replay.
     #[cfg(feature = "kv")]
     is_from_member: bool,
-    /// Whether all protocols accept its sections. If not, only membership reads it, for pings, joins and the like.
+    /// Whether all protocols accept the packet's sections. If not, only membership reads it, for pings, joins and the
+    /// like.
     is_accepted: bool,
     /// Whether a key pair is required, and the sender has not shown one yet. Only membership handles the packet then,
     /// because it verifies signatures.
@@ -36,8 +43,8 @@ struct Trust {
 }
 
 impl<P: Peer> Node<P> {
-    /// Handles a packet from the network. `from` is the observed address of its sender. A sealed packet is opened in
-    /// place.
+    /// Handles a packet from the network. `from` is the observed address of its sender. An encrypted packet is
+    /// decrypted in place.
     ///
     /// # Errors
     /// On an error the packet was dropped, and nothing but counters has changed. A driver need not react to it.
@@ -51,7 +58,8 @@ impl<P: Peer> Node<P> {
         let result = self.process_packet(now, lane, from, packet, None);
         self.count_dropped(result);
         if let (Some(_), Some(hooks)) = (self.relay.delivery, self.relay_hooks) {
-            // The packet carried a relayed one. An error in that is counted, but not returned: the outer one was valid.
+            // The packet contained a relayed packet. An error in the inner packet is counted but not returned, because
+            // the outer packet was valid.
             let carried = (hooks.deliver)(self, now);
             self.count_dropped(carried);
         }
@@ -76,8 +84,10 @@ impl<P: Peer> Node<P> {
     }
 
     /// Returns the sender that a packet claims, as [`Node::handle_packet`] would read it. A transport that
-    /// authenticates its peers can compare the two before it hands in the packet. `None` means that the sender's short
-    /// name is not known here, or that the bytes are no packet. Such packets are dropped anyway.
+    /// authenticates its peers can compare this sender with the authenticated peer before it hands in the packet.
+    ///
+    /// `None` means that the sender's short name is not known here, or that the bytes are no packet. Such packets are
+    /// dropped anyway.
     ///
     /// For a packet that carries a relayed one, this is the sender of the inner packet. So a transport that compares
     /// senders accepts no relayed packets.
@@ -164,7 +174,7 @@ impl<P: Peer> Node<P> {
         let max_answer = (!is_from_member).then_some(len as u32);
         let source = Source { addr: from, sender: sender.unwrap_or(*cx.me), row, max_answer, lane };
         if source.sender == *cx.me {
-            return self.handle_unknown_or_own(now, &source, sender, &packet);
+            return self.handle_unresolved_or_own_sender(now, &source, sender, &packet);
         }
 
         let is_accepted = self.membership.accepts_sections_from(cx.table, &source);
@@ -185,16 +195,18 @@ impl<P: Peer> Node<P> {
         }
         #[cfg(feature = "sealed")]
         if let Some(seal) = &mut self.seal {
-            seal.settle(&self.shared.table, from);
+            seal.track_new_member(&self.shared.table, from);
         }
-        self.settle(now, Some(&source));
+        self.finish_input(now, Some(&source));
         Ok(())
     }
 
-    /// Handles a packet whose sender cannot be resolved (`sender` is `None`), or that claims this node's own identity.
-    /// The first is asked for its full identity. The second is a looped packet, or comes from a node with the same id.
+    /// Handles a packet that has no other member as its sender. There are two cases:
+    ///
+    /// - `sender` is `None`: the short name cannot be resolved. The sender is asked for its full identity.
+    /// - `sender` is this node's own identity: the packet has looped back, or another node uses the same id.
     #[cold]
-    fn handle_unknown_or_own(
+    fn handle_unresolved_or_own_sender(
         &mut self,
         now: Instant,
         source: &Source<'_, P>,
@@ -235,18 +247,20 @@ impl<P: Peer> Node<P> {
             }
             #[cfg(feature = "identities")]
             Section::Membership(section) if trust.proof == Proof::Shared => {
-                // Any member could have made this packet, so little but its signed content is trusted.
+                // The packet is sealed with the cluster's shared key, so any member could have made it. Little but its
+                // signed content is trusted.
                 self.membership.handle_unproved(cx, source, section);
             }
             #[cfg(feature = "sealed")]
-            Section::Membership(section) if trust.proof == Proof::Question => {
+            Section::Membership(section) if trust.proof == Proof::MaybeReplayed => {
                 // The packet may be a replay.
                 self.membership.handle_possible_replay(cx, source, section);
             }
             Section::Membership(section) if trust.is_accepted || section.is_conversation() => {
                 self.membership.handle(cx, source, section);
             }
-            // These are also read from unknown senders, which may ask to join.
+            // The cluster's id and this node's observed address are also read from unknown senders, which may be
+            // joining.
             Section::Unknown(tag @ (tag::CLUSTER | tag::SEEN_AT), body) => {
                 self.membership.handle_cluster(cx, source, tag, body);
             }

@@ -16,7 +16,7 @@ impl From<Proof> for Origin {
     fn from(proof: Proof) -> Self {
         match proof {
             Proof::Unsealed => Self::Claimed,
-            Proof::Question => Self::Old,
+            Proof::MaybeReplayed => Self::Old,
             Proof::Fresh => Self::Proved,
             #[cfg(feature = "identities")]
             Proof::Own => Self::Proved,

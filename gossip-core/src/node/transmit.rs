@@ -10,6 +10,13 @@
 //! Two limits hold packets back. *Pacing* is a token bucket for the sending rate. The *uplink* estimator tracks how
 //! much is queued on this node's own network link. Urgent packets, such as probes, may use the last half of the bucket
 //! and ignore the uplink's queue.
+//!
+//! A *row* is a member's entry in the member table. A *short name* is 4 bytes that stand for the sender's identity in a
+//! header. A *fingerprint* is a hash of a protocol's state. A *generation* is one run of a member. `hooks` are function
+//! pointers to an optional layer, such as relaying.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of the uplink.
 
 use alloc::vec::Vec;
 
@@ -30,7 +37,7 @@ use crate::peer::Peer;
 use crate::protocol::{Protocol, Target, Urgency as _};
 use crate::relay::Way;
 #[cfg(feature = "sealed")]
-use crate::seal::{Asks, Cover, SealContext, TAG};
+use crate::seal::{SealClass, SealContext, SealPlan, TAG};
 use crate::time::{Instant, earliest};
 use crate::wire::{Sender, Writer};
 
@@ -71,7 +78,7 @@ impl Purpose {
     }
 
     /// Whether the packet requests the profiles of members: their metadata, and the relays that reach them.
-    fn asks_profiles(&self) -> bool {
+    fn is_profile_request(&self) -> bool {
         matches!(self, Self::Membership(membership::Intent::ProfileRequest(_)))
     }
 
@@ -82,17 +89,18 @@ impl Purpose {
         }
     }
 
-    /// Classifies the packet for the encryption layer, which chooses from that who must be able to decrypt it.
+    /// Classifies the packet for the encryption layer. The class decides which generation of the receiver can decrypt
+    /// it.
     #[cfg(feature = "sealed")]
-    fn seal_class(&self) -> Asks {
+    fn seal_class(&self) -> SealClass {
         use membership::Intent;
         match self {
-            Self::Membership(Intent::WhoAreYou) => Asks::Who,
+            Self::Membership(Intent::WhoAreYou) => SealClass::IdentityRequest,
             Self::Membership(Intent::Ping { .. } | Intent::AskNamesake(_) | Intent::PingAnyGeneration(_)) => {
-                Asks::Anybody
+                SealClass::LivenessQuery
             }
-            Self::Membership(Intent::Join { cookie: 0 }) => Asks::Contact,
-            Self::Membership(Intent::Cookie(_) | Intent::Welcome { .. }) => Asks::Joiner,
+            Self::Membership(Intent::Join { cookie: 0 }) => SealClass::FirstJoinRequest,
+            Self::Membership(Intent::Cookie(_) | Intent::Welcome { .. }) => SealClass::JoinResponse,
             Self::Membership(
                 Intent::Join { .. }
                 | Intent::Ack { .. }
@@ -102,20 +110,22 @@ impl Purpose {
                 | Intent::Records(_)
                 | Intent::Page(_)
                 | Intent::Profiles(_),
-            ) => Asks::Nothing,
-            _ => Asks::Trust,
+            ) => SealClass::ResponseOrVerifiable,
+            _ => SealClass::NeedsTrustedSender,
         }
     }
 }
 
 impl<P: Peer> Node<P> {
     /// Writes the next packet into `buf` and returns its receiver and length, or `None` if nothing may be sent now.
-    /// Poll only when the transport can take a packet, because a written packet counts as sent. The answer may change
-    /// after any call that takes `&mut self`, and with time as [`Node::poll_timeout`] says.
+    /// Poll only when the transport can take a packet, because a written packet counts as sent. After `None`, poll
+    /// again after any call that takes `&mut self`, and at the time that [`Node::poll_timeout`] returns.
     ///
-    /// `buf` should hold `transport.datagram_mtu` bytes, or `transport.stream` bytes for the stream lane. Content that
-    /// does not fit in a shorter one is not sent. Packets queued for one lane do not block the other, but both
-    /// share the limits on the sending rate.
+    /// `buf` should hold `transport.datagram_mtu` bytes, or `transport.stream` bytes for the stream lane. With a
+    /// shorter buffer, content that does not fit may be dropped.
+    ///
+    /// Packets that are queued for one lane do not block the other lane. Both lanes share the limits on the sending
+    /// rate.
     #[inline(never)]
     pub fn poll_transmit(&mut self, now: Instant, lane: Lane, buf: &mut [u8]) -> Option<Transmit<P>> {
         loop {
@@ -124,12 +134,12 @@ impl<P: Peer> Node<P> {
             if !self.shared.pacing.allows(self.shared.now) {
                 return None;
             }
-            if lane == Lane::Datagram && self.next_uplink_probe().is_some_and(|at| at <= self.shared.now) {
+            if lane == Lane::Datagram && self.next_uplink_probe_at().is_some_and(|at| at <= self.shared.now) {
                 self.membership.probe_idle_uplink(&mut self.shared.cx(now));
             }
 
-            // Packets that the relay layer has queued take turns with new ones. The last argument says whether this
-            // node has nothing else to send.
+            // Packets that the relay layer has queued take turns with new ones. The last argument of `poll_queued` is
+            // true if this node has nothing else to send.
             let relay = self.active_relay();
             if let Some(transmit) = relay.and_then(|hooks| (hooks.poll_queued)(self, lane, buf, false)) {
                 return Some(transmit);
@@ -138,8 +148,9 @@ impl<P: Peer> Node<P> {
                 return (relay?.poll_queued)(self, lane, buf, true);
             };
 
-            let detour = relay
-                .and_then(|hooks| (hooks.plan)(self, &mut target, purpose.is_for_address(), purpose.asks_profiles()));
+            let detour = relay.and_then(|hooks| {
+                (hooks.plan)(self, &mut target, purpose.is_for_address(), purpose.is_profile_request())
+            });
             let is_failure_detection = matches!(&purpose, Purpose::Membership(intent) if intent.rank() == 0);
             let mut ids = core::mem::take(&mut self.shared.ids);
             let len = self.write_packet(now, &target, purpose, detour.as_ref(), buf, &mut ids);
@@ -154,8 +165,9 @@ impl<P: Peer> Node<P> {
             }
             self.count_sent(lane, len);
 
-            // Measure the uplink's queue if its estimate is long. Failure detection alone causes a measurement only
-            // when the uplink seems full, because a wrong estimate would then block all other packets.
+            // If many bytes seem to be queued on the uplink, send a ping to measure that queue. After a packet of
+            // failure detection, do so only if the uplink seems full: a wrong estimate would then block all other
+            // packets.
             let needs_estimate = !is_failure_detection || self.is_uplink_full();
             if needs_estimate && lane == Lane::Datagram && self.shared.uplink.backlog.is_long(self.shared.now) {
                 self.membership.probe_uplink(&mut self.shared.cx(now), &target);
@@ -164,6 +176,7 @@ impl<P: Peer> Node<P> {
         }
     }
 
+    /// Charges a sent packet to the token bucket and to the uplink's queue, and adds it to the statistics.
     #[inline]
     pub(super) fn count_sent(&mut self, lane: Lane, len: usize) {
         self.shared.stats.pauses += u64::from(self.shared.pacing.spend(len));
@@ -173,8 +186,9 @@ impl<P: Peer> Node<P> {
         self.shared.stats.bytes_sent += len as u64;
     }
 
-    /// Whether the rate limit and the uplink's queue both allow packets that are not urgent.
-    pub(super) fn has_room(&self) -> bool {
+    /// Whether packets that are not urgent may be sent: the token bucket is at least half full, and the uplink's queue
+    /// is not full.
+    pub(super) fn may_send_non_urgent(&self) -> bool {
         !self.shared.pacing.is_short() && !self.is_uplink_full()
     }
 
@@ -184,15 +198,15 @@ impl<P: Peer> Node<P> {
         self.membership.accepts_commands() && self.shared.now < self.shared.uplink.backlog.has_room_at()
     }
 
-    /// Returns when to measure the uplink's queue again, if packets are blocked by it. An estimate that is too long
-    /// would block them needlessly, so the node keeps measuring, as TCP probes a zero window (RFC 9293 §3.8.6.1).
-    fn next_uplink_probe(&self) -> Option<Instant> {
+    /// Returns when to measure the uplink's queue again, if packets are blocked by it. An overestimate would block them
+    /// needlessly, so the node keeps measuring, as TCP probes a zero window (RFC 9293 §3.8.6.1).
+    fn next_uplink_probe_at(&self) -> Option<Instant> {
         (self.is_uplink_full() && self.has_intents()).then(|| self.shared.uplink.backlog.ask_at())
     }
 
-    /// Returns when to poll again for packets that are blocked by the rate limit or by the uplink's queue.
+    /// Returns when to poll again for packets that are blocked by pacing or by the uplink's queue.
     #[inline]
-    pub(super) fn next_transmit(&self) -> Option<Instant> {
+    pub(super) fn next_transmit_at(&self) -> Option<Instant> {
         let Shared { pacing, uplink, now, .. } = &self.shared;
         let has_room_at = uplink.backlog.has_room_at();
         let is_unblocked = !pacing.is_short() && has_room_at <= *now;
@@ -201,9 +215,9 @@ impl<P: Peer> Node<P> {
         }
         earliest([
             pacing.poll_timeout(self.membership.has_urgent() || self.relay.has_urgent()),
-            // If there is room already, the next poll sends it.
+            // No timer is needed for an uplink that has room already.
             Some(has_room_at).filter(|at| at > now),
-            self.next_uplink_probe().filter(|at| at > now),
+            self.next_uplink_probe_at().filter(|at| at > now),
         ])
     }
 
@@ -228,7 +242,7 @@ impl<P: Peer> Node<P> {
             return Some((to, Purpose::Membership(intent)));
         }
         if self.shared.pacing.is_short() {
-            // The token bucket is less than half full. The rest is reserved for failure detection.
+            // The token bucket is less than half full. The remaining tokens are reserved for failure detection.
             return None;
         }
         #[cfg(feature = "broadcast")]
@@ -236,7 +250,7 @@ impl<P: Peer> Node<P> {
             return Some((to, Purpose::Broadcast(intent)));
         }
 
-        // All other packets wait in this node while the link is busy. In the link's queue they would delay pings.
+        // All other packets wait in this node while the uplink is busy. In the uplink's queue they would delay pings.
         let is_blocked = if lane == Lane::Datagram { self.is_uplink_full() } else { self.relay.holds_frames_back() };
         if is_blocked {
             return None;
@@ -307,7 +321,7 @@ impl<P: Peer> Node<P> {
         let sender = short_name.map_or(Sender::Full(*cx.me), Sender::Short);
 
         #[cfg(feature = "sealed")]
-        let cover = self.seal.as_mut().map(|seal| {
+        let seal_plan = self.seal.as_mut().map(|seal| {
             let seal_cx = SealContext {
                 now: cx.now,
                 table: cx.table,
@@ -317,12 +331,12 @@ impl<P: Peer> Node<P> {
                 #[cfg(feature = "identities")]
                 membership: &self.membership,
             };
-            seal.cover(&seal_cx, row, purpose.seal_class())
+            seal.plan_packet(&seal_cx, row, purpose.seal_class())
         });
 
         #[cfg(feature = "sealed")]
-        let packet = match &cover {
-            Some(cover) => cover.writer(&mut buf[..limit], ids, short_name.is_some()),
+        let packet = match &seal_plan {
+            Some(seal_plan) => seal_plan.writer(&mut buf[..limit], ids, short_name.is_some()),
             None => Writer::from_sender(&mut buf[..limit], ids, cx.me.id, sender),
         };
         #[cfg(not(feature = "sealed"))]
@@ -335,7 +349,7 @@ impl<P: Peer> Node<P> {
         if let Some(detour) = detour {
             write_via(detour.via, &mut packet).ok()?;
             if matches!(detour.way, Way::Via(_)) {
-                // Leave room for the relay's envelope and the tag. A longer packet would have to be fragmented.
+                // Leave room for the relay's header and the authentication tag. A longer packet would be fragmented.
                 packet.keep_below(limit.saturating_sub(ENVELOPE + AUTH_TAG_LEN));
             }
         }
@@ -344,7 +358,7 @@ impl<P: Peer> Node<P> {
         let is_mtu_probe = matches!(purpose, Purpose::Membership(membership::Intent::PathProbe(_)));
         if to.lane == Lane::Datagram && !is_mtu_probe && cx.table.paths.sizes.is_narrow(cx.now, &to.addr) {
             #[cfg(feature = "sealed")]
-            let tag_len = if cover.as_ref().is_some_and(Cover::is_sealed) { TAG } else { 0 };
+            let tag_len = if seal_plan.as_ref().is_some_and(SealPlan::is_sealed) { TAG } else { 0 };
             #[cfg(not(feature = "sealed"))]
             let tag_len = 0;
             packet.keep_below(crate::path::size::SHORT - tag_len);
@@ -361,11 +375,11 @@ impl<P: Peer> Node<P> {
         }
 
         #[cfg(feature = "sealed")]
-        if let (Some(seal), Some(cover)) = (&self.seal, cover.filter(Cover::is_sealed)) {
+        if let (Some(seal), Some(seal_plan)) = (&self.seal, seal_plan.filter(SealPlan::is_sealed)) {
             let len = packet.finish_ids() + TAG;
             let lane =
                 if let Some(Detour { way: Way::At(_, actual_lane), .. }) = detour { *actual_lane } else { to.lane };
-            seal.seal(&cover, lane, &mut buf[..len]);
+            seal.seal(&seal_plan, lane, &mut buf[..len]);
             return Some(len);
         }
         Some(packet.finish(&self.shared.hashes))
@@ -389,10 +403,10 @@ impl<P: Peer> Node<P> {
     }
 
     /// Piggybacks gossip on a datagram, unless sending is throttled: longer packets would then delay the next pings.
-    /// Stream frames get no gossip, because it should reach many members, a little to each.
+    /// Stream frames get no gossip: one long frame would spend on one member what should reach many.
     #[inline]
     fn add_gossip(&mut self, now: Instant, lane: Lane, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
-        if lane == Lane::Datagram && self.has_room() {
+        if lane == Lane::Datagram && self.may_send_non_urgent() {
             self.fill_with_gossip(now, row, packet, kind);
         }
         // A member that joins over a stream needs the key-value store's fingerprint to learn that it has all keys.
@@ -438,40 +452,43 @@ impl<P: Peer> Node<P> {
     }
 
     /// Fills the rest of a packet. A ping or ack first gets the fingerprints of the protocols. Then the key-value
-    /// store's gossip may take half of the room, or all if membership has none. Membership updates take the rest.
+    /// store's gossip may take half of the free bytes, or all of them if no membership updates wait. Membership updates
+    /// take the rest.
     fn fill_with_gossip(&mut self, now: Instant, row: MemberIndex, packet: &mut Writer<'_>, kind: PacketKind) {
         let cx = &mut self.shared.cx(now);
         if self.membership.may_be_down(cx.table, row) {
-            // Gossip to this receiver may be lost. It gets only the report that it is down, so that it can refute it.
+            // The receiver may be down, so gossip would be wasted. It gets at most the report that it is down, which it
+            // can then refute.
             return self.membership.write_claim_against(cx.now, cx.table, row, packet);
         }
 
         let mut len = packet.len();
         // Returns the number of bytes that were written since its last call.
-        let mut written = |packet: &Writer<'_>| (packet.len() - core::mem::replace(&mut len, packet.len())) as u64;
+        let mut newly_written_bytes =
+            |packet: &Writer<'_>| (packet.len() - core::mem::replace(&mut len, packet.len())) as u64;
         if kind == PacketKind::Probe {
             #[cfg(feature = "broadcast")]
             {
                 self.broadcast.piggyback_on_probe(cx, packet);
-                cx.stats.broadcast_bytes += written(packet);
+                cx.stats.broadcast_bytes += newly_written_bytes(packet);
             }
             #[cfg(feature = "kv")]
             {
                 self.kv.piggyback_on_probe(cx, packet);
-                cx.stats.kv_bytes += written(packet);
+                cx.stats.kv_bytes += newly_written_bytes(packet);
                 self.monitor.piggyback_on_probe(cx, &self.kv, packet);
-                written(packet);
+                newly_written_bytes(packet);
             }
         }
         #[cfg(feature = "kv")]
         if self.kv.has_gossip() {
             let share = if self.membership.has_gossip() { packet.room() / 2 } else { packet.room() };
             packet.with_share(share, |packet| self.kv.piggyback(cx, packet));
-            cx.stats.kv_bytes += written(packet);
+            cx.stats.kv_bytes += newly_written_bytes(packet);
         }
         if self.membership.has_gossip() {
             self.membership.piggyback(cx, packet);
-            cx.stats.membership_bytes += written(packet);
+            cx.stats.membership_bytes += newly_written_bytes(packet);
         }
     }
 }

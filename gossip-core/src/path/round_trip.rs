@@ -5,9 +5,9 @@
 
 use core::time::Duration;
 
-/// Resolution of a stored time.
+/// Resolution of a stored time: one *unit* is this many microseconds.
 const MICROS_PER_UNIT: u128 = 2;
-/// The longest time that 24 bits can store: about 33 s.
+/// The longest time that 24 bits can store, in units: about 33 s.
 const MAX_UNITS: u32 = (1 << 24) - 1;
 /// Each sample moves the smoothed RTT by one part in this many (the RFC's alpha).
 const SMOOTHED_GAIN_DIVISOR: u32 = 8;
@@ -56,14 +56,15 @@ impl PackedDuration {
 }
 
 impl RoundTrip {
-    /// The estimate after the first sample.
+    /// Creates an estimate from the first measured RTT. The variation starts at half of that RTT.
     pub(crate) fn new(rtt: Duration) -> Self {
         let rtt = PackedDuration::from_duration(rtt).units().max(1);
         Self { smoothed: PackedDuration::new(rtt), variation: PackedDuration::new(rtt.div_ceil(2)) }
     }
 
-    /// Fills in an unknown variation with that of the `typical` path, but at least a sixteenth of the RTT. The RFC's
-    /// initial variation of half the RTT would give a timeout of three round trips, which is mostly too long.
+    /// Fills in an unknown variation. It takes the variation of `typical`, the estimate for a typical path of this
+    /// node, but at least a sixteenth of the RTT. The RFC's initial variation of half the RTT would give a timeout of
+    /// three round trips, which is usually too long.
     pub(crate) fn with_default_variation(self, typical: Self) -> Self {
         if self.variation.units() > 0 {
             return self;
@@ -97,7 +98,7 @@ impl RoundTrip {
     }
 
     /// Adds the RTT of a packet that was retransmitted needlessly, because its ack was only late. The variation grows
-    /// so that the timeout covers this RTT, or twice the old timeout if that is less.
+    /// until the timeout covers this RTT. For that, the RTT counts as at most twice the old timeout.
     #[cfg_attr(not(feature = "broadcast"), allow(dead_code, reason = "broadcast alone sees answers to both copies"))]
     pub(crate) fn sample_late(&mut self, rtt: Duration) {
         let late_rtt = PackedDuration::from_duration(rtt.min(self.timeout() * 2)).units();

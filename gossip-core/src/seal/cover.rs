@@ -13,24 +13,24 @@ use crate::wire::{FLAG_ADDRESSED, FLAG_FULL, FLAG_SEALED, NoSpace, Sender, VERSI
 
 /// The purpose of a packet, as far as it matters to whom it is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asks {
+pub(crate) enum SealClass {
     /// It answers, or tells something that its receiver can check.
-    Nothing,
+    ResponseOrVerifiable,
     /// It tells something that only counts from its sender.
-    Trust,
+    NeedsTrustedSender,
     /// It answers a node that asked to be let in. That may be another generation of the member at its address.
-    Joiner,
+    JoinResponse,
     /// It asks for the full name of a sender.
-    Who,
+    IdentityRequest,
     /// It asks whether a node is there, which may have restarted.
-    Anybody,
+    LivenessQuery,
     /// It asks a contact to be let in.
-    Contact,
+    FirstJoinRequest,
 }
 
 /// How a packet is sealed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Cover {
+pub(crate) struct SealPlan {
     /// Mark of the line of the keyring.
     line: u8,
     from: Name,
@@ -52,7 +52,7 @@ pub(crate) struct Cover {
     agrees: bool,
 }
 
-impl Cover {
+impl SealPlan {
     pub(crate) fn is_sealed(&self) -> bool {
         self.line != KeyId::UNSEALED
     }
@@ -101,11 +101,16 @@ impl Cover {
 
 impl<P: Peer> Seal<P> {
     /// Chooses line, receiver and number for the next packet to `scene.peer`. `row` is the live member there.
-    pub(crate) fn cover(&mut self, seal_cx: &SealContext<'_, P>, row: Option<MemberIndex>, asks: Asks) -> Cover {
+    pub(crate) fn plan_packet(
+        &mut self,
+        seal_cx: &SealContext<'_, P>,
+        row: Option<MemberIndex>,
+        class: SealClass,
+    ) -> SealPlan {
         self.follow(seal_cx.now, seal_cx.key, seal_cx.me);
         let top = self.keyring.top().mark();
-        let (from, asks_who) = (self.own.present, asks == Asks::Who);
-        let row = row.filter(|row| asks != Asks::Joiner || !self.is_other_life(seal_cx, *row));
+        let (from, asks_who) = (self.own.present, class == SealClass::IdentityRequest);
+        let row = row.filter(|row| class != SealClass::JoinResponse || !self.is_other_life(seal_cx, *row));
         if let Some(row) = row {
             let pair = self.pairs.of(seal_cx.table, row);
             let by_top = asks_who && core::mem::take(&mut self.answers);
@@ -116,10 +121,10 @@ impl<P: Peer> Seal<P> {
                 _ => false,
             };
             #[cfg(feature = "identities")]
-            let alone = has_key && !by_top && pair.is_for_pair(asks);
+            let alone = has_key && !by_top && pair.is_for_pair(class);
             let to = Name { identity: seal_cx.table.row(row).member, short: seal_cx.table.row(row).short() };
             let seen = asks_who.then(|| pair.received());
-            return Cover {
+            return SealPlan {
                 line,
                 from,
                 to: Some(to),
@@ -137,10 +142,13 @@ impl<P: Peer> Seal<P> {
         // A question must reach the node that is there now. Every second one is made for the node that was there before,
         // because only such a one proves that this node is no recording.
         let known = self.strangers.find(seal_cx.peer).and_then(|stranger| {
-            let is_meant = match asks {
-                Asks::Nothing | Asks::Trust | Asks::Who | Asks::Joiner => true,
-                Asks::Anybody => core::mem::take(&mut stranger.fresh),
-                Asks::Contact => false,
+            let is_meant = match class {
+                SealClass::ResponseOrVerifiable
+                | SealClass::NeedsTrustedSender
+                | SealClass::IdentityRequest
+                | SealClass::JoinResponse => true,
+                SealClass::LivenessQuery => core::mem::take(&mut stranger.fresh),
+                SealClass::FirstJoinRequest => false,
             };
             is_meant.then_some(&*stranger)
         });
@@ -154,8 +162,8 @@ impl<P: Peer> Seal<P> {
         };
         let number = self.pairs.next(seal_cx.table, to.as_ref());
         // A joiner with the name of a member is a clone of it. The numbers of its packets are used up.
-        let original = to.filter(|_| asks == Asks::Joiner).and_then(|to| row_of(seal_cx.table, &to));
-        Cover {
+        let original = to.filter(|_| class == SealClass::JoinResponse).and_then(|to| row_of(seal_cx.table, &to));
+        SealPlan {
             line,
             from,
             to,
@@ -179,17 +187,17 @@ impl<P: Peer> Seal<P> {
     }
 
     /// Seals a packet in place. Its last 16 bytes are room for the tag.
-    pub(crate) fn seal(&self, cover: &Cover, lane: Lane, packet: &mut [u8]) {
-        let (Some(Line::Key(key)), Some(header)) = (self.keyring.find(cover.line), packet.first_chunk::<HEADER>())
+    pub(crate) fn seal(&self, plan: &SealPlan, lane: Lane, packet: &mut [u8]) {
+        let (Some(Line::Key(key)), Some(header)) = (self.keyring.find(plan.line), packet.first_chunk::<HEADER>())
         else {
             return;
         };
         // The upper half is in the packet if the name is full. Else the receiver knows it from the packets before.
-        let follows = header[0] & FLAG_FULL == 0 && cover.to.is_some();
-        let high = if follows { (cover.number >> 32) as u32 } else { 0 };
-        let bound = Bound::new(self.label, *header, high, lane, cover.to.as_ref());
+        let follows = header[0] & FLAG_FULL == 0 && plan.to.is_some();
+        let high = if follows { (plan.number >> 32) as u32 } else { 0 };
+        let bound = Bound::new(self.label, *header, high, lane, plan.to.as_ref());
         #[cfg(feature = "identities")]
-        if let Some(key) = cover.pair.and_then(|row| self.pair_keys.of(row, key)) {
+        if let Some(key) = plan.pair.and_then(|row| self.pair_keys.of(row, key)) {
             return key.seal(&bound, packet);
         }
         key.seal(&bound, packet);

@@ -35,7 +35,7 @@ use core::time::Duration;
 
 use self::cipher::Name;
 pub(crate) use self::cipher::TAG;
-pub(crate) use self::cover::{Asks, Cover};
+pub(crate) use self::cover::{SealClass, SealPlan};
 #[cfg(feature = "identities")]
 pub use self::key_pair::{KeyPair, KeyPairError};
 #[cfg(feature = "identities")]

@@ -31,7 +31,7 @@ pub(crate) enum Proof {
     #[cfg(feature = "identities")]
     Shared,
     /// A member made it, but maybe long ago, or for another node. It may ask, and nothing else.
-    Question,
+    MaybeReplayed,
 }
 
 impl Proof {
@@ -188,7 +188,7 @@ impl<P: Peer> Seal<P> {
         let name = row.map(|row| Name { identity: seal_cx.table.row(row).member, short: packet.short() });
         let lives = self.own.lives(seal_cx.now);
         if !packet.has(FLAG_ADDRESSED) {
-            let opened = packet.opens(None, 0, bytes).then_some((Proof::Question, start));
+            let opened = packet.opens(None, 0, bytes).then_some((Proof::MaybeReplayed, start));
             return opened.ok_or(PacketError::Unopened.into());
         }
         let Some(row) = row else {
@@ -198,7 +198,7 @@ impl<P: Peer> Seal<P> {
                 return Err(PacketError::Unopened.into());
             }
             self.note(seal_cx, None, None, packet.header[1], false);
-            return Ok((Proof::Question, start));
+            return Ok((Proof::MaybeReplayed, start));
         };
         #[cfg(feature = "identities")]
         let agreed = self.pair_keys.agree(seal_cx, row, packet.key);
@@ -294,7 +294,7 @@ impl<P: Peer> Seal<P> {
         let known = row.map_or(0, |row| seal_cx.table.row(row).member.generation);
         if life == 0 || identity.generation < known {
             self.note(seal_cx, None, Some(sender), packet.header[1], false);
-            return Ok((Proof::Question, start));
+            return Ok((Proof::MaybeReplayed, start));
         }
         let number = u64::from(high) << 32 | u64::from(packet.low());
         if let Some(row) = row_of(seal_cx.table, &sender) {
@@ -361,7 +361,7 @@ impl<P: Peer> Seal<P> {
 
     /// Handles KEY and SEEN, by which members say which packets they can take. Malformed ones are ignored.
     pub(crate) fn handle(&mut self, table: &Table<P>, from: &Source<'_, P>, proof: Proof, tag: u8, body: &[u8]) {
-        let row = from.row.filter(|row| *row != ME && proof != Proof::Question);
+        let row = from.row.filter(|row| *row != ME && proof != Proof::MaybeReplayed);
         match (tag, body) {
             #[cfg(feature = "identities")]
             (tag::PAIR, []) => {
@@ -389,7 +389,7 @@ impl<P: Peer> Seal<P> {
     }
 
     /// Begins to count for a sender that got a row by the packet that was just handled.
-    pub(crate) fn settle(&mut self, table: &Table<P>, from: &P) {
+    pub(crate) fn track_new_member(&mut self, table: &Table<P>, from: &P) {
         let Some(arrival) = self.arrival.take() else { return };
         if let Some(row) = row_of(table, &arrival.sender) {
             let pair = self.pairs.of(table, row);

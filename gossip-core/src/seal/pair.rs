@@ -4,7 +4,7 @@
 use core::time::Duration;
 
 #[cfg(feature = "identities")]
-use super::Asks;
+use super::SealClass;
 use crate::lane::Lane;
 use crate::time::Instant;
 
@@ -111,10 +111,10 @@ impl Pair {
     /// Whether the next packet goes by the key of these two members. A ping that gets no answer is repeated by the key of
     /// the cluster.
     #[cfg(feature = "identities")]
-    pub(super) fn is_for_pair(&mut self, asks: Asks) -> bool {
-        let ping = asks == Asks::Anybody;
+    pub(super) fn is_for_pair(&mut self, class: SealClass) -> bool {
+        let ping = class == SealClass::LivenessQuery;
         self.unheard = self.unheard.saturating_add(u8::from(ping));
-        asks == Asks::Trust || self.agreed && (!ping || self.unheard <= MAX_UNHEARD)
+        class == SealClass::NeedsTrustedSender || self.agreed && (!ping || self.unheard <= MAX_UNHEARD)
     }
 
     /// Notes that a packet by the key of these two members has arrived.

@@ -75,10 +75,21 @@ fn a_state_that_begins_with_a_packet_takes_no_older_ones() {
 #[test]
 fn pings_go_by_the_key_of_two_members_until_two_were_not_answered() {
     let mut pair = Pair::new(1, 0);
-    assert_eq!([Asks::Trust, Asks::Nothing, Asks::Anybody].map(|asks| pair.is_for_pair(asks)), [true, false, false]);
+    assert_eq!(
+        [SealClass::NeedsTrustedSender, SealClass::ResponseOrVerifiable, SealClass::LivenessQuery]
+            .map(|asks| pair.is_for_pair(asks)),
+        [true, false, false]
+    );
     for _ in 0..2 {
         pair.hear();
-        let asks = [Asks::Nothing, Asks::Anybody, Asks::Anybody, Asks::Anybody, Asks::Nothing, Asks::Trust];
+        let asks = [
+            SealClass::ResponseOrVerifiable,
+            SealClass::LivenessQuery,
+            SealClass::LivenessQuery,
+            SealClass::LivenessQuery,
+            SealClass::ResponseOrVerifiable,
+            SealClass::NeedsTrustedSender,
+        ];
         assert_eq!(asks.map(|asks| pair.is_for_pair(asks)), [true, true, true, false, true, true]);
     }
 }

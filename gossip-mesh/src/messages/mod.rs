@@ -3,8 +3,8 @@
 //! [`Topic::publish`] hands a message to the node, the protocol state machine, and waits while the node's queues are
 //! full. The node does not report its own messages back, so they go to the local subscribers from here.
 //!
-//! Messages of other members arrive as events of the node. `past` drops those that are not new to the application, and
-//! `topics` puts the others into the queue of each subscriber.
+//! Messages of other members arrive as events of the node. The module `past` drops those that are not new to the
+//! application. The module `topics` puts the others into the queue of each subscriber.
 
 mod backlog;
 mod past;
@@ -33,7 +33,8 @@ pub(crate) use topics::{OwnBatch, SUBSCRIPTION_GRACE_PERIOD, Topics};
 
 /// Time to wait before publishing again when the node's send queues are full.
 const BUSY_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// Maximum number of messages that are published while the node is locked once. Then other tasks get their turn.
+/// Maximum number of messages in a batch. A batch is published under one lock of the node, so this limits how long
+/// other callers wait for that lock.
 const MAX_BATCH_MESSAGES: usize = 256;
 /// A batch of messages also ends once its payloads reach this many bytes.
 const MAX_BATCH_BYTES: usize = 1 << 20;
@@ -44,7 +45,7 @@ const MAX_CACHED_SENDER_NAMES: usize = 1024;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Message<T = Bytes> {
-    /// The unique id, which has the id of the sender.
+    /// The unique id of the message. It contains the id of the sender.
     pub id: MessageId,
     /// The name of the sender.
     pub from: String,
@@ -89,8 +90,9 @@ impl<P: Address> Mesh<P> {
         self.try_publish_many(options, topic, &[payload]).map(|ids| ids[0])
     }
 
-    /// As [`Mesh::try_publish`], for the first payloads of a list: as many as there is room for, up to 256 or 1 MiB.
-    /// Returns their ids. The caller offers the rest again.
+    /// As [`Mesh::try_publish`], for the first payloads of a list. It sends as many as the send queues take, and stops
+    /// at 256 messages or once it has reached 1 MiB. Returns the ids of the sent messages. The caller passes the
+    /// remaining payloads to another call.
     ///
     /// # Errors
     /// If the first payload is refused. See [`BroadcastError`].
@@ -127,7 +129,7 @@ impl<P: Address> Mesh<P> {
     }
 }
 
-/// Returns the leading payloads that are published together. The last one may exceed the limit on bytes.
+/// Returns the leading payloads that form one batch. The last of them may take the batch past [`MAX_BATCH_BYTES`].
 fn first_batch(payloads: &[Bytes]) -> &[Bytes] {
     let mut count = 0;
     let mut bytes = 0;
@@ -139,7 +141,7 @@ fn first_batch(payloads: &[Bytes]) -> &[Bytes] {
 }
 
 impl<P: Address> Topic<P> {
-    /// Sends a message to the subscribers on all members, this one included. It waits while too much is in flight.
+    /// Sends a message to the subscribers on all members, this one included. It waits while the send queues are full.
     ///
     /// # Errors
     /// If the topic is invalid, the payload is too long, or the member has stopped.
@@ -162,7 +164,7 @@ impl<P: Address> Topic<P> {
         }
     }
 
-    /// As [`Topic::publish_with`] for each payload, in order. It costs much less for each message.
+    /// Publishes each payload in order, as [`Topic::publish_with`] does. It is much cheaper than one call for each.
     ///
     /// # Errors
     /// As [`Topic::publish`]. The payloads before the refused one are sent, and the error says how many they are.
@@ -191,10 +193,13 @@ impl<P: Address> Topic<P> {
         Ok(ids)
     }
 
-    /// Subscribes to the messages from now on. Each comes once, also across restarts with a data directory.
+    /// Subscribes to this topic's messages from now on. Each message is delivered once. With a data directory, that
+    /// also holds across restarts.
     ///
-    /// In the first ten seconds of a member, messages wait for the first subscription to their topic. A reader that
-    /// misses messages, for example because it is 64 MiB behind, gets one [`ErrorKind::Lagged`] and goes on.
+    /// In the first ten seconds after this member starts, messages wait for the first subscription to their topic.
+    ///
+    /// A subscriber that misses messages, for example because it is 64 MiB behind, gets one [`ErrorKind::Lagged`]. The
+    /// subscription then continues.
     pub fn subscribe(&self) -> Subscription<Result<Message>> {
         let queue = self.mesh.shared.topics.subscribe(&self.name);
 
@@ -247,7 +252,7 @@ impl<P: Address> Source for Reader<P> {
 }
 
 impl<P: Address> Shared<P> {
-    /// Handles an event of the node. It must be called exactly once for each, because it delivers to the subscribers.
+    /// Handles an event of the node. Call it exactly once for each event, because it delivers messages to subscribers.
     pub(crate) fn on_node_event(&self, event: &Event<P>) {
         match event {
             Event::Members(_) => {
@@ -270,8 +275,8 @@ impl<P: Address> Shared<P> {
         }
     }
 
-    /// Stores a received message. Returns it, and whether it is new to the application: not sent before this member
-    /// joined, or after a restart, not received by the previous run.
+    /// Stores a received message. Returns it, and whether it is new to the application. A message is not new if it was
+    /// sent before this member joined, or if this member received it before a restart.
     pub(crate) fn receive(&self, message: &broadcast::Message) -> (StoredMessage, bool) {
         let (sent, now) = self.handle.inspect(|node, now| (node.broadcasts().sent_at(message.id).unwrap_or(now), now));
         let topic = Bytes::copy_from_slice(message.topic());
@@ -293,7 +298,8 @@ impl<P: Address> Shared<P> {
             return name.clone();
         }
 
-        // Cache the name only once the metadata of the sender's current run has arrived. Until then it may change.
+        // The name is in the sender's metadata. Cache it only if the member table has the metadata of the run
+        // (generation) that sent this message. Otherwise the name may still change.
         let has_metadata =
             |row: gossip_core::Member<'_, P>| row.generation == id.generation && !row.metadata.is_empty();
         let is_cacheable = self.handle.inspect(|node, _| node.members().get(id.origin).is_some_and(has_metadata));

@@ -5,6 +5,9 @@
 //!
 //! Messages can arrive right after the start, before the application has subscribed. These *unclaimed* messages are
 //! kept for a short time, and go to the first subscriber of their topic.
+//!
+//! An *own* message is one that this member has published. An *event subscriber* follows all events of this member
+//! instead of one topic. It gets the own messages from here, through a separate channel.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -20,16 +23,17 @@ use crate::lock;
 
 /// Time after the start in which messages wait for the first subscription to their topic.
 pub(crate) const SUBSCRIPTION_GRACE_PERIOD: Duration = Duration::from_secs(10);
-/// Number of unread bytes at which a subscriber's queue is full. The last message may exceed it.
+/// Number of unread bytes at which a subscriber's queue is full. The last message may take the queue past this size.
+/// The same limit applies to all unclaimed messages together.
 const MAX_UNREAD_BYTES: usize = 64 << 20;
-/// Maximum number of batches of locally published messages that wait for a slow subscriber to the member's events.
+/// Maximum number of batches of own messages that wait for a slow event subscriber. Beyond that it misses the oldest.
 const MAX_QUEUED_OWN_BATCHES: usize = 256;
 
 /// The subscribers of all topics on this member.
 pub(crate) struct Topics {
     /// `None` once the node has ended.
     state: Mutex<Option<State>>,
-    /// Carries the messages that this member publishes to those who subscribe to all of its events.
+    /// The channel that takes own messages to the event subscribers.
     own_batches: broadcast::Sender<OwnBatch>,
     /// Cache of the names of senders, by their id and generation (run).
     pub(super) sender_names: Mutex<BTreeMap<(NodeId, u64), String>>,
@@ -38,14 +42,14 @@ pub(crate) struct Topics {
 /// Messages that this member has published in one call.
 #[derive(Clone)]
 pub(crate) struct OwnBatch {
-    /// Number of messages that it published before these. From it a receiver can tell how many it has missed.
+    /// Number of own messages before this batch. An event subscriber computes from it how many it has missed.
     pub(crate) published_before: u64,
     pub(crate) messages: Arc<[StoredMessage]>,
 }
 
 struct State {
     subscribers: BTreeMap<Bytes, Vec<Subscriber>>,
-    /// `None` once the time for first subscriptions is over.
+    /// `None` once [`SUBSCRIPTION_GRACE_PERIOD`] is over.
     unclaimed: Option<Unclaimed>,
     /// Number of messages that this member has published.
     published_count: u64,
@@ -55,7 +59,7 @@ struct State {
 #[derive(Default)]
 struct Unclaimed {
     messages: VecDeque<StoredMessage>,
-    /// Total size of all messages that were ever added.
+    /// Total size of all messages that were ever added. It does not shrink when a subscriber takes some.
     added_bytes: usize,
 }
 
@@ -116,13 +120,14 @@ impl Topics {
         Queue { receiver, unread_bytes }
     }
 
-    /// Subscribes to the messages that this member publishes, on any topic. Also returns how many it has published.
+    /// Adds an event subscriber, which gets the own messages of all topics. Also returns the number of own messages so
+    /// far.
     pub(crate) fn subscribe_own(&self) -> (broadcast::Receiver<OwnBatch>, u64) {
         let state = lock(&self.state);
         (self.own_batches.subscribe(), state.as_ref().map_or(0, |state| state.published_count))
     }
 
-    /// Delivers messages that this member has published: to the subscribers of their topic, and to those of all events.
+    /// Delivers own messages to the subscribers of their topic, and to the event subscribers.
     pub(super) fn deliver_own(&self, messages: Arc<[StoredMessage]>) {
         let mut state = lock(&self.state);
         let Some(state) = state.as_mut() else { return };
@@ -138,7 +143,8 @@ impl Topics {
         _ = self.own_batches.send(OwnBatch { published_before, messages });
     }
 
-    /// Delivers a message of another member. Just after the start, one without subscribers is kept for the first.
+    /// Delivers a message of another member. If its topic has no subscriber, it is kept as unclaimed during the grace
+    /// period, and dropped after that.
     pub(super) fn deliver(&self, message: StoredMessage) {
         let mut state = lock(&self.state);
         let Some(state) = state.as_mut() else { return };
@@ -154,7 +160,8 @@ impl Topics {
         }
     }
 
-    /// Tells the subscribers of all topics that messages were lost, because the topics of those are not known.
+    /// Tells the subscribers that messages were lost. All subscribers are told, because the topics of the lost messages
+    /// are not known.
     pub(super) fn report_gap(&self) {
         let mut state = lock(&self.state);
         let Some(state) = state.as_mut() else { return };

@@ -11,7 +11,7 @@ use alloc::collections::BinaryHeap;
 use gossip_collections::VecDeque;
 
 use super::outbox::Passage;
-use super::repeats::Repeats;
+use super::repeats::Retransmissions;
 use crate::broadcast::message::MessagePlace;
 use crate::broadcast::overlay::slots::{LinkSlot, MAX_LINKS, Slots};
 use crate::broadcast::push::send_window::{Measured, Window};
@@ -90,7 +90,7 @@ pub(crate) struct Flights {
     pub(crate) delayed_acks_due: Option<Instant>,
     pub(crate) ack_timers: BinaryHeap<Reverse<AckTimer>>,
     pub(crate) window: Window,
-    pub(crate) repeats: Repeats,
+    pub(crate) retransmissions: Retransmissions,
     /// Time for which a message counts as recent, and its acknowledgements are awaited.
     pub(crate) recent_period: Duration,
     /// Highest number of recent messages.
@@ -106,7 +106,7 @@ impl Flights {
             delayed_acks_due: None,
             ack_timers: BinaryHeap::new(),
             window: Window::new(),
-            repeats: Repeats::new(),
+            retransmissions: Retransmissions::new(),
             recent_period: Duration::MAX,
             peak: 0,
         }

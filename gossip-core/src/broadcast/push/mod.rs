@@ -4,13 +4,19 @@
 //! the spanning tree are its *branches*. Each link has an *outbox*, the queue of what waits to be sent over it.
 //!
 //! A neighbour acks each message. Without an ack the message is sent once more. After that the neighbour is only asked
-//! whether it has the message, which is cheaper. A neighbour that lacks a message requests it with a *graft*.
+//! whether it has the message, which is cheaper. Each transmission and each such query is an *attempt*. A neighbour
+//! that lacks a message requests it with a *graft*. Acks, queries and grafts are *control entries* in the outbox.
 //!
-//! A *place* is a message's position in the history, and a *short id* is the 4-byte form of its id. Its *flight*
-//! records which neighbours have it, and which acks are pending. A *manifest* is a message that describes a large
-//! payload, which follows in parts.
+//! The *retransmission budget* limits retransmissions: each ack adds one to it, and each retransmission takes one.
+//!
+//! The *history* holds the recent messages, and a *place* is a position in it. A *short id* is the 4-byte form of a
+//! message's id. A message's *flight* records which neighbours have it, and which acks are pending. A *manifest* is a
+//! message that describes a large payload, which follows in parts.
 //!
 //! The *uplink* is this node's own network link. The *send window* limits how much may be in flight without an ack.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of the uplink.
 
 pub(super) mod flights;
 pub(super) mod lazy;
@@ -42,7 +48,7 @@ use crate::wire::tag;
 const MAX_TRANSMISSIONS: u8 = 2;
 /// Maximum number of attempts to get a neighbour's ack: transmissions, and then queries whether the message arrived.
 const MAX_ATTEMPTS: u8 = 6;
-/// Maximum number of times that a neighbour may request the same message. Several, because responses can be lost.
+/// Maximum number of times that a neighbour may request the same message. It is above 1 because responses can be lost.
 pub(crate) const MAX_GRAFTS: u8 = 5;
 /// Time for which acks are delayed while messages arrive fast, so that several share one packet.
 const ACK_DELAY: Duration = Duration::from_millis(4);
@@ -53,6 +59,7 @@ const URGENT_FANOUT: usize = 3;
 struct SendOrder {
     /// Number of copies that were sent before this one.
     position: usize,
+    /// Number of neighbours that were sent a copy.
     copies: usize,
 }
 
@@ -60,10 +67,11 @@ impl<P: Peer> Broadcast<P> {
     /// Pushes a new message along the tree, except to the `holders`, which have it already. An urgent message may also
     /// take links outside the tree.
     pub(super) fn push(&mut self, cx: &mut Cx<'_, P>, class: Class, place: MessagePlace, holders: Slots) {
-        // Count the message towards this node's load. A change of the load makes it review its place in the tree.
-        let starts_here = holders == Slots::default();
+        // Count the message towards this node's load. If the load changes, mark the tree `dirty`, so that this node
+        // reviews its position in it.
+        let no_neighbour_has_it = holders == Slots::default();
         let is_congested = self.flights.window.is_congested();
-        self.tree.dirty |= self.tree.load.count(cx.now, starts_here, is_congested, self.links.len());
+        self.tree.dirty |= self.tree.load.count(cx.now, no_neighbour_has_it, is_congested, self.links.len());
         let branches = self.tree.branches(&self.links);
         // A large payload was counted as just one message, so its load shows only in the queue of the uplink.
         if self.bulk.is_busy() && cx.uplink.backlog.is_nearly_full(cx.now) {
@@ -94,7 +102,8 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Returns the links outside the tree with the shortest round trips, enough to reach [`URGENT_FANOUT`] neighbours.
+    /// Returns the links outside the tree that an urgent message also takes: those with the shortest round trips.
+    /// Together with `branches` they number [`URGENT_FANOUT`], if there are enough links.
     fn extra_links_for_urgent(&self, branches: Slots) -> Slots {
         let mut others: SmallVec<[(Duration, LinkSlot); MAX_LINKS]> = SmallVec::new();
         others.extend(self.links.iter().map(|(slot, link)| (link.path.shortest, slot)));
@@ -141,8 +150,8 @@ impl<P: Peer> Broadcast<P> {
         self.outbox_peak = self.outbox_peak.max(link.outbox.waiting(class));
 
         let ack_deadline =
-            cx.now + self.flights.repeats.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
-        let has_seen_ack = self.flights.repeats.is_measured;
+            cx.now + self.flights.retransmissions.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
+        let has_seen_ack = self.flights.retransmissions.is_measured;
         let Some(flight) = self.flights.get_mut(place) else { return true };
         let has_timer = flight.pending.contains(slot);
         flight.pending.insert(slot);
@@ -154,8 +163,8 @@ impl<P: Peer> Broadcast<P> {
 
         // The timer is running already if the neighbour has requested a message whose ack is still pending.
         if !has_timer {
-            // The timeout is extended by the time for the bytes that leave before this copy. Until a first ack has
-            // measured the uplink, assume that this includes the copies for all neighbours.
+            // The timeout is extended by the time that the uplink needs for the bytes ahead of this copy. Until the
+            // first ack arrives, assume that the copies for all neighbours are ahead of it.
             let copy_bytes = if has_seen_ack { 0 } else { flight.pending.len() * self.log.history.bytes_of(place) };
             let bytes_ahead = cx.uplink.backlog.bytes(cx.now) + copy_bytes as u64;
             self.flights.ack_timers.push(Reverse(AckTimer { at: ack_deadline, place, slot, bytes_ahead }));
@@ -163,14 +172,15 @@ impl<P: Peer> Broadcast<P> {
         true
     }
 
-    /// Handles a graft, a neighbour's request for a message that it lacks: sends it, within the retransmission budget.
+    /// Handles a graft, a neighbour's request for a message that it lacks. The message is sent if the retransmission
+    /// budget allows it.
     pub(super) fn handle_graft(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, id: ShortId) {
         let Some(place) = self.log.history.find_short(id) else { return };
         let Some(class) = self.log.history.class(place) else { return };
-        if self.try_count_graft(cx, slot, place) && self.flights.repeats.try_spend_budget() {
+        if self.try_count_graft(cx, slot, place) && self.flights.retransmissions.try_spend_budget() {
             // Measure the round trip of the next ack from now, not from an earlier attempt.
-            self.flights.repeats.record_attempt(cx.now, place, slot, None);
-            // The request shows that any earlier copy was lost, so that no longer counts against the send window.
+            self.flights.retransmissions.record_attempt(cx.now, place, slot, None);
+            // The request shows that any earlier copy was lost. Stop counting that copy against the send window.
             self.flights.give_up(place, slot);
             self.push_to(cx, slot, class, place);
         }
@@ -191,7 +201,7 @@ impl<P: Peer> Broadcast<P> {
     }
 
     /// Schedules a packet for a link's outbox, unless one is scheduled already. A full send window holds back
-    /// messages, but not acks and other control ids.
+    /// messages, but not control entries such as acks.
     pub(super) fn flush(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
         if !self.flights.window.has_room(slot) && !link.outbox.has_control_entries() {
@@ -280,9 +290,9 @@ impl<P: Peer> Broadcast<P> {
         if flight.pending.contains(slot) {
             flight.pending.remove(slot);
             self.on_awaited_ack(cx, slot, place);
-        } else if let Some(rtt) = self.flights.repeats.on_duplicate_ack(place, slot) {
+        } else if let Some(rtt) = self.flights.retransmissions.on_duplicate_ack(place, slot) {
             // A second ack shows that both copies arrived. The retransmission was spurious, so lengthen the timeout.
-            self.flights.repeats.on_spurious_retransmission(rtt, link.path.timeout());
+            self.flights.retransmissions.on_spurious_retransmission(rtt, link.path.timeout());
             link.path.sample_late(rtt);
         }
     }
@@ -292,12 +302,13 @@ impl<P: Peer> Broadcast<P> {
     #[inline]
     fn on_awaited_ack(&mut self, cx: &mut Cx<'_, P>, slot: LinkSlot, place: MessagePlace) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        let repeats = &mut self.flights.repeats;
-        repeats.earn_retransmission();
-        if let Some(rtt) = repeats.detect_spurious_timeout(cx.now, place, slot, &link.path, cx.uplink.backlog.jitter())
+        let retransmissions = &mut self.flights.retransmissions;
+        retransmissions.earn_retransmission();
+        if let Some(rtt) =
+            retransmissions.detect_spurious_timeout(cx.now, place, slot, &link.path, cx.uplink.backlog.jitter())
         {
             // The timing of the ack shows that the timeout was too short.
-            repeats.on_spurious_retransmission(rtt, link.path.timeout());
+            retransmissions.on_spurious_retransmission(rtt, link.path.timeout());
             link.path.sample_queue(rtt);
         }
 
@@ -316,7 +327,8 @@ impl<P: Peer> Broadcast<P> {
             cx.uplink.backlog.measure(cx.now, queued, late);
         }
 
-        // Under high load, only the messages that the send window has timed measure the link.
+        // The send window times some messages from the moment when they leave. Under high load, only those times update
+        // the link's round trip.
         let window_rtt = window_sample.map(|sample| sample.took);
         let link_rtt =
             if self.tree.load.is_high() { window_rtt } else { unqueued_rtt.or(window_rtt).filter(|_| was_sent_once) };
@@ -349,7 +361,7 @@ impl<P: Peer> Broadcast<P> {
     /// Handles a missing ack: retransmits the message, asks the neighbour whether it arrived, or gives up.
     fn on_ack_timeout(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, slot: LinkSlot) {
         let Some(link) = self.links.get_mut(slot) else { return };
-        let timeout = self.flights.repeats.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
+        let timeout = self.flights.retransmissions.extend_timeout(link.path.retry_after(should_retransmit_early(cx)));
         let Some(flight) = self.flights.get_mut(place).filter(|flight| flight.pending.contains(slot)) else { return };
         if flight.queued.contains(slot) {
             // The message has not left the outbox yet. Its timer starts again when it does.
@@ -379,7 +391,12 @@ impl<P: Peer> Broadcast<P> {
 
         let Some(class) = self.log.history.class(place) else { return self.flights.give_up(place, slot) };
         self.lazy.announce_sooner(cx);
-        self.flights.repeats.record_attempt(cx.now, place, slot, is_first_undelayed_copy.then_some(accepted_at));
+        self.flights.retransmissions.record_attempt(
+            cx.now,
+            place,
+            slot,
+            is_first_undelayed_copy.then_some(accepted_at),
+        );
         if attempts < MAX_TRANSMISSIONS + u8::from(cx.table.loss.is_high()) && self.try_spend_retransmission() {
             self.flights.give_up(place, slot);
             if let Some(flight) = self.flights.get_mut(place) {
@@ -388,7 +405,7 @@ impl<P: Peer> Broadcast<P> {
             return self.push_to(cx, slot, class, place);
         }
 
-        // A long message that stays without an ack may exceed the MTU of the path. Have that tested.
+        // A long message that stays without an ack may exceed the MTU of the path. Request an MTU probe.
         let may_exceed_mtu = attempts == MAX_TRANSMISSIONS && self.log.history.bytes_of(place) > SHORT;
         if let Some(link) = self.links.get(slot).filter(|_| may_exceed_mtu) {
             cx.table.request_mtu_probe(link.row);
@@ -405,10 +422,12 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Takes one retransmission from the budget, and returns whether there was one. None is allowed under load or
-    /// congestion, where a missing ack is more likely late than lost.
+    /// Takes one retransmission from the budget, and returns whether the caller may retransmit. It refuses under high
+    /// load or congestion, where a missing ack is more likely late than lost.
     fn try_spend_retransmission(&mut self) -> bool {
-        !self.tree.load.is_high() && !self.flights.window.is_congested() && self.flights.repeats.try_spend_budget()
+        !self.tree.load.is_high()
+            && !self.flights.window.is_congested()
+            && self.flights.retransmissions.try_spend_budget()
     }
 }
 
@@ -419,7 +438,7 @@ fn should_retransmit_early<P: Peer>(cx: &Cx<'_, P>) -> bool {
 }
 
 /// Whether the copies of a message are sent in ascending order of links. The order alternates from message to message.
-/// So the delay that a copy suffers behind the others can be told apart from the round trip of its link.
+/// This lets the node separate two delays: a copy's wait behind the other copies, and the round trip of its link.
 fn sends_in_ascending_order(place: MessagePlace) -> bool {
     place % 2 == 0
 }

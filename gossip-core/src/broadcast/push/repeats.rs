@@ -29,7 +29,7 @@ struct Repeat {
 }
 
 #[derive(Debug)]
-pub(crate) struct Repeats {
+pub(crate) struct Retransmissions {
     budget: u16,
     /// Newest first.
     last: VecDeque<Repeat>,
@@ -40,7 +40,7 @@ pub(crate) struct Repeats {
     pub(crate) is_measured: bool,
 }
 
-impl Repeats {
+impl Retransmissions {
     pub(crate) fn new() -> Self {
         Self { budget: MAX_RETRANSMISSION_BUDGET, last: VecDeque::new(), lateness: Duration::ZERO, is_measured: false }
     }
@@ -122,7 +122,7 @@ mod tests {
         let (shortest, first) = (path.shortest, Instant::from_micros(1_000_000));
         let again = first + path.timeout();
         let took = |after: Duration| {
-            let mut repeats = Repeats::new();
+            let mut repeats = Retransmissions::new();
             repeats.record_attempt(again, 1, 3, Some(first));
             assert_eq!(repeats.detect_spurious_timeout(again + after, 2, 3, &path, Duration::ZERO), None);
             repeats.detect_spurious_timeout(again + after, 1, 3, &path, Duration::ZERO)
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn an_answer_that_jitter_made_early_belongs_to_the_repeat() {
         let ms = Duration::from_millis;
-        let (path, mut repeats) = (PathEstimate::new(ms(50)), Repeats::new());
+        let (path, mut repeats) = (PathEstimate::new(ms(50)), Retransmissions::new());
         let again = Instant::ZERO + path.timeout();
         repeats.record_attempt(again, 1, 3, Some(Instant::ZERO));
         assert_eq!(repeats.detect_spurious_timeout(again + ms(30), 1, 3, &path, ms(10)), None);
@@ -146,7 +146,7 @@ mod tests {
         let path = PathEstimate::new(Duration::from_millis(20));
         let first = Instant::from_micros(1_000_000);
         let (again, answered) = (first + path.timeout(), first + path.timeout() + path.shortest);
-        let mut repeats = Repeats::new();
+        let mut repeats = Retransmissions::new();
         repeats.record_attempt(again, 1, 3, Some(first));
         assert_eq!(repeats.on_duplicate_ack(1, 3), None, "no answer yet");
         assert_eq!(repeats.detect_spurious_timeout(answered, 1, 3, &path, Duration::ZERO), None);
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn in_the_long_run_a_message_is_repeated_once() {
-        let mut repeats = Repeats::new();
+        let mut repeats = Retransmissions::new();
         let spent = (0..10_000).filter(|at| {
             if at % 4 == 0 {
                 repeats.earn_retransmission();
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn a_needless_repeat_lengthens_the_wait_for_all_neighbours_until_answers_come_in_time() {
-        let (mut repeats, timeout) = (Repeats::new(), Duration::from_millis(20));
+        let (mut repeats, timeout) = (Retransmissions::new(), Duration::from_millis(20));
         assert_eq!(repeats.extend_timeout(timeout), timeout);
         repeats.on_spurious_retransmission(timeout * 2, timeout);
         assert_eq!(repeats.extend_timeout(timeout), timeout * 2);

@@ -161,7 +161,7 @@ impl<P: Peer> KvState<P> {
 
     pub(in crate::kv) fn send(&mut self, cx: &mut Cx<'_, P>, to: P, intent: Intent) {
         let to = match &intent {
-            Intent::States { told, .. } if told.len() > 16 => Target::patient(cx, to),
+            Intent::States { told, .. } if told.len() > 16 => Target::preferring_stream(cx, to),
             _ => Target::to(to),
         };
         self.intents.push(cx.stats, to, crate::kv::Intent::Compare(intent));

@@ -277,7 +277,7 @@ impl<P: Peer> KvState<P> {
 
     pub(in crate::kv) fn send_context(&mut self, cx: &mut Cx<'_, P>, to: P, span: Span, reply: bool) {
         let is_large = self.context.size() > LARGE;
-        let to = if is_large { Target::patient(cx, to) } else { Target::to(to) };
+        let to = if is_large { Target::preferring_stream(cx, to) } else { Target::to(to) };
         self.intents.push(cx.stats, to, Intent::Context { reply, span });
     }
 

@@ -172,7 +172,7 @@ impl<P: Peer> KvState<P> {
         if versions <= MANY_VERSIONS || self.frames_in_flight.is_awaited(cx.now, to, ranges) {
             return Target::to(to.clone());
         }
-        Target::patient(cx, to.clone())
+        Target::preferring_stream(cx, to.clone())
     }
 
     /// Looks in a page for writes under this node's id and for acknowledgements.

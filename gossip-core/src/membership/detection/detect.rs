@@ -14,7 +14,12 @@
 //! again, and that ping did not arrive.
 //!
 //! An `index` is the row of a member in the member table. An *intent* is a queued request to send a packet. A *relay*
-//! forwards packets to a member that cannot be reached directly. The *uplink* is this node's own network link.
+//! forwards packets to a member that cannot be reached directly. A member's *profile* lists the relays that reach it.
+//! The *uplink* is this node's own network link. A *generation* is one run of a member. A node is *deaf* if it receives
+//! from nobody.
+//!
+//! `cx` holds what all protocols share: the time, this node's identity, the configuration, the member table, the random
+//! generator, the event queue, the counters, and the estimates of the uplink.
 
 use core::time::Duration;
 
@@ -40,13 +45,15 @@ use crate::wire::{Writer, tag};
 const DIRECT_PINGS: u32 = 2;
 /// Number of helpers that must reply before a member is suspected. Their replies show that this node is not cut off.
 const MIN_HELPER_REPLIES: usize = 2;
-/// Number of rounds of ping requests, each to newly drawn helpers, before a check with too few replies is abandoned.
+/// Number of rounds after which a check with too few replies is abandoned. In a *round*, this node sends ping requests
+/// to newly drawn helpers.
 const MAX_HELPER_ROUNDS: u8 = 3;
 /// Minimum number of rounds of ping requests in a cluster that uses relays. They leave time to find a relay.
 const MIN_HELPER_ROUNDS_WITH_RELAYS: u8 = 2;
-/// The same minimum while profiles are missing here. A member's profile lists the relays that reach it.
+/// Minimum number of rounds of ping requests in a cluster that uses relays, while this node still fetches profiles.
 const MIN_HELPER_ROUNDS_WITHOUT_PROFILES: u8 = 6;
-/// Time that the search for a relay needs, in ack timeouts: two until its last requests, and two for their responses.
+/// Time that the search for a relay needs, in ack timeouts. It sends its last requests after two timeouts, and their
+/// responses take two more.
 const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
 /// A cluster with at most this many live members may have no helper left that could reply.
 const MAX_SMALL_CLUSTER_SIZE: usize = 4;
@@ -71,7 +78,8 @@ impl<P: Peer> Membership<P> {
         self.ack_timeout(cx, index).min(cx.config.membership.probe_timeout / 4)
     }
 
-    /// Pings a live member, and opens a check for it unless one is open. `promise` is the time until the next ping.
+    /// Pings a live member, and opens a check for it unless one is open. `promise` is the time until this node will
+    /// ping that member again.
     pub(in crate::membership) fn probe(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, promise: Option<Duration>) {
         if self.checks.get(cx.table, index).is_none() {
             let number = cx.rng.u32();
@@ -137,7 +145,8 @@ impl<P: Peer> Membership<P> {
             }
 
             let max_direct_pings = if has_claim {
-                // No helpers verify a claim, so it takes more pings, the more of them the network loses.
+                // A claim is verified without helpers. So it needs more direct pings, and still more on a lossy
+                // network.
                 2 + cx.table.loss.significant_streak() / 4
             } else {
                 // A slow path gets one ping less, because a second timeout would delay the helpers for too long.
@@ -183,8 +192,8 @@ impl<P: Peer> Membership<P> {
         check.helpers.rounds += 1;
         check.helpers.pending = helpers.len() as u8;
 
-        // Perhaps only a member that is no helper reaches the silent one. The relay layer searches for such a
-        // member, so the first round leaves it time.
+        // Some member other than the helpers may still reach the silent one, and could be its relay. The first round
+        // lasts long enough for the search for such a relay.
         let mut longest_timeout = ack_timeout(cx.table, &cx.config.membership, index);
         let awaits_relay_search = check.helpers.rounds == 1 && cx.table.live().len() > helper_count + 2;
         let search_time =
@@ -216,8 +225,9 @@ impl<P: Peer> Membership<P> {
         self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
     }
 
-    /// Handles a check that got no ack in time, directly or through helpers. It suspects the member, asks more
-    /// helpers, or gives up. A claim that the member is down or has left is accepted now.
+    /// Handles a check that got no ack in time, directly or through helpers. If the check verifies a claim, the claim
+    /// is accepted. Otherwise this node suspects the member, asks more helpers, or abandons the check. A member that
+    /// has shown other signs of life is not suspected.
     fn on_probe_failed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let live_count = cx.table.live().len();
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
@@ -264,13 +274,15 @@ impl<P: Peer> Membership<P> {
         self.rejoin_if_deaf(cx);
     }
 
-    /// Whether the member missed a ping of an open check, or others report it down. Updates sent to it may be lost.
+    /// Whether the member missed a ping of an open check, or others report it down. Gossip sent to it may then be
+    /// wasted.
     pub(crate) fn may_be_down(&self, table: &Table<P>, index: MemberIndex) -> bool {
         self.checks.get(table, index).is_some_and(|check| check.claim.is_some() || check.pings_sent > 1)
     }
 
-    /// Writes the claim that a member is down or has left into a packet for that member, so that it can refute it.
-    /// This happens only between the first two pings of the check, and not while many recent claims were false.
+    /// Writes the claim that a member is down or has left into a packet for that member, so that the member can refute
+    /// it. It writes only between the first and the second ping of the check. It writes nothing while many recent
+    /// claims have proved false.
     pub(crate) fn write_claim_against(
         &self,
         now: Instant,
@@ -285,7 +297,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Whether the member is overloaded rather than down: its ack is overdue, but a ping or response from it has
-    /// arrived since. Pings that say that their sender receives nothing do not count.
+    /// arrived since the ack was due. Pings from a deaf member do not count.
     pub(in crate::membership) fn is_slow_but_alive(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
         let timeout = self.ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
@@ -418,13 +430,13 @@ impl<P: Peer> Membership<P> {
 
         let index = check.index;
         let is_round_complete = check.helpers.pending == 0 && check.stage == Stage::Indirect;
-        let remaining = check.helpers.earliest_end.min(check.deadline).since(cx.now);
+        let time_left_in_round = check.helpers.earliest_end.min(check.deadline).since(cx.now);
         if let Some(helper) = from.row.filter(|_| reply.answered) {
-            // This holds in any stage: a late reply also ends a suspicion.
+            // A helper's success counts in any stage of the check, so a late reply also ends a suspicion.
             cx.table.signals.raise(Signal::Reached { row: index, helper });
             self.confirm_alive(cx, index, Evidence::Fresh);
         } else if is_round_complete {
-            self.set_check_timer(cx, index, remaining);
+            self.set_check_timer(cx, index, time_left_in_round);
         }
     }
 
@@ -451,7 +463,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles the timeouts of pings that this node sent for other members. It pings once more, then reports failure.
+    /// Handles the timeouts of pings that this node sent as a helper. After the first timeout it pings again. After the
+    /// second it reports the failure to the requester.
     pub(in crate::membership) fn handle_indirect_timeouts(&mut self, cx: &mut Cx<'_, P>) {
         loop {
             let ack_deadline = |target| cx.now + ack_timeout(cx.table, &cx.config.membership, target);
@@ -492,7 +505,8 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Handles the transport's report that an address is unreachable. A direct ping to it times out at once.
+    /// Handles the transport's report that an address is unreachable. If a direct ping to that address awaits its ack,
+    /// the ping times out at once.
     pub(crate) fn handle_unreachable(&mut self, cx: &Cx<'_, P>, addr: &P) {
         let Some(index) = cx.table.find_addr(addr) else { return };
         if self.checks.get(cx.table, index).is_some_and(|check| check.stage == Stage::Direct) {

@@ -36,8 +36,8 @@ pub(in crate::membership) struct Schedule {
     /// The observers of this node, which it pings in turn.
     observers: Ranked,
     /// Position in `observers` of the one that was pinged last.
-    last_observer: usize,
-    /// Revision of the member table from which `observers` was computed.
+    last_observer_position: usize,
+    /// The member table's change counter at the time when `observers` was computed.
     table_revision: u64,
     /// The members in the order in which they get the random pings.
     round: Vec<MemberIndex>,
@@ -46,20 +46,22 @@ pub(in crate::membership) struct Schedule {
 }
 
 impl Schedule {
-    /// The first ping is due at a random time within one period, so members that start together do not ping in step.
+    /// Creates the schedule. The first ping is due at a random time within one period, so that members which start
+    /// together do not ping in step.
     pub(in crate::membership) fn new(now: Instant, config: &MembershipConfig, rng: &mut Rng) -> Self {
         let interval_micros = config.probe_interval.as_micros() as usize;
         Self {
             next_ping_at: now + Duration::from_micros(rng.below(interval_micros) as u64),
             period_count: 0,
             observers: Ranked::new(),
-            last_observer: 0,
+            last_observer_position: 0,
             table_revision: 0,
             round: Vec::new(),
             round_cursor: 0,
         }
     }
 
+    /// Returns when the next ping is due.
     pub(in crate::membership) fn poll_timeout(&self) -> Instant {
         self.next_ping_at
     }
@@ -67,7 +69,7 @@ impl Schedule {
     /// Inserts a new member at a random position among those that this round has yet to ping (SWIM §4.3).
     pub(in crate::membership) fn add_member(&mut self, rng: &mut Rng, index: MemberIndex, live_count: usize) {
         if self.round.len() > 2 * live_count + 16 {
-            // The round is mostly members that have gone. Drop it; the next random ping shuffles a new one.
+            // Most members in the round have left or failed. Drop the round; the next random ping shuffles a new one.
             self.round.clear();
             self.round_cursor = 0;
             return;
@@ -80,7 +82,7 @@ impl Schedule {
         self.round.swap(last, position);
     }
 
-    /// Returns the ping of the next period, once that period has begun.
+    /// Returns the ping to send if a new period has begun. Returns `None` before that, or if there is nobody to ping.
     pub(in crate::membership) fn poll_ping<P: Peer>(
         &mut self,
         now: Instant,
@@ -92,8 +94,8 @@ impl Schedule {
             return None;
         }
 
-        // Count from the planned time, so that a late timer does not delay the pings that were promised.
-        // After a stall of a whole period, count from now.
+        // The next period is counted from the planned start of this one, so that a late timer does not delay the
+        // promised pings. If the timer was late by a whole period, it is counted from now.
         let interval = config.probe_interval;
         let planned = self.next_ping_at + interval;
         self.next_ping_at = if planned > now { planned } else { now + interval };
@@ -110,13 +112,13 @@ impl Schedule {
             self.observers = observers::ranked_again(table, ME, config.suspicion.observers, previous);
             self.table_revision = table.revision();
         }
-        self.last_observer = (self.last_observer + 1) % self.observers.len().max(1);
-        let target = *self.observers.get(self.last_observer)?;
+        self.last_observer_position = (self.last_observer_position + 1) % self.observers.len().max(1);
+        let target = *self.observers.get(self.last_observer_position)?;
 
         // This observer is pinged again after one period for each observer, plus the random pings in between.
         let observer_count = self.observers.len() as u32;
-        let random_pings = (periods_since_random + observer_count - 1) / (RANDOM_PING_EVERY - 1);
-        Some(ScheduledPing { target, promise: Some(interval * (observer_count + random_pings)) })
+        let random_pings_between = (periods_since_random + observer_count - 1) / (RANDOM_PING_EVERY - 1);
+        Some(ScheduledPing { target, promise: Some(interval * (observer_count + random_pings_between)) })
     }
 
     /// Returns the next live member of the round. At the end of a round a new one is shuffled.

@@ -180,7 +180,7 @@ impl<P: Peer> Membership<P> {
                 };
                 let records = cx.table.live().len() * len / differs.len();
                 let to = from.addr.clone();
-                let to = if records > LARGE { Target::patient(cx, to) } else { Target::to(to) };
+                let to = if records > LARGE { Target::preferring_stream(cx, to) } else { Target::to(to) };
                 self.intents.push(cx.stats, to, Intent::Page(page));
                 runs += 1;
             }
@@ -260,7 +260,7 @@ impl<P: Peer> Membership<P> {
         }
         if !better.is_empty() {
             let to = from.addr.clone();
-            let to = if better.len() > LARGE { Target::patient(cx, to) } else { Target::to(to) };
+            let to = if better.len() > LARGE { Target::preferring_stream(cx, to) } else { Target::to(to) };
             self.intents.push(cx.stats, to, Intent::Records(better));
         }
     }

@@ -114,7 +114,7 @@ impl<P: Peer> Membership<P> {
         let put_out = !signer.takes_unsigned() && row.is_some_and(gone);
         // Any member can name a generation of another one that is not in the table, and has no key of a pair here.
         let unproved = !signer.takes_unsigned() && row.is_some() && proof == Proof::Fresh;
-        Ok(if put_out && proof != Proof::Question || unproved { Proof::Shared } else { proof })
+        Ok(if put_out && proof != Proof::MaybeReplayed || unproved { Proof::Shared } else { proof })
     }
 
     /// Handles a section of a packet that any member may have made. Questions are answered. Answers count if they show

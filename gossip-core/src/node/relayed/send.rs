@@ -10,7 +10,7 @@ use crate::peer::Peer;
 use crate::protocol::Target;
 use crate::relay::{SMALL, Test, Way, Wrapper};
 #[cfg(feature = "sealed")]
-use crate::seal::{Asks, SealContext, TAG};
+use crate::seal::{SealClass, SealContext, TAG};
 use crate::time::Instant;
 use crate::wire::relay::{Carried, Piece};
 use crate::wire::{NoSpace, Sender, Writer, tag};
@@ -158,7 +158,7 @@ impl<P: Peer> Node<P> {
                 #[cfg(feature = "identities")]
                 membership: &self.membership,
             };
-            let cover = seal.cover(&seal_cx, Some(row), Asks::Trust);
+            let cover = seal.plan_packet(&seal_cx, Some(row), SealClass::NeedsTrustedSender);
             if cover.is_sealed() {
                 let len =
                     fill(cover.writer(buf, &mut shared.ids, true).ok()?, &|mut packet| packet.finish_ids() + TAG)?;
@@ -198,7 +198,7 @@ impl<P: Peer> Node<P> {
         while let Some(test) = self.relay.tests.pop_front() {
             self.send_test(test);
         }
-        let has_room = self.has_room();
+        let has_room = self.may_send_non_urgent();
         let relay = &mut self.relay;
         relay.unpolled[lane as usize] = None;
         relay.has_turn = is_idle || !relay.has_turn && !self.membership.has_urgent();
