@@ -98,7 +98,8 @@ impl<P: Peer> Broadcast<P> {
                 self.bulk.collect(cx, short_id, pushed_by, self.tree.branches(&self.links));
             }
             if is_settled {
-                // The message is old, so most neighbours have it, unless a partition has just healed. Ask them first.
+                // The message is old, so most neighbours have it, unless a partition has just healed. So it is
+                // not pushed: the neighbours get its id, and request it if they lack it.
                 self.offer(cx, place, holders);
                 // No neighbour has pushed the message since it was published. Links that were silent for that long may
                 // be dead.
@@ -222,8 +223,10 @@ impl<P: Peer> Broadcast<P> {
         }
     }
 
-    /// Delivers a message to the application, if it has content and this node subscribes to its topic. Ordered messages
-    /// that must follow it stop waiting for it, even if it is not delivered.
+    /// Delivers a message to the application, if it has content and this node subscribes to its topic.
+    ///
+    /// A sender can demand that later messages are delivered after this one. Those stop waiting now, even if this one is
+    /// not delivered.
     pub(super) fn deliver_if_wanted(&mut self, cx: &mut Cx<'_, P>, place: MessagePlace, kind: MessageKind) {
         match self.log.history.get(place).cloned() {
             Some(message) if !message.is_in_parts() => return self.deliver(cx, place, message),

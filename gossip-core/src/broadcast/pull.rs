@@ -364,8 +364,8 @@ impl<P: Peer> Broadcast<P> {
         // The member's list may cover a shorter period than this node's, so compare only the newer half of this node's
         // period.
         let recent = self.flights.recent(cx.now, timing::recent(cx) / 2).filter(|(_, flight)| should_be_listed(flight));
-        let lacking = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(place, _)| place);
-        let places: SmallVec<[MessagePlace; 4]> = lacking.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
+        let missing_at_peer = recent.filter(|(_, flight)| !listed.contains(&flight.short)).map(|(place, _)| place);
+        let places: SmallVec<[MessagePlace; 4]> = missing_at_peer.take(MAX_SMALL_RESPONSE_MESSAGES).collect();
         self.send_places(cx, Target::to(from.clone()), places, interests);
 
         if listed.iter().any(|id| self.log.history.find_short(*id).is_none()) {

@@ -210,7 +210,8 @@ impl Claims {
     pub(super) fn adopt_session(&mut self, now: Instant, locks: &Locks, registry_time_ms: u64) {
         let mut generation = self.identity.generation.max(locks.session_generation(self.identity.id).unwrap_or(0));
         let mut number_offset = 0;
-        // Each generation takes its registry numbers from a higher range, so the range orders the generations.
+        // A new generation takes its registry numbers from a range above all claims that this member still has in the
+        // registry. Of two such claims, the one in the higher range is thus from the later generation.
         let generation_index = |claim: &Claim| claim.id.number / CLAIM_NUMBERS_PER_GENERATION;
 
         for (name, lock) in locks.iter() {

@@ -195,7 +195,7 @@ impl Consensus {
 
     /// Handles a prevote or precommit of any seat. A valid vote starts the height if it is idle.
     pub(crate) fn on_vote(&mut self, now: Instant, vote: SignedVote, build_value: BuildValue<'_>) -> Option<Decision> {
-        if vote.height != self.height || seat_index(vote.by) >= self.seats.len() || !self.should_accept_vote(&vote) {
+        if vote.height != self.height || seat_index(vote.by) >= self.seats.len() || !self.try_admit_vote(&vote) {
             return None;
         }
         if let Some(decision) = self.start(now, build_value) {
@@ -205,10 +205,10 @@ impl Consensus {
     }
 
     /// Returns whether a vote goes to the driver: it is new, correctly signed, and its seat has not sent too many votes
-    /// for future rounds.
+    /// for future rounds. A vote for a future round counts towards that limit.
     ///
     /// A vote that conflicts with an earlier one of the same seat is refused, and the pair goes to `equivocations`.
-    fn should_accept_vote(&mut self, vote: &SignedVote) -> bool {
+    fn try_admit_vote(&mut self, vote: &SignedVote) -> bool {
         let known_votes = self.driver.votes();
         let voter_index = seat_index(vote.by);
         if known_votes.has_vote(vote)

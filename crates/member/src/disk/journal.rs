@@ -11,7 +11,7 @@ use super::{Batch, Refusal};
 
 /// Minimum length of a journal in bytes for a snapshot to replace it at startup. Without such a snapshot, a member with
 /// few writes would keep overwritten values on disk for weeks.
-pub(super) const MIN_SNAPSHOT_TRIGGER_AT_START: usize = 32 << 10;
+pub(super) const MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT: usize = 32 << 10;
 /// Delay before a failed write to the disk is retried.
 pub(super) const WRITE_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Time after which a write to the disk that has not finished is reported as failed. It stays in flight.

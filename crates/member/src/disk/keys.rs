@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use gossip_core::{Instant, Node, Peer};
 
-use super::journal::{Journal, MIN_SNAPSHOT_TRIGGER_AT_START};
+use super::journal::{Journal, MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT};
 use super::{Batch, DiskStats, Pieces, Refusal, Write};
 use crate::OpenError;
 
@@ -128,7 +128,7 @@ impl KeyFiles {
             journal_bytes,
             snapshot_bytes,
             saved_ids: if needs_new_snapshot { None } else { Some(ids) },
-            needs_startup_snapshot: journal_bytes >= snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER_AT_START as u64),
+            needs_startup_snapshot: journal_bytes >= snapshot_bytes.max(MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT as u64),
             is_snapshot_check_due: true,
             ..Self::default()
         })

@@ -8,12 +8,12 @@ use std::time::Duration;
 use gossip_core::{Instant, Node, Peer};
 use gossip_tasks::{Age, Damaged, News, Tasks};
 
-use super::journal::{Journal, MIN_SNAPSHOT_TRIGGER_AT_START, WRITE_RETRY_DELAY};
+use super::journal::{Journal, MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT, WRITE_RETRY_DELAY};
 use super::{Batch, Refusal, Stored, Write};
 
 /// Minimum length of the journal in bytes before its growth triggers a snapshot. It must also be as long as the last
 /// snapshot. The same number limits the memory for batches that the disk has refused.
-const MIN_SNAPSHOT_TRIGGER: usize = 1 << 20;
+const MIN_JOURNAL_BYTES_FOR_SNAPSHOT: usize = 1 << 20;
 
 /// Schedules the writes to the tasks' journal and snapshot. The snapshot begins with the Unix time in milliseconds at
 /// which it was taken, in 8 bytes.
@@ -67,7 +67,7 @@ impl TaskFiles {
 
         let journal_bytes = stored.tasks.iter().map(|batch| batch.bytes.len()).sum();
         let snapshot_bytes = snapshot.map_or(0, |(_, bytes)| bytes.len());
-        let needs_snapshot = journal_bytes >= snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER_AT_START);
+        let needs_snapshot = journal_bytes >= snapshot_bytes.max(MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT);
         Ok(Self { journal_bytes, snapshot_bytes, needs_snapshot, ..Self::default() })
     }
 
@@ -83,7 +83,8 @@ impl TaskFiles {
     /// Whether a snapshot should start now. It must name the journal's last batch, whose number is known only after a
     /// successful append.
     fn is_snapshot_due(&self) -> bool {
-        let is_wanted = self.needs_snapshot || self.journal_bytes >= self.snapshot_bytes.max(MIN_SNAPSHOT_TRIGGER);
+        let is_wanted =
+            self.needs_snapshot || self.journal_bytes >= self.snapshot_bytes.max(MIN_JOURNAL_BYTES_FOR_SNAPSHOT);
         let is_last_batch_known =
             self.journal.last_batch_number > 0 && self.journal.refusal.is_none() && !self.journal.is_writing();
         is_wanted && is_last_batch_known && !self.is_snapshot_in_flight && self.snapshot_retry_at.is_none()
@@ -120,7 +121,7 @@ impl TaskFiles {
     pub(crate) fn handle_appended(&mut self, now: Instant, result: &Result<u64, String>) -> Vec<News> {
         self.journal.handle_written(now, result);
         // Batches must not pile up while appends fail. A snapshot saves the discarded changes once an append succeeds.
-        if self.journal.discard_if_larger_than(MIN_SNAPSHOT_TRIGGER) {
+        if self.journal.discard_if_larger_than(MIN_JOURNAL_BYTES_FOR_SNAPSHOT) {
             self.needs_snapshot = true;
             self.unsaved_changes_cause.clone_from(&self.journal.refusal);
         }

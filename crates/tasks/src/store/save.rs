@@ -206,8 +206,10 @@ impl Tasks {
         self.store.tombstones.add(self.now, mark);
     }
 
-    /// Moves the timestamps of a saved record back by its `age`. Then stores the record, in place of any that was
-    /// restored from an earlier entry.
+    /// Stores a saved record, in place of any that was restored from an earlier entry.
+    ///
+    /// The times of its submission and expiry move back by the whole `age`. The time of its end moves back only by
+    /// `age.served`, so that a result does not grow older while the member is off.
     fn restore_saved_record(&mut self, id: TaskId, mut record: Record, age: Age) {
         self.remove_if_from_disk(id);
 

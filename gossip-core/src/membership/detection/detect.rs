@@ -55,7 +55,8 @@ const MIN_HELPER_ROUNDS_WITHOUT_PROFILES: u8 = 6;
 /// Time that the search for a relay needs, in ack timeouts. It sends its last requests after two timeouts, and their
 /// responses take two more.
 const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
-/// A cluster with at most this many live members may have no helper left that could reply.
+/// A cluster is *small* if this node lists at most this many members as live. All possible helpers may then have failed
+/// together, so this node cannot always wait for their replies.
 const MAX_SMALL_CLUSTER_SIZE: usize = 4;
 /// Number of abandoned checks after which a node in a small cluster suspects a member without any helper's reply.
 const MAX_ABANDONED_IN_SMALL_CLUSTER: u8 = 2;
@@ -112,9 +113,9 @@ impl<P: Peer> Membership<P> {
 
         // On the wire a promise is in hundredths of a second, and 0 is none. `DEAF` says that this node hears nobody.
         let to_hundredths = |time: Duration| u16::try_from(time.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
-        let promise = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
+        let promise_field = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
-        self.intents.push(cx.stats, to, Intent::Ping { number, promise });
+        self.intents.push(cx.stats, to, Intent::Ping { number, promise: promise_field });
     }
 
     /// Schedules the next step of the member's check for `timeout` from now.
@@ -429,14 +430,14 @@ impl<P: Peer> Membership<P> {
         check.helpers.pending = check.helpers.pending.saturating_sub(1);
 
         let index = check.index;
-        let is_round_complete = check.helpers.pending == 0 && check.stage == Stage::Indirect;
-        let time_left_in_round = check.helpers.earliest_end.min(check.deadline).since(cx.now);
+        let have_all_helpers_replied = check.helpers.pending == 0 && check.stage == Stage::Indirect;
+        let time_until_earliest_end = check.helpers.earliest_end.min(check.deadline).since(cx.now);
         if let Some(helper) = from.row.filter(|_| reply.answered) {
             // A helper's success counts in any stage of the check, so a late reply also ends a suspicion.
             cx.table.signals.raise(Signal::Reached { row: index, helper });
             self.confirm_alive(cx, index, Evidence::Fresh);
-        } else if is_round_complete {
-            self.set_check_timer(cx, index, time_left_in_round);
+        } else if have_all_helpers_replied {
+            self.set_check_timer(cx, index, time_until_earliest_end);
         }
     }
 
