@@ -39,6 +39,7 @@ mod own_keys;
 mod partition;
 mod paths;
 mod restart;
+mod restarted_sender;
 mod sealed;
 mod stream_lane;
 mod streamed;

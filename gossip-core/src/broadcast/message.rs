@@ -215,6 +215,15 @@ impl Held {
         }
     }
 
+    /// Whether the message has or had content for the application. Topics that begin with a zero byte are reserved.
+    pub(crate) fn is_for_application(&self) -> bool {
+        match self {
+            Self::Content(message, _) => message.topic().first() != Some(&0),
+            Self::LeftOut { .. } => true,
+            Self::Withdrawn { .. } => false,
+        }
+    }
+
     pub(crate) fn is_left_out(&self) -> bool {
         matches!(self, Self::LeftOut { .. })
     }

@@ -110,6 +110,8 @@ pub(crate) enum Intent {
     Digest {
         wants_answer: bool,
     },
+    /// The same for the generations of origins that have restarted since.
+    FormerDigest,
     /// The fingerprint of the kept messages.
     Fingerprint,
     /// The ids of duplicates that the receiver has sent. In rumour mongering they make it stop spreading those.
@@ -412,6 +414,7 @@ impl<P: Peer> Protocol<P> for Broadcast<P> {
                 let tag = if wants_answer { tag::MESSAGE_COMPARE } else { tag::MESSAGE_DIGEST };
                 self.log.write_digest(tag, packet);
             }
+            Intent::FormerDigest => self.log.write_former_digest(packet),
             Intent::Fingerprint => self.write_fingerprint(cx, packet),
             Intent::Feedback(duplicates) => {
                 let mut duplicates = duplicates.iter();

@@ -376,6 +376,9 @@ impl<P: Peer> Broadcast<P> {
     /// Handles a digest that asks for this node's digest in return.
     pub(super) fn handle_compare(&mut self, cx: &mut Cx<'_, P>, from: &P, digest: List<'_, Announcement>) {
         self.handle_digest(cx, from, digest);
+        if self.log.has_former_to_announce() {
+            self.intents.push(cx.stats, Target::to(from.clone()), Intent::FormerDigest);
+        }
         self.intents.push(cx.stats, Target::to(from.clone()), Intent::Digest { wants_answer: false });
     }
 }

@@ -28,8 +28,7 @@ impl<P: Peer> Broadcast<P> {
         self.joined.is_none_or(|joined| at >= joined)
     }
 
-    /// Reports missing numbers that no history can hold any more, and those of origins that have restarted. It needs no
-    /// later message of the origin.
+    /// Reports missing numbers that no history can hold any more. It needs no later message of the origin.
     pub(in crate::broadcast) fn tend_gaps(&mut self, cx: &mut Cx<'_, P>) {
         if self.joined.is_none() && cx.table.live().len() > 1 {
             self.joined = Some(cx.now);
@@ -45,6 +44,7 @@ impl<P: Peer> Broadcast<P> {
                 self.intents.push(cx.stats, Target::member(cx.table, row), Intent::Digest { wants_answer: true });
             }
         }
+        self.check_former_generations(cx);
         for (origin, (first, last, count)) in core::mem::take(&mut self.log.given_up) {
             cx.stats.broadcast_missed = cx.stats.broadcast_missed.saturating_add(count);
             report_gap(cx, origin, first, last);

@@ -8,6 +8,7 @@ use gossip_collections::{HashTable, VecDeque};
 
 use super::schedule::Schedule;
 use crate::broadcast::message::{Held, Message, MessageId, MessagePlace};
+use crate::identity::Identity;
 use crate::random::MapHasher;
 use crate::time::Instant;
 use crate::wire;
@@ -154,7 +155,7 @@ impl History {
                     return (0, true, false);
                 }
                 let Some(key) = message.key() else { return (0, false, false) };
-                let hash = self.hasher.hash((id.origin(), message.topic(), key)).max(1);
+                let hash = self.hash_of_key(id.origin(), message.topic(), key);
                 let last = self.displacer(hash);
                 let newer = |place| self.kept(place).is_some_and(|kept| kept.held.id().sequence > id.sequence);
                 if last.is_some_and(newer) {
@@ -177,6 +178,16 @@ impl History {
             None => _ = self.displacing.insert_unique(displaces, (displaces, place), |(hash, _)| *hash),
         }
         (displaces, false, older.is_some_and(|older| self.withdraw(older)))
+    }
+
+    /// Returns the hash in `displaces` of a message with a key.
+    fn hash_of_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> u64 {
+        self.hasher.hash((origin, topic, key)).max(1)
+    }
+
+    /// Whether a message of this origin with this topic and key is kept.
+    pub(crate) fn has_message_with_key(&self, origin: Identity, topic: &[u8], key: &[u8]) -> bool {
+        self.displacer(self.hash_of_key(origin, topic, key)).is_some()
     }
 
     /// Returns the hash in `displaces` of a message that cancels this one.

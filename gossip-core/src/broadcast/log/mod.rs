@@ -1,5 +1,6 @@
 //! Messages received from each origin, and the history of those that are kept.
 
+mod former;
 pub(super) mod gaps;
 pub(super) mod history;
 mod origin;
@@ -12,6 +13,7 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, SmallVec};
 
+use self::former::FormerGenerations;
 use self::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
 use self::history::{History, Placed};
 use self::origin::Origin;
@@ -22,12 +24,14 @@ use crate::peer::Peer;
 use crate::protocol::Cx;
 use crate::random::{MapHasher, Rng};
 use crate::time::Instant;
-use crate::wire::broadcast::{Announcement, ShortId};
+use crate::wire::broadcast::ShortId;
 use crate::wire::{Item as _, Writer};
 
 #[derive(Debug)]
 pub(crate) struct Log {
+    /// The record of each origin's latest generation.
     origins: BTreeMap<NodeId, Origin>,
+    former: FormerGenerations,
     pub(crate) history: History,
     /// The last origin that was written into a digest.
     announced: NodeId,
@@ -85,6 +89,7 @@ impl Log {
         let history = History::new(MapHasher::new(rng));
         Self {
             origins: BTreeMap::new(),
+            former: FormerGenerations::default(),
             history,
             announced: NodeId::from_bytes([0; 16]),
             holes_at: None,
@@ -97,11 +102,22 @@ impl Log {
         self.origins.len()
     }
 
-    /// Whether a message was received or given up, or belongs to an earlier generation of its origin.
+    /// Returns the record of the generation that sent a message.
+    fn record(&self, id: MessageId) -> Option<&Origin> {
+        self.origins.get(&id.origin)?.record(id.generation)
+    }
+
+    fn record_mut(&mut self, id: MessageId) -> Option<&mut Origin> {
+        self.origins.get_mut(&id.origin)?.record_mut(id.generation)
+    }
+
+    /// Whether a message was received or given up, or belongs to a closed generation of its origin.
     pub(crate) fn knows(&self, id: MessageId) -> bool {
-        self.origins.get(&id.origin).is_some_and(|origin| {
-            origin.generation > id.generation || origin.generation == id.generation && origin.contains(id.sequence)
-        })
+        let Some(latest) = self.origins.get(&id.origin) else { return false };
+        match latest.record(id.generation) {
+            Some(origin) => origin.contains(id.sequence),
+            None => id.generation < latest.first_open_generation,
+        }
     }
 
     /// Takes in a message. Returns `None` if it is known already, or if there is no room for its origin.
@@ -110,14 +126,19 @@ impl Log {
         now: Instant,
         keeping: &Keeping,
         coming: &Incoming,
-        held: Held,
+        mut held: Held,
     ) -> Option<Accepted> {
         let Incoming { is_from_member: known, origin: origin_short, age, late, give_up_after } = *coming;
         let MessageId { origin: id, generation, sequence } = held.id();
+        if self.is_replaced_by_later_generation(&held) {
+            held = Held::Withdrawn { id: held.id(), class: held.class(), back: 0 };
+        }
+
         let origin = self.origin(now, keeping, known, Identity::new(id, generation))?;
         if origin.contains(sequence) {
             return None;
         }
+        origin.has_application_messages |= held.is_for_application();
         let first = origin.from.max(origin.floor().saturating_add(1));
         let heard = origin.from > 0;
         origin.begin(sequence);
@@ -162,21 +183,20 @@ impl Log {
 
     /// Whether an ordered message lies in the last gap that was reported for its origin.
     pub(crate) fn is_in_ordered_gap(&self, id: MessageId) -> bool {
-        self.origins
-            .get(&id.origin)
-            .is_some_and(|origin| (origin.ordered_gap.0..=origin.ordered_gap.1).contains(&id.sequence))
+        self.record(id).is_some_and(|origin| (origin.ordered_gap.0..=origin.ordered_gap.1).contains(&id.sequence))
     }
 
-    /// Whether an ordered message comes too late, because a later one of its origin was delivered.
+    /// Whether an ordered message comes too late, because a later one of its origin was delivered. That one may be from a
+    /// later generation.
     pub(crate) fn is_after_its_successor(&self, id: MessageId) -> bool {
-        let origin = self.origins.get(&id.origin).filter(|origin| origin.generation == id.generation);
-        origin.is_some_and(|origin| origin.last_ordered > id.sequence)
+        let Some(latest) = self.origins.get(&id.origin) else { return false };
+        latest.record(id.generation).is_some_and(|origin| origin.last_ordered > id.sequence)
+            || latest.records_after(id.generation).any(|later| later.last_ordered > 0)
     }
 
     /// Returns the missing numbers below this one and above the last ordered message that was delivered.
     pub(crate) fn missing_before(&self, id: MessageId) -> impl Iterator<Item = u64> + '_ {
-        let origin = self.origins.get(&id.origin).filter(|origin| origin.generation == id.generation);
-        origin.into_iter().flat_map(move |origin| {
+        self.record(id).into_iter().flat_map(move |origin| {
             let first = origin.from.max(origin.last_ordered.saturating_add(1));
             origin.missing(first, id.sequence.saturating_sub(1))
         })
@@ -184,7 +204,7 @@ impl Log {
 
     /// Notes that an ordered message is delivered.
     pub(crate) fn note_ordered(&mut self, id: MessageId) {
-        if let Some(origin) = self.origins.get_mut(&id.origin).filter(|origin| origin.generation == id.generation) {
+        if let Some(origin) = self.record_mut(id) {
             origin.last_ordered = origin.last_ordered.max(id.sequence);
         }
     }
@@ -193,7 +213,7 @@ impl Log {
     /// heard of are no gap.
     pub(crate) fn ordered_gap(&mut self, id: MessageId, previous: MessageId) -> Option<u64> {
         let is_known = self.knows(previous);
-        let origin = self.origins.get_mut(&id.origin).filter(|origin| origin.generation == id.generation)?;
+        let origin = self.record_mut(id)?;
         let last = origin.last_ordered.max(origin.from.saturating_sub(1));
         (previous.sequence > last && !is_known).then(|| {
             origin.ordered_gap = (last + 1, previous.sequence);
@@ -201,37 +221,32 @@ impl Log {
         })
     }
 
-    /// Returns the record of one generation of an origin, unless that is over or there is no room for the origin.
+    /// Returns the record of one generation of an origin, unless that is closed or there is no room for it.
     pub(crate) fn origin(&mut self, now: Instant, keeping: &Keeping, known: bool, of: Identity) -> Option<&mut Origin> {
         if self.origins.len() >= keeping.max_origins && !self.origins.contains_key(&of.id) {
             // Members always have room, or their messages would end here. The member table bounds their number.
             let made_room = self.forget_origin();
             made_room.or(known.then_some(()))?;
         }
-        let origin = self.origins.entry(of.id).or_insert_with(|| Origin::new(of.generation, now));
-        if origin.generation < of.generation {
-            // Nobody can ask for the messages of its former generation any more, so members may differ in them.
-            let life = Identity::new(of.id, origin.generation);
-            let held = (origin.first_held..=u64::MAX).take(2 * origin.held);
-            self.history.leave_out(held.map(|at| MessageId::new(life, at)));
-            self.given_up.extend(origin.give_up(origin.top).map(|numbers| (life, numbers)));
-            *origin = Origin::new(of.generation, now);
+        let latest = self.origins.entry(of.id).or_insert_with(|| Origin::new(of.generation, now));
+        if latest.generation != of.generation {
+            return self.other_generation(now, keeping, of);
         }
-        (origin.generation == of.generation).then_some(origin)
+        self.origins.get_mut(&of.id)
     }
 
     /// Makes room for another origin. Forgets the one silent longest, out of a few that have nothing in the history.
     fn forget_origin(&mut self) -> Option<()> {
         let after = self.origins.range(self.announced..).chain(self.origins.iter()).take(32);
-        let silent = after.filter(|(_, origin)| origin.held == 0).min_by_key(|(_, origin)| origin.heard);
+        let unused = after.filter(|(_, origin)| origin.held == 0 && origin.former.is_empty());
+        let silent = unused.min_by_key(|(_, origin)| origin.heard);
         let id = *silent?.0;
         self.origins.remove(&id).map(|_| ())
     }
 
     pub(crate) fn forget_old(&mut self, now: Instant, keeping: &Keeping) {
         while let Some(id) = self.history.pop_old(now.saturating_sub(keeping.history), keeping.history_bytes) {
-            // Messages of an earlier generation are not counted.
-            if let Some(origin) = self.origins.get_mut(&id.origin).filter(|o| o.generation == id.generation) {
+            if let Some(origin) = self.record_mut(id) {
                 // An origin that was forgotten meanwhile counts from 0 again.
                 origin.held = origin.held.saturating_sub(1);
                 let next = origin.first_held.max(id.sequence.saturating_add(1));
@@ -245,11 +260,11 @@ impl Log {
         let after = keeping.settled_after;
         let young = now.saturating_sub(after) + Duration::from_micros(u64::from(after.is_zero()));
         while let Some(id) = self.history.next_aged(young) {
-            match self.origins.get_mut(&id.origin) {
-                Some(origin) if origin.generation == id.generation => {
-                    origin.last_aged = origin.last_aged.max(id.sequence);
-                }
-                _ => self.history.leave_out([id].into_iter()),
+            if let Some(origin) = self.record_mut(id) {
+                origin.last_aged = origin.last_aged.max(id.sequence);
+            }
+            if self.origins.get(&id.origin).is_none_or(|latest| latest.generation != id.generation) {
+                self.history.leave_out([id].into_iter());
             }
         }
     }
@@ -278,12 +293,11 @@ impl Log {
     pub(crate) fn write_digest(&mut self, tag: u8, packet: &mut Writer<'_>) {
         let last = self.announced;
         let circle = self.origins.range((Bound::Excluded(last), Bound::Unbounded)).chain(self.origins.range(..=last));
-        let mut held = circle.filter(|(_, origin)| origin.held > 0 && origin.first_held <= origin.last_aged);
+        let mut held = circle.filter(|(_, origin)| origin.has_messages_to_announce());
         let announced = &mut self.announced;
         let written = packet.list(tag, |w| {
             let Some((id, origin)) = held.next() else { return Ok(false) };
-            let identity = Identity::new(*id, origin.generation);
-            Announcement { origin: identity, first: origin.first_held, last: origin.last_aged }.write(w)?;
+            origin.announcement(*id).write(w)?;
             *announced = *id;
             Ok(true)
         });

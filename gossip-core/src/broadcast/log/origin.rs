@@ -1,10 +1,13 @@
 //! Tracks which messages of an origin were received, and which of them are kept.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::overdue::Pass;
+use crate::identity::{Identity, NodeId};
 use crate::time::Instant;
 use crate::window::{WINDOW, Window};
+use crate::wire::broadcast::Announcement;
 
 /// Maximum distance from a missing number to the highest one: seconds of messages at a rate that fills a link.
 pub(super) const MAX_SEQUENCE_GAP: u64 = 16 * WINDOW;
@@ -42,6 +45,12 @@ pub(crate) struct Origin {
     pub(crate) top: u64,
     /// Since when messages are missing, and the last number that may be missing.
     hole: Option<(Instant, u64)>,
+    /// Whether a message was for the application, and not only for the key-value store.
+    pub(super) has_application_messages: bool,
+    /// The records of the origin's earlier generations. Only the record of the latest generation has them.
+    pub(super) former: Vec<Origin>,
+    /// Generations below this one get no new record, because their messages may have been delivered here already.
+    pub(super) first_open_generation: u64,
 }
 
 impl Origin {
@@ -64,7 +73,46 @@ impl Origin {
             dropped: None,
             top: 0,
             hole: None,
+            has_application_messages: false,
+            former: Vec::new(),
+            first_open_generation: 0,
         }
+    }
+
+    /// Returns this record or that of a former generation.
+    pub(super) fn record(&self, generation: u64) -> Option<&Self> {
+        if self.generation == generation {
+            return Some(self);
+        }
+        self.former.iter().find(|record| record.generation == generation)
+    }
+
+    pub(super) fn record_mut(&mut self, generation: u64) -> Option<&mut Self> {
+        if self.generation == generation {
+            return Some(self);
+        }
+        self.former.iter_mut().find(|record| record.generation == generation)
+    }
+
+    /// Returns the records of all generations after this one.
+    pub(super) fn records_after(&self, generation: u64) -> impl Iterator<Item = &Self> {
+        self.former.iter().chain([self]).filter(move |record| record.generation > generation)
+    }
+
+    /// Drops the record of a former generation for good. Returns its missing numbers, as [`Self::give_up`] does.
+    pub(super) fn close(&mut self, mut former: Self) -> Option<(u64, u64, u64)> {
+        self.first_open_generation = self.first_open_generation.max(former.generation.saturating_add(1));
+        former.give_up(former.top)
+    }
+
+    /// Whether the history has messages of this generation that are old enough to be listed in a digest.
+    pub(super) fn has_messages_to_announce(&self) -> bool {
+        self.held > 0 && self.first_held <= self.last_aged
+    }
+
+    /// The entry of this generation in a digest.
+    pub(super) fn announcement(&self, id: NodeId) -> Announcement {
+        Announcement { origin: Identity::new(id, self.generation), first: self.first_held, last: self.last_aged }
     }
 
     pub(crate) fn contains(&self, sequence: u64) -> bool {

@@ -320,6 +320,8 @@ impl<P: Peer> Broadcast<P> {
         let slot = self.links.insert(Link { mine, theirs: mine.is_none(), ..link })?;
         self.tree.dirty = true;
         self.announce_recent(cx, slot);
+        // A member that has just returned should not have to wait until it is drawn.
+        self.announce_former_generations(cx, row);
         Some(slot)
     }
 

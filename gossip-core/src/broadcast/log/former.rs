@@ -1,0 +1,155 @@
+//! Repairs the messages that an origin sent before it restarted.
+//!
+//! An *origin* is the member that published a message, and a *generation* is one run of it. A generation is *former*
+//! once this node has heard of a later one. Its messages are left out of the fingerprints that members compare, so a
+//! member that has missed one does not notice that. Therefore the members that hold such messages announce them unasked,
+//! in a digest of their own.
+//!
+//! The record of a former generation is *closed* when its messages have left the history. Its messages count as known
+//! from then on, so that none is delivered twice.
+
+use core::time::Duration;
+
+use super::gaps::CHECK_INTERVAL;
+use super::origin::Origin;
+use super::{Keeping, Log};
+use crate::broadcast::message::Held;
+use crate::broadcast::{Broadcast, Intent, MessageId};
+use crate::config::BroadcastMode;
+use crate::identity::{Identity, NodeId};
+use crate::membership::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::{Cx, Target};
+use crate::time::Instant;
+use crate::wire::{Item as _, Writer, tag};
+
+/// Maximum number of former generations with a record, for each origin. All origins together have at most
+/// `broadcast.max_origins` of them.
+const MAX_FORMER_PER_ORIGIN: usize = 8;
+
+/// The state of all former generations together. Their records are in [`Origin::former`].
+#[derive(Debug, Default)]
+pub(crate) struct FormerGenerations {
+    /// Number of records.
+    count: usize,
+    /// The earliest time at which old records are closed and the others announced again.
+    next_check_at: Instant,
+    /// Number of records that the next digest skips, because the last one has listed them.
+    digest_offset: usize,
+}
+
+impl Log {
+    /// Returns the record of a generation that is not the origin's latest one, and makes it if there is none.
+    ///
+    /// A later generation becomes the latest. For an earlier one the result is `None` if it is closed, or if there is no
+    /// room for its record.
+    pub(super) fn other_generation(&mut self, now: Instant, keeping: &Keeping, of: Identity) -> Option<&mut Origin> {
+        let latest = self.origins.get_mut(&of.id)?;
+        let has_room = latest.former.len() < MAX_FORMER_PER_ORIGIN && self.former.count < keeping.max_origins;
+
+        if of.generation < latest.generation {
+            if latest.record(of.generation).is_none() && has_room && of.generation >= latest.first_open_generation {
+                latest.former.push(Origin::new(of.generation, now));
+                self.former.count += 1;
+            }
+            return latest.record_mut(of.generation);
+        }
+
+        let mut replaced = core::mem::replace(latest, Origin::new(of.generation, now));
+        latest.former = core::mem::take(&mut replaced.former);
+        latest.first_open_generation = replaced.first_open_generation;
+
+        // Members up to version 0.1.2 accept no message of a former generation, so fingerprints leave them out.
+        let identity = Identity::new(of.id, replaced.generation);
+        let held_numbers = (replaced.first_held..=u64::MAX).take(2 * replaced.held);
+        self.history.leave_out(held_numbers.map(|number| MessageId::new(identity, number)));
+
+        if has_room {
+            latest.former.push(replaced);
+            self.former.count += 1;
+        } else {
+            self.given_up.extend(latest.close(replaced).map(|numbers| (identity, numbers)));
+        }
+        Some(latest)
+    }
+
+    /// Whether a message has a key, and a later generation of its origin has sent one with the same topic and key.
+    pub(super) fn is_replaced_by_later_generation(&self, held: &Held) -> bool {
+        let Held::Content(message, _) = held else { return false };
+        let Some(key) = message.key() else { return false };
+        let Some(latest) = self.origins.get(&message.id.origin) else { return false };
+        latest.records_after(message.id.generation).any(|later| {
+            self.history.has_message_with_key(Identity::new(message.id.origin, later.generation), message.topic(), key)
+        })
+    }
+
+    /// Closes the former generations that have no message in the history, and have had no new one for `kept_for`. The
+    /// numbers that they still lack go to `given_up`.
+    fn close_old_generations(&mut self, now: Instant, kept_for: Duration) {
+        let is_old = |record: &Origin| record.held == 0 && now >= record.heard + kept_for;
+        for (id, latest) in self.origins.iter_mut() {
+            while let Some(index) = latest.former.iter().position(is_old) {
+                let record = latest.former.swap_remove(index);
+                let identity = Identity::new(*id, record.generation);
+                self.given_up.extend(latest.close(record).map(|numbers| (identity, numbers)));
+                self.former.count -= 1;
+            }
+        }
+    }
+
+    /// The former generations to announce. Those that sent only updates of the key-value store are left out, because
+    /// that store has its own repair.
+    fn former_to_announce(&self) -> impl Iterator<Item = (NodeId, &Origin)> {
+        let records = self.origins.iter().flat_map(|(id, latest)| latest.former.iter().map(|record| (*id, record)));
+        records.filter(|(_, record)| record.has_application_messages && record.has_messages_to_announce())
+    }
+
+    pub(crate) fn has_former_to_announce(&self) -> bool {
+        self.former.count > 0 && self.former_to_announce().next().is_some()
+    }
+
+    /// Writes a digest of the former generations. If they do not all fit, the next digest goes on with the rest.
+    pub(crate) fn write_former_digest(&mut self, packet: &mut Writer<'_>) {
+        let offset = self.former.digest_offset;
+        let mut records = self.former_to_announce().skip(offset);
+        let mut is_complete = false;
+        let written = packet.list(tag::MESSAGE_DIGEST, |w| {
+            let Some((id, record)) = records.next() else {
+                is_complete = true;
+                return Ok(false);
+            };
+            record.announcement(id).write(w).map(|()| true)
+        });
+        drop(records);
+        self.former.digest_offset = if is_complete { 0 } else { offset + written };
+    }
+}
+
+impl<P: Peer> Broadcast<P> {
+    /// At intervals, closes the old former generations, and announces the others to a random member. This needs no timer,
+    /// because the probes of membership wake the node more often.
+    pub(super) fn check_former_generations(&mut self, cx: &mut Cx<'_, P>) {
+        if self.log.former.count == 0 || cx.now < self.log.former.next_check_at {
+            return;
+        }
+        self.log.former.next_check_at = cx.now + CHECK_INTERVAL;
+
+        let keeping = Keeping::new(cx);
+        self.log.forget_old(cx.now, &keeping);
+        self.log.age(cx.now, &keeping);
+        self.log.close_old_generations(cx.now, keeping.history);
+
+        if cx.config.broadcast.mode == BroadcastMode::Tree && self.log.has_former_to_announce() {
+            for row in cx.table.sample(cx.rng, 1, |_| true) {
+                self.announce_former_generations(cx, row);
+            }
+        }
+    }
+
+    /// Sends a member the digest of the former generations, if there are any.
+    pub(in crate::broadcast) fn announce_former_generations(&mut self, cx: &mut Cx<'_, P>, to: MemberIndex) {
+        if cx.config.broadcast.repair && self.log.has_former_to_announce() {
+            self.intents.push(cx.stats, Target::member(cx.table, to), Intent::FormerDigest);
+        }
+    }
+}
