@@ -27,17 +27,6 @@ use crate::wire::{Item as _, Writer, tag};
 /// `broadcast.max_origins` of them.
 const MAX_FORMER_PER_ORIGIN: usize = 8;
 
-/// The state of all former generations together. Their records are in [`Origin::former`].
-#[derive(Debug, Default)]
-pub(crate) struct FormerGenerations {
-    /// Number of records.
-    count: usize,
-    /// The earliest time at which old records are closed and the others announced again.
-    next_check_at: Instant,
-    /// Number of records that the next digest skips, because the last one has listed them.
-    digest_offset: usize,
-}
-
 impl Log {
     /// Returns the record of a generation that is not the origin's latest one, and makes it if there is none.
     ///

@@ -13,7 +13,6 @@ use core::time::Duration;
 
 use gossip_collections::{BTreeMap, SmallVec};
 
-use self::former::FormerGenerations;
 use self::gaps::{CHECK_INTERVAL, DROPPED_PATIENCE};
 use self::history::{History, Placed};
 use self::origin::Origin;
@@ -39,6 +38,17 @@ pub(crate) struct Log {
     pub(crate) holes_at: Option<Instant>,
     /// Numbers that were given up and are still to be reported: the first, the last and their count.
     pub(crate) given_up: Vec<(Identity, (u64, u64, u64))>,
+}
+
+/// The state that the module `former` keeps for all former generations together.
+#[derive(Debug, Default)]
+struct FormerGenerations {
+    /// Number of records.
+    count: usize,
+    /// The earliest time at which old records are closed and the others announced again.
+    next_check_at: Instant,
+    /// Number of records that the next digest skips, because the last one has listed them.
+    digest_offset: usize,
 }
 
 /// Limits of what is kept, and for how long.
