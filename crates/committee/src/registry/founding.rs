@@ -45,7 +45,7 @@ impl Client {
     /// As [`Self::set_members`], but it never founds a committee.
     ///
     /// # Errors
-    /// As [`Committee::set_members`].
+    /// As [`Committee::set_members`](crate::Committee::set_members).
     pub fn change_members<P: Peer>(
         &mut self,
         node: &mut Node<P>,
