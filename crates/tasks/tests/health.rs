@@ -109,7 +109,8 @@ fn an_unreachable_worker_is_a_trouble_until_it_answers() {
     cluster.world.cut([(0, 3)]);
     let job = cluster.submit(0, S);
     cluster.run(8 * S);
-    let (id, worker) = (cluster.id(job), cluster.world.id(3));
+    let id = cluster.id(job);
+    let worker = cluster.world.id(3);
     cluster.with(0, |tasks, node, now| tasks.cancel(node, now, id));
     cluster.run(20 * S);
     let found = troubles(&mut cluster, 0);

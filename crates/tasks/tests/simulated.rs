@@ -149,7 +149,8 @@ fn a_task_that_needs_a_permit_starts_once_even_in_a_partition() {
         let dead = [7, 11];
         let without: Vec<usize> = jobs.into_iter().filter(|job| cluster.jobs[*job].results == 0).collect();
         for job in without {
-            let (id, (owner, _)) = (cluster.id(job), cluster.permits[&(cluster.id(job), 1)]);
+            let id = cluster.id(job);
+            let (owner, _) = cluster.permits[&(cluster.id(job), 1)];
             if dead.contains(&owner) || cluster.jobs[job].starts.iter().any(|(worker, _)| dead.contains(worker)) {
                 continue;
             }

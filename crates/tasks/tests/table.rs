@@ -30,7 +30,8 @@ impl Default for Load {
 impl Load {
     /// Submits tasks of one second on average, at random members and times. `disturb` is called once, after 20 s.
     fn run(&self, cluster: &mut Cluster, members: usize, disturb: impl FnOnce(&mut Cluster)) {
-        let (start, mut disturb) = (cluster.world.now(), Some(disturb));
+        let start = cluster.world.now();
+        let mut disturb = Some(disturb);
         cluster.world.network.loss = self.loss;
         let mut at = start;
         while at < start + self.time {
@@ -108,10 +109,12 @@ fn idle(seed: u64, members: usize) -> Figures {
 fn loaded(seed: u64, members: usize, load: &Load) -> Figures {
     let mut cluster = Cluster::new(seed, members, 1);
     let sent = |cluster: &Cluster| (0..members).map(|member| cluster.world.bytes(member) as f64).collect::<Vec<_>>();
-    let (before, began) = (sent(&cluster), cluster.world.now());
+    let before = sent(&cluster);
+    let began = cluster.world.now();
     cluster.run(20 * S);
     let idle: Vec<f64> = sent(&cluster).iter().zip(&before).map(|(after, before)| (after - before) / 20.0).collect();
-    let (before, began) = (sent(&cluster), cluster.world.now().max(began));
+    let before = sent(&cluster);
+    let began = cluster.world.now().max(began);
     load.run(&mut cluster, members, |_| ());
     cluster.finish(60 * S);
     let seconds = cluster.world.now().since(began).as_secs_f64();

@@ -27,7 +27,7 @@ const MESSAGE_OVERHEAD: usize = 96;
 /// Bytes of a datagram that are reserved for headers when it carries one part of a large payload.
 const PART_OVERHEAD: usize = 48;
 
-/// What a new message carries.
+/// The content of a new message.
 #[derive(Clone, Copy)]
 enum OutgoingContent<'a> {
     /// The whole payload.

@@ -420,7 +420,8 @@ fn a_page_replaces_the_queued_answer_to_the_same_page_of_the_same_member() {
     let (mut a, mut b) = (node("a"), node("b"));
     add(&mut a, b"set", b"x");
     let mut kv = a.kv_mut(Instant::ZERO);
-    let (sender, writer) = (b.identity(), kv.state.writer_identity(*kv.cx.me));
+    let sender = b.identity();
+    let writer = kv.state.writer_identity(*kv.cx.me);
     // The last page lists only the writers after `a`.
     for (addr, after) in [(2, None), (3, None), (2, None), (3, Some(writer))] {
         let bytes = packet(&mut b, |_, _, packet| {

@@ -27,7 +27,7 @@ use crate::wire::{Packet, Section, Sender, membership, section_sizes, tag};
 /// How far a packet is trusted. This decides which of its sections are processed.
 #[derive(Clone, Copy)]
 struct Trust {
-    /// What the packet's encryption proves about its sender and its freshness.
+    /// The proof that the packet's encryption gives of its sender and its freshness.
     #[cfg(feature = "sealed")]
     proof: Proof,
     /// Whether the packet came from the address of a member. A sealed packet must also be no replay.

@@ -110,7 +110,8 @@ impl<P: Peer> Relay<P> {
                 return false;
             };
             if at <= cx.now {
-                let (now, wait) = (cx.now, cx.table.response_timeout(*row).max(cx.config.membership.probe_timeout / 4));
+                let now = cx.now;
+                let wait = cx.table.response_timeout(*row).max(cx.config.membership.probe_timeout / 4);
                 let search = &mut self.ways(cx, *row).search;
                 let Some(waits) = ROUNDS.get(round) else {
                     (search.next, search.ended, search.failures) = (None, Some(now), search.failures.saturating_add(1));

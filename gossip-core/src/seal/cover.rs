@@ -109,7 +109,8 @@ impl<P: Peer> Seal<P> {
     ) -> SealPlan {
         self.follow(seal_cx.now, seal_cx.key, seal_cx.me);
         let top = self.keyring.top().mark();
-        let (from, asks_who) = (self.own.present, class == SealClass::IdentityRequest);
+        let from = self.own.present;
+        let asks_who = class == SealClass::IdentityRequest;
         let row = row.filter(|row| class != SealClass::JoinResponse || !self.is_other_life(seal_cx, *row));
         if let Some(row) = row {
             let pair = self.pairs.of(seal_cx.table, row);

@@ -21,7 +21,7 @@ const SAFE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often a submitter with an idempotency key checks whether duplicates can be recognised yet.
 const DUPLICATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What has happened to one task of a [`Batch`]. If no field is set, its worker has reported progress or streamed
+/// An update on one task of a [`Batch`]. If no field is set, its worker has reported progress or streamed
 /// output.
 #[derive(Debug, Default)]
 #[non_exhaustive]

@@ -113,7 +113,7 @@ struct ScheduledRelease {
 struct Session {
     /// The generation that this member's commands carry. After a restart it may be that of an earlier run.
     generation: u64,
-    /// What is added to a claim's local number to get its registry number.
+    /// The offset that is added to a claim's local number to get its registry number.
     number_offset: u64,
 }
 
@@ -124,7 +124,7 @@ pub(super) struct ClaimStateChange {
     pub(super) state: Held,
 }
 
-/// What the registry did with a decided command.
+/// The outcome of a decided command in the registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CommandOutcome {
     Accepted,
@@ -211,7 +211,7 @@ impl Claims {
         let mut generation = self.identity.generation.max(locks.session_generation(self.identity.id).unwrap_or(0));
         let mut number_offset = 0;
         // A new generation takes its registry numbers from a range above all claims that this member still has in the
-        // registry. Of two such claims, the one in the higher range is thus from the later generation.
+        // registry. So a claim in a higher range is from a later generation.
         let generation_index = |claim: &Claim| claim.id.number / CLAIM_NUMBERS_PER_GENERATION;
 
         for (name, lock) in locks.iter() {

@@ -50,7 +50,8 @@ fn twins(value: &Value) -> Option<[Value; 2]> {
 
 /// A message as a liar tells it to this member, if it lies about it.
 pub(crate) fn lie<M: Machine>(committee: &mut Committee<M>, to: NodeId, message: &Message) -> Option<Arc<[u8]>> {
-    let (signing, place) = (committee.signing(), committee.own_place());
+    let signing = committee.signing();
+    let place = committee.own_place();
     let lies = committee.voter.lies.as_mut()?;
     let half = usize::from(to.as_bytes()[0] % 2);
     let lie = match message {

@@ -39,7 +39,8 @@ fn foundings_that_share_a_member_never_both_succeed_through_restarts() {
         for _ in 0..4 {
             cluster.set_members(0, &[0, 1, 2]);
             cluster.set_members(4, &[2, 3, 4]);
-            let (pause, member) = (cluster.world.below(60) as u64, cluster.world.below(5));
+            let pause = cluster.world.below(60) as u64;
+            let member = cluster.world.below(5);
             cluster.run(Duration::from_millis(pause));
             cluster.start(member);
         }

@@ -115,7 +115,8 @@ fn broken_links(seed: u64, is_cut: IsCut) -> Duration {
     let mut cluster = Cluster::new(seed, 5, 5);
     let links = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
     cluster.world.cut(links.filter(|(from, to)| from != to && is_cut(*from, *to)));
-    let (mut last, mut longest) = (cluster.world.now(), Duration::ZERO);
+    let mut last = cluster.world.now();
+    let mut longest = Duration::ZERO;
     for _ in 0..400 {
         let decided = cluster.decided();
         (1..5).for_each(|member| _ = cluster.ask(member));

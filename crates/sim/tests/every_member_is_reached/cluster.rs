@@ -128,7 +128,8 @@ impl Cluster {
 
     /// Sends a message, and returns the time until it arrives, if it does within the time of a direct message.
     pub(super) fn try_send(&mut self, from: usize, to: usize, len: usize) -> Option<Duration> {
-        let (id, start) = (self.world.id(to), self.world.now());
+        let id = self.world.id(to);
+        let start = self.world.now();
         let data: Vec<u8> = start.as_micros().to_le_bytes().into_iter().cycle().take(len).collect();
         self.world.with(from, |_, node, now| node.send_to(now, id, PORT, &data).ok()).unwrap()?;
         (0..100).find_map(|_| {
@@ -139,7 +140,8 @@ impl Cluster {
 
     #[track_caller]
     pub(super) fn send(&mut self, from: usize, to: usize, len: usize) -> Duration {
-        let (took, route) = (self.try_send(from, to, len), self.route(from, to));
+        let took = self.try_send(from, to, len);
+        let route = self.route(from, to);
         assert!(took.is_some(), "{len} bytes from {from} to {to} ({:?}): {route:?}", self.keys);
         took.unwrap()
     }

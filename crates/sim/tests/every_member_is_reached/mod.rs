@@ -64,7 +64,8 @@ fn a_relay_keeps_its_limit_and_probes_still_pass() {
     let mut cluster = Cluster::new(1, 3, Keys::None, |world| world.network.reaches = Box::new(|a, b| a == 0 || b == 0));
     cluster.send(1, 2, 10);
     cluster.world.with(0, |_, node, _| node.set_relay_limit(40_000));
-    let (to, before) = (cluster.world.id(2), cluster.sum(|stats| stats.relay_forwarded_bytes));
+    let to = cluster.world.id(2);
+    let before = cluster.sum(|stats| stats.relay_forwarded_bytes);
     let suspicions = cluster.sum(|stats| stats.suspicions);
     for _ in 0..1000 {
         cluster.world.with(1, |_, node, now| _ = node.send_to(now, to, PORT, &[0; 1000]));
@@ -149,7 +150,8 @@ fn long_messages_arrive_where_connections_fail_or_have_died() {
 fn pieces_that_wait_for_the_uplink_are_not_taken_for_replays() {
     let mut cluster = Cluster::new(1, 2, Keys::Ring, |world| world.set_filter(1, Some(Filter::UdpOnly)));
     cluster.exchange(0, 1);
-    let (to, repeated) = (cluster.world.id(1), cluster.sum(|stats| stats.direct_repeated));
+    let to = cluster.world.id(1);
+    let repeated = cluster.sum(|stats| stats.direct_repeated);
     for len in [TransportConfig::FRAME - 100; 30].into_iter().chain([10; 10]) {
         cluster.world.with(0, |_, node, now| node.send_to(now, to, PORT, &vec![0; len]).unwrap());
     }
@@ -276,7 +278,8 @@ fn a_cluster_with_four_fifths_behind_strict_nats_keeps_its_goals() {
         cluster.world.set_nat(&[to], Some(STRICT));
         let moved = cluster.send(from, to, 100);
         cluster.run(secs(30));
-        let (crash, verdicts) = (cluster.crash(to), cluster.false_verdicts());
+        let crash = cluster.crash(to);
+        let verdicts = cluster.false_verdicts();
         println!(
             "seed {seed}: false verdicts {verdicts}; stretch mean {mean:.2}, 95 % {:.2}, worst {worst:.2}; relay crash \
              {failover:.1?}; new address {moved:.1?}; crash known {crash:.1?}; idle bytes {bytes:.2} times",

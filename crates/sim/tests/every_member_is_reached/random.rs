@@ -55,7 +55,8 @@ fn wait_up_to(cluster: &mut Cluster, millis: usize) {
 }
 
 fn disturb(cluster: &mut Cluster, places: &mut [Place]) {
-    let (count, member) = (places.len(), cluster.world.below(places.len()));
+    let count = places.len();
+    let member = cluster.world.below(places.len());
     match cluster.world.below(8) {
         0 | 1 if member >= CONTACTS => {
             places[member] = Place::draw(&mut cluster.world);

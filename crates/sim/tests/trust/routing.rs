@@ -50,7 +50,8 @@ fn a_worker_that_names_no_sets_gets_no_task_that_needs_two_skills() {
 fn tasks_that_nobody_may_take_block_no_others_and_follow_a_change_of_tags() {
     let mut cluster = Cluster::new(3, 3, 1);
     let stuck: Vec<_> = (0..40).map(|_| cluster.submit(0, &only(9))).collect();
-    let (plain, tagged) = (cluster.submit(0, &Needs::default()), cluster.submit(0, &only(2)));
+    let plain = cluster.submit(0, &Needs::default());
+    let tagged = cluster.submit(0, &only(2));
     cluster.run(S);
     assert!(!cluster.open.contains(&plain) && cluster.run_of(tagged).unwrap().worker == 2 && cluster.runs.len() == 2);
     let profile = gossip_member::Profile::new("n1", only(9).tags).unwrap().encode(512).unwrap();

@@ -62,7 +62,8 @@ fn a_journal_that_cannot_be_shortened_takes_batches() {
 #[test]
 fn a_torn_append_is_dropped() {
     let (folder, mut journal) = folder_with(2);
-    let (file, end) = (folder.path().join(JOURNAL_FILE), journal.layout.end_offset as usize);
+    let file = folder.path().join(JOURNAL_FILE);
+    let end = journal.layout.end_offset as usize;
     journal.append(&[batch(3), batch(4)], 0).unwrap();
     let whole = fs::read(&file).unwrap();
     // The second batch of the append may reach the disk without the first.

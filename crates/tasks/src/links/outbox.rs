@@ -30,7 +30,7 @@ const COPIES_PER_FULL_MESSAGE: usize = 16;
 /// With this many reports queued, further ones that this member only forwards are dropped.
 const MAX_FORWARDED_REPORTS: usize = 4096;
 
-/// What a message in flight contains, as far as is needed to handle its ack or its loss.
+/// The content of a message in flight, as far as is needed to handle its ack or its loss.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Sent {
     /// An offer: tasks for this skill are waiting.

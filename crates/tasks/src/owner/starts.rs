@@ -17,7 +17,7 @@ use crate::task::{Outcome, Permit, Record, Skill, State, Task, TaskId};
 use crate::tasks::Tasks;
 use crate::wire::{GIVE_HEADER, Given, Message, given_len};
 
-/// What is known about a worker after a task could not be handed to it.
+/// The known state of a worker after a task could not be handed to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GiveFailure {
     /// The worker has certainly not started the task, so the try is not used up.

@@ -11,7 +11,7 @@
 //! - A member *drains* while it hands its tasks over before it leaves the cluster.
 //! - A *run* is one execution of a task. A record's field `starts` counts the runs so far.
 //! - An *outcome* is how a task has ended, such as done, failed, or *lost* because its worker or owner disappeared.
-//! - The *rank* of an outcome resolves conflicts. Of two different outcomes of one task, the higher rank wins.
+//! - The *rank* of an outcome resolves conflicts. If a task has two different outcomes, the higher rank wins.
 
 pub(crate) mod copies;
 pub(crate) mod drain;
@@ -233,7 +233,7 @@ impl Tasks {
         true
     }
 
-    /// Merges another record of a task into the local one. Of two outcomes the higher-ranked one wins, in whichever
+    /// Merges another record of a task into the local one. The outcome with the higher rank wins, in whichever
     /// order they arrive.
     fn merge_record(&mut self, id: TaskId, received: Record) {
         let is_owner = self.is_owner(id);

@@ -75,7 +75,7 @@ pub(crate) struct Begin {
     pub(crate) subject: Option<(TaskId, Option<u64>)>,
 }
 
-/// What the receiver of a transfer tells its sender.
+/// The response of a transfer's receiver to its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
     /// Send the head and the body.
@@ -147,7 +147,7 @@ pub(crate) struct Report {
     pub(crate) kind: ReportKind,
 }
 
-/// What a report says.
+/// The content of a report.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ReportKind {
     /// The worker is running the task. The text describes its progress, and may be empty.

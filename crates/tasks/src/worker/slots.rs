@@ -27,7 +27,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// owners send them again later.
 const MAX_UNMATCHED_OFFERS: usize = 1024;
 
-/// What an owner says about its queue for one skill.
+/// An owner's statement about its queue for one skill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Offer {
     /// Tasks are waiting.

@@ -116,7 +116,8 @@ impl<P: Peer> Bulk<P> {
 
     /// Chooses the one partner that is asked for a spoiled payload. If it brings nothing, another one is chosen.
     fn choose_only(&mut self, cx: &Cx<'_, P>) {
-        let (now, stall) = (cx.now, cx.table.typical_response_timeout() * STALL);
+        let now = cx.now;
+        let stall = cx.table.typical_response_timeout() * STALL;
         for at in 0..self.bodies.unsettled_len() {
             let unsettled = self.bodies.unsettled_mut(at).map(|(_, body)| body);
             let Some(body) = unsettled.filter(|body| body.spoiled && !body.is_whole()) else { continue };

@@ -137,7 +137,8 @@ impl<P: Peer> Bulk<P> {
 
     /// Informs partners that want something of the parts that came since their last news.
     pub(super) fn tell_news(&mut self, cx: &mut Cx<'_, P>) {
-        let (end, interest) = (self.end_of_news(), (cx.table.typical_response_timeout() * USELESS).max(INTEREST));
+        let end = self.end_of_news();
+        let interest = (cx.table.typical_response_timeout() * USELESS).max(INTEREST);
         let curious = self.partners.iter().filter(|(_, partner)| {
             partner.told < end && partner.wanted.is_some_and(|wanted| cx.now < wanted + interest)
         });

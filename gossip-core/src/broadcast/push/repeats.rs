@@ -119,7 +119,8 @@ mod tests {
     #[test]
     fn answers_that_are_later_than_expected_are_told_from_repeats_that_were_needed() {
         let path = PathEstimate::new(Duration::from_millis(20));
-        let (shortest, first) = (path.shortest, Instant::from_micros(1_000_000));
+        let shortest = path.shortest;
+        let first = Instant::from_micros(1_000_000);
         let again = first + path.timeout();
         let took = |after: Duration| {
             let mut repeats = Retransmissions::new();
@@ -135,7 +136,8 @@ mod tests {
     #[test]
     fn an_answer_that_jitter_made_early_belongs_to_the_repeat() {
         let ms = Duration::from_millis;
-        let (path, mut repeats) = (PathEstimate::new(ms(50)), Retransmissions::new());
+        let path = PathEstimate::new(ms(50));
+        let mut repeats = Retransmissions::new();
         let again = Instant::ZERO + path.timeout();
         repeats.record_attempt(again, 1, 3, Some(Instant::ZERO));
         assert_eq!(repeats.detect_spurious_timeout(again + ms(30), 1, 3, &path, ms(10)), None);
@@ -145,7 +147,8 @@ mod tests {
     fn a_second_answer_shows_that_the_repeat_was_needless() {
         let path = PathEstimate::new(Duration::from_millis(20));
         let first = Instant::from_micros(1_000_000);
-        let (again, answered) = (first + path.timeout(), first + path.timeout() + path.shortest);
+        let again = first + path.timeout();
+        let answered = first + path.timeout() + path.shortest;
         let mut repeats = Retransmissions::new();
         repeats.record_attempt(again, 1, 3, Some(first));
         assert_eq!(repeats.on_duplicate_ack(1, 3), None, "no answer yet");
@@ -168,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_needless_repeat_lengthens_the_wait_for_all_neighbours_until_answers_come_in_time() {
-        let (mut repeats, timeout) = (Retransmissions::new(), Duration::from_millis(20));
+        let mut repeats = Retransmissions::new();
+        let timeout = Duration::from_millis(20);
         assert_eq!(repeats.extend_timeout(timeout), timeout);
         repeats.on_spurious_retransmission(timeout * 2, timeout);
         assert_eq!(repeats.extend_timeout(timeout), timeout * 2);

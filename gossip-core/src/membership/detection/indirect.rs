@@ -29,7 +29,7 @@ struct IndirectProbe<P> {
     retried: bool,
 }
 
-/// What to do about a ping that has timed out.
+/// The next step after a ping has timed out.
 pub(in crate::membership) enum IndirectStep<P> {
     /// Ping the target again, with the same ping number.
     PingAgain { target: MemberIndex, number: u32 },
