@@ -162,7 +162,7 @@ Members with a line `admit ID` in their members file accept members with a certi
 
 const CHECK_EXAMPLES: &str = "\
 Examples:
-  gossip config check gossip.toml && kill -HUP $(pidof gossip)
+  gossip config check gossip.toml && gossip reload
   gossip config check gossip.toml --json
 
 Exit code 0 means that the file is valid. The table compares it with the configuration of the agent at the

@@ -36,7 +36,7 @@ const WORK_EXAMPLES: &str = "\
 Examples:
   gossip work --can ocr --slots 4 -- ./ocr.sh
   gossip work --can hash -- sha256sum
-  gossip work --can fetch --arg -- curl -sf --url {}
+  gossip work --can fetch --arg -- curl -sf --globoff --proto '=http,https' --url {}
   gossip work --can thumb --arg -- convert ./{} -resize 200 ./{}.png
 
 The command runs once for each task. It gets the input on standard input. Its standard output is the result,
