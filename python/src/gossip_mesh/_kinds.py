@@ -23,6 +23,7 @@ Reader = Callable[[Any], Any]
 _KINDS = "kinds are the types of JSON, bytes, dates, UUID, Decimal, enums, dataclasses, models, containers and unions"
 _READ_SCALAR: dict[int, Reader] = {scalar.mark: scalar.read for scalar in SCALARS.values()}
 _COLLECTION_OF: dict[int, type] = {mark: kind for kind, mark in COLLECTIONS.items()}
+_PLAIN_MODULES = ("builtins", "collections", "collections.abc", "numbers", "typing")
 _WRAPPERS = ("Annotated", "Required", "NotRequired", "ReadOnly", "Final")
 
 
@@ -42,6 +43,13 @@ def reader(kind: object) -> Reader:
 @functools.lru_cache(1024)
 def _cached_reader(kind: object) -> Reader:
     return _Builder().build(kind)
+
+
+def is_plain(kind: object) -> bool:
+    """Whether the kind only describes built-in values. Other kinds make objects, such as dates and dataclasses."""
+    builder = _Builder()
+    builder.build(kind)
+    return all(it.__module__ in _PLAIN_MODULES or hasattr(it, "__total__") for it in builder.classes)
 
 
 def restore(node: Any) -> Any:
@@ -241,6 +249,7 @@ class _Builder:
     """Builds the reader of one kind, which may contain itself."""
 
     def __init__(self) -> None:
+        self.classes: set[type] = set()
         self._named: dict[object, Reader] = {}
 
     def build(self, kind: Any) -> Reader:
@@ -262,6 +271,7 @@ class _Builder:
             return self._once(kind, lambda: self.build(_substitute(origin.__value__, origin, args)))
         if not isinstance(origin, type):
             raise InvalidInput(f"{kind!r:.80} is no type that can be sent", _KINDS)
+        self.classes.add(origin)
         return self._of_class(kind, origin, args)
 
     def _of_class(self, kind: Any, origin: type, args: tuple[Any, ...]) -> Reader:

@@ -114,7 +114,7 @@ class Messages(Session):
         """Decorates a function that answers the queries of a name. It gets the value of the query."""
 
         def register(function: F) -> F:
-            signature = Signature(function)
+            signature = Signature(function, is_strict=False)
             signature.check()
             self._spawn(self._answer_all(name, function, signature))
             return function

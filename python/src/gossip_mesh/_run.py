@@ -11,6 +11,7 @@ import traceback
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
 from typing import Any
 
+from ._calls import declaration_of
 from ._http import Client
 from ._loops import service_loop, start_service, tell
 from ._signature import Signature
@@ -70,7 +71,7 @@ class Function:
 
     def __init__(self, call: Callable[..., Any], client: Client) -> None:
         self.call = call
-        self.signature = Signature(call)
+        self.signature = Signature(call, is_strict=declaration_of(call) is not None)
         self.signature.check()
         self.is_async = inspect.iscoroutinefunction(call) or inspect.isasyncgenfunction(call)
         self.client = client
@@ -242,5 +243,8 @@ class Run:
         signature = self._function.signature
         # The reader of bytes takes any result as it is stored, so only this side can see the mistake.
         if signature.result_kind is bytes and not isinstance(value, bytes | bytearray | memoryview | str):
-            raise _Unfit(f"InvalidInput: {signature.name} should return bytes, but returned {type(value).__name__}")
+            misfit = f"{signature.name} should return bytes, but returned {type(value).__name__}"
+            if value is None or not signature.tolerance:
+                raise _Unfit(f"InvalidInput: {misfit}")
+            signature.tolerance.warn(misfit)
         return to_field("result", _converted(encode, value))

@@ -12,7 +12,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from ._http import log
-from ._kinds import Reader, read_named, reader, restore
+from ._kinds import Reader, read_named, reader
+from ._tolerance import Tolerance
 from ._values import Json, encode, parse, read_data
 from .errors import InvalidInput
 
@@ -49,13 +50,15 @@ def definition(function: Callable[..., Any]) -> Any:
 
 
 class Signature:
-    def __init__(self, function: Callable[..., Any]) -> None:
+    def __init__(self, function: Callable[..., Any], *, is_strict: bool = True) -> None:
         self._function = function
         self.name: str = getattr(function, "__name__", type(function).__name__)
         try:
             self._signature = inspect.signature(function)
         except (TypeError, ValueError):
             self._signature = _ANYTHING
+        self.tolerance = None if is_strict else Tolerance(self.name)
+        self._kinds: dict[str, object] = {}
         self._readers: dict[str, Reader] = {}
         # The parameter that gets a single argument, if the function can be called with one.
         self._single: str | None = None
@@ -63,7 +66,7 @@ class Signature:
             (self._single,) = self._signature.bind(None).arguments
 
     def check(self) -> None:
-        """Raises InvalidInput if a parameter without a default has a type that cannot be sent."""
+        """Raises InvalidInput, or warns, if a parameter without a default has a type that cannot be sent."""
         for name, parameter in self._signature.parameters.items():
             if parameter.default is Parameter.empty:
                 self._reader(name)
@@ -109,15 +112,26 @@ class Signature:
                 node = node["$args"][0]
             return self._read_several(node["$args"], node["$kwargs"])
         try:
-            return (self.read_single(data),), {}
-        except InvalidInput:
+            return (self._read_fitting(data),), {}
+        except InvalidInput as misfit:
             # A task that was given no value has an empty input.
             with contextlib.suppress(InvalidInput):
                 if not data:
                     return self._read_several([], {})
-            raise
+            return (self._read_misfit(data, misfit),), {}
 
     def read_single(self, data: bytes) -> Any:
+        try:
+            return self._read_fitting(data)
+        except InvalidInput as misfit:
+            return self._read_misfit(data, misfit)
+
+    def _read_misfit(self, data: bytes, misfit: InvalidInput) -> Any:
+        if not (self.tolerance and self._single):
+            raise misfit
+        return self.tolerance.read_whole(data, self._kind(self._single), misfit)
+
+    def _read_fitting(self, data: bytes) -> Any:
         if not self._single:
             self.check_call([None], {})
         name = self._single or ""
@@ -126,7 +140,7 @@ class Signature:
     def _read_several(self, args: list[Any], kwargs: Json) -> tuple[tuple[Any, ...], Json]:
         bound = self.check_call(args, kwargs)
         for name, node in bound.arguments.items():
-            read = functools.partial(read_named, f"the argument {name} of {self.name}", self._reader(name))
+            read = functools.partial(self._read_argument, name)
             match self._signature.parameters[name].kind:
                 case Parameter.VAR_POSITIONAL:
                     bound.arguments[name] = tuple(map(read, node))
@@ -136,16 +150,29 @@ class Signature:
                     bound.arguments[name] = read(node)
         return bound.args, bound.kwargs
 
+    def _read_argument(self, name: str, node: Any) -> Any:
+        try:
+            return read_named(f"the argument {name} of {self.name}", self._reader(name), node)
+        except InvalidInput as misfit:
+            if not self.tolerance:
+                raise
+            return self.tolerance.read_node(node, self._kind(name), misfit)
+
     def _reader(self, name: str) -> Reader:
         if name not in self._readers:
-            parameter = self._signature.parameters[name]
-            kind = self._resolve(parameter.annotation)
-            if kind is None or isinstance(kind, typing.ParamSpecArgs | typing.ParamSpecKwargs):
-                self._readers[name] = restore
-            else:
-                kind = typing.Optional[kind] if parameter.default is None else kind  # noqa: UP045
-                self._readers[name] = read_named(f"the parameter {name} of {self.name}", reader, kind)
+            kind = self._kind(name)
+            if kind is not None and self._signature.parameters[name].default is None:
+                kind = typing.Optional[kind]  # noqa: UP045
+            self._readers[name] = read_named(f"the parameter {name} of {self.name}", reader, kind)
         return self._readers[name]
+
+    def _kind(self, name: str) -> object:
+        if name not in self._kinds:
+            kind = self._resolve(self._signature.parameters[name].annotation)
+            if isinstance(kind, typing.ParamSpecArgs | typing.ParamSpecKwargs):
+                kind = None
+            self._kinds[name] = self.tolerance.usable_kind(kind) if self.tolerance else kind
+        return self._kinds[name]
 
     def _resolve(self, annotation: object) -> Any:
         """Returns None if there is no annotation, or if its names exist only for type checkers."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._batch import Batch
 from ._calls import Call, Skills, Target, TaskOptions, check_options, has_state
+from ._collector import Collector
 from ._handle import Task
 from ._http import Client
 from ._kinds import reader
@@ -33,6 +34,7 @@ class Tasks(Workers):
     def __init__(self, client: Client) -> None:
         super().__init__(client)
         self._submitter = Submitter(client, self._spawn)
+        self._collector = Collector(client, self._spawn)
 
     def _target(self, skill: Skill) -> Target:
         target = skill.target if isinstance(skill, Call) else Target.of(skill)
@@ -71,6 +73,7 @@ class Tasks(Workers):
         await ticket.until(lambda: ticket.id)
         if not ticket.id:
             ticket.result()
+        self._collector.add(ticket)
         return Task(ticket, self._submitter, kind)
 
     @overload

@@ -10,13 +10,14 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
-from ._calls import Target, TaskOptions
+from ._calls import Target, TaskOptions, declaration_of
 from ._http import Client, log
 from ._kinds import reader
 from ._loops import running_loop, service_loop, spawn, start_service, tell
 from ._signature import definition, encode_arguments
 from ._submitter import Submitter
 from ._ticket import Ticket
+from ._tolerance import Tolerance
 from ._values import decode_result
 from ._worker import skills_run_by
 from .errors import Error, TaskFailed
@@ -32,11 +33,12 @@ _WORKER_SECONDS = 5
 class _Call(Future[Any]):
     """The future of a task. It can be cancelled only until the task starts."""
 
-    def __init__(self, ticket: Ticket, target: Target, submitter: Submitter) -> None:
+    def __init__(self, ticket: Ticket, target: Target, submitter: Submitter, tolerance: Tolerance | None) -> None:
         super().__init__()
         self.ticket = ticket
         self.target = target
         self._submitter = submitter
+        self._read_result = tolerance.read_result if tolerance else decode_result
         # While a cancellation is in flight, its answer decides about the future.
         self._deciding = threading.RLock()
         self._is_withdrawn = False
@@ -90,7 +92,7 @@ class _Call(Future[Any]):
             if self._is_pending():
                 self.set_running_or_notify_cancel()
         try:
-            result = decode_result(self.ticket.result(), self.target.result_kind)
+            result = self._read_result(self.ticket.result(), self.target.result_kind)
         except TaskFailed as failure:
             self.set_exception(_as_raised(failure, self.target.function))
         except Exception as error:  # noqa: BLE001
@@ -126,6 +128,7 @@ class Executor(concurrent.futures.Executor):
         self._submitter = Submitter(client, spawn)
         self._target_of = target_of
         self._options = options
+        self._tolerances: dict[str, Tolerance] = {}
         self._is_shut_down = False
         self._open: set[_Call] = set()
         self._ended: queue.SimpleQueue[_Call] = queue.SimpleQueue()
@@ -136,9 +139,14 @@ class Executor(concurrent.futures.Executor):
     def submit(self, fn: Callable[..., T] | str, /, *args: Any, **kwargs: Any) -> Future[T]:
         """Submits a task for the skill `fn`, or for the name of the function."""
         target = self._target_of(fn)
-        reader(target.result_kind)
+        tolerance = None
+        if target.signature and not declaration_of(fn):
+            name = target.signature.name
+            tolerance = self._tolerances.setdefault(name, Tolerance(name))
+        else:
+            reader(target.result_kind)
         fields = {"retries": 0} | target.fields(self._options)
-        call = _Call(Ticket(encode_arguments(args, kwargs), fields), target, self._submitter)
+        call = _Call(Ticket(encode_arguments(args, kwargs), fields), target, self._submitter, tolerance)
         call.ticket.on_end.add(lambda _: self._ended.put(call))
         with self._lock:
             if self._is_shut_down:
