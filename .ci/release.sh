@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The releases, for the scripts that compare with them. CONTRIBUTING.md explains how to add one.
-declare -A commits=([0.1.0]=fb338c9 [0.1.1]=83565ed [0.1.2]=2601eddf)
+declare -A commits=([0.1.0]=fb338c9 [0.1.1]=83565ed [0.1.2]=2601eddf [0.1.3]=361a2385)
 # The oldest comes first.
 mapfile -t releases < <(printf '%s\n' "${!commits[@]}" | sort -V)
 
