@@ -96,6 +96,12 @@ fn start_sealed(site: &Site, name: &str, more: &[&str]) -> Agent {
     site.start(name, &[&["--keyring", &keyring, "--identity", &identity, "--members", &members], more].concat())
 }
 
+/// Takes a lock, and returns its fencing token.
+fn next_token(agent: &Agent) -> u64 {
+    let print = ["lock", "l", "--timeout", "20s", "--", "sh", "-c", "echo $GOSSIP_LOCK_TOKEN"];
+    agent.run(&print).ok().stdout.trim().parse().unwrap()
+}
+
 #[test]
 fn a_released_committee_keeps_its_keys_and_decisions_and_its_tokens_go_on_rising() {
     for (site, before) in unpacked("committee-killed").chain(unpacked("committee-stopped")) {
@@ -107,8 +113,7 @@ fn a_released_committee_keeps_its_keys_and_decisions_and_its_tokens_go_on_rising
                 let now = agent.ask(command);
                 assert!(has_all(&now[list], &before[list]), "{now}, before: {}", before[list]);
             }
-            let print = ["lock", "l", "--timeout", "20s", "--", "sh", "-c", "echo $GOSSIP_LOCK_TOKEN"];
-            let next = agent.run(&print).ok().stdout.trim().parse().unwrap();
+            let next = next_token(&agent);
             assert!(next > token, "token {next} after {token}");
             token = next;
             stop(agent);
@@ -155,6 +160,49 @@ fn released_tasks_keep_their_results_and_those_that_waited_run() {
         for (task, result) in before["results"].as_object().unwrap() {
             assert_eq!(agent.stream_of_text(&["task", "result", "--wait", task]).next_line(), *result, "{task}");
         }
+    }
+}
+
+/// The agent that wrote the task `delayed` had a clock that was a century ahead, so its delay has not passed.
+#[test]
+fn a_released_task_runs_only_after_its_delay() {
+    for (site, before) in unpacked("delays-killed").chain(unpacked("delays-stopped")) {
+        for (name, state) in [("due", "done"), ("delayed", "waiting")] {
+            let task = before[name].as_str().unwrap();
+            let start = || site.start("a", &["--data-dir", &site.arg(&format!("data/{name}"))]);
+            stop(start());
+            let agent = start();
+            let _worker = agent.stream_of_text(&["work", "--can", "later", "--", "cat"]);
+            // Without a delay, the older task would get the only slot before this one.
+            agent.run(&["submit", "--can", "later", "--text", "newer", "--wait"]).ok();
+            if state == "done" {
+                assert_eq!(agent.run(&["task", "result", "--wait", task]).ok().stdout, name);
+            }
+            let list = agent.ask(&["tasks", "--all"]);
+            let shown =
+                list["tasks"].as_array().unwrap().iter().find(|it| it["task"] == task).expect("the task is listed");
+            assert_eq!(shown["state"], state, "{shown}");
+            stop(agent);
+        }
+    }
+}
+
+#[test]
+fn a_released_snapshot_restores_its_keys_and_its_tokens_go_on_rising() {
+    for file in released("backup.snapshot") {
+        let before: Value = serde_json::from_slice(&fs::read(file.with_extension("json")).unwrap()).unwrap();
+        let site = Site::new();
+        let agent = start(&site);
+        agent.run(&["snapshot", "restore", file.to_str().unwrap()]).ok();
+
+        // A restore writes the shared keys anew, so their versions differ.
+        let content =
+            |entry: &Value| json!([entry["key"], entry["type"], entry["value"], entry["expires_ms"].is_u64()]);
+        let contents = |entries: &Value| entries.as_array().unwrap().iter().map(content).collect::<Vec<_>>();
+        assert_eq!(contents(&agent.ask(&["list"])["entries"]), contents(&before["shared"]));
+        let agreed = agent.ask(&["list", "--agreed"]);
+        assert!(has_all(&agreed["entries"], &before["agreed"]), "{agreed}, before: {}", before["agreed"]);
+        assert!(next_token(&agent) > before["token"].as_u64().unwrap());
     }
 }
 
@@ -209,7 +257,8 @@ fn a_released_invite_has_its_key_and_a_released_folder_its_verdicts() {
 fn a_released_report_goes_on() {
     for (site, _) in services() {
         // A report keeps only the last day, so its hours are moved to the present.
-        let mut before: Value = serde_json::from_slice(&fs::read(site.path("data/report.json")).unwrap()).unwrap();
+        let saved = gossip_store::report::read(&site.path("data"), |bytes| serde_json::from_slice::<Value>(bytes));
+        let mut before = saved.unwrap().expect("a report");
         let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() * 1000;
         before["hours"].as_array_mut().unwrap().iter_mut().for_each(|hour| hour["from_ms"] = now_ms.into());
         site.file("data/report.json", before.to_string());
