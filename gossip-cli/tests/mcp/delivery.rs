@@ -156,6 +156,16 @@ fn only_the_task_that_the_model_sees_is_started() {
 }
 
 #[test]
+fn a_task_of_take_task_may_be_finished_without_a_result() {
+    let site = Site::new();
+    let (agent, mut session) = one(&site, &[]);
+    let task = submit(&agent, "1");
+    take(&mut session);
+    assert_eq!(session.call("finish_task", &json!({ "task": task }))["done"], true);
+    assert_eq!(agent.run(&["task", "result", &task, "--wait"]).ok().stdout, "");
+}
+
+#[test]
 fn a_result_that_is_too_long_is_refused_and_the_task_stays() {
     let site = Site::new();
     site.file("gossip.toml", "preset = \"local\"\n[tasks]\nmax_payload = 60000\n");

@@ -48,6 +48,16 @@ pub(super) struct Taken {
     pub(super) max_result: usize,
     /// The input, if it is too long for one answer.
     pub(super) input: Option<Text>,
+    pub(super) missing_result: MissingResult,
+}
+
+/// The meaning of `finish_task` with neither a result nor an error. It depends on the tool that has handed out the task.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MissingResult {
+    /// The result is empty. Clients of `take_task` in version 0.1.2 rely on that.
+    Empty,
+    /// The call fails, and the model keeps the task.
+    Refused,
 }
 
 /// The session's relation to its gossip agent.

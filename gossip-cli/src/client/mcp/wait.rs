@@ -15,7 +15,7 @@ use super::arguments::Wait;
 use super::calls::{MAX_WAIT, deadline};
 use super::link::RECONNECT;
 use super::mail::Inbox;
-use super::mesh::Mesh;
+use super::mesh::{Mesh, MissingResult};
 use super::reservation::{Offer, OwnTask};
 use crate::exit::{Failure, Kind};
 
@@ -53,7 +53,7 @@ impl Mesh {
         let mut inbox = self.open_inbox().await?;
         let wakeup = self.calls.wait(deadline, self.wakeup(&mut inbox, &skills)).await.transpose()?;
         if let Some(Wakeup::Task(offer)) = wakeup {
-            let (note, task) = self.hand_over(id, *offer).await?;
+            let (note, task) = self.hand_over(id, *offer, MissingResult::Refused).await?;
             return Ok((note, json!({ "events": [task], "more": false })));
         }
 

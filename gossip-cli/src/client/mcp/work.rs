@@ -15,7 +15,7 @@ use super::super::reply::Reply;
 use super::answer::{Outcome, answer};
 use super::arguments::{FinishTask, ReportProgress, TakeTask};
 use super::calls::deadline;
-use super::mesh::{Mesh, Taken};
+use super::mesh::{Mesh, MissingResult, Taken};
 use super::parts::{self, Text};
 use super::reservation::{Offer, OwnTask, Reservation};
 use crate::exit::Failure;
@@ -34,7 +34,7 @@ impl Mesh {
         let taken = async {
             self.skills.add(&args.skills)?;
             match self.calls.wait(deadline(args.wait_seconds.max(1)), self.reserve(&args.skills, OwnTask::Take)).await {
-                Some(offer) => self.hand_over(&call.id, offer?).await,
+                Some(offer) => self.hand_over(&call.id, offer?, MissingResult::Empty).await,
                 None => Ok(("There is no such task now.".into(), json!({ "task": null }))),
             }
         };
@@ -56,7 +56,7 @@ impl Mesh {
 
 impl Mesh {
     /// Shows a reserved task, and accepts it once the answer to the call `id` is delivered.
-    pub(super) async fn hand_over(&self, id: &RequestId, offer: Offer) -> Outcome {
+    pub(super) async fn hand_over(&self, id: &RequestId, offer: Offer, missing_result: MissingResult) -> Outcome {
         let Offer { reservation, run: Reply { typed: run, mut json }, is_own } = offer;
         json["submitter"] = self.submitter(&run.task).await?.into();
         json["own"] = is_own.into();
@@ -77,7 +77,7 @@ impl Mesh {
             note += &parts::note(next);
         }
 
-        self.calls.on_delivery(id, self.accept(reservation, run.task, limit, next.and(input)));
+        self.calls.on_delivery(id, self.accept(reservation, run.task, limit, next.and(input), missing_result));
         Ok((note, json))
     }
 
@@ -95,6 +95,7 @@ impl Mesh {
         task: String,
         limit: Option<Duration>,
         input: Option<Text>,
+        missing_result: MissingResult,
     ) -> impl Future<Output = ()> + Send + use<> {
         let taken = Arc::clone(&self.taken);
         let notices = self.notices.clone();
@@ -117,13 +118,14 @@ impl Mesh {
                     notices.add(stopped(&id, &why));
                 }
             });
-            taken.insert(task, Taken { holder, max_result, input });
+            taken.insert(task, Taken { holder, max_result, input, missing_result });
         }
     }
 
     async fn finish(&self, args: FinishTask) -> Outcome {
         let FinishTask { task, result, error } = args;
-        if result.is_none() && error.is_none() {
+        let missing_result = self.taken.lock().await.get(&task).map(|taken| taken.missing_result);
+        if result.is_none() && error.is_none() && missing_result == Some(MissingResult::Refused) {
             return Err(
                 Failure::input("the task is not finished: give `result` or `error`").hint("an empty text is a result")
             );
