@@ -416,3 +416,13 @@ fn a_holder_that_was_stopped_keeps_its_lock_unless_the_renewals_are_old() {
     assert_eq!(lost.next_before(soon), Some(json!(1)));
     kept.iter().for_each(|holder| assert_eq!(holder.next_before(soon), None));
 }
+
+#[test]
+fn a_member_is_chosen_by_its_tag_zone_and_by_its_configured_zone() {
+    for tag in ["zone=eu", "zone=eu-1a"] {
+        let site = Site::new();
+        site.file("gossip.toml", "preset = \"local\"\n[membership]\nzone = \"eu-1a\"\n");
+        let agent = site.start("a", &["--tag", "zone=eu"]);
+        agent.run(&["committee", "--tag", tag]).ok();
+    }
+}

@@ -49,10 +49,10 @@ pub(super) fn choose<P: Peer>(members: &Members<'_, P>, list: &mut Vec<NodeId>, 
     }
 }
 
-/// Whether a member has all these tags. The tag `zone` stands for the zone of its [`Placement`].
+/// Whether a member has all these tags. The tag `zone` also matches the zone of its [`Placement`].
 pub fn has_tags<P: Peer>(member: &Member<'_, P>, tags: &BTreeMap<String, String>) -> bool {
-    tags.iter().all(|(key, value)| match key.as_str() {
-        "zone" => Placement::of(member).zone == *value,
-        _ => Profile::decode(member.id, member.metadata).tags.get(key) == Some(value),
+    tags.iter().all(|(key, value)| {
+        let is_tagged = Profile::decode(member.id, member.metadata).tags.get(key) == Some(value);
+        is_tagged || (key == "zone" && Placement::of(member).zone == *value)
     })
 }
