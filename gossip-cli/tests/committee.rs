@@ -424,5 +424,7 @@ fn a_member_is_chosen_by_its_tag_zone_and_by_its_configured_zone() {
         site.file("gossip.toml", "preset = \"local\"\n[membership]\nzone = \"eu-1a\"\n");
         let agent = site.start("a", &["--tag", "zone=eu"]);
         agent.run(&["committee", "--tag", tag]).ok();
+        let _worker = agent.stream_of_text(&["work", "--can", "echo", "--", "cat"]);
+        agent.run(&["submit", "--can", "echo", "--tag", tag, "--text", "x", "--wait"]).ok();
     }
 }

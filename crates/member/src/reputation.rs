@@ -186,9 +186,10 @@ fn describe_member<P: Peer>(tasks: &mut Tasks, node: &Node<P>, id: NodeId) {
     site.zone = Some(placement.zone).filter(|zone| !zone.is_empty());
     site.is_draining = placement.is_draining;
 
-    let mut tags = Profile::decode(id, member.metadata).tags;
-    tags.extend(site.zone.clone().map(|zone| ("zone".into(), zone)));
-    tasks.set_tags(id, tags);
+    tasks.set_tags(id, Profile::decode(id, member.metadata).tags);
+    if let Some(zone) = &site.zone {
+        tasks.add_tag(id, "zone", zone);
+    }
 
     // Without a site, a newcomer would get copies by its rank until its metadata arrives.
     let has_site = placement.has_disk.is_some() || node.members().awaits_metadata(id);

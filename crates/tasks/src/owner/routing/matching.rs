@@ -81,6 +81,12 @@ impl Tasks {
         }
     }
 
+    /// Adds a tag to those of [`Tasks::set_tags`]. If the member has the key already, both values match.
+    pub fn add_tag(&mut self, member: NodeId, key: &str, value: &str) {
+        self.cluster.revision += 1;
+        self.owner.routing.tags.entry(member).or_default().add(key, value);
+    }
+
     /// The live workers that may get a task. With a key, these are the best matches in the order in which they own it.
     pub fn workers_for(&mut self, now: Instant, skill: &Skill, needs: &Needs) -> Vec<NodeId> {
         self.trust.refresh(now);

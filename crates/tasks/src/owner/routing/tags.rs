@@ -8,13 +8,19 @@ use alloc::string::String;
 const END: u8 = 0xff;
 
 /// Keys and values in one allocation. They are kept for each member, and a map takes 544 bytes for its first tag.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Tags(Box<[u8]>);
 
 impl Tags {
     pub(super) fn new(tags: BTreeMap<String, String>) -> Self {
         let texts = tags.into_iter().flat_map(<[String; 2]>::from);
         Self(texts.flat_map(|text| text.into_bytes().into_iter().chain([END])).collect())
+    }
+
+    pub(super) fn add(&mut self, key: &str, value: &str) {
+        if !self.has(key, value) {
+            self.0 = [&self.0[..], key.as_bytes(), &[END], value.as_bytes(), &[END]].concat().into();
+        }
     }
 
     pub(super) fn has(&self, key: &str, value: &str) -> bool {
