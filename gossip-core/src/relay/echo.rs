@@ -149,6 +149,8 @@ impl<P: Peer> Relay<P> {
         let is_own = lane == Lane::Datagram && cx.table.row(row).addr == *from;
         if lane == Lane::Datagram && path.addr != cx.table.row(ME).addr {
             self.doubt_address(cx.now, row);
+        } else if lane == Lane::Datagram {
+            self.nat.tested_at_own_address(cx.now, row);
         }
         let token = self.token(cx, row, from, Some(lane));
         self.ways(cx, row).tested = Some(cx.now);

@@ -45,7 +45,7 @@ impl<P: Peer> Relay<P> {
             let relays: Vec<NodeId> = self.nat.best().filter_map(id).collect();
             // The only other member needs no relay.
             let has_others = table.live().len() > 2;
-            return self.nat.is_hidden().then(|| Route {
+            return self.nat.needs_relays().then(|| Route {
                 via: None,
                 addr: self.nat.observed().cloned(),
                 is_stream_only: self.nat.is_stream_only(),
@@ -57,7 +57,8 @@ impl<P: Peer> Relay<P> {
         }
         let names = advert(table, row).into_iter().flat_map(|advert| advert.relays());
         let relays: Vec<NodeId> = names.filter_map(|name| table.find_live(name)).filter_map(id).collect();
-        let is_behind_nat = self.is_hidden(table, row);
+        let names_relay = self.known(table, row).and_then(|ways| ways.told).is_some_and(|name| name != 0);
+        let is_behind_nat = names_relay || advert(table, row).is_some();
         let (via, addr, is_stream_only) = match self.way(table, now, row, Lane::Datagram) {
             Way::Via(relay) => (Some(relay), None, false),
             Way::At(addr, lane) => (None, Some(addr).filter(|addr| *addr != member.addr), lane == Lane::Stream),

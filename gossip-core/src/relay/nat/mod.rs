@@ -76,6 +76,8 @@ struct Kept<P> {
     is_hidden: bool,
     /// Whether it has accepted a connection. Then it lets strangers in, and members without UDP can use it.
     has_stream: bool,
+    /// Whether a test of it has arrived at the address that this node advertises.
+    reaches_own_address: bool,
     misses: u8,
     asked: Instant,
     due: Instant,
@@ -127,6 +129,21 @@ impl<P: Peer> Nat<P> {
         self.is_hidden
     }
 
+    /// Whether others cannot reach this node at its own address. They can if even the members do that see it elsewhere.
+    /// Only the source of its packets is translated then, as after a join through a load balancer.
+    pub(super) fn needs_relays(&self) -> bool {
+        let is_reached = !self.relays.is_empty() && self.relays.iter().all(|relay| relay.reaches_own_address);
+        self.is_hidden && (!is_reached || self.has_moved || self.is_stream_only)
+    }
+
+    /// Notes a test that a member has sent to this node's own address.
+    pub(super) fn tested_at_own_address(&mut self, now: Instant, row: MemberIndex) {
+        if let Some(relay) = self.relays.iter_mut().find(|relay| relay.row == row && !relay.reaches_own_address) {
+            relay.reaches_own_address = true;
+            self.publish_at.get_or_insert(now + PUBLISH_DELAY);
+        }
+    }
+
     pub(super) fn is_stream_only(&self) -> bool {
         self.is_stream_only
     }
@@ -142,7 +159,8 @@ impl<P: Peer> Nat<P> {
 
     /// The relays to name, the best first.
     pub(super) fn best(&self) -> impl Iterator<Item = MemberIndex> + '_ {
-        self.relays.iter().take(RELAYS).filter(|relay| relay.serves).map(|relay| relay.row)
+        let count = if self.needs_relays() { RELAYS } else { 0 };
+        self.relays.iter().take(count).filter(|relay| relay.serves).map(|relay| relay.row)
     }
 
     pub(super) fn first(&self) -> Option<MemberIndex> {
@@ -291,6 +309,7 @@ impl<P: Peer> Relay<P> {
             }
             if lane == Lane::Datagram && relay.sees != path.addr {
                 relay.stream_due = now;
+                relay.reaches_own_address = false;
             }
             (relay.sees, relay.serves, relay.misses, relay.due) = (path.addr.clone(), serves, 0, now + KEEP);
             relay.is_hidden = is_hidden;
@@ -305,6 +324,7 @@ impl<P: Peer> Relay<P> {
                 is_contact: nat.witness == Some(row),
                 is_hidden,
                 has_stream: lane == Lane::Stream,
+                reaches_own_address: false,
                 misses: 0,
                 asked,
                 due: if lane == Lane::Datagram { now } else { now + KEEP },
@@ -352,11 +372,11 @@ impl<P: Peer> Relay<P> {
             let has_names = old.relays().count() == names.len() && old.relays().all(|name| names.contains(&name));
             has_names && old.observed().as_ref() == observed
         };
-        if if nat.is_hidden { old.is_some_and(is_same) } else { old.is_none() } {
+        if if nat.needs_relays() { old.is_some_and(is_same) } else { old.is_none() } {
             return;
         }
         let mut hints = own.to_vec();
-        if nat.is_hidden {
+        if nat.needs_relays() {
             Advert::write(&mut hints, &names, observed);
         }
         // Without room in the hints, the section VIA alone tells the relay.
