@@ -80,12 +80,7 @@ impl<P: Peer> Snapshot<'_, P> {
     }
 
     pub(crate) fn put_members(&self, out: &mut Vec<u8>) {
-        list(out, self.membership.to_remember(self.table), |out, addr| {
-            let mut encoded = [0; 255];
-            let len = addr.encode(&mut encoded);
-            out.push(len as u8);
-            out.extend_from_slice(&encoded[..len]);
-        });
+        list(out, self.membership.to_remember(self.table), put_addr);
     }
 }
 
@@ -164,6 +159,13 @@ pub(crate) fn list<T>(out: &mut Vec<u8>, items: impl Iterator<Item = T>, mut wri
     out[at..at + 4].copy_from_slice(&count.to_be_bytes());
 }
 
+pub(crate) fn put_addr<P: Peer>(out: &mut Vec<u8>, addr: &P) {
+    let mut encoded = [0; 255];
+    let len = addr.encode(&mut encoded);
+    out.push(len as u8);
+    out.extend_from_slice(&encoded[..len]);
+}
+
 pub(crate) fn checksum(bytes: &[u8]) -> [u8; 8] {
     let mut sum = SnapshotSum::default();
     sum.add(bytes);
@@ -239,10 +241,12 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn members<P: Peer>(&mut self) -> Option<Vec<P>> {
-        self.list(|reader| {
-            let len = usize::from(reader.array::<1>()?[0]);
-            P::decode(reader.bytes(len)?).ok()
-        })
+        self.list(Self::addr)
+    }
+
+    pub(crate) fn addr<P: Peer>(&mut self) -> Option<P> {
+        let len = usize::from(self.array::<1>()?[0]);
+        P::decode(self.bytes(len)?).ok()
     }
 
     pub(crate) fn list<T>(&mut self, mut read: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {

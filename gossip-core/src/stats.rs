@@ -85,7 +85,7 @@ counters! {
     probes_failed: "probes_failed_total",
     /// Suspicions that this node raised.
     suspicions: "suspicions_total",
-    /// Failed probes that led to no suspicion, because too few helpers were heard either.
+    /// Failed probes that this node told nobody of, because too few helpers were heard either.
     abstentions: "abstentions_total",
     /// Suspicions that ended because another member got an answer from the suspect.
     vetoes: "vetoes_total",

@@ -80,6 +80,8 @@ impl<P: Peer> Membership<P> {
             // The ping measured the queueing delay of this node's uplink.
         } else if self.goodbye_answered(probe.number) {
             // The ping announced that this node leaves, and the sender now knows that.
+        } else if self.on_recheck_ack(cx, from.sender, probe.number) {
+            // The ping went to a member that this node had declared down while it may have been cut off.
         } else if self.size_prober.handle_answer(probe.number) {
             // The ping tested whether the path carries datagrams of full size.
         } else if let Some(requester) = self.indirect.on_ack(probe.number, from.sender) {
@@ -188,7 +190,9 @@ impl<P: Peer> Membership<P> {
                 self.joining.has_returned(from.addr);
             }
             // If this node considers the contact down, tell it now. The contact may get no other chance to refute that.
-            self.notify_if_down(cx, from);
+            if let Some(index) = down_sender(cx, from) {
+                self.send_verdict(cx, from, index);
+            }
             self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Join { cookie });
         }
     }
@@ -240,8 +244,9 @@ impl<P: Peer> Membership<P> {
     /// A sender that the table lacks is remembered, so that this node can join it later. A sender that is considered
     /// down is told so.
     fn compare_tables(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, fingerprint: u32) {
-        let known_generation = from.row.map_or(0, |index| cx.table.row(index).member.generation);
-        if self.is_running() && (from.row.is_none() || known_generation < from.sender.generation) {
+        let has_room = cx.table.live().len() < cx.config.membership.max_members;
+        let is_new = from.row.map_or(has_room, |index| cx.table.row(index).member.generation < from.sender.generation);
+        if self.is_running() && is_new {
             self.joining.notice(cx.now, &cx.config.membership, from.sender, from.addr);
         }
         if !from.is_known() || !self.is_running() {
@@ -252,7 +257,7 @@ impl<P: Peer> Membership<P> {
             // The sender has the same live members, so it knows this node.
             self.mark_known_by_sender(cx, from);
         } else {
-            self.repair.mismatch(cx.now, &cx.config.membership, from.addr, cx.rng);
+            self.repair.mismatch(cx, from.addr);
             if self.repair.may_tell_newest(cx.now, cx.config.membership.gossip_interval) {
                 self.intents.push(cx.stats, Target::to(from.addr.clone()), Intent::Notices(cx.table.newest()));
             }
@@ -263,14 +268,27 @@ impl<P: Peer> Membership<P> {
     /// If this node considers the sender down, sends it that record at once, so that the sender can refute it
     /// (Lifeguard's buddy system, §IV-C).
     pub(super) fn notify_if_down(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>) {
-        let Some(index) = from.row else { return };
-        let row = cx.table.row(index);
-        if row.member == from.sender && row.status == Status::Down {
-            let lane = if from.is_known() { from.lane } else { Lane::Datagram };
-            let to = Target { lane, ..Target::to(from.addr.clone()) };
-            self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
+        let Some(index) = down_sender(cx, from) else { return };
+        // A recheck is a datagram to the member's address. It cannot replace the verdict on other paths.
+        let can_recheck = from.is_known() && from.lane == Lane::Datagram;
+        if !can_recheck || self.may_correct(cx, from, index) {
+            self.send_verdict(cx, from, index);
         }
     }
+
+    fn send_verdict(&mut self, cx: &mut Cx<'_, P>, to: &Source<'_, P>, index: MemberIndex) {
+        let lane = if to.is_known() { to.lane } else { Lane::Datagram };
+        let to = Target { lane, ..Target::to(to.addr.clone()) };
+        self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
+    }
+}
+
+/// Returns the sender's row, if this node considers this generation of it down.
+fn down_sender<P: Peer>(cx: &Cx<'_, P>, from: &Source<'_, P>) -> Option<MemberIndex> {
+    from.row.filter(|index| {
+        let row = cx.table.row(*index);
+        row.member == from.sender && row.status == Status::Down
+    })
 }
 
 /// Returns the retransmission timeout of the path to a member, or that of a typical path if `row` is `None`.

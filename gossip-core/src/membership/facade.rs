@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use super::lifecycle::former::list::{FormerMember, FormerMembers};
 use super::table::Table;
 use super::table::row::{ME, MemberIndex, Status, Verdict};
 use crate::identity::NodeId;
@@ -40,31 +41,61 @@ pub struct Member<'a, P> {
 }
 
 impl<'a, P: Peer> Member<'a, P> {
-    fn of(table: &'a Table<P>, index: MemberIndex) -> Self {
-        let (row, profile) = (table.row(index), table.notes(index).profile());
+    fn of(table: &'a Table<P>, former: Option<&'a FormerMembers<P>>, index: MemberIndex) -> Self {
+        let row = table.row(index);
+        let profile = table.notes(index).profile();
+        let saved_metadata = || Some(&*former?.get(row.member.id)?.metadata);
         Self {
             id: row.member.id,
             generation: row.member.generation,
             incarnation: row.incarnation,
             status: row.status,
             addr: &row.addr,
-            metadata: profile.map_or(&[], |profile| &profile.metadata),
+            metadata: profile.map(|profile| &*profile.metadata).or_else(saved_metadata).unwrap_or_default(),
             hints: profile.map_or(&[], |profile| Advert::split(&profile.hints).0),
             zone: profile.map_or(&[], |profile| &profile.zone),
         }
     }
+
+    fn of_former(former: &'a FormerMember<P>) -> Option<Self> {
+        Some(Self {
+            id: former.member.id,
+            generation: former.member.generation,
+            incarnation: 0,
+            status: former.status?,
+            addr: &former.addr,
+            metadata: &former.metadata,
+            hints: &[],
+            zone: &[],
+        })
+    }
 }
 
 /// The member table, this node included, from [`crate::Node::members`]. Cheap to create.
+///
+/// A node that has restarted from its journal also lists the members that it has not met again. They are down from
+/// `membership.join_timeout` after the start.
 #[derive(Clone, Copy, Debug)]
 pub struct Members<'a, P> {
     table: &'a Table<P>,
+    former: Option<&'a FormerMembers<P>>,
     now: Instant,
 }
 
 impl<'a, P: Peer> Members<'a, P> {
-    pub(crate) fn new(table: &'a Table<P>, now: Instant) -> Self {
-        Self { table, now }
+    pub(crate) fn new(table: &'a Table<P>, former: Option<&'a FormerMembers<P>>, now: Instant) -> Self {
+        Self { table, former, now }
+    }
+
+    /// The same table without the members that this node knows only from before its restart.
+    #[must_use]
+    pub fn since_start(&self) -> Self {
+        Self { table: self.table, former: None, now: self.now }
+    }
+
+    /// Number of live members that are suspect. Takes constant time.
+    pub fn suspects(&self) -> usize {
+        self.live() - self.table.alive()
     }
 
     /// Number of live members: alive or suspect, this node included. Takes constant time.
@@ -75,23 +106,28 @@ impl<'a, P: Peer> Members<'a, P> {
     /// Number of all rows, including members that are down or have left. Takes constant time.
     #[allow(clippy::len_without_is_empty, reason = "this node is always in its table")]
     pub fn len(&self) -> usize {
-        self.table.len()
+        self.table.len() + self.former.map_or(0, FormerMembers::len_without_rows)
     }
 
     /// Returns the row of a member. Takes constant time.
     pub fn get(&self, id: NodeId) -> Option<Member<'a, P>> {
-        self.table.find(id).map(|index| Member::of(self.table, index))
+        match self.table.find(id) {
+            Some(index) => Some(Member::of(self.table, self.former, index)),
+            None => Member::of_former(self.former?.get(id)?),
+        }
     }
 
     /// Returns the live member at an address. Takes constant time.
     pub fn at(&self, addr: &P) -> Option<Member<'a, P>> {
-        self.table.find_addr(addr).map(|index| Member::of(self.table, index))
+        self.table.find_addr(addr).map(|index| Member::of(self.table, None, index))
     }
 
     /// Iterates over all rows, this node's first. The order of the others depends only on the node's history.
     pub fn iter(&self) -> impl Iterator<Item = Member<'a, P>> + use<'a, P> {
         let table = self.table;
-        table.indices().map(|index| Member::of(table, index))
+        let former = self.former;
+        let without_rows = former.into_iter().flat_map(FormerMembers::iter).filter_map(Member::of_former);
+        table.indices().map(move |index| Member::of(table, former, index)).chain(without_rows)
     }
 
     /// Returns the round trip between two members. If one of them is this node, it is measured where possible. Else it
@@ -106,7 +142,8 @@ impl<'a, P: Peer> Members<'a, P> {
         measured.or_else(|| Some(self.table.notes(a).place?.round_trip(self.table.notes(b).place?)))
     }
 
-    /// Returns why a member is down, or was down before it was marked as left. Takes constant time.
+    /// Returns why a member is down, or was down before it was marked as left. A member that was not met since
+    /// this node's restart has no verdict. Takes constant time.
     pub fn why(&self, id: NodeId) -> Option<&'a Verdict> {
         self.table.notes(self.table.find(id)?).verdict()
     }

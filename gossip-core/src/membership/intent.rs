@@ -4,7 +4,7 @@ use gossip_collections::SmallVec;
 
 use super::table::row::MemberIndex;
 use super::updates::repair::PageIntent;
-use crate::identity::Identity;
+use crate::identity::{Identity, NodeId};
 use crate::protocol::Urgency;
 use crate::wire::membership::{PingReply, PingRequest, Suspicion};
 
@@ -46,6 +46,8 @@ pub(crate) enum Intent {
     /// A packet that only carries piggybacked updates.
     Gossip,
     Records(SmallVec<[MemberIndex; 4]>),
+    /// The record that a member has left which this node knew only before its restart.
+    FormerLeft(NodeId),
     Digest,
     Page(PageIntent),
     RecordRequest(SmallVec<[u32; 4]>),
@@ -74,6 +76,7 @@ impl Urgency for Intent {
             | Self::Notices(_)
             | Self::RecordRequest(_)
             | Self::Records(_)
+            | Self::FormerLeft(_)
             | Self::Join { .. }
             | Self::Cookie(_)
             | Self::Welcome { .. } => 1,

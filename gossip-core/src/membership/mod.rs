@@ -20,6 +20,8 @@ mod updates;
 
 pub use facade::{Hearing, Member, Members};
 pub(crate) use intent::Intent;
+#[cfg(feature = "kv")]
+pub(crate) use lifecycle::former::list::FormerMember;
 pub(crate) use table::Table;
 pub(crate) use table::row::{ME, MemberIndex};
 pub use table::row::{Status, Verdict};
@@ -29,11 +31,15 @@ use gossip_collections::{SmallVec, VecDeque};
 use self::detection::checks::Checks;
 use self::detection::indirect::IndirectProbes;
 use self::detection::lenience::Wariness;
+use self::detection::minority::state::Minority;
 use self::detection::partition::Partition;
 use self::detection::promises::Promises;
+use self::detection::responders::Responders;
+use self::detection::roll_call::state::RollCall;
 use self::detection::schedule::Schedule;
 use self::lifecycle::absent::Absent;
 use self::lifecycle::cluster::Cluster;
+use self::lifecycle::former::list::FormerMembers;
 use self::lifecycle::join::{Cookies, Joining};
 use self::lifecycle::leave::Phase;
 use self::lifecycle::namesake::Namesakes;
@@ -81,13 +87,11 @@ pub(crate) struct Membership<P> {
     /// The probes that this node makes on behalf of other members.
     indirect: IndirectProbes<P>,
     coordinates: Coordinates,
-    /// Number of probes given up because too few members replied to ping requests. A timely ack resets it. While it
-    /// is above 0, this node may be cut off.
-    abandoned_checks: u8,
+    responders: Responders,
+    roll_call: RollCall,
+    minority: Minority,
     /// Counts recent reports of failures that proved false.
     wariness: Wariness,
-    /// End of the grace period after this process was stalled. Suspicions that are read before then may be old.
-    stall_grace_until: Instant,
     /// When a section last arrived from the address of a known member.
     last_heard_at: Instant,
     /// The times at which live members were marked down, within the last minute.
@@ -96,8 +100,9 @@ pub(crate) struct Membership<P> {
     /// Detects two running nodes that use the same id.
     namesakes: Namesakes<P>,
     joining: Joining<P>,
-    /// Former members that are missing from the table, and are contacted now and then.
+    /// The addresses of former members that are missing from the table. They are contacted now and then.
     absent: Absent<P>,
+    former: FormerMembers<P>,
     cluster: Cluster,
     /// Makes and verifies the cookies by which a joiner proves its address.
     cookies: Cookies,
@@ -130,15 +135,17 @@ impl<P: Peer> Membership<P> {
             checks: Checks::default(),
             indirect: IndirectProbes::new(),
             coordinates: Coordinates::new(),
-            abandoned_checks: 0,
+            responders: Responders::default(),
+            roll_call: RollCall::default(),
+            minority: Minority::default(),
             wariness: Wariness::default(),
-            stall_grace_until: now,
             last_heard_at: now,
             recent_failures: VecDeque::new(),
             partition: Partition::default(),
             namesakes: Namesakes::new(),
             joining: Joining::new(),
             absent: Absent::new(),
+            former: FormerMembers::new(),
             cluster: Cluster::default(),
             cookies: Cookies::new(rng),
             size_prober: Prober::new(),
@@ -282,6 +289,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
             Section::WhoAreYou => self.handle_who_are_you(cx, from),
             Section::Updates(records) => records.iter().for_each(|record| {
                 self.hear(cx, from, &record);
+                self.hear_of_former(cx, from, &record);
                 self.refute_by_stream(cx, from, &record);
             }),
             Section::TableDigest(digest) => self.handle_digest(cx, from, digest),
@@ -377,6 +385,7 @@ impl<P: Peer> Protocol<P> for Membership<P> {
             Intent::WhoAreYou => Section::WhoAreYou,
             Intent::Gossip => return self.lazy.due = true,
             Intent::Records(members) => return self.write_records_or_requeue(cx, to, &members, packet),
+            Intent::FormerLeft(id) => return self.write_former_left(id, packet),
             Intent::Digest => return self.write_digest(cx, packet),
             Intent::Page(page) => return self.write_page(cx, to, page, packet),
             Intent::Notices(members) => return Lazy::write(cx.table, &members, packet),
@@ -390,10 +399,15 @@ impl<P: Peer> Protocol<P> for Membership<P> {
     fn piggyback(&mut self, cx: &mut Cx<'_, P>, packet: &mut Writer<'_>) {
         let mut cursor = self.updates.cursor();
         packet.list(tag::UPDATES, |w| {
-            let Some(index) = self.updates.next(&mut cursor) else { return Ok(false) };
-            self.write_news(cx.table, index, w)?;
-            self.told(cx, index);
-            Ok(true)
+            while let Some(index) = self.updates.next(&mut cursor) {
+                if self.may_pass_on(cx, index) {
+                    self.write_news(cx.table, index, w)?;
+                    self.told(cx, index);
+                    return Ok(true);
+                }
+                self.updates.remove(index);
+            }
+            Ok(false)
         });
         if core::mem::take(&mut self.lazy.due) {
             self.write_notices(cx, packet);

@@ -2,11 +2,15 @@
 
 use core::time::Duration;
 
-use super::{Intent, Membership, Phase, Status};
+use super::{Intent, MemberIndex, Membership, Phase, Status};
 use crate::event::{Event, JoinError};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Target};
 use crate::time::{Instant, earliest};
+use crate::wire::membership::Ping;
+
+/// Maximum number of rounds of gossip that a slow loop sends in one turn.
+const MAX_ROUNDS_PER_TURN: u32 = 4;
 
 impl<P: Peer> Membership<P> {
     pub(super) fn next_timer(&self) -> Option<Instant> {
@@ -28,6 +32,7 @@ impl<P: Peer> Membership<P> {
             Some(self.schedule.poll_timeout()),
             Some(self.reconnect_at),
             self.checks.poll_timeout(),
+            self.roll_call.poll_timeout(),
             self.promises.poll_timeout(),
             self.indirect.poll_timeout(),
             self.joining.poll_timeout(),
@@ -42,9 +47,10 @@ impl<P: Peer> Membership<P> {
 
     pub(super) fn handle_timers(&mut self, cx: &mut Cx<'_, P>) {
         if self.is_running() {
-            if let Some(ping) = self.schedule.poll_ping(cx.now, &cx.config.membership, cx.table, cx.rng) {
-                self.probe(cx, ping.target, ping.promise);
+            if self.schedule.poll_timeout() <= cx.now {
+                self.begin_period(cx);
             }
+            self.continue_roll_call(cx);
             self.check_promises(cx);
             self.run_checks(cx);
             self.handle_indirect_timeouts(cx);
@@ -61,6 +67,35 @@ impl<P: Peer> Membership<P> {
         if self.gossip_at.is_some_and(|at| at <= cx.now) {
             self.gossip(cx);
         }
+    }
+
+    /// Does the work of each probe interval.
+    fn begin_period(&mut self, cx: &mut Cx<'_, P>) {
+        while self.schedule.poll_timeout() <= cx.now {
+            if let Some(ping) = self.schedule.poll_ping(cx.now, &cx.config.membership, cx.table, cx.rng) {
+                self.probe(cx, ping.target, ping.promise);
+            }
+        }
+        self.review_former_members(cx);
+        self.watch_minority(cx);
+        self.suspect_partition(cx);
+        self.consider_roll_call(cx);
+        if cx.table.alive() < cx.table.live().len() {
+            self.rejoin_if_deaf(cx);
+        }
+        // A small part of a cluster has few members to look for the others, so each looks more often.
+        if self.is_in_minority(cx.table) && cx.table.alive() <= cx.config.membership.suspicion.observers {
+            self.ping_a_down_member(cx);
+        }
+    }
+
+    /// Pings a random member that is down, and returns it.
+    fn ping_a_down_member(&mut self, cx: &mut Cx<'_, P>) -> Option<MemberIndex> {
+        let index = cx.table.random_down(cx.rng)?;
+        let number = self.recheck_number(cx, index);
+        let promise = if self.is_deaf(cx) { Ping::DEAF } else { 0 };
+        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise });
+        Some(index)
     }
 
     fn ask_contacts(&mut self, cx: &mut Cx<'_, P>) {
@@ -87,12 +122,13 @@ impl<P: Peer> Membership<P> {
         if cx.table.live().len() == 1 {
             self.joining.retry(cx.now, &cx.config.membership, cx.rng);
         }
-        if let Some(index) = cx.table.random_down(cx.rng) {
-            let to = Target::member(cx.table, index);
-            self.intents.push(cx.stats, to, Intent::Ping { number: cx.rng.u32(), promise: 0 });
+        if let Some(index) = self.ping_a_down_member(cx) {
+            // Only a join gets an answer over the stream lane, and the datagrams of a deaf node may not pass.
+            let needs_join = self.is_deaf(cx) && cx.config.transport.stream.is_some();
             // If the two have declared each other down, an encrypted ping proves too little. A join is proved by its cookie.
             #[cfg(feature = "identities")]
-            if self.takes_unsigned() == Some(false) && self.is_running() {
+            let needs_join = needs_join || self.takes_unsigned() == Some(false);
+            if needs_join {
                 self.joining.ask_once(cx.now, &cx.config.membership, &cx.table.row(index).addr, true);
             }
         }
@@ -111,9 +147,15 @@ impl<P: Peer> Membership<P> {
             profiles = true;
             self.intents.push(cx.stats, Target::to(peer), Intent::ProfileRequest(members));
         }
-        let updates = self.updates.len() + self.lazy.queue.len() > 0;
+        // A node that is alone keeps its updates. The next member that it meets starts the gossip again.
+        let is_alone = self.is_running() && cx.table.live().len() == 1;
+        let updates = self.updates.len() + self.lazy.queue.len() > 0 && !is_alone;
         if updates {
-            for index in cx.table.pick(cx.rng, cx.config.membership.fanout, |_| true) {
+            let config = &cx.config.membership;
+            let table = &*cx.table;
+            let rounds = table.paths.turns.periods_per_turn(config.gossip_interval, MAX_ROUNDS_PER_TURN);
+            let is_alive = |index| table.row(index).status == Status::Alive;
+            for index in table.pick(cx.rng, config.fanout * rounds as usize, is_alive) {
                 self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Gossip);
             }
         }

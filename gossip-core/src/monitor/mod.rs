@@ -59,6 +59,8 @@ pub(crate) struct MonitorState {
 /// A member that does not answer.
 #[derive(Debug)]
 struct Silent {
+    /// The earliest time at which the member is reported.
+    not_before: Instant,
     /// Number of writes that it has seen for certain.
     seen: u64,
     /// When this node found the first write that the member may lack.
@@ -197,7 +199,7 @@ impl MonitorState {
             self.find_silent(cx);
             self.revision = cx.table.revision();
         }
-        for (id, silent) in &mut self.silent {
+        for (id, silent) in self.silent.iter_mut().filter(|(_, silent)| silent.not_before <= cx.now) {
             if silent.lacks.is_none() && silent.seen < self.seen.1 {
                 silent.lacks = self.reports.lacks_since(*id).or(Some(cx.now));
                 let lag = Lag { writes: self.seen.1 - silent.seen, bytes: 0, time: Duration::ZERO };
@@ -210,6 +212,7 @@ impl MonitorState {
     fn find_silent<P: Peer>(&mut self, cx: &Cx<'_, P>) {
         let is_silent = |status| matches!(status, Status::Suspect | Status::Down);
         let reports = &mut self.reports;
+        let count_before = self.silent.len();
         self.silent.retain(|id, _| {
             let stays = cx.table.find(*id).is_some_and(|row| is_silent(cx.table.row(row).status));
             if !stays {
@@ -217,11 +220,21 @@ impl MonitorState {
             }
             stays
         });
+        // This node may have been the one that was cut off. The writes that it gets now are then no news to the others.
+        if self.silent.len() < count_before && 2 * count_before >= cx.table.live().len() {
+            let not_before = cx.now + cx.config.membership.suspicion.patience;
+            self.silent.values_mut().for_each(|silent| silent.not_before = not_before);
+        }
+
         let changed = cx.table.changed_since(self.revision);
         let all = changed.is_none().then(|| cx.table.rows());
         let rows = changed.into_iter().flatten().map(|index| cx.table.row(index)).chain(all.into_iter().flatten());
         for row in rows.filter(|row| is_silent(row.status)) {
-            self.silent.entry(row.member.id).or_insert_with(|| Silent { seen: self.former[0], lacks: None });
+            self.silent.entry(row.member.id).or_insert_with(|| Silent {
+                seen: self.former[0],
+                lacks: None,
+                not_before: cx.now,
+            });
         }
     }
 

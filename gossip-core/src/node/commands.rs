@@ -97,6 +97,15 @@ impl<P: Peer> Node<P> {
         self.membership.force_leave(&mut self.shared.cx(now), id)
     }
 
+    /// Whether this node hears fewer than half of the members that it knows, itself included. Members that have left do
+    /// not count. The node may then be cut off, and the members that it shows as down may be running.
+    ///
+    /// This ends when the others return, are removed by [`Node::force_leave`], or are forgotten after
+    /// `membership.forget_after`. It outlasts a restart from a snapshot. The call takes constant time.
+    pub fn is_in_minority(&self) -> bool {
+        self.membership.is_in_minority(&self.shared.table)
+    }
+
     /// Announces a new address of this node.
     pub fn set_address(&mut self, now: Instant, addr: P) {
         self.membership.set_address(&mut self.shared.cx(now), addr);
@@ -219,7 +228,7 @@ impl<P: Peer> Node<P> {
 
     /// The members that this node knows.
     pub fn members(&self) -> Members<'_, P> {
-        Members::new(&self.shared.table, self.shared.now)
+        Members::new(&self.shared.table, self.membership.shown_former_members(), self.shared.now)
     }
 
     /// Read access to the key-value map.

@@ -5,17 +5,24 @@
 //!   | writers: count, (id 16, generation 8, runs: count, (first 8, last 8)...)... | keys | checksum 8
 //! ```
 //! Members, keys and checksum have the form that they have in a snapshot.
+//!
+//! The record of [`Node::member_record`] has the position 0, no members and no writers, and then "members" and its list.
+//! Versions up to 0.1.3 skip it, as a record that they hold already.
 
 use alloc::vec::Vec;
 
 use super::Node;
 use crate::kv::{Position, Replay};
+use crate::membership::FormerMember;
 use crate::peer::Peer;
 use crate::protocol::Protocol as _;
 use crate::snapshot::{self, Reader, SnapshotError, SnapshotSum, checksum, seal};
 use crate::time::Instant;
 
 const MAGIC: &[u8; 16] = b"gossip-changes\x00\x01";
+/// Number of zero bytes between the magic and the tag of a member record.
+const MEMBER_RECORD_ZEROS: usize = 21;
+const MEMBER_RECORD_TAG: &[u8] = b"members";
 
 /// Restores a new node from its snapshot and its journal, in pieces. From [`Node::recover`].
 ///
@@ -28,6 +35,8 @@ pub struct Recovery<'a, P: Peer> {
     replay: Replay,
     /// The newest member list.
     members: Vec<P>,
+    /// The members of the last member record.
+    known_members: Option<Vec<FormerMember<P>>>,
     /// Whether there was a snapshot with a position in the journal.
     has_position: bool,
 }
@@ -36,7 +45,14 @@ impl<P: Peer> Node<P> {
     /// Begins to restore this node, which must be new. Afterwards it tracks its changes for [`Self::take_changes`]. A node
     /// that has nothing stored calls [`Recovery::finish`] at once.
     pub fn recover(&mut self, now: Instant) -> Recovery<'_, P> {
-        Recovery { node: self, now, replay: Replay::default(), members: Vec::new(), has_position: false }
+        Recovery {
+            node: self,
+            now,
+            replay: Replay::default(),
+            members: Vec::new(),
+            known_members: None,
+            has_position: false,
+        }
     }
 
     /// Whether keys or the member list have changed since the last [`Self::take_changes`].
@@ -58,6 +74,17 @@ impl<P: Peer> Node<P> {
         }
         let has_date = self.shared.wall.1 > 0;
         self.kv.put_changes(now, has_date.then(|| self.wall_clock(now)), &mut out);
+        seal(out)
+    }
+
+    /// Returns a record with the ids and metadata of up to 256 members. After a restart, the node shows those that do
+    /// not return as down. Without this record it knows only their addresses.
+    ///
+    /// Append it behind a record of [`Self::take_changes`], whenever it has changed. No snapshot holds it, so append it
+    /// again before the journal drops it.
+    pub fn member_record(&mut self, now: Instant) -> Vec<u8> {
+        let mut out = [MAGIC, &[0; MEMBER_RECORD_ZEROS][..], MEMBER_RECORD_TAG].concat();
+        self.membership.put_known_members(&self.shared.cx(now), &mut out);
         seal(out)
     }
 
@@ -135,8 +162,8 @@ impl<P: Peer> Recovery<'_, P> {
         }))
     }
 
-    /// Restores the next record of the journal, from [`Node::take_changes`] or [`crate::kv::Writes::take`]. Returns false
-    /// if the snapshot holds it already.
+    /// Restores the next record of the journal, from [`Node::take_changes`], [`Node::member_record`] or
+    /// [`crate::kv::Writes::take`]. Returns false if the snapshot holds it already.
     ///
     /// # Errors
     /// If the record is damaged, cut short or of another version.
@@ -154,6 +181,12 @@ impl<P: Peer> Recovery<'_, P> {
     }
 
     fn replay_record(&mut self, mut reader: Reader<'_>) -> Option<bool> {
+        let after_zeros = reader.rest().strip_prefix(&[0; MEMBER_RECORD_ZEROS]);
+        if let Some(list) = after_zeros.and_then(|rest| rest.strip_prefix(MEMBER_RECORD_TAG)) {
+            self.known_members = Some(FormerMember::read_all(&mut Reader::new(list))?);
+            return Some(true);
+        }
+
         let position = Position::read(&mut reader)?;
         let members = if reader.array()? == [0] { None } else { Some(reader.members()?) };
         self.replay.note_date(position, Reader::new(reader.rest()));
@@ -169,9 +202,12 @@ impl<P: Peer> Recovery<'_, P> {
     /// Ends the recovery. The members become contacts, as with [`Node::restore`]. Returns whether the node needs a new
     /// snapshot: it had none, or one of an older version, or records were missing after it.
     pub fn finish(self) -> bool {
-        let Self { node, now, replay, members, has_position } = self;
+        let Self { node, now, replay, members, known_members, has_position } = self;
         let needs_snapshot = !has_position || replay.has_gap;
         node.membership.remember(&mut node.shared.cx(now), &members);
+        if let Some(known_members) = known_members {
+            node.membership.restore_known_members(&node.shared.cx(now), known_members);
+        }
         let members = (node.members().revision(), checksum(&node.encoded_members()));
         let cx = &mut node.shared.cx(now);
         node.kv.end_replay(cx, replay, members);

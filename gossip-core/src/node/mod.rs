@@ -49,7 +49,7 @@ use crate::path::congestion::uplink::Uplink;
 use crate::peer::Peer;
 use crate::protocol::{Cx, Protocol, Source};
 use crate::random::Rng;
-use crate::relay::{Relay, Signal};
+use crate::relay::Relay;
 #[cfg(feature = "sealed")]
 use crate::seal::Seal;
 use crate::snapshot::{Content, Snapshot, SnapshotError};
@@ -294,17 +294,14 @@ impl<P: Peer> Node<P> {
 
     /// Acts on every deadline that has passed. An early call is harmless. A late one delays detection: if it comes much
     /// later than [`Node::poll_timeout`], nobody is accused until the packets that arrived meanwhile could be handled.
+    /// A loop that is always late detects failures too, at its own pace.
     #[inline(never)]
     pub fn handle_timeout(&mut self, now: Instant) {
         let due = self.poll_timeout();
         // Relays and membership give each other work, so relays have a turn before the protocols and one after them.
         self.run_relay(now);
         let cx = &mut self.shared.cx(now);
-        let patience = cx.config.membership.probe_timeout;
-        if due.is_some_and(|due| cx.now > due + patience) {
-            self.membership.postpone_checks(cx, cx.now + patience);
-            cx.table.signals.raise(Signal::Slept(due.unwrap_or(cx.now)));
-        }
+        self.membership.begin_turn(cx, due.unwrap_or(cx.now));
         self.membership.handle_timeout(cx);
         #[cfg(feature = "direct")]
         self.direct.handle_timeout(cx);

@@ -10,6 +10,7 @@
 //! | `route` | the address or relay that reaches a member | by the relay layer, for the members that need one |
 //! | `typical` | the round trip to members that were not measured | in [`Paths`] |
 //! | `lag` | the end of a time in which this node read all packets late | in [`Paths`] |
+//! | `turns` | whether the driver has stalled, or is always slow | in [`Paths`] |
 //! | `connectivity` | whether this node needs relays, or lacks datagrams | in [`Paths`] |
 //! | `congestion` | the queues between this node and its peers | by the sender that each estimator limits |
 //!
@@ -22,6 +23,7 @@ mod round_trip;
 pub(crate) mod route;
 pub(crate) mod size;
 mod stream;
+mod turns;
 mod typical;
 
 use core::time::Duration;
@@ -38,6 +40,7 @@ use crate::peer::Peer;
 pub(crate) struct Paths<P> {
     pub(crate) typical: typical::Typical,
     pub(crate) lag: lag::Lag,
+    pub(crate) turns: turns::Turns,
     pub(crate) sizes: size::PacketSizes<P>,
     pub(crate) connectivity: connectivity::Connectivity,
 }
@@ -47,6 +50,7 @@ impl<P: Peer> Paths<P> {
         Self {
             typical: typical::Typical::new(probe_timeout),
             lag: lag::Lag::default(),
+            turns: turns::Turns::default(),
             sizes: size::PacketSizes::new(),
             connectivity: connectivity::Connectivity::default(),
         }

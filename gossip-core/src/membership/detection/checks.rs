@@ -5,7 +5,7 @@
 //! | stage | steps |
 //! |---|---|
 //! | direct | ping, wait, ping, wait |
-//! | indirect | ping, ask helpers, wait; repeated if too few helpers reply |
+//! | indirect | ping, ask helpers, wait; repeated while too few helpers reply |
 //! | suspected | ping each quarter of a period and notify the observers, until one gets an ack or enough confirm |
 //!
 //! Gossip that a member is down, a *claim*, is verified without helpers: by three or more direct pings.
@@ -28,8 +28,8 @@ use crate::wire::membership::Claim;
 pub(in crate::membership) const MAX_CHECKS: usize = 1024;
 /// Number of recent pings of a check whose send times are kept, to measure round trips.
 const MAX_TIMED_PINGS: usize = 8;
-/// Number of checks that are kept after they were given up, so that late acks still measure the round trip.
-const MAX_ABANDONED: usize = 16;
+/// Number of checks that are kept after they were closed without an ack, so that late acks still measure the round trip.
+const MAX_UNANSWERED: usize = 32;
 /// The check index of a member that has no open check.
 pub(in crate::membership) const NONE: u16 = u16::MAX;
 const _: () = assert!(MAX_CHECKS < NONE as usize);
@@ -53,7 +53,7 @@ pub(in crate::membership) struct Claimed {
 /// Members that were asked to ping the one being checked.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Helpers {
-    /// Number of the last request to helpers.
+    /// The number in all requests of this check.
     pub(in crate::membership) request_number: u32,
     /// Number of times that helpers were asked.
     pub(in crate::membership) rounds: u8,
@@ -61,7 +61,7 @@ pub(in crate::membership) struct Helpers {
     pub(in crate::membership) earliest_end: Instant,
     /// Number of helpers of the last request that have not replied yet.
     pub(in crate::membership) pending: u8,
-    /// Number of replies to all requests. A reply that comes after the next request does not count.
+    /// Number of replies to all requests.
     pub(in crate::membership) replies: u8,
 }
 
@@ -73,12 +73,18 @@ pub(in crate::membership) struct Check {
     pub(in crate::membership) claim: Option<Claimed>,
     /// When the first unanswered ping was sent, by this node or by a member that reported the silence.
     pub(in crate::membership) silent_since: Instant,
+    /// When this node sent the first ping.
+    pub(super) opened_at: Instant,
+    /// Whether a [roll call](super::roll_call) has opened the check.
+    pub(super) is_roll_call: bool,
     pub(super) stage: Stage,
     /// When the next step is due.
     pub(in crate::membership) deadline: Instant,
     /// Number of the first ping. Each further ping has the next number.
     pub(in crate::membership) number: u32,
     pub(super) pings_sent: u32,
+    /// Number of pings that were sent before this process last stalled.
+    pings_before_stall: u32,
     /// Send times of the latest pings: a ring buffer, indexed by the count of earlier pings.
     sent_at: [Instant; MAX_TIMED_PINGS],
     /// When the last response of any kind came from the member.
@@ -108,18 +114,21 @@ impl Check {
         (attempt < self.pings_sent).then(|| now.since(self.sent_at[known as usize % MAX_TIMED_PINGS]))
     }
 
-    /// Time since the first ping. It is wrong after more than [`MAX_TIMED_PINGS`] pings.
+    /// Time since the first ping, without the stalls of this process.
     pub(super) fn age(&self, now: Instant) -> Duration {
-        now.since(self.sent_at[0])
+        now.since(self.opened_at)
     }
 
-    /// Begins the check anew at `at`, as if no ping had been sent.
-    pub(in crate::membership) fn restart(&mut self, at: Instant) {
-        self.number = self.number.wrapping_add(self.pings_sent);
-        self.stage = Stage::Direct;
-        self.pings_sent = 0;
-        self.helpers = Helpers::default();
-        self.deadline = at;
+    /// Takes a stall of this process out of the member's silence. The silence before it still counts.
+    pub(super) fn discount_stall(&mut self, now: Instant, stall: Duration) {
+        self.silent_since = now.min(self.silent_since + stall);
+        self.opened_at = now.min(self.opened_at + stall);
+        self.pings_before_stall = self.pings_sent;
+    }
+
+    /// Whether the ack of this ping may have waited in the socket, so that it measures nothing.
+    pub(super) fn is_from_before_stall(&self, number: u32) -> bool {
+        number.wrapping_sub(self.number) < self.pings_before_stall
     }
 
     pub(in crate::membership) fn case(&mut self) -> &mut Case {
@@ -131,8 +140,8 @@ impl Check {
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Checks {
     open: Vec<Check>,
-    /// Checks that were given up because too few helpers replied, so that this node may be cut off itself.
-    abandoned: VecDeque<Check>,
+    /// Checks that were closed without an ack. Either end may be reading its packets late.
+    unanswered: VecDeque<Check>,
     /// No check is due before this time.
     next_deadline: Option<Instant>,
 }
@@ -155,10 +164,13 @@ impl Checks {
             member: table.row(index).member,
             claim: None,
             silent_since: now,
+            opened_at: now,
+            is_roll_call: false,
             stage: Stage::Direct,
             deadline: now,
             number,
             pings_sent: 0,
+            pings_before_stall: 0,
             sent_at: [now; MAX_TIMED_PINGS],
             last_response: None,
             helpers: Helpers::default(),
@@ -185,24 +197,30 @@ impl Checks {
         Some(closed)
     }
 
-    /// Ends a check without a result. Answers that still arrive show how slow the path is.
-    pub(super) fn abandon<P: Peer>(&mut self, table: &mut Table<P>, index: MemberIndex) {
+    /// Closes a check that got no ack. Answers that still arrive show how slow the path is.
+    pub(super) fn close_unanswered<P: Peer>(&mut self, table: &mut Table<P>, index: MemberIndex) {
         if let Some(check) = self.close(table, index) {
-            if self.abandoned.len() == MAX_ABANDONED {
-                self.abandoned.pop_front();
-            }
-            self.abandoned.push_back(check);
+            self.await_late_acks(check);
         }
     }
 
-    /// Returns the round-trip time of an ack that arrived after its probe was given up.
-    pub(super) fn late_round_trip(&self, now: Instant, from: Identity, number: u32) -> Option<Duration> {
-        self.abandoned.iter().filter(|check| check.member == from).find_map(|check| check.round_trip(now, number))
+    /// Keeps a closed check whose acks may still arrive.
+    pub(super) fn await_late_acks(&mut self, check: Check) {
+        if self.unanswered.len() == MAX_UNANSWERED {
+            self.unanswered.pop_front();
+        }
+        self.unanswered.push_back(check);
     }
 
-    /// Drops the abandoned checks after this node slept, because it cannot tell how long their answers took.
-    pub(super) fn forget_abandoned(&mut self) {
-        self.abandoned.clear();
+    /// Returns the closed check that an ack belongs to, and the round trip of the ack.
+    pub(super) fn find_closed(&self, now: Instant, from: Identity, number: u32) -> Option<(&Check, Duration)> {
+        let mut checks = self.unanswered.iter().filter(|check| check.member == from);
+        checks.find_map(|check| Some((check, check.round_trip(now, number)?)))
+    }
+
+    /// Drops the unanswered checks after this node slept, because it cannot tell how long their answers took.
+    pub(super) fn forget_unanswered(&mut self) {
+        self.unanswered.clear();
     }
 
     pub(in crate::membership) fn get<P: Peer>(&self, table: &Table<P>, index: MemberIndex) -> Option<&Check> {
@@ -217,7 +235,7 @@ impl Checks {
         self.open.get_mut(usize::from(table.notes(index).check))
     }
 
-    /// Returns the check whose latest ping request has this number.
+    /// Returns the check whose ping requests have this number.
     pub(super) fn find_by_request(&mut self, number: u32) -> Option<&mut Check> {
         self.open.iter_mut().find(|check| check.helpers.rounds > 0 && check.helpers.request_number == number)
     }
@@ -226,9 +244,8 @@ impl Checks {
         self.open.iter_mut()
     }
 
-    /// Number of suspected members.
-    pub(super) fn suspects(&self) -> usize {
-        self.open.iter().filter(|check| check.stage == Stage::Suspected).count()
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = &Check> {
+        self.open.iter()
     }
 
     /// Moves the timer forward to `at`, unless it fires earlier already.

@@ -6,8 +6,8 @@
 //! 2. Indirect: it asks a few *helpers*, random other members, to ping the member and to report the result.
 //! 3. Suspected: the helpers got no ack either. The members that watch it then decide whether it is down.
 //!
-//! If the helpers do not reply either, this node may be the one that is cut off. It then *abandons* the check, and
-//! suspects nobody (Lifeguard, arXiv 1707.00788 §IV-A).
+//! If the helpers do not reply either, this node may be the one that is cut off. It then *abstains*: it shows the member
+//! as suspect, but tells nobody. See [`super::helpers`].
 //!
 //! Besides the schedule, two things open a check. One is a *claim*: gossip that a member is down or has left, which
 //! this node verifies with its own pings. The other is a broken *promise*: a ping can say when its sender will ping
@@ -23,60 +23,37 @@
 
 use core::time::Duration;
 
-use gossip_collections::SmallVec;
-
-use super::checks::Stage;
-use super::indirect::{IndirectStep, Requester};
+use super::checks::{Claimed, Stage};
+use super::lenience::Lateness;
 use super::quorum::Evidence;
-use crate::config::{MembershipConfig, Safeguard};
-use crate::event::MemberChange;
 use crate::lane::Lane;
 use crate::membership::table::Table;
 use crate::membership::table::row::MemberIndex;
-use crate::membership::{Intent, Membership, Status};
+use crate::membership::{Intent, Membership};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::relay::Signal;
 use crate::time::Instant;
-use crate::wire::membership::{Ping, PingReply, PingRequest};
+use crate::wire::membership::Ping;
 use crate::wire::{Writer, tag};
 
 /// Number of direct pings before other members are asked to ping the silent one.
 const DIRECT_PINGS: u32 = 2;
-/// Number of helpers that must reply before a member is suspected. Their replies show that this node is not cut off.
-const MIN_HELPER_REPLIES: usize = 2;
-/// Number of rounds after which a check with too few replies is abandoned. In a *round*, this node sends ping requests
-/// to newly drawn helpers.
-const MAX_HELPER_ROUNDS: u8 = 3;
-/// Minimum number of rounds of ping requests in a cluster that uses relays. They leave time to find a relay.
-const MIN_HELPER_ROUNDS_WITH_RELAYS: u8 = 2;
-/// Minimum number of rounds of ping requests in a cluster that uses relays, while this node still fetches profiles.
-const MIN_HELPER_ROUNDS_WITHOUT_PROFILES: u8 = 6;
-/// Time that the search for a relay needs, in ack timeouts. It sends its last requests after two timeouts, and their
-/// responses take two more.
-const RELAY_SEARCH_ACK_TIMEOUTS: u32 = 4;
-/// A cluster is *small* if this node lists at most this many members as live. All possible helpers may then have failed
-/// together, so this node cannot always wait for their replies.
-const MAX_SMALL_CLUSTER_SIZE: usize = 4;
-/// Number of abandoned checks after which a node in a small cluster suspects a member without any helper's reply.
-const MAX_ABANDONED_IN_SMALL_CLUSTER: u8 = 2;
 /// How late a promised ping may arrive, in addition to the jitter of its path.
 const PROMISE_GRACE: Duration = Duration::from_millis(20);
 
 /// Returns how long to wait for a member's ack: the retransmission timeout of its path, but at least a quarter of
 /// `probe_timeout`. The minimum keeps a scheduling delay on a fast path from counting as loss.
-pub(super) fn ack_timeout<P: Peer>(table: &Table<P>, config: &MembershipConfig, index: MemberIndex) -> Duration {
-    table.response_timeout(index).max(config.probe_timeout / 4)
+pub(super) fn ack_timeout<P: Peer>(cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
+    let timeout = cx.table.paths.turns.fit_timeout(cx.table.response_timeout(index), cx.table.round_trip(index));
+    let lateness = cx.table.notes(index).lateness().timeout(cx.now);
+    timeout.max(lateness).max(cx.config.membership.probe_timeout / 4)
 }
 
 impl<P: Peer> Membership<P> {
-    pub(super) fn ack_timeout(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        ack_timeout(cx.table, &cx.config.membership, index)
-    }
-
-    /// Returns the time between two pings that are sent in a burst, without waiting for the first ack.
-    pub(super) fn ping_spacing(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        self.ack_timeout(cx, index).min(cx.config.membership.probe_timeout / 4)
+    /// Returns the time between two pings that are sent in a burst, without waiting for the first ack. A slow
+    /// loop sends the whole burst in one turn.
+    pub(super) fn ping_spacing(cx: &Cx<'_, P>) -> Duration {
+        (cx.config.membership.probe_timeout / 4).saturating_sub(cx.table.paths.turns.pace())
     }
 
     /// Pings a live member, and opens a check for it unless one is open. `promise` is the time until this node will
@@ -88,7 +65,7 @@ impl<P: Peer> Membership<P> {
                 cx.stats.dropped_intents += 1;
                 return;
             }
-            let timeout = self.ack_timeout(cx, index);
+            let timeout = ack_timeout(cx, index);
             self.set_check_timer(cx, index, timeout);
         }
         self.queue_ping(cx, index, promise);
@@ -112,6 +89,8 @@ impl<P: Peer> Membership<P> {
         }
 
         // On the wire a promise is in hundredths of a second, and 0 is none. `DEAF` says that this node hears nobody.
+        // A slow loop may send the promised ping a turn late.
+        let promise = promise.map(|time| time + cx.table.paths.turns.pace());
         let to_hundredths = |time: Duration| u16::try_from(time.as_millis().div_ceil(10)).unwrap_or(0) % Ping::DEAF;
         let promise_field = if self.is_deaf(cx) { Ping::DEAF } else { promise.map_or(0, to_hundredths) };
         let to = Target::member(cx.table, index);
@@ -119,7 +98,7 @@ impl<P: Peer> Membership<P> {
     }
 
     /// Schedules the next step of the member's check for `timeout` from now.
-    fn set_check_timer(&mut self, cx: &Cx<'_, P>, index: MemberIndex, timeout: Duration) {
+    pub(super) fn set_check_timer(&mut self, cx: &Cx<'_, P>, index: MemberIndex, timeout: Duration) {
         let deadline = cx.now + timeout;
         if let Some(check) = self.checks.get_mut(cx.table, index) {
             check.deadline = deadline;
@@ -137,142 +116,50 @@ impl<P: Peer> Membership<P> {
                 continue;
             }
 
-            let stage = check.stage;
-            let pings_sent = check.pings_sent;
-            let has_claim = check.claim.is_some();
-            // An unanswered first ping counts as packet loss, unless others already report the member down.
-            if stage == Stage::Direct && pings_sent == 1 && !has_claim {
-                cx.table.loss.sample(false);
-            }
-
-            let max_direct_pings = if has_claim {
-                // A claim is verified without helpers. So it needs more direct pings, and still more on a lossy
-                // network.
-                2 + cx.table.loss.significant_streak() / 4
-            } else {
-                // A slow path gets one ping less, because a second timeout would delay the helpers for too long.
-                let is_slow_path = check.age(cx.now) >= cx.config.membership.probe_timeout;
-                DIRECT_PINGS - u32::from(is_slow_path)
-            };
-
-            match stage {
-                Stage::Direct if pings_sent < max_direct_pings => {
-                    self.queue_ping(cx, index, None);
-                    let timeout = if !has_claim {
-                        self.ack_timeout(cx, index)
-                    } else if pings_sent + 1 < max_direct_pings {
-                        // The pings that verify a claim go in a burst. Only the last one gets a full timeout.
-                        self.ping_spacing(cx, index)
-                    } else {
-                        cx.table.timeout_for_accused(index).max(cx.config.membership.probe_timeout / 4)
-                    };
-                    self.set_check_timer(cx, index, timeout);
-                }
-                Stage::Direct if !has_claim => self.ask_helpers(cx, index),
-                Stage::Direct | Stage::Indirect => self.on_probe_failed(cx, index),
-                Stage::Suspected => self.advance_suspicion(cx, index),
+            match (check.claim, check.stage) {
+                (Some(claimed), _) => self.verify_claim(cx, index, claimed),
+                (None, Stage::Direct) => self.on_ping_timeout(cx, index),
+                (None, Stage::Indirect) => self.on_round_timeout(cx, index),
+                (None, Stage::Suspected) => self.advance_suspicion(cx, index),
             }
         }
     }
 
-    /// Starts a round of indirect probing: pings the member once more, and asks random other members to ping it, too.
-    pub(super) fn ask_helpers(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        check.stage = Stage::Indirect;
-        self.queue_ping(cx, index, None);
-        self.ping_by_stream(cx, index);
-        cx.table.signals.raise(Signal::Silent(index));
-
-        let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        let request = PingRequest { number: cx.rng.u32(), target: check.member.id };
-        let helper_count = cx.config.membership.indirect_probes;
-        let table = &cx.table;
-        let can_help = |other| other != index && table.row(other).status == Status::Alive;
-        let helpers = table.sample(cx.rng, helper_count, can_help);
-        check.helpers.request_number = request.number;
-        check.helpers.rounds += 1;
-        check.helpers.pending = helpers.len() as u8;
-
-        // Some member other than the helpers may still reach the silent one, and could be its relay. The first round
-        // lasts long enough for the search for such a relay.
-        let mut longest_timeout = ack_timeout(cx.table, &cx.config.membership, index);
-        let awaits_relay_search = check.helpers.rounds == 1 && cx.table.live().len() > helper_count + 2;
-        let search_time =
-            if awaits_relay_search { longest_timeout * RELAY_SEARCH_ACK_TIMEOUTS } else { Duration::ZERO };
-        check.helpers.earliest_end = cx.now + search_time;
-
-        for helper in helpers {
-            // A helper that is far from this node may be just as far from the silent member.
-            longest_timeout = longest_timeout.max(self.ack_timeout(cx, helper));
-            let to = Target::member(cx.table, helper);
-            self.intents.push(cx.stats, to, Intent::PingRequest(request));
-        }
-
-        // Wait for the round trip to a helper, the pause between its two pings, and the timeout of its second ping.
-        let half_probe_timeout = cx.config.membership.probe_timeout / 2;
-        let timeout = longest_timeout + half_probe_timeout + longest_timeout.max(half_probe_timeout);
-        self.set_check_timer(cx, index, timeout);
-    }
-
-    /// Repeats the last ping over the stream transport, such as TCP, if both ends have one. A member whose datagrams
-    /// are lost can still ack there (memberlist's TCP fallback).
-    fn ping_by_stream(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        if cx.config.transport.stream.is_none() || !cx.table.takes_frames(index, cx.now) {
-            return;
-        }
+    /// Handles the timeout of a direct ping: pings again, or asks helpers.
+    fn on_ping_timeout(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
         let Some(check) = self.checks.get(cx.table, index) else { return };
-        let number = check.last_number();
-        let to = Target { lane: Lane::Stream, ..Target::member(cx.table, index) };
-        self.intents.push(cx.stats, to, Intent::Ping { number, promise: 0 });
+        // An unanswered first ping counts as packet loss, unless a roll call expects many members to be down.
+        if check.pings_sent == 1 && !check.is_roll_call {
+            cx.table.loss.sample(false);
+        }
+
+        // A slow path gets one ping less, because a second timeout would delay the helpers for too long.
+        let is_slow_path = check.age(cx.now) >= cx.config.membership.probe_timeout;
+        if check.pings_sent < DIRECT_PINGS - u32::from(is_slow_path) {
+            self.queue_ping(cx, index, None);
+            self.set_check_timer(cx, index, ack_timeout(cx, index));
+        } else {
+            self.ask_helpers(cx, index);
+        }
     }
 
-    /// Handles a check that got no ack in time, directly or through helpers. If the check verifies a claim, the claim
-    /// is accepted. Otherwise this node suspects the member, asks more helpers, or abandons the check. A member that
-    /// has shown other signs of life is not suspected.
-    fn on_probe_failed(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        let live_count = cx.table.live().len();
-        let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        if let Some(claimed) = check.claim {
-            return self.accept_claim(cx, index, claimed);
-        }
-
-        let rounds = check.helpers.rounds;
-        let replies = usize::from(check.helpers.replies);
-        let possible_helpers = cx.config.membership.indirect_probes.min(live_count.saturating_sub(2));
-        let has_enough_replies =
-            !cx.config.keeps(Safeguard::Abstention) || replies >= MIN_HELPER_REPLIES.min(possible_helpers);
-        if has_enough_replies && self.is_slow_but_alive(cx, index) {
-            return self.confirm_alive(cx, index, Evidence::Fresh);
-        }
-
-        // Finding a relay to the member takes longer than one round of helpers. The extra rounds count towards the
-        // silence after which the member is declared down.
-        let lacks_profiles = self.profiles.requests() > 0;
-        let min_rounds =
-            if lacks_profiles { MIN_HELPER_ROUNDS_WITHOUT_PROFILES } else { MIN_HELPER_ROUNDS_WITH_RELAYS };
-        if rounds < min_rounds && cx.table.paths.connectivity.uses_relays() {
-            return self.ask_helpers(cx, index);
-        }
-
-        let has_nobody_to_ask = live_count <= MAX_SMALL_CLUSTER_SIZE
-            && replies == 0
-            && self.abandoned_checks >= MAX_ABANDONED_IN_SMALL_CLUSTER;
-        if has_enough_replies || has_nobody_to_ask {
-            self.abandoned_checks = 0;
-            return self.suspect(cx, index);
-        }
-
-        let max_rounds = if self.abandoned_checks > 0 { 1 } else { MAX_HELPER_ROUNDS };
-        if rounds < max_rounds {
-            return self.ask_helpers(cx, index);
-        }
-
-        // Too few helpers replied. This node may be cut off or overloaded itself, so it suspects nobody.
-        self.abandoned_checks = self.abandoned_checks.saturating_add(1);
-        self.checks.abandon(cx.table, index);
-        cx.stats.abstentions += 1;
-        self.suspect_partition(cx);
-        self.rejoin_if_deaf(cx);
+    /// Sends the next ping that verifies a claim, or accepts the claim after the last one.
+    fn verify_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+        let Some(check) = self.checks.get(cx.table, index) else { return };
+        // A claim is verified without helpers. So it needs more direct pings, and still more on a lossy network.
+        let max_pings = DIRECT_PINGS + cx.table.loss.significant_streak() / 4;
+        // The pings go in a burst. Only the last one gets a full timeout.
+        let timeout = match max_pings.saturating_sub(check.pings_sent) {
+            0 => return self.accept_claim(cx, index, claimed),
+            1 => {
+                let timeout = cx.table.timeout_for_accused(index);
+                let timeout = cx.table.paths.turns.fit_timeout(timeout, cx.table.round_trip(index));
+                timeout.max(cx.config.membership.probe_timeout / 4)
+            }
+            _ => Self::ping_spacing(cx),
+        };
+        self.queue_ping(cx, index, None);
+        self.set_check_timer(cx, index, timeout);
     }
 
     /// Whether the member missed a ping of an open check, or others report it down. Gossip sent to it may then be
@@ -301,8 +188,8 @@ impl<P: Peer> Membership<P> {
     /// arrived since the ack was due. Pings from a deaf member do not count.
     pub(in crate::membership) fn is_slow_but_alive(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
         let Some(check) = self.checks.get(cx.table, index) else { return false };
-        let timeout = self.ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
-        let ack_due = check.silent_since + timeout;
+        let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
+        let ack_due = check.silent_since.min(check.opened_at) + timeout;
         check.last_response.is_some_and(|at| at > ack_due) || cx.table.notes(index).was_heard_after(ack_due)
     }
 
@@ -336,10 +223,6 @@ impl<P: Peer> Membership<P> {
     /// Probes each member that promised a ping which did not arrive in time.
     pub(in crate::membership) fn check_promises(&mut self, cx: &mut Cx<'_, P>) {
         while let Some(promise) = self.promises.pop_broken(cx.now) {
-            if self.abandoned_checks > 0 {
-                // This node may be the one that is cut off, so a missing ping proves nothing.
-                continue;
-            }
             let index = promise.index;
             let is_live = cx.table.get(index).is_some_and(|row| row.member == promise.member && row.status.is_live());
             if !is_live || self.checks.get(cx.table, index).is_some() {
@@ -353,14 +236,14 @@ impl<P: Peer> Membership<P> {
             }
 
             // On a slow path with little loss, the missing ping is reason enough to start indirect probing at once.
-            let is_slow_path = self.ack_timeout(cx, index) >= cx.config.membership.probe_timeout;
+            let is_slow_path = ack_timeout(cx, index) >= cx.config.membership.probe_timeout;
             if is_slow_path && cx.table.loss.is_low() {
                 self.ask_helpers(cx, index);
             }
         }
     }
 
-    /// Handles an ack if it belongs to an open or abandoned check: measures the round trip, and closes an open check.
+    /// Handles an ack if it belongs to a check: measures the round trip, and closes the check if it is open.
     /// Returns whether the ack belonged to a check.
     pub(in crate::membership) fn on_check_ack(
         &mut self,
@@ -373,24 +256,25 @@ impl<P: Peer> Membership<P> {
         // An ack from another generation (run) of the member counts only against a claim that the member is gone.
         let check = check.filter(|check| check.member == from.sender || check.claim.is_some());
         let rtt = check.and_then(|check| check.round_trip(cx.now, number));
-        let (Some(check), Some(rtt)) = (check, rtt) else {
-            let late_rtt = self.checks.late_round_trip(cx.now, from.sender, number);
-            if let Some(rtt) = late_rtt.filter(|_| from.lane == Lane::Datagram) {
-                self.on_rtt_sample(cx, index, rtt);
-            }
-            return late_rtt.is_some();
-        };
+        let (Some(check), Some(rtt)) = (check, rtt) else { return self.on_late_ack(cx, from, index, number) };
 
-        let is_fresh = rtt <= cx.config.membership.probe_interval.max(self.ack_timeout(cx, index));
-        if check.pings_sent == 1 {
-            cx.table.loss.sample(is_fresh);
+        if check.is_from_before_stall(number) {
+            self.confirm_alive(cx, index, Evidence::Stale);
+            return true;
+        }
+
+        let is_fresh = rtt <= cx.config.membership.probe_interval.max(ack_timeout(cx, index));
+        if check.pings_sent == 1 || check.is_roll_call {
+            cx.table.loss.sample(is_fresh && check.pings_sent == 1);
         }
         if is_fresh {
-            self.abandoned_checks = 0;
+            self.responders.insert(cx.now, index);
         }
 
         // An ack over a stream may include the time to connect, so only datagrams measure the round trip.
-        if from.lane == Lane::Datagram {
+        let trouble = cx.table.notes_mut(index).trouble_mut_if();
+        let is_still_late = trouble.is_some_and(|trouble| trouble.lateness.renew(cx.now, rtt));
+        if from.lane == Lane::Datagram && !is_still_late {
             self.on_rtt_sample(cx, index, rtt);
             if is_fresh {
                 self.coordinates.mark_rtt_measured(index);
@@ -398,6 +282,23 @@ impl<P: Peer> Membership<P> {
         }
 
         self.confirm_alive(cx, index, if is_fresh { Evidence::Fresh } else { Evidence::Stale });
+        true
+    }
+
+    /// Handles an ack if it belongs to a check that was closed without it. Returns whether it did.
+    fn on_late_ack(&mut self, cx: &mut Cx<'_, P>, from: &Source<'_, P>, index: MemberIndex, number: u32) -> bool {
+        let Some((check, rtt)) = self.checks.find_closed(cx.now, from.sender, number) else { return false };
+        if from.lane != Lane::Datagram || check.is_from_before_stall(number) {
+            return true;
+        }
+        if check.helpers.replies == 0 {
+            // Nobody answered in time, so all paths may be this slow.
+            self.on_rtt_sample(cx, index, rtt);
+        } else {
+            let is_late = rtt > cx.config.membership.probe_timeout.max(cx.table.response_timeout(index));
+            let lateness = if is_late { Lateness::new(cx.now, rtt) } else { Lateness::default() };
+            cx.table.notes_mut(index).trouble_mut().lateness = lateness;
+        }
         true
     }
 
@@ -413,97 +314,6 @@ impl<P: Peer> Membership<P> {
             self.checks.wake_by(deadline);
         }
         cx.record_uplink_rtt(index, rtt);
-    }
-
-    /// Handles the reply to a ping request of this node. It says whether the helper got an ack from the silent member.
-    pub(in crate::membership) fn handle_ping_reply(
-        &mut self,
-        cx: &mut Cx<'_, P>,
-        from: &Source<'_, P>,
-        reply: PingReply,
-    ) {
-        if from.row.is_none() {
-            return;
-        }
-        let Some(check) = self.checks.find_by_request(reply.number) else { return };
-        check.helpers.replies = check.helpers.replies.saturating_add(1);
-        check.helpers.pending = check.helpers.pending.saturating_sub(1);
-
-        let index = check.index;
-        let have_all_helpers_replied = check.helpers.pending == 0 && check.stage == Stage::Indirect;
-        let time_until_earliest_end = check.helpers.earliest_end.min(check.deadline).since(cx.now);
-        if let Some(helper) = from.row.filter(|_| reply.answered) {
-            // A helper's success counts in any stage of the check, so a late reply also ends a suspicion.
-            cx.table.signals.raise(Signal::Reached { row: index, helper });
-            self.confirm_alive(cx, index, Evidence::Fresh);
-        } else if have_all_helpers_replied {
-            self.set_check_timer(cx, index, time_until_earliest_end);
-        }
-    }
-
-    /// Acts as a helper: pings a member on behalf of another one that got no ack from it.
-    pub(in crate::membership) fn handle_ping_request(
-        &mut self,
-        cx: &mut Cx<'_, P>,
-        from: &Source<'_, P>,
-        request: PingRequest,
-    ) {
-        if !from.is_known() || !self.is_running() {
-            return;
-        }
-        let Some(index) = cx.table.find(request.target) else { return };
-
-        let retry_at = cx.now + self.ping_spacing(cx, index);
-        let number = cx.rng.u32();
-        let row = cx.table.row(index);
-        let requester = Requester { addr: from.addr.clone(), request_number: request.number };
-        if self.indirect.begin(index, row.member, requester, number, retry_at) {
-            self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
-        } else {
-            cx.stats.dropped_intents += 1;
-        }
-    }
-
-    /// Handles the timeouts of pings that this node sent as a helper. After the first timeout it pings again. After the
-    /// second it reports the failure to the requester.
-    pub(in crate::membership) fn handle_indirect_timeouts(&mut self, cx: &mut Cx<'_, P>) {
-        loop {
-            let ack_deadline = |target| cx.now + ack_timeout(cx.table, &cx.config.membership, target);
-            match self.indirect.poll_step(cx.now, ack_deadline) {
-                Some(IndirectStep::PingAgain { target, number }) => {
-                    let Some(row) = cx.table.get(target) else { continue };
-                    self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Ping { number, promise: 0 });
-                }
-                Some(IndirectStep::ReportFailure(requester)) => {
-                    let reply = PingReply { number: requester.request_number, answered: false };
-                    self.intents.push(cx.stats, Target::to(requester.addr), Intent::PingReply(reply));
-                }
-                None => return,
-            }
-        }
-    }
-
-    /// Postpones failure detection to `until` after this process was stalled, because acks may still wait in its
-    /// socket. Checks that are due by then start again, and their suspicions are withdrawn.
-    pub(crate) fn postpone_checks(&mut self, cx: &mut Cx<'_, P>, until: Instant) {
-        self.promises.postpone(until);
-        self.stall_grace_until = until;
-        self.checks.forget_abandoned();
-
-        let mut suspects: SmallVec<[MemberIndex; 8]> = SmallVec::new();
-        for check in self.checks.iter_mut().filter(|check| check.deadline <= until) {
-            if check.stage == Stage::Suspected {
-                suspects.push(check.index);
-            }
-            check.case = None;
-            check.silent_since = cx.now;
-            check.restart(until);
-        }
-
-        for index in suspects {
-            cx.table.set_doubt(index, false);
-            self.tell(cx, index, MemberChange::Up);
-        }
     }
 
     /// Handles the transport's report that an address is unreachable. If a direct ping to that address awaits its ack,

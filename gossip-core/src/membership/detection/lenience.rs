@@ -72,6 +72,35 @@ impl Lenience {
     }
 }
 
+/// The delay of a member that reads its packets late, while others answer in time. Probes wait that long for it.
+/// Otherwise each of them would call helpers and observers, for as long as the member lags.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::membership) struct Lateness {
+    round_trip: Duration,
+    measured_at: Instant,
+}
+
+impl Lateness {
+    /// Time for which a measurement counts.
+    const FORGET_AFTER: Duration = Duration::from_secs(60);
+
+    pub(super) fn new(now: Instant, round_trip: Duration) -> Self {
+        Self { round_trip, measured_at: now }
+    }
+
+    /// How long to wait for an ack. Zero if the member is not known to be late.
+    pub(super) fn timeout(&self, now: Instant) -> Duration {
+        if now.since(self.measured_at) < Self::FORGET_AFTER { self.round_trip * 9 / 8 } else { Duration::ZERO }
+    }
+
+    /// Takes the round trip of another ack. Returns whether the member is still late. One prompt ack ends that.
+    pub(super) fn renew(&mut self, now: Instant, round_trip: Duration) -> bool {
+        let is_still_late = !self.timeout(now).is_zero() && round_trip * 2 >= self.round_trip;
+        *self = if is_still_late { Self::new(now, round_trip) } else { Self::default() };
+        is_still_late
+    }
+}
+
 /// Distrust of other members' verdicts. While many prove false, they are passed on only after a check.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::membership) struct Wariness {

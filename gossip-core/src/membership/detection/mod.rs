@@ -4,12 +4,17 @@
 pub(super) mod allowance;
 pub(super) mod checks;
 pub(super) mod detect;
+mod helpers;
 pub(super) mod indirect;
+mod late_turns;
 pub(super) mod lenience;
 pub(super) mod loss;
+pub(super) mod minority;
 pub(super) mod observers;
 pub(super) mod partition;
 pub(super) mod promises;
 pub(super) mod quorum;
+pub(super) mod responders;
+pub(super) mod roll_call;
 pub(super) mod schedule;
 pub(super) mod suspicion;

@@ -117,6 +117,9 @@ impl Partition {
 impl<P: Peer> Membership<P> {
     /// Begins to watch for a split if enough members went down, or if this node hears nobody.
     pub(in crate::membership) fn suspect_partition(&mut self, cx: &Cx<'_, P>) {
+        while self.recent_failures.front().is_some_and(|at| cx.now.since(*at) > ROSTER_MEMORY) {
+            self.recent_failures.pop_front();
+        }
         let live = cx.table.live().len();
         let split =
             Split { reachable: if self.is_deaf(cx) { 1 } else { live }, roster: live + self.recent_failures.len() };
@@ -133,8 +136,7 @@ impl<P: Peer> Membership<P> {
         }
         self.partition.next_check_at = Some(cx.now + cx.config.membership.probe_interval);
         let live = cx.table.live().len();
-        // Suspects count as unreachable: a node that would have to declare too many members down leaves them suspected.
-        let reachable = if self.is_deaf(cx) { 1 } else { live - self.checks.suspects().min(live - 1) };
+        let reachable = if self.is_deaf(cx) { 1 } else { cx.table.alive() };
         let begun = self.partition.since.as_micros().saturating_sub(ROSTER_MEMORY.as_micros() as u64);
         let roster = live + cx.table.fallen_since(Instant::from_micros(begun));
         let settle_time = cx.config.membership.suspicion.patience;
@@ -145,7 +147,7 @@ impl<P: Peer> Membership<P> {
 
     /// Whether this node has heard nobody for so long that it may be cut off itself.
     pub(in crate::membership) fn is_deaf(&self, cx: &Cx<'_, P>) -> bool {
-        cx.now.since(self.last_heard_at) > cx.config.membership.suspicion.patience * 2
+        cx.now.since(self.last_heard_at) > (cx.config.membership.suspicion.patience + cx.table.paths.turns.pace()) * 2
     }
 }
 

@@ -5,6 +5,9 @@
 //! ack for long enough, one declares the suspect down and gossips that *verdict*. To its receivers the verdict is a
 //! *claim*: they ping the suspect before they accept it. A node that gets an ack sends a *veto*, which ends the
 //! suspicion. The *patience* is the time for which a suspect may be silent.
+//!
+//! Observers are the members that this node does not suspect, so any two survivors are a quorum. A node that gets
+//! neither confirmations nor a veto decides alone, after a longer wait.
 
 use core::time::Duration;
 
@@ -12,6 +15,7 @@ use gossip_collections::SmallVec;
 
 use super::allowance::Allowance;
 use super::checks::{Check, Claimed, Stage};
+use super::detect::ack_timeout;
 use super::observers::{self, MAX_RANKED};
 use crate::config::Safeguard;
 use crate::event::MemberChange;
@@ -20,10 +24,15 @@ use crate::membership::table::row::{ME, MemberIndex};
 use crate::membership::{Intent, Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::wire::membership::{Claim, Suspicion};
+use crate::wire::membership::Suspicion;
 
 /// Number of pings that a suspect gets at four per probe interval. After that it gets one per interval.
 const MAX_FAST_PINGS: u8 = 24;
+/// A node that decides alone waits this many times the configured patience for each member that could have confirmed.
+/// The more members are silent together, the more likely the fault is this node's own.
+const PATIENCES_PER_WITNESS: u32 = 2;
+/// Number of such members from which the wait grows no more.
+const MAX_WITNESSES: usize = 5;
 
 /// How recent the sign is that a member is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +54,7 @@ impl<P: Peer> Membership<P> {
 
     /// How much longer than `probe_timeout` an answer of the member may take.
     fn excess_ack_timeout(&self, cx: &Cx<'_, P>, index: MemberIndex) -> Duration {
-        self.ack_timeout(cx, index).saturating_sub(cx.config.membership.probe_timeout)
+        ack_timeout(cx, index).saturating_sub(cx.config.membership.probe_timeout)
     }
 
     /// Suspects a member that does not answer although others do.
@@ -54,9 +63,24 @@ impl<P: Peer> Membership<P> {
         check.stage = Stage::Suspected;
         cx.stats.probes_failed += 1;
         cx.stats.suspicions += 1;
-        cx.table.set_doubt(index, true);
-        self.tell(cx, index, MemberChange::Suspect);
+        self.show_as_suspect(cx, index);
         self.advance_suspicion(cx, index);
+    }
+
+    /// Marks a member as suspect in this node's own view.
+    pub(super) fn show_as_suspect(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        if cx.table.row(index).status == Status::Alive {
+            cx.table.set_doubt(index, true);
+            self.tell(cx, index, MemberChange::Suspect);
+        }
+    }
+
+    /// Marks a suspect as alive again.
+    pub(super) fn show_as_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        if cx.table.row(index).status == Status::Suspect {
+            cx.table.set_doubt(index, false);
+            self.tell(cx, index, MemberChange::Up);
+        }
     }
 
     /// Takes the next step against a suspect: decides, or pings it again and notifies its observers.
@@ -72,7 +96,7 @@ impl<P: Peer> Membership<P> {
         if self.is_slow_but_alive(cx, index) {
             return self.confirm_alive(cx, index, Evidence::Fresh);
         }
-        if self.try_declare_down(cx, index) {
+        if self.try_declare_down(cx, index) || self.try_declare_down_alone(cx, index) {
             return;
         }
 
@@ -83,10 +107,10 @@ impl<P: Peer> Membership<P> {
         let suspicion = Suspicion { suspect: check.member, age: to_tenths(silent), patience: to_tenths(patience) };
 
         let case = check.case();
-        let is_fast_phase = case.pings < MAX_FAST_PINGS;
+        let is_fast_phase = case.pings < MAX_FAST_PINGS && cx.table.paths.turns.pace().is_zero();
         // Notify the observers with the first ping, so that they ping, too. Repeat that about once per probe interval
         // while too few have confirmed, and shortly before the decision.
-        let has_enough_accusers = case.accusers.len() >= case.needed(&config.suspicion);
+        let has_enough_accusers = case.accusers.len() >= case.needed(&config.suspicion, cx.table);
         let is_decision_near = silent + config.probe_interval >= patience;
         if case.pings == 0 || (case.pings % 4 == 0 || !is_fast_phase) && (is_decision_near || !has_enough_accusers) {
             case.spares = case.spares.saturating_add(u8::from(!has_enough_accusers));
@@ -122,13 +146,32 @@ impl<P: Peer> Membership<P> {
         let validity = cx.config.membership.probe_interval * 5 / 2 + excess_ack_timeout;
         let silent = cx.now.since(*silent_since);
         let confirmed = case.confirmed(cx.now, cx.table, validity, silent);
-        let enough = !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= case.needed(config);
+        let enough = !cx.config.keeps(Safeguard::Confirmations) || confirmed.len() >= case.needed(config, cx.table);
         let enough = enough && silent >= patience && *pings_sent >= cx.table.loss.significant_streak();
         let first_accuser = case.accusers.first().map(|accuser| accuser.by);
-        if !enough || self.would_be_alone(cx) {
+        if !enough {
             return false;
         }
         self.declare_down(cx, index, first_accuser, confirmed);
+        true
+    }
+
+    /// Declares a suspect down without confirmations, if it has been silent for long enough. Returns whether it did.
+    pub(super) fn try_declare_down_alone(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> bool {
+        let Some(check) = self.checks.get(cx.table, index) else { return false };
+        let witnesses = cx.table.live().len().saturating_sub(2).min(MAX_WITNESSES) as u32;
+        let per_witness =
+            cx.config.membership.suspicion.patience * PATIENCES_PER_WITNESS + self.excess_ack_timeout(cx, index);
+        let mut wait = self.patience(cx, index) + per_witness * witnesses;
+        // If another silent member has just returned, a cut may be healing.
+        if cx.now.since(self.minority.returned_at()) < cx.config.membership.suspicion.patience {
+            wait += per_witness;
+        }
+        if check.age(cx.now) < wait || check.pings_sent < cx.table.loss.significant_streak() {
+            return false;
+        }
+        self.checks.close_unanswered(cx.table, index);
+        self.declare_down(cx, index, Some(cx.me.id), SmallVec::from_slice(&[cx.me.id]));
         true
     }
 
@@ -138,16 +181,13 @@ impl<P: Peer> Membership<P> {
             self.probe(cx, index, None);
         }
         let Some(check) = self.checks.get_mut(cx.table, index) else { return };
-        if check.stage == Stage::Suspected {
-            return self.accept_claim(cx, index, claimed);
-        }
-
         if check.claim.is_none() {
             check.claim = Some(claimed);
             cx.stats.claims += 1;
             self.expedite_check(cx, index);
-            // The claim is passed on at once, unless many proved false. Receivers drop it if the member answers.
-            if !self.wariness.is_wary(cx.now) {
+            // The claim is passed on at once, unless many proved false or this node may be cut off. Receivers drop it
+            // if the member answers.
+            if !self.wariness.is_wary(cx.now) && !self.is_in_minority(cx.table) {
                 self.spread(cx, index);
             }
         }
@@ -155,7 +195,7 @@ impl<P: Peer> Membership<P> {
 
     /// Speeds up the check of a member that others report down: its remaining pings follow soon.
     fn expedite_check(&mut self, cx: &Cx<'_, P>, index: MemberIndex) {
-        let soon = cx.now + self.ping_spacing(cx, index);
+        let soon = cx.now + Self::ping_spacing(cx);
         if let Some(check) = self.checks.get_mut(cx.table, index) {
             check.stage = Stage::Direct;
             check.deadline = check.deadline.min(soon);
@@ -163,17 +203,9 @@ impl<P: Peer> Membership<P> {
         }
     }
 
-    /// Marks a member as down or left, as another member has claimed. A claim of failure is dropped if so many
-    /// members have failed lately that this node is more likely cut off itself.
-    pub(super) fn accept_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
+    /// Marks a member as down or left, as another member has claimed.
+    pub(in crate::membership) fn accept_claim(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, claimed: Claimed) {
         let case = self.checks.close(cx.table, index).and_then(|check| check.case);
-        if claimed.claim != Claim::Left && self.would_be_alone(cx) {
-            if cx.table.row(index).status == Status::Suspect {
-                cx.table.set_doubt(index, false);
-                self.tell(cx, index, MemberChange::Up);
-            }
-            return;
-        }
         self.enter(cx, index, claimed);
         if let (Some(case), Some(verdict)) = (case, cx.table.notes_mut(index).verdict_mut()) {
             verdict.accused = case.accusers.first().map(|accuser| accuser.by);
@@ -184,7 +216,7 @@ impl<P: Peer> Membership<P> {
     /// Closes the check of a member that has proved alive. With fresh evidence, the members that reported it silent
     /// and the observers that were notified get a veto, which ends their suspicion, too.
     pub(in crate::membership) fn confirm_alive(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, evidence: Evidence) {
-        let Some(check) = self.checks.close(cx.table, index) else { return };
+        let Some(mut check) = self.checks.close(cx.table, index) else { return };
         let fresh = evidence == Evidence::Fresh;
         if check.claim.is_some() {
             self.updates.remove(index);
@@ -192,9 +224,18 @@ impl<P: Peer> Membership<P> {
             self.wariness.dismissed(cx.now);
             cx.table.notes_mut(index).trouble_mut().dismissed = fresh.then_some(cx.now);
         }
+        if check.is_roll_call {
+            self.roll_call.count_answer();
+        }
         self.withdraw_suspicion(cx, index, &check);
 
-        let Some(case) = check.case.filter(|_| fresh) else { return };
+        let member = check.member;
+        let case = check.case.take();
+        if check.helpers.replies > 0 {
+            self.checks.await_late_acks(check);
+        }
+
+        let Some(case) = case.filter(|_| fresh) else { return };
         let notified =
             if case.pings > 0 { case.observers_to_notify(&cx.config.membership.suspicion, cx.table) } else { &[] };
         let mut veto_receivers: SmallVec<[MemberIndex; 16]> = notified.iter().copied().collect();
@@ -203,21 +244,23 @@ impl<P: Peer> Membership<P> {
         veto_receivers.dedup();
         for at in veto_receivers.into_iter().filter(|at| *at != ME) {
             if let Some(row) = cx.table.get(at) {
-                self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Veto(check.member));
+                self.intents.push(cx.stats, Target::to(row.addr.clone()), Intent::Veto(member));
             }
         }
     }
 
     /// Marks a suspect as alive again. If it came close to being declared down, it may be silent for longer next time.
     fn withdraw_suspicion(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, check: &Check) {
-        if check.stage != Stage::Suspected || !cx.table.row(index).status.is_live() {
+        if cx.table.row(index).status != Status::Suspect {
             return;
         }
-        if cx.now.since(check.silent_since) * 2 >= self.patience(cx, index) {
+        if check.stage == Stage::Suspected && cx.now.since(check.silent_since) * 2 >= self.patience(cx, index) {
             cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
         }
-        cx.table.set_doubt(index, false);
-        self.tell(cx, index, MemberChange::Up);
+        if check.age(cx.now) >= cx.config.membership.suspicion.patience {
+            self.minority.note_return(cx.now);
+        }
+        self.show_as_alive(cx, index);
     }
 
     /// Handles a report that a suspect did not answer another member. Only the suspect's observers follow it up.
@@ -240,7 +283,7 @@ impl<P: Peer> Membership<P> {
         let Some(index) = cx.table.find(suspicion.suspect.id) else { return };
         let row = cx.table.row(index);
         if row.member != suspicion.suspect || !row.status.is_live() {
-            if Self::take_suspicion_token(cx, from) {
+            if Self::take_suspicion_token(cx, from) && self.may_correct(cx, from, index) {
                 self.intents.push(cx.stats, to, Intent::Records(SmallVec::from_slice(&[index])));
             }
             return;
@@ -257,7 +300,7 @@ impl<P: Peer> Membership<P> {
                 }
                 self.probe(cx, index, None);
                 // The accuser has asked helpers already. On a slow path there is no time to begin with direct pings.
-                if self.ack_timeout(cx, index) > cx.config.membership.probe_timeout / 4 {
+                if ack_timeout(cx, index) > cx.config.membership.probe_timeout / 4 {
                     self.ask_helpers(cx, index);
                 }
             }
@@ -266,7 +309,7 @@ impl<P: Peer> Membership<P> {
         }
 
         // This process was stalled just now, so the report may be old. It causes a ping, but is no confirmation.
-        if cx.now < self.stall_grace_until {
+        if cx.table.paths.turns.has_just_stalled(cx.now) {
             return;
         }
         // A confirmation counts only if it comes from the accuser's own address.

@@ -84,9 +84,10 @@ impl Case {
         self.accusers.iter().filter(counts).map(|accuser| accuser.by).collect()
     }
 
-    /// Number of observers that must confirm. If fewer are alive, all must: one of two members decides alone.
-    pub(in crate::membership) fn needed(&self, config: &SuspicionConfig) -> usize {
-        config.confirmations.min(self.ranked.len()).max(1)
+    /// Number of observers that must confirm. If fewer are alive, all must. It takes two, if the suspect has two peers.
+    pub(in crate::membership) fn needed<P: Peer>(&self, config: &SuspicionConfig, table: &Table<P>) -> usize {
+        let least = table.live().len().saturating_sub(1).clamp(1, 2);
+        config.confirmations.min(self.ranked.len().max(least))
     }
 }
 

@@ -23,15 +23,23 @@ pub(in crate::membership) struct Absent<P> {
     addrs: Vec<P>,
     /// When all of them are forgotten.
     until: Instant,
+    /// The size of the cluster before the restart. It is 0 if the members are [known by name](super::former).
+    pub(super) cluster_size: usize,
 }
 
 impl<P: Peer> Absent<P> {
     pub(in crate::membership) fn new() -> Self {
-        Self { addrs: Vec::new(), until: Instant::ZERO }
+        Self { addrs: Vec::new(), until: Instant::ZERO, cluster_size: 0 }
     }
 
     pub(in crate::membership) fn contains(&self, addr: &P) -> bool {
         self.addrs.contains(addr)
+    }
+
+    /// Number of absent members, if only their addresses are known. Members may have returned at other addresses, so
+    /// each of the table's `rows` accounts for one.
+    pub(in crate::membership) fn unnamed(&self, rows: usize) -> usize {
+        self.cluster_size.saturating_sub(rows).min(self.addrs.len())
     }
 
     /// Notes that the table has a row with this address.
@@ -70,7 +78,11 @@ impl<P: Peer> Membership<P> {
         }
         let (front, rest) = members.split_at(members.len().min(MAX_SAVED));
         let back = &rest[rest.len().saturating_sub(MAX_SAVED)..];
-        self.absent = Absent { addrs: [front, back].concat(), until: cx.now + config.forget_after };
+        self.absent = Absent {
+            addrs: [front, back].concat(),
+            until: cx.now + config.forget_after,
+            cluster_size: members.len() + 1,
+        };
         cx.table.rows().for_each(|row| self.absent.remove(&row.addr));
     }
 

@@ -112,23 +112,22 @@ impl<P: Peer> Membership<P> {
         if !self.accepts_commands() {
             return Err(CommandError::Leaving);
         }
-        let index = cx.table.find(id).ok_or(CommandError::UnknownMember)?;
-        let row = cx.table.row(index);
-        match row.status {
-            Status::Alive | Status::Suspect => return Err(CommandError::NotDown),
-            Status::Down => {
-                let (member, incarnation) = (row.member, row.incarnation);
-                self.enter(cx, index, Claimed { claim: Claim::Left, member, incarnation });
+        let goodbye = if let Some(index) = cx.table.find(id) {
+            let row = cx.table.row(index);
+            let claimed = Claimed { claim: Claim::Left, member: row.member, incarnation: row.incarnation };
+            match row.status {
+                Status::Alive | Status::Suspect => return Err(CommandError::NotDown),
+                Status::Down => self.enter(cx, index, claimed),
+                Status::Left => self.spread(cx, index),
             }
-            Status::Left => self.spread(cx, index),
-        }
+            Intent::Records(SmallVec::from_slice(&[index]))
+        } else {
+            self.force_former_to_leave(cx, id)?;
+            Intent::FormerLeft(id)
+        };
         // Gossip may miss a member, and no repair follows.
         for other in cx.table.sample(cx.rng, TOLD_DIRECTLY, |_| true) {
-            self.intents.push(
-                cx.stats,
-                Target::member(cx.table, other),
-                Intent::Records([index].into_iter().collect()),
-            );
+            self.intents.push(cx.stats, Target::member(cx.table, other), goodbye.clone());
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 pub(super) mod absent;
 pub(super) mod assume;
 pub(super) mod cluster;
+pub(super) mod former;
 pub(super) mod join;
 pub(super) mod leave;
 pub(super) mod namesake;

@@ -47,7 +47,7 @@ impl<P: Peer> Table<P> {
 impl<P: Peer> Membership<P> {
     /// Ends the check of a member that has just answered by another path.
     pub(crate) fn reached(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
-        self.abandoned_checks = 0;
+        self.responders.insert(cx.now, index);
         self.confirm_alive(cx, index, Evidence::Fresh);
     }
 

@@ -46,6 +46,8 @@ pub(crate) struct Table<P> {
     by_addr: HashTable<u32>,
     by_short: HashTable<u32>,
     live: Vec<u32>,
+    /// Number of live members that are suspect.
+    suspects: usize,
     down: Vec<u32>,
     pub(super) buckets: Box<[Bucket; 1 << LOG_BUCKETS]>,
     pub(super) fingerprint: u64,
@@ -78,6 +80,7 @@ impl<P: Peer> Table<P> {
             by_addr: HashTable::new(),
             by_short: HashTable::new(),
             live: Vec::new(),
+            suspects: 0,
             down: Vec::new(),
             buckets: buckets::empty(),
             fingerprint: 0,
@@ -170,7 +173,9 @@ impl<P: Peer> Table<P> {
     pub(super) fn set_doubt(&mut self, index: MemberIndex, doubt: bool) {
         let row = self.row_mut(index);
         if row.status.is_live() {
+            let was_suspect = row.status == Status::Suspect;
             row.status = if doubt { Status::Suspect } else { Status::Alive };
+            self.suspects = self.suspects + usize::from(doubt) - usize::from(was_suspect);
             self.revise(index);
         }
     }
@@ -338,6 +343,11 @@ impl<P: Peer> Table<P> {
         &self.live
     }
 
+    /// Number of live members that are not suspect, this node included.
+    pub(super) fn alive(&self) -> usize {
+        self.live.len() - self.suspects
+    }
+
     pub(crate) fn revision(&self) -> u64 {
         self.revision
     }
@@ -378,6 +388,7 @@ impl<P: Peer> Table<P> {
     fn link(&mut self, at: u32) {
         self.revise(MemberIndex(at));
         self.add_to_sums(at);
+        self.suspects += usize::from(row_of(&self.rows, at).status == Status::Suspect);
         let (rows, hasher) = (&self.rows, &self.hasher);
         let row = row_of(rows, at);
         let hash = |at: &u32| hasher.spread(row_of(rows, *at).short);
@@ -399,6 +410,7 @@ impl<P: Peer> Table<P> {
     fn unlink(&mut self, at: u32) {
         self.take_from_sums(at);
         let row = row_of(&self.rows, at);
+        self.suspects -= usize::from(row.status == Status::Suspect);
         let hash = self.hasher.spread(row.short);
         if let Ok(entry) = self.by_short.find_entry(hash, |other| *other == at) {
             entry.remove();

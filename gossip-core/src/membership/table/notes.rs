@@ -8,7 +8,8 @@ use super::selection::WEIGHT;
 use crate::event::BatchPlace;
 use crate::membership::detection::allowance::Allowance;
 use crate::membership::detection::checks;
-use crate::membership::detection::lenience::Lenience;
+use crate::membership::detection::lenience::{Lateness, Lenience};
+use crate::membership::detection::minority::state::Recheck;
 use crate::membership::paths::coordinates::PackedCoordinate;
 use crate::path::{RoundTrip, Stream};
 use crate::time::Instant;
@@ -53,6 +54,7 @@ const _: () = assert!(size_of::<Notes>() <= 48);
 #[derive(Debug, Default)]
 pub(in crate::membership) struct Trouble {
     pub(in crate::membership) lenience: Lenience,
+    pub(in crate::membership) lateness: Lateness,
     /// Limits how many down verdicts by this member are followed up, and how many claims that it left.
     pub(in crate::membership) claims: Allowance,
     /// Limits how many suspicions reported by this member are followed up.
@@ -61,6 +63,7 @@ pub(in crate::membership) struct Trouble {
     pub(in crate::membership) dismissed: Option<Instant>,
     /// The stream lane to the member, once a protocol has reported on it.
     pub(in crate::membership) stream: Stream,
+    pub(in crate::membership) recheck: Recheck,
     /// Why the member is down.
     pub(in crate::membership) verdict: Option<Box<Verdict>>,
 }
@@ -131,6 +134,10 @@ impl Notes {
 
     pub(in crate::membership) fn lenience(&self) -> Lenience {
         self.trouble().map_or_else(Lenience::default, |trouble| trouble.lenience)
+    }
+
+    pub(in crate::membership) fn lateness(&self) -> Lateness {
+        self.trouble().map_or_else(Lateness::default, |trouble| trouble.lateness)
     }
 
     pub(in crate::membership) fn verdict(&self) -> Option<&Verdict> {

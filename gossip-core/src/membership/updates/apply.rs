@@ -17,6 +17,7 @@ use crate::membership::table::row::{ME, MemberIndex, Verdict};
 use crate::membership::{Membership, Status};
 use crate::peer::Peer;
 use crate::protocol::Cx;
+use crate::time::Instant;
 use crate::wire::membership::{Claim, Record};
 
 /// From this incarnation on a refutation takes a new generation, not the next incarnation. Otherwise a forged maximum
@@ -119,17 +120,42 @@ impl<P: Peer> Membership<P> {
         if revived {
             if before == Status::Down {
                 cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
-                self.recent_failures.pop_back();
             }
-            self.schedule.add_member(cx.rng, index, cx.table.live().len());
-            // Other members behind the same broken link may be back too, so the next one is contacted soon.
-            self.reconnect_at = cx.now + cx.config.membership.gossip_interval;
+            self.note_return(cx, index, before);
         }
         let change = match before {
             Status::Alive | Status::Suspect if same_life && status == before => moved.then_some(MemberChange::Updated),
             _ => Some(change_to(status)),
         };
         self.changed(cx, index, record, change);
+    }
+
+    /// Follows up on a member that is live again. `before` is the status that it had.
+    fn note_return(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex, before: Status) {
+        if before == Status::Down {
+            self.recent_failures.pop_back();
+            self.minority.note_return(cx.now);
+        }
+        self.schedule.add_member(cx.rng, index, cx.table.live().len());
+        // Other members behind the same broken link may be back too, so the next one is contacted soon.
+        self.reconnect_at = cx.now + cx.config.membership.gossip_interval;
+    }
+
+    /// Withdraws a tentative verdict, because its member has answered. The member need not refute it.
+    pub(in crate::membership) fn withdraw_verdict(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        #[cfg(feature = "identities")]
+        if !self.signing.withdraw_verdict(index) {
+            return;
+        }
+        // If other members missed it too, the fault may be the member's own.
+        let was_confirmed = cx.table.notes(index).verdict().is_some_and(|verdict| verdict.confirmed != [cx.me.id]);
+        if was_confirmed {
+            cx.table.notes_mut(index).trouble_mut().lenience.refuted(cx.now);
+        }
+        let record = Record { claim: Claim::Alive, ..cx.table.record(index) };
+        cx.table.update(index, &record, Status::Alive);
+        self.note_return(cx, index, Status::Down);
+        self.changed(cx, index, &record, Some(MemberChange::Up));
     }
 
     /// Whether a claim that a live member failed or left changes nothing: the accused disproved one within
@@ -147,6 +173,10 @@ impl<P: Peer> Membership<P> {
         if !cx.config.keeps(Safeguard::Asking) {
             return self.enter(cx, index, claimed);
         }
+        // This node has pinged a suspect often enough already.
+        if cx.table.row(index).status == Status::Suspect {
+            return self.accept_claim(cx, index, claimed);
+        }
         if cx.table.notes_mut(author).trouble_mut().claims.take(cx.now, Allowance::VERDICTS) {
             self.on_claim(cx, index, claimed);
         }
@@ -158,7 +188,7 @@ impl<P: Peer> Membership<P> {
         self.absent.remove(&record.addr);
         self.joining.met(&record.addr);
         if !status.is_live() {
-            let tombstone = Tombstone { member: record.member, incarnation: record.incarnation };
+            let tombstone = Tombstone { member: record.member, incarnation: record.incarnation, at: cx.now };
             self.tombstones.push_back((cx.now + cx.config.membership.forget_after, tombstone));
             // Members that fail again and again leave outdated tombstones behind.
             if self.tombstones.len() > Self::max_tombstones(cx.table.len()) {
@@ -173,7 +203,11 @@ impl<P: Peer> Membership<P> {
         if let Some(change) = change {
             self.tell(cx, index, change);
         }
-        self.spread(cx, index);
+        // A member that failed while this node was off is no news to the others.
+        let was_missing = self.former.met(record.member.id, status);
+        if !(was_missing && status == Status::Down) {
+            self.spread(cx, index);
+        }
     }
 
     /// Maximum number of tombstones for this number of members.
@@ -220,16 +254,8 @@ impl<P: Peer> Membership<P> {
         if let Claim::Down { by } = claim {
             let verdict = Verdict { by, accused: None, confirmed: alloc::vec::Vec::new(), at: cx.now };
             cx.table.notes_mut(index).trouble_mut().verdict = Some(Box::new(verdict));
+            self.reset_recheck(cx, index);
         }
-    }
-
-    /// Whether one more member down would exceed three quarters of those that were live a minute ago. In that case it
-    /// is more likely that this node is cut off.
-    pub(in crate::membership) fn would_be_alone(&mut self, cx: &Cx<'_, P>) -> bool {
-        while self.recent_failures.front().is_some_and(|at| cx.now.since(*at) > ROSTER_MEMORY) {
-            self.recent_failures.pop_front();
-        }
-        4 * (self.recent_failures.len() + 1) > 3 * (cx.table.live().len() + self.recent_failures.len())
     }
 
     /// Reports a change of a member to the application.
@@ -327,6 +353,7 @@ impl<P: Peer> Membership<P> {
 pub(in crate::membership) struct Tombstone {
     member: Identity,
     incarnation: u64,
+    at: Instant,
 }
 
 impl Tombstone {
@@ -335,7 +362,9 @@ impl Tombstone {
         let index = table.find(self.member.id)?;
         let row = table.row(index);
         let same = row.member == self.member && row.incarnation == self.incarnation && !row.status.is_live();
-        same.then_some(index)
+        // A verdict that was withdrawn may be followed by another one under the same incarnation.
+        let is_outdated = table.notes(index).verdict().is_some_and(|verdict| verdict.at > self.at);
+        (same && !is_outdated).then_some(index)
     }
 }
 

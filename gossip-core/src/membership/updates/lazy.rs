@@ -94,6 +94,8 @@ impl<P: Peer> Membership<P> {
                     self.lazy.queue.sent(index, told_enough(cx, index));
                 }
                 Some(index) if cx.table.row(index).incarnation >= incarnation => {}
+                // A table that is full of live members would refuse the record.
+                None if cx.table.live().len() >= cx.config.membership.max_members => {}
                 _ if self.lazy.asks(cx.stats, cx.now, cx.config.membership.sync_pause() / 2, name) => {
                     lacking.push(name);
                 }

@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use gossip_collections::SmallVec;
+use gossip_collections::{SmallVec, backoff};
 
 use crate::config::MembershipConfig;
 use crate::membership::table::buckets::LOG_BUCKETS;
@@ -13,7 +13,6 @@ use crate::membership::table::row::MemberIndex;
 use crate::membership::{Applied, Intent, Membership};
 use crate::peer::Peer;
 use crate::protocol::{Cx, Source, Target};
-use crate::random::Rng;
 use crate::time::Instant;
 use crate::wire::membership::{Section, TableDigest, TablePage};
 use crate::wire::{NoSpace, Writer, tag};
@@ -33,6 +32,11 @@ const MAX_SERVED: u32 = 5;
 const PERIOD: Duration = Duration::from_millis(250);
 /// Number of records at which the answer to a page ends.
 const MAX_CORRECTIONS: usize = 128;
+
+/// Number of comparisons without a change of the table after which the pause between two doubles, and how often it does.
+/// The tables may differ for good, as when one of them is full.
+const BRISK_COMPARISONS: u8 = 8;
+const MAX_DOUBLINGS: u8 = 7;
 
 /// A part of the table to send.
 #[derive(Clone, Copy, Debug)]
@@ -55,13 +59,27 @@ pub(in crate::membership) struct Repair<P> {
     tries: u8,
     told: Instant,
     pages: u16,
+    /// Number of comparisons since the table last changed, and its fingerprint then.
+    fruitless: u8,
+    fingerprint: u32,
     /// Number of members served in the period that began then.
     served: (Instant, u32),
 }
 
 impl<P: Peer> Repair<P> {
     pub(in crate::membership) fn new(now: Instant) -> Self {
-        Self { with: None, at: None, last: now, expected: 0, tries: 0, told: now, pages: 0, served: (now, 0) }
+        Self {
+            with: None,
+            at: None,
+            last: now,
+            expected: 0,
+            tries: 0,
+            told: now,
+            pages: 0,
+            fruitless: 0,
+            fingerprint: 0,
+            served: (now, 0),
+        }
     }
 
     pub(in crate::membership) fn poll_timeout(&self) -> Option<Instant> {
@@ -70,11 +88,33 @@ impl<P: Peer> Repair<P> {
 
     /// Schedules a comparison with a peer whose fingerprint differs. It takes place soon, at a random time: usually the
     /// missing updates are still on their way, and both ends would ask at once.
-    pub(in crate::membership) fn mismatch(&mut self, now: Instant, config: &MembershipConfig, peer: &P, rng: &mut Rng) {
+    pub(in crate::membership) fn mismatch(&mut self, cx: &mut Cx<'_, P>, peer: &P) {
+        let interval = cx.config.membership.sync_pause();
+        let has_changed = core::mem::replace(&mut self.fingerprint, cx.table.fingerprint()) != self.fingerprint;
+        if has_changed || cx.now.since(self.last) > backoff(interval * 2, MAX_DOUBLINGS, MAX_DOUBLINGS) {
+            self.fruitless = 0;
+        }
+        if self.is_backing_off() && cx.now < self.last + self.back_off(interval) {
+            return;
+        }
+
         self.with = Some(peer.clone());
-        let interval = config.sync_pause();
-        let jitter = Duration::from_micros(rng.below(interval.as_micros() as usize / 2) as u64);
-        self.at.get_or_insert_with(|| now.max(self.last + interval) + jitter);
+        let jitter = Duration::from_micros(cx.rng.below(interval.as_micros() as usize / 2) as u64);
+        self.at.get_or_insert_with(|| cx.now.max(self.last + interval) + jitter);
+    }
+
+    fn is_backing_off(&self) -> bool {
+        self.fruitless > BRISK_COMPARISONS
+    }
+
+    /// Lengthens a pause while comparisons bring nothing.
+    fn back_off(&self, pause: Duration) -> Duration {
+        backoff(pause, self.fruitless.saturating_sub(BRISK_COMPARISONS), MAX_DOUBLINGS)
+    }
+
+    /// Ends the backoff, because a comparison has shown a difference that further ones will mend.
+    pub(in crate::membership) fn expect_progress(&mut self) {
+        self.fruitless = 0;
     }
 
     /// Begins to ask random members for missing ones, soon and often, after a contact with `expected` members let this
@@ -86,7 +126,7 @@ impl<P: Peer> Repair<P> {
 
     /// Whether to send the latest changes to a peer whose fingerprint differs, because it most likely lacks them.
     pub(in crate::membership) fn may_tell_newest(&mut self, now: Instant, interval: Duration) -> bool {
-        let may = now.since(self.told) >= interval;
+        let may = now.since(self.told) >= self.back_off(interval);
         if may {
             self.told = now;
         }
@@ -120,6 +160,7 @@ impl<P: Peer> Repair<P> {
             return Some(None);
         }
         self.tries = 0;
+        self.fruitless = self.fruitless.saturating_add(1);
         Some(self.with.take())
     }
 }
@@ -241,7 +282,7 @@ impl<P: Peer> Membership<P> {
                 // Only this node lacked the member, so there is nothing to spread.
                 self.updates.remove(index);
             }
-            if applied == Applied::Older {
+            if applied == Applied::Older && self.may_correct(cx, from, index) {
                 better.push(index);
             }
             cx.table.notes_mut(index).page = number;

@@ -119,6 +119,11 @@ impl Signing {
         self.write(packet, || self.row(index).map(|row| row.record))
     }
 
+    /// Notes in the packet that a record has no signatures.
+    pub(in crate::membership) fn attach_none(&self, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
+        self.write(packet, || None)
+    }
+
     /// Writes the signature of a member's profile.
     pub(super) fn attach_profile(&self, index: MemberIndex, packet: &mut Writer<'_>) -> Result<(), NoSpace> {
         self.write(packet, || Some(Signatures { subject: self.row(index)?.profile, ..Signatures::default() }))
@@ -138,6 +143,14 @@ impl Signing {
 
     pub(super) fn public_key(&self, index: MemberIndex) -> Option<&[u8; 32]> {
         self.row(index)?.record.subject.as_ref().map(|subject| &subject.by)
+    }
+
+    /// Drops the signature of a verdict. Returns false if the allow list keeps the member from being live again.
+    pub(super) fn withdraw_verdict(&mut self, index: MemberIndex) -> bool {
+        let Some(signer) = &mut self.0 else { return true };
+        let Some(Some(row)) = signer.rows.get_mut(index.number()) else { return signer.takes_unsigned() };
+        row.record.verdict = None;
+        true
     }
 
     pub(in crate::membership) fn forget(&mut self, index: MemberIndex) {

@@ -21,6 +21,10 @@ impl Signing {
         Ok(())
     }
 
+    pub(in crate::membership) fn attach_none(&self, _: &mut Writer<'_>) -> Result<(), NoSpace> {
+        Ok(())
+    }
+
     pub(super) fn attach_profile(&self, _: MemberIndex, _: &mut Writer<'_>) -> Result<(), NoSpace> {
         Ok(())
     }

@@ -1,0 +1,39 @@
+//! Failure detection after this process has stalled. A stall lengthens each wait, and begins none anew.
+
+use gossip_collections::SmallVec;
+
+use crate::membership::Membership;
+use crate::membership::table::row::MemberIndex;
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::relay::Signal;
+use crate::time::Instant;
+
+impl<P: Peer> Membership<P> {
+    /// Begins a turn of the timers that was `due` at some time. After a stall, acks may still wait in the socket. So
+    /// the checks that are due send one more ping, and decide nothing for a grace period.
+    pub(crate) fn begin_turn(&mut self, cx: &mut Cx<'_, P>, due: Instant) {
+        let grace = cx.config.membership.probe_timeout;
+        if !cx.table.paths.turns.record(cx.now, due, grace) {
+            return;
+        }
+        let until = cx.now + grace;
+        self.promises.postpone(until);
+        self.checks.forget_unanswered();
+        cx.table.signals.raise(Signal::Slept(due));
+
+        let mut postponed: SmallVec<[MemberIndex; 8]> = SmallVec::new();
+        for check in self.checks.iter_mut() {
+            check.discount_stall(cx.now, cx.now.since(due));
+            if check.deadline <= until {
+                check.deadline = until;
+                postponed.push(check.index);
+            }
+        }
+        for index in postponed {
+            if self.is_running() && cx.table.live_row(index).is_some() {
+                self.queue_ping(cx, index, None);
+            }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! A node is *in a minority* while it hears fewer than half of the members that it knows, without those that have left.
+//! It cannot tell whether the others have crashed, or whether it is cut off from them.
+//!
+//! So the verdicts that it holds then are *tentative*. The application sees them like any other. But they are passed on
+//! only while they are fresh, and no member has returned since. If a peer contradicts an older one, this node
+//! *rechecks* the member first. An ack withdraws the verdict, so the cluster never hears of it.
+
+pub(in crate::membership) mod state;
+
+use self::state::Recheck;
+use super::detect::ack_timeout;
+use crate::identity::Identity;
+use crate::membership::table::Table;
+use crate::membership::table::row::MemberIndex;
+use crate::membership::{Intent, Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::time::Instant;
+use crate::wire::membership::{PingReply, PingRequest};
+
+/// The time for which a tentative verdict is fresh, as a multiple of `suspicion.patience`.
+const FRESH_PATIENCES: u32 = 2;
+
+impl<P: Peer> Membership<P> {
+    /// Whether this node is in a minority. It takes constant time.
+    pub(crate) fn is_in_minority(&self, table: &Table<P>) -> bool {
+        let missing_since_restart = self.former.missing() + self.absent.unnamed(table.len());
+        2 * table.alive() < table.live().len() + table.down().len() + missing_since_restart
+    }
+
+    /// Makes all verdicts so far tentative, if this node is in a minority.
+    pub(in crate::membership) fn watch_minority(&mut self, cx: &Cx<'_, P>) {
+        if self.is_in_minority(cx.table) {
+            self.minority.last_at = Some(cx.now);
+        }
+    }
+
+    /// Returns when a member was last found silent, if it is down by a tentative verdict.
+    fn tentative_since(&self, table: &Table<P>, index: MemberIndex) -> Option<Instant> {
+        let last_in_minority = self.minority.last_at?;
+        table.get(index).filter(|row| row.status == Status::Down)?;
+        let trouble = table.notes(index).trouble()?;
+        let declared_at = trouble.verdict.as_ref()?.at;
+        (declared_at <= last_in_minority).then(|| declared_at.max(trouble.recheck.confirmed_at))
+    }
+
+    /// Whether a member's record may be passed on. Only a tentative verdict that is not fresh may not.
+    pub(in crate::membership) fn may_pass_on(&self, cx: &Cx<'_, P>, index: MemberIndex) -> bool {
+        self.tentative_since(cx.table, index).is_none_or(|at| {
+            let fresh_for = (cx.config.membership.suspicion.patience + cx.table.paths.turns.pace()) * FRESH_PATIENCES;
+            at > self.minority.returned_at && cx.now.since(at) < fresh_for
+        })
+    }
+
+    /// Whether a member's record may be sent to a peer that contradicts it. If not, the member is rechecked. The peer
+    /// repeats itself for as long as the two tables differ, so a recheck needs no timer.
+    pub(in crate::membership) fn may_correct(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        peer: &Source<'_, P>,
+        index: MemberIndex,
+    ) -> bool {
+        let Some(silent_at) = self.tentative_since(cx.table, index) else { return true };
+        // A packet of a silent peer may be the first one across a healed cut. Then only a recheck is fresh enough.
+        let is_peer_alive = peer.row.and_then(|row| cx.table.get(row)).is_some_and(|row| row.status == Status::Alive);
+        let is_rechecked = cx.table.notes(index).verdict().is_some_and(|verdict| verdict.at < silent_at);
+        if self.may_pass_on(cx, index) && (is_peer_alive || is_rechecked) {
+            return true;
+        }
+        self.recheck(cx, peer, index)
+    }
+
+    /// Sends the next ping of a recheck, or confirms the verdict after the last one. Returns whether it confirmed.
+    fn recheck(&mut self, cx: &mut Cx<'_, P>, peer: &Source<'_, P>, index: MemberIndex) -> bool {
+        let timeout = ack_timeout(cx, index).max(cx.config.membership.probe_timeout);
+        let max_pings = cx.table.loss.significant_streak();
+        let recheck = &mut cx.table.notes_mut(index).trouble_mut().recheck;
+        if cx.now.since(recheck.pinged_at) < timeout || !peer.is_known() || !self.is_running() {
+            return false;
+        }
+        if u32::from(recheck.unanswered_pings) >= max_pings && recheck.pinged_at > self.minority.returned_at {
+            *recheck = Recheck { confirmed_at: cx.now, ..Recheck::default() };
+            return true;
+        }
+        recheck.unanswered_pings = recheck.unanswered_pings.saturating_add(1);
+        recheck.pinged_at = cx.now;
+        let asks_peer = recheck.unanswered_pings > 1 && peer.row != Some(index);
+
+        self.repair.expect_progress();
+        let number = self.recheck_number(cx, index);
+        self.intents.push(cx.stats, Target::member(cx.table, index), Intent::Ping { number, promise: 0 });
+        // No relay carries packets to a member that is down. The peer may have a path to it.
+        if asks_peer {
+            let request = PingRequest { number, target: cx.table.row(index).member.id };
+            self.intents.push(cx.stats, Target::to(peer.addr.clone()), Intent::PingRequest(request));
+        }
+        false
+    }
+
+    /// The number for a ping to a member that is down. Its ack withdraws a tentative verdict.
+    pub(in crate::membership) fn recheck_number(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) -> u32 {
+        self.minority.first_number.get_or_insert_with(|| cx.rng.u32()).wrapping_add(index.0)
+    }
+
+    /// Notes a new verdict. The acks of earlier rechecks cannot withdraw it.
+    pub(in crate::membership) fn reset_recheck(&mut self, cx: &mut Cx<'_, P>, index: MemberIndex) {
+        self.minority.first_number = None;
+        cx.table.notes_mut(index).trouble_mut().recheck = Recheck::default();
+        self.watch_minority(cx);
+    }
+
+    /// Returns the member that a ping with this number rechecks.
+    fn rechecked_member(&self, table: &Table<P>, number: u32) -> Option<MemberIndex> {
+        let index = MemberIndex(number.wrapping_sub(self.minority.first_number?));
+        self.tentative_since(table, index).map(|_| index)
+    }
+
+    /// Handles an ack if it belongs to a recheck. Returns whether it did.
+    pub(in crate::membership) fn on_recheck_ack(&mut self, cx: &mut Cx<'_, P>, sender: Identity, number: u32) -> bool {
+        let index = self.rechecked_member(cx.table, number).filter(|index| cx.table.row(*index).member == sender);
+        let Some(index) = index else { return false };
+        self.withdraw_verdict(cx, index);
+        true
+    }
+
+    /// Handles a helper's reply if it belongs to a recheck.
+    pub(super) fn on_recheck_reply(&mut self, cx: &mut Cx<'_, P>, reply: PingReply) {
+        if let Some(index) = self.rechecked_member(cx.table, reply.number).filter(|_| reply.answered) {
+            self.withdraw_verdict(cx, index);
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! The members that have responded to this node lately. They are its helpers when many others are silent.
+
+use gossip_collections::SmallVec;
+
+use crate::membership::table::row::MemberIndex;
+use crate::time::Instant;
+
+/// Number of members kept in [`Responders`].
+const MAX_RESPONDERS: usize = 8;
+
+/// The members that have last responded to this node, and when. The newest comes first.
+#[derive(Debug, Default)]
+pub(in crate::membership) struct Responders(SmallVec<[(Instant, MemberIndex); MAX_RESPONDERS]>);
+
+impl Responders {
+    pub(in crate::membership) fn insert(&mut self, now: Instant, index: MemberIndex) {
+        self.0.retain(|(_, other)| *other != index);
+        self.0.truncate(MAX_RESPONDERS - 1);
+        self.0.insert(0, (now, index));
+    }
+
+    pub(super) fn since(&self, time: Instant) -> impl Iterator<Item = MemberIndex> {
+        self.0.iter().take_while(move |(at, _)| *at >= time).map(|(_, index)| *index)
+    }
+}

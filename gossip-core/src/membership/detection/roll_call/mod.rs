@@ -1,0 +1,73 @@
+//! A *roll call* is one paced round of probes through the member table. It begins when many members are silent. The
+//! observers of a member may then be down too, and the schedule would take minutes to find the survivors.
+
+pub(in crate::membership) mod state;
+
+use self::state::RollCall;
+use super::checks::MAX_CHECKS;
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::membership::{Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+
+/// Number of long silent members that starts a roll call.
+const MIN_SILENT: usize = 3;
+/// Members that were declared down start it too, if they are one in this many.
+const MIN_FAILED_DIVISOR: usize = 4;
+/// Number of steps in a probe interval, and of members that one step probes.
+const STEPS_PER_INTERVAL: u32 = 8;
+const PROBES_PER_STEP: u32 = 4;
+/// Number of answers that ends a roll call early. So many survivors cover the table with their own roll calls.
+const ENOUGH_ANSWERS: u8 = 16;
+
+impl<P: Peer> Membership<P> {
+    /// Starts a roll call if many members have fallen silent since the last one. It is called once in a probe interval.
+    pub(in crate::membership) fn consider_roll_call(&mut self, cx: &mut Cx<'_, P>) {
+        if self.roll_call.next_step_at.is_some() {
+            return;
+        }
+        let ended_at = self.roll_call.ended_at;
+        let patience = cx.config.membership.suspicion.patience;
+        let old_checks = self.checks.iter().filter(|check| check.opened_at > ended_at && check.age(cx.now) >= patience);
+        let is_suspect = |index| cx.table.get(index).is_some_and(|row| row.status == Status::Suspect);
+        let silent = old_checks.filter(|check| is_suspect(check.index)).count();
+        let failed = self.recent_failures.iter().rev().take_while(|at| **at > ended_at).count();
+
+        let have_many_failed = failed >= MIN_SILENT && failed * MIN_FAILED_DIVISOR >= cx.table.live().len() + failed;
+        if silent >= MIN_SILENT || have_many_failed {
+            let rows_left = cx.table.peak();
+            let next_row = cx.rng.below(rows_left);
+            self.roll_call = RollCall { next_step_at: Some(cx.now), next_row, rows_left, answers: 0, ended_at };
+        }
+    }
+
+    /// Probes the next members of a roll call, if a step is due.
+    pub(in crate::membership) fn continue_roll_call(&mut self, cx: &mut Cx<'_, P>) {
+        if self.roll_call.next_step_at.is_none_or(|at| at > cx.now) {
+            return;
+        }
+        let step = cx.config.membership.probe_interval / STEPS_PER_INTERVAL;
+        self.roll_call.next_step_at = Some(cx.now + step);
+
+        let mut probes_left = PROBES_PER_STEP * cx.table.paths.turns.periods_per_turn(step, STEPS_PER_INTERVAL);
+        // Half of the checks stay free for the schedule and for claims.
+        while probes_left > 0 && self.checks.iter().len() < MAX_CHECKS / 2 {
+            let call = &mut self.roll_call;
+            if call.rows_left == 0 || call.answers >= ENOUGH_ANSWERS {
+                *call = RollCall { ended_at: cx.now, ..RollCall::default() };
+                return;
+            }
+            let index = MemberIndex(call.next_row as u32);
+            call.next_row = (call.next_row + 1) % cx.table.peak();
+            call.rows_left -= 1;
+
+            if index != ME && cx.table.live_row(index).is_some() && self.checks.get(cx.table, index).is_none() {
+                probes_left -= 1;
+                self.probe(cx, index, None);
+                if let Some(check) = self.checks.get_mut(cx.table, index) {
+                    check.is_roll_call = true;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The bytes from which a node restores its [former members](super).
+//!
+//! ```text
+//! count 4, (id 16, generation 8, missing since 4, address length 1, address, metadata length 2, metadata)...
+//! ```
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::list::{FormerMember, FormerMembers, QUESTIONS};
+use crate::identity::{Identity, NodeId};
+use crate::membership::table::row::{ME, MemberIndex};
+use crate::membership::{Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::Cx;
+use crate::snapshot::{Reader, list, put_addr};
+use crate::time::Instant;
+
+/// Maximum number of members saved, because each change rewrites all of them.
+const MAX_SAVED: usize = 256;
+
+impl<P: Peer> Membership<P> {
+    /// Writes the other members that have not left. In a large cluster, those with the lowest ids are a fair sample.
+    pub(crate) fn put_known_members(&self, cx: &Cx<'_, P>, out: &mut Vec<u8>) {
+        let rows = cx.table.rows().filter(|row| row.status != Status::Left).map(|row| row.member.id);
+        let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
+        let mut ids: Vec<NodeId> = rows.chain(missing.map(|former| former.member.id)).collect();
+        ids.retain(|id| *id != cx.table.row(ME).member.id);
+        ids.sort_unstable();
+
+        list(out, ids.into_iter().take(MAX_SAVED), |out, id| {
+            if let Some(former) = self.former.get(id) {
+                former.put(out);
+            } else if let Some(index) = cx.table.find(id) {
+                FormerMember::of_row(cx, index).put(out);
+            }
+        });
+    }
+
+    /// Restores the members of [`FormerMember::read_all`], without those that have been missing for too long.
+    pub(crate) fn restore_known_members(&mut self, cx: &Cx<'_, P>, mut members: Vec<FormerMember<P>>) {
+        let now = unix_minutes(cx, cx.now);
+        members.truncate(MAX_SAVED);
+        members.retain_mut(|former| {
+            if former.missing_since == 0 {
+                former.missing_since = now;
+            }
+            let minutes = now.saturating_sub(former.missing_since);
+            Duration::from_secs(u64::from(minutes) * 60) <= cx.config.membership.forget_after
+        });
+        self.set_former_members(cx, members);
+    }
+
+    /// Takes the members that were read from disk.
+    fn set_former_members(&mut self, cx: &Cx<'_, P>, mut members: Vec<FormerMember<P>>) {
+        members.retain(|former| cx.table.find(former.member.id).is_none());
+        members.sort_unstable_by_key(|former| former.member.id);
+        members.dedup_by_key(|former| former.member.id);
+        let config = &cx.config.membership;
+        self.absent.cluster_size = 0;
+        self.former = FormerMembers {
+            down: members.len(),
+            left: 0,
+            members,
+            shown_at: Some(cx.now + config.join_timeout),
+            forgotten_at: cx.now + config.forget_after,
+            questions_left: QUESTIONS,
+        };
+    }
+}
+
+impl<P: Peer> FormerMember<P> {
+    fn of_row(cx: &Cx<'_, P>, index: MemberIndex) -> Self {
+        let row = cx.table.row(index);
+        let notes = cx.table.notes(index);
+        Self {
+            member: row.member,
+            addr: row.addr.clone(),
+            metadata: notes.profile().map(|profile| profile.metadata.clone()).unwrap_or_default(),
+            missing_since: notes.verdict().map_or(0, |verdict| unix_minutes(cx, verdict.at)),
+            status: None,
+        }
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.member.id.as_bytes());
+        out.extend_from_slice(&self.member.generation.to_be_bytes());
+        out.extend_from_slice(&self.missing_since.to_be_bytes());
+        put_addr(out, &self.addr);
+        out.extend_from_slice(&(self.metadata.len() as u16).to_be_bytes());
+        out.extend_from_slice(&self.metadata);
+    }
+
+    /// Reads the bytes of [`Membership::put_known_members`].
+    pub(crate) fn read_all(reader: &mut Reader<'_>) -> Option<Vec<Self>> {
+        reader.list(|reader| {
+            let member = Identity::new(NodeId::from_bytes(reader.array()?), u64::from_be_bytes(reader.array()?));
+            let missing_since = reader.u32()?;
+            let addr = reader.addr()?;
+            let metadata_len = u16::from_be_bytes(reader.array()?);
+            let metadata = reader.bytes(metadata_len.into())?.into();
+            Some(Self { member, addr, metadata, missing_since, status: Some(Status::Down) })
+        })
+    }
+}
+
+/// The Unix time of a past moment, in minutes.
+fn unix_minutes<P>(cx: &Cx<'_, P>, at: Instant) -> u32 {
+    let seconds = Duration::from_millis(cx.unix_ms()).saturating_sub(cx.now.since(at)).as_secs();
+    u32::try_from(seconds / 60).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,84 @@
+//! The former members, sorted by their ids.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::identity::{Identity, NodeId};
+use crate::membership::table::row::Status;
+use crate::peer::Peer;
+use crate::time::Instant;
+
+/// Number of times that this node asks others what has become of the missing members.
+pub(super) const QUESTIONS: u8 = 6;
+
+/// A member of the time before this node's restart.
+#[derive(Debug)]
+pub(crate) struct FormerMember<P> {
+    pub(crate) member: Identity,
+    pub(crate) addr: P,
+    pub(crate) metadata: Box<[u8]>,
+    /// The Unix time in minutes since which the member is missing. It is 0 for a member that was live.
+    #[cfg_attr(not(feature = "kv"), allow(dead_code, reason = "only the journal has former members"))]
+    pub(crate) missing_since: u32,
+    /// `Down` or `Left`. `None` once the table has a row that is not live, and that lacks only the metadata.
+    pub(crate) status: Option<Status>,
+}
+
+#[derive(Debug)]
+pub(crate) struct FormerMembers<P> {
+    pub(super) members: Vec<FormerMember<P>>,
+    /// Number of members that are down, and that have left.
+    pub(super) down: usize,
+    pub(super) left: usize,
+    /// When the members are shown. `None` once they are.
+    pub(super) shown_at: Option<Instant>,
+    pub(super) forgotten_at: Instant,
+    pub(super) questions_left: u8,
+}
+
+impl<P: Peer> FormerMembers<P> {
+    pub(in crate::membership) fn new() -> Self {
+        Self { members: Vec::new(), down: 0, left: 0, shown_at: None, forgotten_at: Instant::ZERO, questions_left: 0 }
+    }
+
+    /// Number of members that were not met again, and are not known to have left.
+    pub(in crate::membership) fn missing(&self) -> usize {
+        self.down
+    }
+
+    pub(in crate::membership) fn get(&self, id: NodeId) -> Option<&FormerMember<P>> {
+        self.position(id).map(|at| &self.members[at])
+    }
+
+    pub(in crate::membership) fn iter(&self) -> core::slice::Iter<'_, FormerMember<P>> {
+        self.members.iter()
+    }
+
+    /// Number of members that the table lacks.
+    pub(in crate::membership) fn len_without_rows(&self) -> usize {
+        self.down + self.left
+    }
+
+    pub(super) fn position(&self, id: NodeId) -> Option<usize> {
+        self.members.binary_search_by_key(&id, |former| former.member.id).ok()
+    }
+
+    pub(super) fn set_status(&mut self, at: usize, status: Option<Status>) {
+        let before = core::mem::replace(&mut self.members[at].status, status);
+        for (count, counted) in [(&mut self.down, Status::Down), (&mut self.left, Status::Left)] {
+            *count = *count + usize::from(status == Some(counted)) - usize::from(before == Some(counted));
+        }
+    }
+
+    /// Notes that the table has a row for a member. Returns whether the member was missing.
+    pub(in crate::membership) fn met(&mut self, id: NodeId, status: Status) -> bool {
+        let Some(at) = self.position(id) else { return false };
+        let was_missing = self.members[at].status == Some(Status::Down);
+        self.set_status(at, None);
+        if status.is_live() {
+            self.members.remove(at);
+            self.questions_left = QUESTIONS;
+        }
+        was_missing
+    }
+}

@@ -1,0 +1,102 @@
+//! The members that this node knew before its restart. One that it does not meet again within `join_timeout` is shown
+//! as down, until it returns, leaves or is forgotten.
+//!
+//! They get no rows in the member table. Their records are old and unsigned, so they must not spread, nor outrank the
+//! records of others. [`super::absent`] contacts their addresses.
+
+#[cfg(feature = "kv")]
+mod file;
+pub(in crate::membership) mod list;
+
+use self::list::{FormerMember, FormerMembers};
+use crate::error::CommandError;
+use crate::event::{BatchPlace, MemberChange, MemberEvent};
+use crate::identity::{Identity, NodeId};
+use crate::membership::{Intent, Membership, Status};
+use crate::peer::Peer;
+use crate::protocol::{Cx, Source, Target};
+use crate::wire::membership::{Claim, Record};
+use crate::wire::{Item as _, Writer, tag};
+
+impl<P: Peer> Membership<P> {
+    /// The former members, once they have had their time to turn up.
+    pub(crate) fn shown_former_members(&self) -> Option<&FormerMembers<P>> {
+        self.former.shown_at.is_none().then_some(&self.former)
+    }
+
+    /// Asks for, shows or forgets the former members, whichever is due. It is called once in a probe interval.
+    pub(in crate::membership) fn review_former_members(&mut self, cx: &mut Cx<'_, P>) {
+        if self.former.members.is_empty() {
+            return;
+        }
+        if cx.now >= self.former.forgotten_at {
+            self.former = FormerMembers::new();
+            return cx.table.touch();
+        }
+        if self.former.shown_at.is_none_or(|at| cx.now + cx.config.membership.join_timeout / 2 >= at) {
+            self.ask_about_former_members(cx);
+        }
+        if self.former.shown_at.take_if(|at| *at <= cx.now).is_some() {
+            for former in self.former.iter().filter(|former| former.status == Some(Status::Down)) {
+                report(cx, former, MemberChange::Down);
+            }
+        }
+    }
+
+    /// Requests the records of the missing members. They may have left while this node was off, and the repair of
+    /// tables covers only live members.
+    fn ask_about_former_members(&mut self, cx: &mut Cx<'_, P>) {
+        if self.former.down == 0 || self.former.questions_left == 0 {
+            return;
+        }
+        let Some(peer) = cx.table.sample(cx.rng, 1, |_| true).first().copied() else { return };
+        self.former.questions_left -= 1;
+        let missing = self.former.iter().filter(|former| former.status == Some(Status::Down));
+        let names = missing.map(|former| cx.table.key.short(former.member)).collect();
+        self.intents.push(cx.stats, Target::member(cx.table, peer), Intent::RecordRequest(names));
+    }
+
+    /// Marks a former member as left, as the application asks.
+    pub(super) fn force_former_to_leave(&mut self, cx: &mut Cx<'_, P>, id: NodeId) -> Result<(), CommandError> {
+        self.former.get(id).ok_or(CommandError::UnknownMember)?;
+        self.mark_former_as_left(cx, id);
+        Ok(())
+    }
+
+    /// Takes a live member's word that a former member has left. Nobody may have that member's signature any more.
+    pub(in crate::membership) fn hear_of_former(
+        &mut self,
+        cx: &mut Cx<'_, P>,
+        from: &Source<'_, P>,
+        record: &Record<P>,
+    ) {
+        if record.claim == Claim::Left && from.row.is_some_and(|row| cx.table.is_live_at(row, from.addr)) {
+            self.mark_former_as_left(cx, record.member.id);
+        }
+    }
+
+    fn mark_former_as_left(&mut self, cx: &mut Cx<'_, P>, id: NodeId) {
+        let Some(at) = self.former.position(id) else { return };
+        if self.former.members[at].status == Some(Status::Down) {
+            self.former.set_status(at, Some(Status::Left));
+            self.absent.remove(&self.former.members[at].addr);
+            report(cx, &self.former.members[at], MemberChange::Left);
+        }
+    }
+
+    /// Writes the record that a former member has left.
+    pub(in crate::membership) fn write_former_left(&self, id: NodeId, packet: &mut Writer<'_>) {
+        let Some(former) = self.former.get(id) else { return };
+        let record =
+            Record { member: former.member, incarnation: 0, claim: Claim::Left, addr: former.addr.clone(), profile: 0 };
+        _ = packet.section(tag::UPDATES, |w| record.write(w).and_then(|()| self.signing.attach_none(w)));
+    }
+}
+
+/// Tells the application of a change of a former member.
+fn report<P: Peer>(cx: &mut Cx<'_, P>, former: &FormerMember<P>, change: MemberChange) {
+    let Identity { id, generation } = former.member;
+    let event = MemberEvent { id, generation, incarnation: 0, addr: former.addr.clone(), change };
+    cx.events.push_member(event, &mut BatchPlace::default());
+    cx.table.touch();
+}

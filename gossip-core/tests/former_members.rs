@@ -1,0 +1,101 @@
+//! Members that a node knew before its restart, and does not meet again.
+
+#![cfg(feature = "kv")]
+
+use gossip_core::{Config, Status};
+
+use crate::cluster::{Cluster, id};
+
+/// The snapshot and the member record of a node.
+type Disk = (Vec<u8>, Vec<u8>);
+
+fn five_members() -> Cluster {
+    let mut cluster = Cluster::joined(5, &Config::lan());
+    let now = cluster.now;
+    cluster.node(5).set_metadata(now, b"five").unwrap();
+    cluster.run(3);
+    cluster
+}
+
+fn crash_with_disk(cluster: &mut Cluster, at: u64) -> Disk {
+    let now = cluster.now;
+    let disk = (cluster.node(at).snapshot().to_vec(), cluster.node(at).member_record(now));
+    cluster.crash(at);
+    disk
+}
+
+fn restart(cluster: &mut Cluster, at: u64, (snapshot, record): &Disk, hours_later: u64) {
+    let now = cluster.now;
+    cluster.start(at, 2 + hours_later, Config::lan());
+    cluster.node(at).handle_wall_clock(now, 1_700_000_000_000 + hours_later * 3_600_000);
+    let mut recovery = cluster.node(at).recover(now);
+    recovery.snapshot(&mut [snapshot.clone()].into_iter()).unwrap();
+    recovery.record(record).unwrap();
+    _ = recovery.finish();
+}
+
+#[test]
+fn members_that_do_not_return_after_a_restart_of_all_are_down_until_they_do_or_are_removed() {
+    let mut cluster = five_members();
+    let disks: Vec<Disk> = (1..=5).map(|at| crash_with_disk(&mut cluster, at)).collect();
+    restart(&mut cluster, 1, &disks[0], 0);
+    restart(&mut cluster, 2, &disks[1], 0);
+    assert!(cluster.nodes[&1].is_in_minority());
+    assert_eq!(cluster.status(5, 1), None);
+
+    cluster.run(12);
+    let members = cluster.nodes[&1].members();
+    assert_eq!(members.get(id(5)).map(|five| (five.status, five.metadata)), Some((Status::Down, &b"five"[..])));
+    assert_eq!((members.live(), members.len(), members.iter().count(), members.since_start().len()), (2, 5, 5, 2));
+    assert!(cluster.nodes[&2].is_in_minority());
+
+    let now = cluster.now;
+    cluster.node(1).force_leave(now, id(5)).unwrap();
+    cluster.run(1);
+    for node in cluster.nodes.values() {
+        let five = node.members().get(id(5)).unwrap();
+        assert_eq!((five.status, five.metadata, node.is_in_minority()), (Status::Left, &b"five"[..], false));
+    }
+
+    restart(&mut cluster, 3, &disks[2], 0);
+    cluster.until(5, "3 is back", |cluster| cluster.status(3, 1) == Some(Status::Alive));
+    assert_eq!(cluster.nodes[&1].members().iter().count(), 5);
+}
+
+#[test]
+fn a_member_that_has_left_while_a_node_was_off_is_not_down_there() {
+    let mut cluster = five_members();
+    let disk = crash_with_disk(&mut cluster, 1);
+    let now = cluster.now;
+    cluster.node(5).leave(now);
+    cluster.run(20);
+
+    restart(&mut cluster, 1, &disk, 0);
+    cluster.run(12);
+    assert_eq!(cluster.status(5, 1), Some(Status::Left));
+}
+
+#[test]
+fn restarts_do_not_keep_a_missing_member_for_ever() {
+    let mut cluster = five_members();
+    (2..=5).for_each(|at| cluster.crash(at));
+    for (hours_later, is_remembered) in [(0, true), (20, true), (30, false)] {
+        let disk = crash_with_disk(&mut cluster, 1);
+        restart(&mut cluster, 1, &disk, hours_later);
+        cluster.run(12);
+        assert_eq!(cluster.status(5, 1).is_some(), is_remembered, "after {hours_later} h");
+        assert_eq!(cluster.nodes[&1].is_in_minority(), is_remembered, "after {hours_later} h");
+    }
+}
+
+#[test]
+fn a_snapshot_alone_tells_a_node_that_it_is_in_a_minority() {
+    let mut cluster = five_members();
+    let (snapshot, _) = crash_with_disk(&mut cluster, 1);
+    let now = cluster.now;
+    cluster.start(1, 2, Config::lan());
+    cluster.node(1).restore(now, &snapshot).unwrap();
+
+    assert!(cluster.nodes[&1].is_in_minority());
+    cluster.until(5, "it has met the others", |cluster| !cluster.nodes[&1].is_in_minority());
+}
