@@ -239,6 +239,7 @@ impl Tasks {
     #[inline(never)]
     pub(crate) fn advance<P: Peer>(&mut self, node: &mut Node<P>, now: Instant) -> bool {
         self.now = now;
+        self.owner.doubt.observe(node, now);
         let slept = node.slept().saturating_sub(core::mem::replace(&mut self.slept, node.slept()));
         if !slept.is_zero() {
             self.store.advance_expiries(slept);

@@ -11,4 +11,5 @@ mod reserving;
 mod restarts;
 mod retries;
 mod simulated;
+mod stand_ins;
 mod table;

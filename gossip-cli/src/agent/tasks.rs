@@ -10,6 +10,9 @@ use crate::profile::Profile;
 
 /// Maximum length of the reason for a failure in a list. The result of the task has all of it.
 const MAX_COMPLAINT: usize = 200;
+/// The reason why a stand-in leaves a task undecided.
+const HELD: &str = "this agent may be cut off from the one that submitted it; it decides once it hears most members, \
+                    or after `gossip force-leave`";
 
 /// One task, as far as this agent knows it. It lacks the result.
 pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
@@ -17,6 +20,7 @@ pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
     let members = view.node.members();
     let name = |id: NodeId| Profile::decode(id, members.get(id).map_or(&[], |member| member.metadata)).name;
     let keepers: Vec<String> = view.keepers(id.origin.id).iter().map(|keeper| name(keeper.id)).collect();
+    let held = view.tasks().is_held(id).then(|| HELD.to_owned());
     let why = view.why(id).and_then(|why| reason(why, id, view, name));
     let tasks = view.tasks();
     let copies = tasks.copies(view.node, id);
@@ -49,7 +53,7 @@ pub(super) fn row(view: &mut View<'_>, id: TaskId) -> Option<Task> {
         age_ms: millis(now.since(record.submitted)),
         state_ms: millis(now.since(record.since)),
         progress: record.progress.clone(),
-        why: delay.or(why).or(pause).or_else(|| complaint(record)),
+        why: held.or(delay).or(why).or(pause).or_else(|| complaint(record)),
         part: None,
         result: None,
         result_hex: None,

@@ -9,6 +9,7 @@
 
 mod auction;
 mod checks;
+mod doubt;
 pub(crate) mod evidence;
 mod previews;
 mod probes;
@@ -17,6 +18,7 @@ pub(crate) mod recovery;
 mod reports;
 mod retries;
 pub(crate) mod routing;
+mod stand_in;
 pub(crate) mod starts;
 mod submitting;
 
@@ -29,6 +31,7 @@ use gossip_core::{Instant, NodeId};
 
 use self::auction::Auction;
 use self::checks::Checks;
+use self::doubt::Doubt;
 use self::evidence::Evidence;
 use self::queue::Queue;
 use self::recovery::Recovery;
@@ -74,6 +77,11 @@ pub(crate) struct Owner {
     checks: Checks,
     /// The tasks that were restored from disk, and the queries to their replicas.
     recovery: Recovery,
+    /// The tasks of other origins that this member leaves undecided while it may be cut off.
+    held: BTreeSet<TaskId>,
+    /// The number of failed runs of each task that count only at this member.
+    failures_in_doubt: BTreeMap<TaskId, u32>,
+    pub(crate) doubt: Doubt,
     /// The statistics of each worker's runs, and its backoff after failures.
     evidence: BTreeMap<NodeId, Evidence>,
     /// The live workers that do not acknowledge messages, and since when.
@@ -163,8 +171,13 @@ impl Owner {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let offer_rounds = self.queues.values().filter_map(Queue::round);
         let auction_ends = self.auctions.values().map(|auction| auction.ends);
-        let others =
-            [self.checks.poll_timeout(), self.retries.poll_timeout(), self.recovery.deadline, self.next_probe_at];
+        let others = [
+            self.checks.poll_timeout(),
+            self.retries.poll_timeout(),
+            self.recovery.deadline,
+            self.doubt.review_at,
+            self.next_probe_at,
+        ];
         offer_rounds.chain(auction_ends).chain(others.into_iter().flatten()).min()
     }
 }
@@ -196,7 +209,7 @@ impl Tasks {
             return false;
         }
         if has_expired == Some(true) {
-            self.end_task(id, Outcome::Expired, self.me.id, [][..].into());
+            self.end_by_guess(id, Outcome::Expired, self.me.id, b"");
             return false;
         }
 
@@ -224,7 +237,7 @@ impl Tasks {
             // new tries from each new owner.
             self.replicate(id);
         } else {
-            self.end_task(id, Outcome::Lost, worker, b"the worker disappeared"[..].into());
+            self.end_by_guess(id, Outcome::Lost, worker, b"the worker disappeared");
         }
     }
 
@@ -245,6 +258,8 @@ impl Tasks {
 
         self.dequeue(id);
         self.owner.recovery.end(id);
+        self.owner.held.remove(&id);
+        self.owner.failures_in_doubt.remove(&id);
         self.store.change(id, |record| {
             record.state = end;
             record.is_decided_by_origin = is_decided_by_origin;
@@ -293,6 +308,7 @@ impl Tasks {
 
     /// Begins to act as the owner of a task that came from a previous owner or from disk.
     pub(crate) fn take_over(&mut self, id: TaskId, handover: Handover) {
+        self.owner.held.remove(&id);
         if self.defer_if_restored(id) {
             return;
         }
@@ -301,8 +317,7 @@ impl Tasks {
             handover == Handover::Abrupt && !record.is_unstarted && record.delay_left(self.now).is_zero();
         match record.state {
             State::Waiting if record.is_lost_if_maybe_started() && may_have_started => {
-                let reason = b"its owner disappeared, and it may have started"[..].into();
-                self.end_task(id, Outcome::Lost, self.me.id, reason);
+                self.end_by_guess(id, Outcome::Lost, self.me.id, b"its owner disappeared, and it may have started");
             }
             State::Waiting => self.wait_for_worker(id),
             State::Running(worker) if !self.cluster.is_live_generation(worker) => self.handle_lost_run(id, worker.id),
@@ -327,6 +342,7 @@ impl Tasks {
 
     /// Handles the timers for retries, for picking the best worker, for checking runs and for probing workers.
     pub(crate) fn handle_owner_timeouts(&mut self) {
+        self.review_held_tasks();
         self.handle_retries();
         self.close_due_auctions();
         self.check_runs();
@@ -338,7 +354,7 @@ impl Tasks {
         while let Some(id) = self.store.take_expired(self.now) {
             // Only the owner knows whether the task has started. A later owner checks the expiry when it takes over.
             if self.store.owns(id.origin) && !self.is_deferred(id) {
-                self.end_task(id, Outcome::Expired, self.me.id, [][..].into());
+                self.end_by_guess(id, Outcome::Expired, self.me.id, b"");
             }
         }
     }

@@ -171,8 +171,8 @@ impl Tasks {
         }
     }
 
-    /// Whether the owner has put off acting on a restored task.
+    /// Whether the owner has put off acting on a task, because it is restored or held.
     pub(crate) fn is_deferred(&self, id: TaskId) -> bool {
-        self.owner.recovery.tasks.get(&id).is_some_and(|restored| restored.is_held)
+        self.is_held(id) || self.owner.recovery.tasks.get(&id).is_some_and(|restored| restored.is_held)
     }
 }

@@ -152,6 +152,11 @@ impl Tasks {
             None => (text, None),
         };
 
+        if self.is_failure_in_doubt(id) {
+            self.store.change(id, |record| record.last_failed_worker = Some(worker));
+            return self.handle_failure_in_doubt(id, instruction);
+        }
+
         // A failure with a retry instruction is deliberate, so it does not lower the owner's trust in the worker.
         if instruction.is_none() {
             self.record_run_outcome(worker, RunOutcome::Failed);

@@ -47,10 +47,16 @@ impl Tasks {
             return;
         }
         let retries = self.store.get(id).map_or(0, |record| record.starts.saturating_sub(1));
+        let pause = self.retry_pause(retries);
+        self.enqueue_after(id, pause);
+    }
+
+    /// Returns the backoff of a task that has been retried this often.
+    pub(super) fn retry_pause(&mut self, retries: u32) -> Duration {
         let pause = backoff(INITIAL_RETRY_BACKOFF, retries, 16_u8).min(MAX_RETRY_BACKOFF);
         // Tasks that failed together should not all come back at one moment.
         let jitter = pause / 400 * self.random_below(100) as u32;
-        self.enqueue_after(id, pause + jitter);
+        pause + jitter
     }
 
     /// Sets a failed task to waiting, and queues it after the pause that its worker has asked for. The pause is stored

@@ -83,8 +83,7 @@ impl Tasks {
             self.store.change(id, |record| record.permit = Permit::Granted(start));
             self.enqueue(id);
         } else {
-            let reason = b"another member may have started it"[..].into();
-            self.end_task(id, Outcome::Lost, self.me.id, reason);
+            self.end_by_guess(id, Outcome::Lost, self.me.id, b"another member may have started it");
         }
         true
     }

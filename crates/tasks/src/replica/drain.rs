@@ -45,6 +45,7 @@ impl Tasks {
             tasks.worker.close_slots();
             tasks.cluster.is_draining = true;
             tasks.cluster.clear_replica_cache();
+            tasks.hand_over_held_tasks();
             let owned = tasks.store.iter().filter(|(id, record)| !record.has_ended() && tasks.store.owns(id.origin));
             for id in owned.map(|(id, _)| id).collect::<Vec<_>>() {
                 let Some(record) = tasks.store.get_mut_unindexed(id) else { continue };

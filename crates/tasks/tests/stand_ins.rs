@@ -1,0 +1,77 @@
+//! A member that is cut off sees the others as down, and takes their tasks over. That must not harm those tasks.
+
+use gossip_sim::world::Application;
+use gossip_tasks::{Outcome, Task};
+
+use crate::cluster::{Cluster, S, skill};
+
+fn work(cluster: &mut Cluster, member: usize) {
+    cluster.with(member, |tasks, node, now| tasks.work(node, now, &[skill()], 4)).expect("the map has room");
+}
+
+fn cut_off_member_2(cluster: &mut Cluster) {
+    cluster.run(S);
+    cluster.world.network.reaches = Box::new(|a, b| (a == 2) == (b == 2));
+}
+
+fn heal(cluster: &mut Cluster) {
+    cluster.world.network.reaches = Box::new(|_, _| true);
+    cluster.run(20 * S);
+}
+
+fn outcome_at(cluster: &mut Cluster, member: usize, job: usize) -> Option<Outcome> {
+    let id = cluster.id(job);
+    cluster.with(member, |tasks, _, _| tasks.get(id).expect("it keeps the task").outcome())
+}
+
+fn without_retries() -> Task {
+    Task { retries: 0, ..Task::new(skill(), b"x") }
+}
+
+#[test]
+fn failures_at_a_member_that_is_cut_off_use_up_no_try() {
+    let mut cluster = Cluster::new(1, 3, 0);
+    let job = cluster.submit_task(0, S, Task { retries: 2, ..Task::new(skill(), b"x") });
+    cut_off_member_2(&mut cluster);
+    cluster.broken.insert(2);
+    work(&mut cluster, 2);
+    cluster.run(60 * S);
+    assert_eq!((cluster.jobs[job].starts.len(), outcome_at(&mut cluster, 2, job)), (3, None));
+
+    cluster.broken.clear();
+    heal(&mut cluster);
+    let id = cluster.id(job);
+    assert_eq!(outcome_at(&mut cluster, 0, job), Some(Outcome::Done), "{}", cluster.explain(job));
+    assert_eq!(cluster.with(0, |tasks, _, _| tasks.get(id).map(|record| record.starts)), Some(1));
+}
+
+#[test]
+fn a_member_that_is_cut_off_neither_starts_nor_loses_a_task_without_retries() {
+    let mut cluster = Cluster::new(1, 3, 0);
+    let job = cluster.submit_task(0, S, without_retries());
+    cut_off_member_2(&mut cluster);
+    work(&mut cluster, 2);
+    cluster.run(60 * S);
+    let id = cluster.id(job);
+    assert!(cluster.with(2, |tasks, _, _| tasks.is_held(id)));
+    assert_eq!((cluster.jobs[job].starts.len(), outcome_at(&mut cluster, 2, job)), (0, None));
+
+    heal(&mut cluster);
+    assert_eq!((cluster.jobs[job].starts.len(), outcome_at(&mut cluster, 0, job)), (1, Some(Outcome::Done)));
+}
+
+#[test]
+fn a_sole_survivor_decides_once_the_dead_are_removed() {
+    let mut cluster = Cluster::new(1, 3, 0);
+    let job = cluster.submit_task(0, S, without_retries());
+    cluster.run(S);
+    let origin = cluster.world.id(0);
+    cluster.crash(0);
+    cluster.crash(1);
+    cluster.run(60 * S);
+    assert_eq!(outcome_at(&mut cluster, 2, job), None);
+
+    cluster.with(2, |_, node, now| node.force_leave(now, origin)).expect("it is down");
+    cluster.run(10 * S);
+    assert_eq!(outcome_at(&mut cluster, 2, job), Some(Outcome::Lost));
+}
