@@ -385,8 +385,10 @@ impl<P: Peer> Contact<P> {
         addresses.retain(|address| found.contains(&address.addr));
         found.retain(|addr| addresses.iter().all(|address| address.addr != *addr));
         for addr in found {
-            let status =
-                members.at(&addr).or_else(|| members.iter().find(|row| *row.addr == addr)).map(|row| row.status);
+            let status = members
+                .at(&addr)
+                .or_else(|| members.since_start().iter().find(|row| *row.addr == addr))
+                .map(|row| row.status);
             self.met |= status.is_some();
             let missing_since = status.is_none_or(|status| !status.is_live()).then_some(now);
             addresses.push(Address {

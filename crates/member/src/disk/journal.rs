@@ -49,10 +49,14 @@ impl Journal {
         !self.is_writing() && !self.unsaved_batches.is_empty() && self.retry_at.is_none()
     }
 
-    /// Starts an append of all unsaved batches, followed by `new_batch`. Returns them, or `None` if no append is due.
-    pub(super) fn start_append(&mut self, now: Instant, new_batch: Option<Batch>) -> Option<Vec<Batch>> {
+    /// Starts an append of all unsaved batches, followed by `new_batches`. Returns them, or `None` if no append is due.
+    pub(super) fn start_append(
+        &mut self,
+        now: Instant,
+        new_batches: impl IntoIterator<Item = Batch>,
+    ) -> Option<Vec<Batch>> {
         debug_assert!(!self.is_writing());
-        if let Some(batch) = new_batch {
+        for batch in new_batches {
             self.unsaved_batches.push(batch);
             // A caller may be waiting for the new batch, so it does not wait for the retry delay.
             self.retry_at = None;

@@ -17,6 +17,7 @@ use std::time::Duration;
 use gossip_core::{Instant, Node, Peer};
 
 use super::journal::{Journal, MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT};
+use super::member_record::MemberRecord;
 use super::{Batch, DiskStats, Pieces, Refusal, Write};
 use crate::OpenError;
 
@@ -75,6 +76,7 @@ pub(crate) struct KeyFiles {
     journal_bytes: u64,
     /// Whether the journal was so long at startup that a snapshot should replace it.
     needs_startup_snapshot: bool,
+    member_record: MemberRecord,
 
     /// The number of the last journal batch that the snapshot on disk covers.
     last_covered_batch: u64,
@@ -130,6 +132,7 @@ impl KeyFiles {
             saved_ids: if needs_new_snapshot { None } else { Some(ids) },
             needs_startup_snapshot: journal_bytes >= snapshot_bytes.max(MIN_JOURNAL_BYTES_FOR_STARTUP_SNAPSHOT as u64),
             is_snapshot_check_due: true,
+            member_record: MemberRecord::new(node, now),
             ..Self::default()
         })
     }
@@ -175,8 +178,18 @@ impl KeyFiles {
         if self.journal.is_writing() {
             return None;
         }
-        let new_batch = if self.is_new_batch_due() { Some(self.build_batch(node, now)) } else { None };
-        let batches = self.journal.start_append(now, new_batch)?;
+        let mut new_batches = Vec::new();
+        if self.is_new_batch_due() {
+            if self.is_background_batch_due {
+                self.member_record.refresh(node, now);
+            }
+            new_batches.push(self.build_batch(node, now));
+            if let Some(bytes) = self.member_record.take(self.last_covered_batch) {
+                self.journal_bytes += bytes.len() as u64;
+                new_batches.push(Batch { stamp: node.identity().generation, bytes });
+            }
+        }
+        let batches = self.journal.start_append(now, new_batches)?;
         Some(Write::Keys { batches, covered: self.last_covered_batch })
     }
 
@@ -282,6 +295,7 @@ impl KeyFiles {
 
         if self.journal.refusal.is_none() {
             self.is_background_batch_due |= node.has_changes();
+            self.is_background_batch_due |= self.member_record.refresh(node, now);
         } else if self.unsubmitted_ticket_count() == 0 && self.snapshot_in_flight.is_none() {
             // While appends fail, the node's list of unsaved changes must not grow without limit. So the node discards
             // the list once it is too long. After that, only a new snapshot can save those changes.

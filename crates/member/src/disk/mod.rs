@@ -8,6 +8,7 @@ mod contract;
 mod inbox;
 mod journal;
 mod keys;
+mod member_record;
 #[cfg(feature = "tasks")]
 mod tasks;
 

@@ -91,6 +91,7 @@ kinds! {
     CommitteeHistory = "committee_history": "Members have different decisions, or a seat cannot catch up.",
     NoWorker = "no_worker": "Tasks wait that no live worker can take.",
     Partition = "partition": "Many members became unreachable at once: the network is split, or they have crashed.",
+    Minority = "minority": "This member hears fewer than half of the members that it knows.",
 }
 
 impl Problem {

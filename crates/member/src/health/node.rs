@@ -15,7 +15,7 @@ pub(crate) fn problems<P: Peer>(node: &Node<P>, now: Instant) -> Vec<Problem> {
     let others = members.iter().filter(|member| member.id != me && member.status.is_live());
     let round_trips = others.filter_map(|member| members.rtt(me, member.id)).collect();
     let slow = slow_paths(round_trips, node.config().membership.probe_timeout);
-    [down(node), own_lag(node, now), lag_of_others(node, now), coverage(node), full(node), slow]
+    [down(node), minority(node), own_lag(node, now), lag_of_others(node, now), coverage(node), full(node), slow]
         .into_iter()
         .flatten()
         .chain(super::routes::problems(node))
@@ -28,7 +28,7 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
     let verdicts = down.iter().filter_map(|id| Some(members.why(*id)?.at));
     if down.is_empty() {
         None
-    } else if members.live() == 1 {
+    } else if members.live() == 1 && verdicts.clone().next().is_some() {
         Some(
             Problem::failure(
                 Kind::Isolated,
@@ -52,9 +52,25 @@ fn down<P: Peer>(node: &Node<P>) -> Option<Problem> {
     }
 }
 
+fn minority<P: Peer>(node: &Node<P>) -> Option<Problem> {
+    let members = node.members();
+    let heard = members.live() - members.suspects();
+    let known = members.iter().filter(|member| member.status != Status::Left).count();
+    // Right after a restart the missing members are not listed yet, and most likely turn up.
+    (node.is_in_minority() && 2 * heard < known).then(|| {
+        Problem::warning(
+            Kind::Minority,
+            None,
+            format!("this agent is in a minority, with {heard} of {known} members, so it may be cut off"),
+            "start the others, or repair the network; if they are gone for good, run `gossip force-leave --all-down`",
+        )
+        .with_extent(known - heard)
+    })
+}
+
 /// Warns of a member that has returned with its disk, and is ready because it has no contact to wait for.
 pub(crate) fn alone_after_restart<P: Peer>(node: &Node<P>) -> Option<Problem> {
-    (node.members().len() == 1 && node.absent_members() > 0).then(|| {
+    (node.members().since_start().len() == 1 && node.absent_members() > 0).then(|| {
         Problem::warning(
             Kind::Isolated,
             None,

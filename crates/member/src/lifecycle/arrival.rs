@@ -132,7 +132,7 @@ impl Arrival {
         let config = &node.config().membership;
         let members = node.members();
         let waited = now.since(copying.began);
-        let lacks_members = members.len() < self.expected_members
+        let lacks_members = members.since_start().len() < self.expected_members
             || members.iter().any(|member| member.status.is_live() && members.awaits_metadata(member.id));
         let may_find_older =
             contacts.has_missing() && members.iter().all(|member| lead(node, member.id) < ESTABLISHED_MS);

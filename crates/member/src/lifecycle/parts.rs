@@ -30,7 +30,7 @@ impl<P: Peer> Part<P> for NodePart<'_, P> {
 
     fn owed(&self, node: &Node<P>) -> Vec<Owed> {
         // A cluster of one has nobody to hand anything to, and nobody expects it to.
-        if node.members().len() == 1 && !self.contacts.has_missing() {
+        if node.members().since_start().len() == 1 && !self.contacts.has_missing() {
             return Vec::new();
         }
         let unconfirmed = node.unconfirmed();

@@ -74,7 +74,7 @@ impl Departure {
         let is_quiet = self.withdrawn_at.is_some_and(|at| !cx.client.has_commands() || cx.now >= at + COMMAND_TIMEOUT);
         self.is_over = self.is_settled && (is_quiet || cx.committee().mode(cx.node) != Mode::Normal);
         let is_missed = !cx.has_disk || self.has_failed || self.ends_majority;
-        self.owes_seat = has_seat(cx.client) && is_missed && cx.node.members().len() > 1;
+        self.owes_seat = has_seat(cx.client) && is_missed && cx.node.members().since_start().len() > 1;
     }
 
     /// Takes the next step. Returns whether the seat needs nothing more.

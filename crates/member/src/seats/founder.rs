@@ -84,7 +84,11 @@ fn lacks_contact<P: Peer>(cx: &Cx<'_, P>) -> bool {
 
 /// A member that waits for a silent contact. One that has gone meanwhile still counts, and comes first.
 pub(crate) fn find_waiting<'a, P: Peer>(members: &Members<'a, P>) -> Option<Member<'a, P>> {
-    members.iter().filter(|member| Placement::of(member).awaits_contact).min_by_key(|member| member.status.is_live())
+    members
+        .since_start()
+        .iter()
+        .filter(|member| Placement::of(member).awaits_contact)
+        .min_by_key(|member| member.status.is_live())
 }
 
 /// The live member with this name or id.

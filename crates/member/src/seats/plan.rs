@@ -161,7 +161,7 @@ impl<'a, P: Peer> Plan<'a, P> {
     }
 
     fn standing(&self, id: NodeId) -> Standing {
-        let member = self.members.get(id);
+        let member = self.members.since_start().get(id);
         let is_live = member.as_ref().is_some_and(|member| member.status.is_live());
         let is_stopping = self.retiring.is_some_and(|retiring| retiring.contains(&id))
             || member.as_ref().is_some_and(|member| member.status == Status::Left || Placement::of(member).is_draining);

@@ -50,7 +50,7 @@ impl<P: Peer> Services<P> {
     fn count_owed_tasks(&self, node: &Node<P>) -> usize {
         let mut owed = self.tasks.owed();
         // A cluster of one is not expected to hand anything over. Without a disk it still loses its unfinished tasks.
-        if node.members().len() == 1 && self.knows_cluster() {
+        if node.members().since_start().len() == 1 && self.knows_cluster() {
             owed.retain(|id| self.disk.is_none() && self.tasks.get(*id).is_some_and(|record| !record.has_ended()));
         }
         owed.len()
