@@ -57,12 +57,15 @@ const JOIN_EXAMPLES: &str =
 const LEAVE_EXAMPLES: &str = "Examples:\n  gossip leave";
 const FORCE_LEAVE_EXAMPLES: &str = "\
 Examples:
-  gossip force-leave web-3
+  gossip force-leave web-3 web-4
+  gossip force-leave --all-down
   gossip force-leave 0f3c7a52b8e94d1c6a7be0f2d4c59318
 
 Use this for a member that is down and will not come back. It is shown as left, and the others stop
 contacting it. A live member is refused with exit code 1, because it would come back at once. If the
-member is alive after all, it returns as soon as it contacts another one.";
+member is alive after all, it returns as soon as it contacts another one.
+
+A member that is refused does not keep the others from being marked. With --json, each member is one line.";
 const PUBLISH_EXAMPLES: &str = "\
 Examples:
   gossip publish deploy --text 'v1.4.2 is out'
@@ -158,7 +161,7 @@ pub(crate) enum ClientCommand {
     /// Make the agent read its configuration and key files again, as SIGHUP does
     #[command(after_help = "Examples:\n  gossip reload\n\nA file with a mistake changes nothing.")]
     Reload,
-    /// Mark a member that is down as left, on all members
+    /// Mark members that are down as left, on all members
     ForceLeave(ForceLeaveArgs),
     /// Write a key, and print the version of the write
     Set(SetArgs),
@@ -292,9 +295,12 @@ pub(crate) struct JoinArgs {
 #[derive(Args, Debug)]
 #[command(after_help = FORCE_LEAVE_EXAMPLES)]
 pub(crate) struct ForceLeaveArgs {
-    /// Member to mark as left, by name or id
-    #[arg(value_name = "NAME|ID")]
-    pub(crate) member: String,
+    /// Members to mark as left, by name or id
+    #[arg(value_name = "NAME|ID", required_unless_present = "all_down")]
+    pub(crate) members: Vec<String>,
+    /// Mark all members that this agent shows as down
+    #[arg(long, conflicts_with = "members")]
+    pub(crate) all_down: bool,
 }
 
 #[derive(Args, Debug)]

@@ -5,7 +5,7 @@ use gossip_api::{Distance, ForceLeave, GetRtt, Join, ListMembers, Member, Status
 use super::http::Client;
 use super::why;
 use crate::args::{ForceLeaveArgs, JoinArgs, MembersArgs, RttArgs};
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::output::{self, printable};
 
 pub(super) async fn list(client: &Client, args: MembersArgs, json: bool) -> Result<(), Failure> {
@@ -81,6 +81,28 @@ pub(super) async fn join(client: &Client, args: JoinArgs, json: bool) -> Result<
 }
 
 pub(super) async fn force_leave(client: &Client, args: ForceLeaveArgs, json: bool) -> Result<(), Failure> {
-    let answer = client.call(&ForceLeave { member: args.member }).await?;
-    answer.show(json, |member| output::line(&format!("{} is marked as left", printable(&member.name))))
+    let mut members = args.members;
+    if args.all_down {
+        let down = client.call(&ListMembers { status: vec![Status::Down], ..ListMembers::default() }).await?;
+        members = down.members.iter().map(|member| member.id.clone()).collect();
+        if members.is_empty() && !json {
+            output::note("no member is down");
+        }
+    }
+
+    let mut last_failure: Option<Failure> = None;
+    for member in members {
+        match client.call(&ForceLeave { member }).await {
+            Ok(answer) => {
+                answer.show(json, |member| output::line(&format!("{} is marked as left", printable(&member.name))))?;
+            }
+            Err(failure) if failure.code == Code::NoAgent => return Err(failure),
+            Err(failure) => {
+                if let Some(earlier) = last_failure.replace(failure) {
+                    earlier.report(json);
+                }
+            }
+        }
+    }
+    last_failure.map_or(Ok(()), Err)
 }

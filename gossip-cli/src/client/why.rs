@@ -31,6 +31,7 @@ fn why(member: &Member) -> String {
         (Status::Left, Some(verdict)) => format!("marked as left; before, {verdict}"),
         (Status::Left, None) => "it left the cluster".into(),
         (Status::Suspect, _) => format!("it does not answer this agent, which asks others; {}", heard()),
+        (Status::Down, None) => "this agent knew it before its restart, and has not met it since".into(),
         (_, Some(verdict)) => verdict,
         (_, None) => heard(),
     }
